@@ -224,8 +224,7 @@ export interface Ensemble {
    */
   readonly hosts: Readonly<Record<string, Host>>;
   /**
-   * The release of ZooKeeper to install; changing it upgrades the servers one at a time.
-   * @default "3.7.1"
+   * The release of ZooKeeper to install (by default, the one in the archive's file name); changing it upgrades the servers one at a time.
    */
   readonly version?: string;
   /**
@@ -481,14 +480,6 @@ export interface ClickHouse {
    * The consumers that are repointed before this one, in a migration and in a rollback. Example: `[hdfs]`.
    */
   readonly after?: (string)[];
-  /**
-   * A file that names the ZooKeeper servers; it is only checked, since each server is asked which files it has loaded. Example: `/etc/clickhouse-server/config.d/zookeeper.xml`.
-   */
-  readonly configPath?: string;
-  /**
-   * An element that holds the servers; it is only checked, like configPath. Example: `auxiliary_zookeepers/cold`.
-   */
-  readonly element?: string;
   /**
    * The command that restarts a server on its own host.
    * @default "systemctl restart clickhouse-server"

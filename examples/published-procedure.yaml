@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../docs/stack.schema.json
 #
 # A stack file that reproduces the published procedure for ClickHouse: see docs/concepts/published-procedures.md.
-# The procedure's version (3.7.1), ports, data directories and heap are the defaults.
+# The procedure's ports, data directories and heap are the defaults.
 config:
   pulumi-zookeeper:source:
     hosts:

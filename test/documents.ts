@@ -1,4 +1,4 @@
-/** Extracts shell commands from the Markdown documents, so that tests run what a reader would type. */
+/** Extracts shell commands and programs from the Markdown documents, so that tests run what a reader would type. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 
@@ -18,4 +18,14 @@ export function listDocumentedCommands(document: string, heading?: string): stri
     .filter((line) => line !== "");
   if (commands.length === 0) throw new Error(`${document} has no commands under ${heading ?? "any heading"}`);
   return commands;
+}
+
+/**
+ * Returns the first `ts` code block of a document.
+ * @throws if there is none
+ */
+export function readDocumentedProgram(document: string): string {
+  const [, program] = /^```ts\n(.*?)^```/ms.exec(readFileSync(join(__dirname, "..", document), "utf8")) ?? [];
+  if (program === undefined) throw new Error(`${document} has no TypeScript program`);
+  return program;
 }

@@ -2,14 +2,13 @@
 import { execFile } from "node:child_process";
 import { createHash } from "node:crypto";
 import { createReadStream, existsSync, readFileSync } from "node:fs";
-import { basename } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { promisify } from "node:util";
 import { z } from "zod";
 import { readArguments } from "../../core/arguments/read";
 import { defineProblem, getErrorText, Refusal } from "../../core/engine/errors";
 import { resolveLocalPath, toPortablePath } from "../../core/host/local-path";
-import { ensembleSchema } from "../../core/zookeeper/config/args";
+import { ensembleSchema, findVersionInFileName } from "../../core/zookeeper/config/args";
 import { RECOMMENDED_VERSION } from "../../core/zookeeper/config/releases";
 import type { OperatorPrompt } from "./operator";
 
@@ -50,7 +49,7 @@ export async function chooseVersion(
 ): Promise<string> {
   const version =
     release ??
-    /\d+\.\d+\.\d+/.exec(basename(distribution ?? ""))?.[0] ??
+    findVersionInFileName(distribution ?? "") ??
     (await operator.askWithSuggestion(
       distribution === undefined
         ? "The ZooKeeper version to install"

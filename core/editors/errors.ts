@@ -83,7 +83,7 @@ export function elementNotFoundError(element: string, ensembles: readonly string
     fix:
       ensembles.length > 0
         ? `Elements with ZooKeeper nodes in this file: ${ensembles.join(", ")}.`
-        : "No element of this file holds ZooKeeper nodes: set the consumer's configPath to the file in <include_from> or config.d that does.",
+        : "No element of this file holds ZooKeeper nodes: put the element back, and run the same command again.",
   });
 }
 
@@ -91,14 +91,14 @@ export function elementNotFoundError(element: string, ensembles: readonly string
 export function duplicateElementError(element: string, lines: readonly number[]): EditError {
   return new EditError("element-found-twice", {
     message: `<${element}> occurs more than once, on lines ${lines.join(" and ")}.`,
-    fix: "Remove the one that is not used, or set the consumer's element to the full path of the right one, as in auxiliary_zookeepers/zookeeper2.",
+    fix: "Remove the one that is not used.",
   });
 }
 
 export function noNodesError(element: string, line: number): EditError {
   return new EditError("element-without-nodes", {
     message: `<${element}> on line ${line} has no <node>, so it names no ZooKeeper server that could be replaced.`,
-    fix: "Check that this is the configuration file that ClickHouse uses, and correct the path if it is not.",
+    fix: "Put its nodes back, and run the same command again.",
   });
 }
 
@@ -112,7 +112,7 @@ export function nodesElsewhereError(
     message: `<${element}> on line ${line} takes its nodes from another place, with ${name}="${value}".`,
     fix:
       name === "incl"
-        ? `In the ClickHouse consumer, set configPath to the file of <include_from> (default /etc/metrika.xml), and element to "${value}".`
+        ? `Write the nodes either here or in <${value}> of the <include_from> file (default /etc/metrika.xml), but not in both.`
         : "Only ZooKeeper servers that are written in the file can be edited. Replace that attribute with the values themselves, or change the servers by hand at the place that it names.",
   });
 }

@@ -14,8 +14,8 @@ const entry = join(__dirname, "../../components/index.ts");
 const USER_PROGRAM = `import { ZkDataMigration, ZooKeeperMigration } from "./index";
   import { output } from "@pulumi/pulumi";
   declare const target: any, hosts: import("./index").Hosts;
-  new ZkDataMigration("a", { target, consumers: { a: { kind: "clickhouse", hosts, $configPath: "/a" } } });
-  new ZooKeeperMigration("b", { target, consumers: { b: { kind: "clickhouse", hosts, $configPath: "/b" } } });
+  new ZkDataMigration("a", { target, consumers: { a: { kind: "clickhouse", hosts, $restart: "true" } } });
+  new ZooKeeperMigration("b", { target, consumers: { b: { kind: "clickhouse", hosts, $restart: "true" } } });
   new ZkDataMigration("output", { target, consumers: { a: output({ kind: "clickhouse" as const, hosts }) } });
   new ZkDataMigration("c", { target, consumers: { c: { kind: "clickhouse" } } });`;
 const userFile = join(__dirname, "../../components/user-program.ts");
@@ -94,7 +94,7 @@ test.each([USER_PROGRAM.indexOf("$"), USER_PROGRAM.lastIndexOf("$")])(
     const { documentation } = editor.getQuickInfoAtPosition(userFile, position + 2) ?? {};
     const { fields } = model.getType("ClickHouse");
     expect(ts.displayPartsToString(documentation)).toBe(
-      formatFieldDescription(fields.find(({ key }) => key === "configPath")!),
+      formatFieldDescription(fields.find(({ key }) => key === "restart")!),
     );
     const offered = editor.getCompletionsAtPosition(userFile, position, {})?.entries.map(({ name }) => name);
     expect(offered).toContain("writers");

@@ -95,7 +95,6 @@ export function buildStackConfig(inventory: Inventory, options: StackOptions = {
     },
     target: {
       hosts: selectHostsByRole("new-zookeeper"),
-      version: inventory.distribution.version,
       distribution: { path: inventory.distribution.path, sha512: inventory.distribution.sha512 },
       jvm: { initialHeap: "256m", maxHeap: "768m", flags: layout.getLabJvmFlags("target") },
       ...(HAS_SINGLE_ID && { runAs: "root" }),

@@ -5,7 +5,6 @@
  */
 import { EditError } from "../../editors/errors";
 import { defineProblem, Refusal, type Problem } from "../../engine/errors";
-import type { ClickHouseArgs } from "./args";
 import { formatNodes, toServerAddresses, writeNodes, type ConfigLocation, type Node } from "./config-file";
 import type { Configuration, ParsedFile } from "./configuration";
 import { toElementPath, toEnsembleName } from "./loaded-config";
@@ -39,7 +38,7 @@ export function nodesNotFoundProblem(
         "the file with the ZooKeeper nodes cannot be found. " +
         `ClickHouse does not report its configuration, and there is no server of the ${side} in ` +
         `${files.map(({ path }) => path).join(", ")}.`,
-      fix: "Start ClickHouse, or set configPath and element. These settings of the ClickHouse consumer name the file and the XML element that list the ZooKeeper nodes.",
+      fix: "Start ClickHouse, which needs no ZooKeeper to start. Then run the same command again.",
     };
   }
   const used = formatNodes([...loaded.ensembles.values()].flat());
@@ -178,38 +177,6 @@ function findSurplusNodes(loaded: readonly Node[], nodes: readonly Node[]): Node
     if (index >= 0) expected.splice(index, 1);
     return index < 0;
   });
-}
-
-/** `configPath` and `element` must name a location that ClickHouse has loaded and that the migration edits. */
-export function checkDeclaredLocation(
-  { name, configuration: { loaded, edited, files } }: ConfiguredServer,
-  { configPath, element }: ClickHouseArgs,
-  { claimed }: Preflight,
-): Problem[] {
-  if (!loaded || edited.length === 0) return [];
-  const actual = edited.map(({ path, elements }) => `${path} (${elements.join(", ")})`).join(" and ");
-  const toWrongLocationProblems = (path: string, what: string): Problem[] => [
-    {
-      code: "clickhouse-config-path-wrong",
-      where: `${name}:${path}`,
-      message: `${what}; it takes its ZooKeeper nodes from ${actual}.`,
-      fix: "Leave out configPath and element: they are found from the loaded configuration. Both are settings of the ClickHouse consumer.",
-    },
-  ];
-  if (configPath !== undefined && claimed === undefined)
-    return toWrongLocationProblems(configPath, "ClickHouse does not load this file");
-  const matchingFiles = edited.filter(({ path }) => claimed === undefined || path === claimed);
-  const path = configPath ?? edited[0]?.path ?? "";
-  if (matchingFiles.length === 0)
-    return toWrongLocationProblems(path, "ClickHouse loads no server of the source from this file");
-  const matchesElement = (candidate: string) =>
-    element === undefined || `/${candidate}`.endsWith(`/${element}`);
-  if (matchingFiles.some(({ elements }) => elements.some(matchesElement))) return [];
-  const exists = files.some(({ elements }) => [...elements.keys()].some(matchesElement));
-  return toWrongLocationProblems(
-    path,
-    `the element ${element} ${exists ? "names no server of the source there" : "has no nodes"}`,
-  );
 }
 
 function checkNodesWritable(host: string, content: Buffer, place: ConfigLocation): Problem[] {

@@ -6,7 +6,6 @@ import { isRollback, type ConsumerEndpoints } from "../driver";
 import { checkSingleRoot } from "../single-root";
 import type { ClickHouseArgs } from "./args";
 import {
-  checkDeclaredLocation,
   checkFilesEditable,
   checkFilesLoadable,
   checkUsesSource,
@@ -73,7 +72,6 @@ function checkServer(
     healthMatters && preflight
       ? [
           ...checkUsesSource(configured, preflight),
-          ...checkDeclaredLocation(configured, consumer, preflight),
           ...checkCanaryDatabaseExists(name, consumer, preflight),
           ...checkQueryClusterExists(name, consumer, preflight),
         ]

@@ -50,25 +50,24 @@ export interface Configuration {
 
 type ConfigContext = Omit<HostContext<ClickHouseArgs>, "facts">;
 
-/** The defaults of `configPath` and `element`. */
+/** The location that the published procedure edits. */
 const DEFAULT_LOCATION: ConfigLocation = {
   path: "/etc/clickhouse-server/metrika.xml",
   element: "zookeeper-servers",
 };
 
 /**
- * Reads a server's configuration files, and finds the elements to edit. Falls back to the arguments `configPath` and
- * `element` only if the server is down and no locations were recorded.
+ * Reads a server's configuration files, and finds the elements to edit. Falls back to {@link DEFAULT_LOCATION}
+ * only if the server is down and no locations were recorded.
  */
 export async function readConfiguration(context: ConfigContext): Promise<Configuration> {
   const { host } = context;
   const { migration } = context.runtime;
-  const { configPath: path = DEFAULT_LOCATION.path, element = DEFAULT_LOCATION.element } = context.consumer;
   const [asked, recorded] = await Promise.all([
     tryReadLoadedConfig(toClickHouseServer(context)),
     loadConfigLocations(context),
   ]);
-  const known = recorded ?? [{ path, element }];
+  const known = recorded ?? [DEFAULT_LOCATION];
   const files = await readConfigFiles(
     host,
     migration,
@@ -92,7 +91,8 @@ export async function readConfiguration(context: ConfigContext): Promise<Configu
       named.length === 0 || files.some((file) => file.path === location.path && isMissingOrBroken(file)),
   );
   const wereEditedBefore =
-    changed.length > 0 && (recorded ?? (await readOriginal({ host, migration, path })));
+    changed.length > 0 &&
+    (recorded ?? (await readOriginal({ host, migration, path: DEFAULT_LOCATION.path })));
   return {
     ...asked,
     files,

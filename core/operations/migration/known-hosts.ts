@@ -12,7 +12,7 @@ import {
 import { discoverEnsemble } from "../../migration/session/discover";
 import type { Caller } from "../../migration/session/progress";
 import { shortenConnectTimeouts, withRuntime } from "../../migration/session/runtime";
-import type { WrittenEnsemble, WrittenExisting } from "../../zookeeper/config/args";
+import { getVersion, type WrittenEnsemble, type WrittenExisting } from "../../zookeeper/config/args";
 import { completeExistingArgs } from "../../zookeeper/discovery/complete";
 import { buildReadOnlyEnsemble, discoverExistingEnsemble } from "../../zookeeper/observation/discover";
 import { checkQuorumServes } from "../../zookeeper/observation/donor";
@@ -43,7 +43,8 @@ export function checkKnownHosts(hosts: Hosts): Promise<Problem[]> {
 /** Checks the release, and that it can be installed on these members, of which there may be none. */
 export function checkKnownMembers(written: WrittenEnsemble): Promise<Problem[]> {
   return collectProblems(async () => {
-    if (listHostNames(written.hosts).length === 0) return checkLocalArchive(written);
+    if (listHostNames(written.hosts).length === 0)
+      return checkLocalArchive({ ...written, version: getVersion(written) });
     const args = await discoverEnsemble(written);
     return withEnsembleRuntime(args, async (runtime) => {
       const facts = await inspectHosts(runtime, args);

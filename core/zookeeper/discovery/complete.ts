@@ -6,6 +6,7 @@ import { defineProblem, Refusal } from "../../engine/errors";
 import { addressRecordSchema } from "../../host/address-record";
 import {
   DEFAULT_CLIENT_PORT,
+  getVersion,
   getWrittenCommand,
   type EnsembleArgs,
   type ExistingArgs,
@@ -172,9 +173,11 @@ export function completeEnsembleArgs(written: WrittenEnsemble, found: Discovered
     flags: [...flags, ...written.jvm.flags],
   };
   const { installedIds, origin, addressRecord } = found;
-  const versions = { firstVersion: origin?.version ?? written.version, version: written.version };
+  const version = getVersion(written);
+  const versions = { firstVersion: origin?.version ?? version, version };
   return {
     ...own,
+    version,
     tickTime: written.tickTime ?? getTickSetting("tickTime", 2000),
     initLimit: written.initLimit ?? getTickSetting("initLimit", 10),
     syncLimit: written.syncLimit ?? getTickSetting("syncLimit", 5),

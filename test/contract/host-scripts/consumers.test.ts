@@ -1,20 +1,11 @@
 /** The consumers' small scripts and their parsers, run by this machine's shell. */
 import { execFileSync } from "node:child_process";
-import {
-  closeSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  openSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from "node:fs";
+import { closeSync, existsSync, mkdirSync, mkdtempSync, openSync, rmSync, writeFileSync } from "node:fs";
 import { hostname, tmpdir } from "node:os";
 import { join } from "node:path";
 import { findStatusFile } from "../../../core/consumers/clickhouse/identify-cluster";
 import { findMergedConfig } from "../../../core/consumers/clickhouse/loaded-config";
-import { findSameFiles, listFiles } from "../../../core/consumers/clickhouse/observe";
+import { listFiles } from "../../../core/consumers/clickhouse/observe";
 import { findService } from "../../../core/consumers/clickhouse/recognize";
 import { readInstalledVersion } from "../../../core/consumers/clickhouse/version";
 import { readHostNames } from "../../../core/consumers/pegasus/observe";
@@ -25,7 +16,6 @@ import { createShellHost } from "../../unit/shell";
 
 const SCRIPTS = [
   "find-merged-config.sh",
-  "find-same-files.sh",
   "find-service.sh",
   "find-status-file.sh",
   "has-exited.sh",
@@ -70,13 +60,10 @@ describe("ClickHouse", () => {
     expect(await host.query(findMergedConfig, { directory })).toBe(main);
   });
 
-  test("lists regular files, and recognizes a file through a link", async () => {
+  test("lists regular files", async () => {
     const files = [writeTempFile("a.xml"), writeTempFile("b.xml")];
     mkdirSync(join(directory, "c.xml"));
     expect(await host.query(listFiles, { args: [directory, join(directory, "missing")] })).toEqual(files);
-    const path = join(directory, "link");
-    symlinkSync("b.xml", path);
-    expect(await host.query(findSameFiles, { path, args: files })).toEqual([files[1]]);
   });
 
   test("finds the init script and the open status file", async () => {

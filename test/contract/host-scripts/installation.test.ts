@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { inspectInstallation } from "../../../core/zookeeper/steps/install/installation";
 import { createShellHost } from "../../unit/shell";
+import { buildEnsembleArgs } from "../../unit/zookeeper/samples";
 
 const installDir = mkdtempSync(join(tmpdir(), "pulumi-zookeeper-installation-"));
 afterAll(() => rmSync(installDir, { recursive: true }));
@@ -26,7 +27,7 @@ test("lists the ensemble's own releases, and the members of the one that was con
   );
   writeConfig("3.6.4", "zoo.cfg", "dataDir=/other\nserver.1=other:3181:4181\n", 400);
   writeConfig("$(id)", "zoo.cfg", "dataDir=/data\n", 50);
-  const args = { installDir, version: "3.9.4", dataDir: "/data", clientPort: 2181 };
+  const args = buildEnsembleArgs({ installDir, version: "3.9.4", dataDir: "/data" });
   expect(await inspectInstallation(createShellHost("zk1", ["inspect-installation.sh"]), args)).toMatchObject({
     versions: ["3.8.5", "3.9.4"],
     inactiveVersions: ["3.7.1"],

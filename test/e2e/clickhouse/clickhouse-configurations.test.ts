@@ -163,7 +163,6 @@ test("auxiliary ensembles on the source are repointed too, even if hidden, addre
 
   const { failed, output } = await scene.up(
     buildClickHouseMigrationArgs({
-      element: "zookeeper",
       query: { database: "rdb", cluster: "lab_cluster" },
     }),
   );

@@ -6,10 +6,10 @@ import { sendLabFourLetterWord } from "../../lab/old-zookeeper";
 /** The newest release whose jars the lab can fetch. */
 export const NEWEST_VERSION = "3.9.4";
 
-/** Returns the arguments `version` and `distribution`, and assembles the release if it is not cached. */
+/** Returns the argument `distribution`, and assembles the release if it is not cached. */
 export async function getReleaseArgs(version: string): Promise<object> {
   const { target } = await ensureAssets({ targetVersion: version }, () => undefined);
-  return { version, distribution: { path: target.release, sha512: readReleaseSha512(target) } };
+  return { distribution: { path: target.release, sha512: readReleaseSha512(target) } };
 }
 
 /** Returns the argument `hosts` for the named hosts of the lab. */

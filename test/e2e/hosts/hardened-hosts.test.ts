@@ -31,10 +31,9 @@ import { findFilesOnHosts } from "../harness/disks";
 const HOSTILE_TEXT = `a b'c"d;$(touch /pwned)\`touch /pwned\`|&*节点 -n`;
 const DATA = `/srv/data ${HOSTILE_TEXT}`;
 const LOGS = `/srv/logs ${HOSTILE_TEXT}`;
-const CONFIG = `/etc/click ${HOSTILE_TEXT}/metrika ${HOSTILE_TEXT}.xml`;
 
 const directory = mkdtempSync(join(tmpdir(), "injection $(touch pwned) "));
-const tarball = join(directory, `zookeeper ${HOSTILE_TEXT.replaceAll("/", "")}.tar.gz`);
+const tarball = join(directory, `zookeeper-3.7.1 ${HOSTILE_TEXT.replaceAll("/", "")}.tar.gz`);
 
 let scene: Scene;
 beforeAll(async () => {
@@ -55,10 +54,7 @@ beforeAll(async () => {
     await createSymlink(name, ZK_DATA_DIR, DATA);
     await createSymlink(name, ZK_DATA_LOG_DIR, LOGS);
   }
-  for (const { name } of scene.lab.clickhouse) {
-    await scene.runOnHost(name, HIDE_PROGRAMS_SCRIPT, "python3");
-    await createSymlink(name, METRIKA_XML, CONFIG);
-  }
+  for (const { name } of scene.lab.clickhouse) await scene.runOnHost(name, HIDE_PROGRAMS_SCRIPT, "python3");
   copyFileSync(scene.lab.inventory.distribution.path, tarball);
 });
 afterAll(async () => {
@@ -223,7 +219,6 @@ function buildUnprivilegedUserArgs(
     args.consumers = args["lab consumers"] as Arguments["consumers"];
     args["active"] = active;
     args.target["distribution"] = { path: tarball, sha512: scene.lab.inventory.distribution.sha512 };
-    Object.assign(args.consumers["clickhouse"]!, { configPath: CONFIG });
     change?.(args);
     const login = { user: PLAIN_USER, privateKey: readFileSync(getClientKeyFile(PLAIN_USER), "utf8") };
     const proxy = { ...args.target.hosts["zk-new3"]?.connection, ...login };

@@ -5,8 +5,10 @@
  * The new host has its Java only in /etc/profile. The lab's load stands in for the jobs, and the monitoring's files are
  * only written, because this lab has neither Prometheus nor Grafana.
  */
-import { existsSync } from "node:fs";
+import { copyFileSync, existsSync } from "node:fs";
 import { join } from "node:path";
+import { readDocumentedProgram } from "../../documents";
+import { ensureAssets, readReleaseSha512 } from "../../lab/assets";
 import { getLabJvmFlags } from "../../lab/layout";
 import { useExamples, type Example } from "../harness/example";
 import { expectRefusal } from "../harness/expect";
@@ -36,12 +38,11 @@ beforeAll(async () => {
   await runOnHost("ck1", INSTALL_LOGGING_CLIENT);
   const { consumers } = stage.buildConfig({ withLoad: true });
   const { restart, stop, writers } = (consumers as Record<string, Record<string, unknown>>)["clickhouse"]!;
-  const replicas = stage.clickhouse.map(({ name }) => `"${name}"`).join();
   example.program = example.program
     .replace(/writers: \{\n.*?\n *\},\n/s, "")
     .replace(/const PROVISION_DASHBOARD.*?\n\);\n/s, "");
   example.edit({
-    'hosts("ck1", "ck2"),': `hosts(${replicas}), ...${JSON.stringify({ restart, stop, writers })},`,
+    'hosts("ck1", "ck2"),': `hosts(${formatReplicas()}), ...${JSON.stringify({ restart, stop, writers })},`,
     "-Xms4096m -Xmx5120m": `-Xms256m -Xmx768m ${getLabJvmFlags("target").join(" ")}`,
     "warehouse.orders realtime.events": "lab.events",
     ', host: hosts("prometheus")': "",
@@ -50,9 +51,39 @@ beforeAll(async () => {
   await stage.startLoad();
 });
 
+function formatReplicas(): string {
+  return stage.clickhouse.map(({ name }) => `"${name}"`).join();
+}
+
 async function findMigrationUrn(): Promise<string> {
   return /urn:[^"]*:ZkDataMigration::[^"]*/.exec(await example.shell.runOrThrow("pulumi stack export"))![0];
 }
+
+test("the README's program passes its preview with the archive that it names", async () => {
+  example.program = readDocumentedProgram("README.md");
+  const [, archive = "", targetVersion] = /path: "(apache-zookeeper-(.*?)-bin\.tar\.gz)"/.exec(
+    example.program,
+  )!;
+  const { target } = await ensureAssets({ targetVersion }, () => undefined);
+  copyFileSync(target.release, join(example.directory, archive));
+  // The lab has one small host for each ensemble, and no systemd from which the commands could be derived.
+  const { source, consumers } = stage.buildConfig();
+  const { start, stop } = source as Record<string, unknown>;
+  const clickhouse = (consumers as Record<string, Record<string, unknown>>)["clickhouse"]!;
+  example.edit({
+    '"…"': `"${readReleaseSha512(target)}"`,
+    '"zk-new1", "zk-new2", "zk-new3"),': '"zk-new1"), jvm: { initialHeap: "256m", maxHeap: "768m" },',
+    '"zk-old1", "zk-old2", "zk-old3")': `"zk-old1"), ...${JSON.stringify({ start, stop })}`,
+    '"ck1", "ck2")': `${formatReplicas()}), ...${JSON.stringify({ restart: clickhouse["restart"], stop: clickhouse["stop"] })}`,
+  });
+  try {
+    const preview = await example.succeed("preview");
+    expect(preview).toMatch(/PREVIEW +checks passed/);
+    expect(preview).toContain(targetVersion);
+  } finally {
+    example.program = original;
+  }
+});
 
 test("the preview passes, says how long a rollback takes, and the target inherits the source's settings", async () => {
   const preview = await example.preview();

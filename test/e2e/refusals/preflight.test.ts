@@ -289,16 +289,6 @@ describe("ClickHouse", () => {
     expect(output).toContain("clickhousePassword");
     expect(extractErrorCodes(output)).toContain("clickhouse-user-refused");
   });
-
-  test("an element that is not in the file is refused", async () => {
-    const output = await getMigrationPreviewProblems(
-      createClickHouseConsumerAdder((consumer) => {
-        consumer["element"] = "zookeeper-server";
-      }),
-    );
-    expect(output).toMatch(new RegExp(`ck1:${METRIKA}: .*zookeeper-server\\b`));
-    expect(output).toContain("zookeeper-servers");
-  });
 });
 
 describe("the release", () => {
@@ -315,10 +305,10 @@ describe("the release", () => {
   });
 
   test("a wrong SHA-512 of a downloaded file is refused before anything is installed", async () => {
-    const { path, sha512 } = scene.lab.inventory.distribution;
+    const { path, sha512, version } = scene.lab.inventory.distribution;
     await withDownloadServer(path, async (url) => {
-      const args = scene.buildTargetArgs(
-        (target) => (target["distribution"] = { url, sha512: WRONG_SHA512 }),
+      const args = scene.buildTargetArgs((target) =>
+        Object.assign(target, { version, distribution: { url, sha512: WRONG_SHA512 } }),
       );
       const { failed } = await captureRun((log) => ensureEnsemble(args, { log }));
       expect(failed).toContain(`zk-new1: ${url}: found SHA-512 ${sha512}; expected SHA-512 ${WRONG_SHA512}`);

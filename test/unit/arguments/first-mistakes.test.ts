@@ -116,7 +116,7 @@ const MISTAKES: readonly [string, unknown, string][] = [
   ],
   [
     "a checksum with the file's name",
-    buildMigrationWithTarget({ distribution: { path: "/srv/a", sha512: `${SHA512}  a` } }),
+    buildMigrationWithTarget({ distribution: { path: "/srv/a-3.7.1", sha512: `${SHA512}  a` } }),
     "target.distribution.sha512: found a text of 131 characters; expected 128 hexadecimal digits (SHA-512). Correct target.distribution.sha512. [argument-invalid]",
   ],
   [
@@ -127,7 +127,7 @@ const MISTAKES: readonly [string, unknown, string][] = [
   [
     "a version without quotes",
     buildMigrationWithTarget({ version: 3.7 }),
-    "target.version: found the number 3.7; expected text: the release of ZooKeeper to install; changing it upgrades the servers one at a time. Put it in quotes. [argument-invalid]",
+    "target.version: found the number 3.7; expected text: the release of ZooKeeper to install (by default, the one in the archive's file name); changing it upgrades the servers one at a time. Put it in quotes. [argument-invalid]",
   ],
   [
     "a port out of range",
@@ -181,8 +181,8 @@ const MISTAKES: readonly [string, unknown, string][] = [
   ],
   [
     "an argument in small letters",
-    buildMigrationWithConsumer({ configpath: "/etc/metrika.xml" }),
-    "consumers.clickhouse.configpath: this argument does not exist. The arguments here are kind, name, hosts, secure, after, configPath, element, restart, stop, pauseMode, query, canary, writers. Did you mean configPath? [argument-unknown]",
+    buildMigrationWithConsumer({ pausemode: "stopped" }),
+    "consumers.clickhouse.pausemode: this argument does not exist. The arguments here are kind, name, hosts, secure, after, restart, stop, pauseMode, query, canary, writers. Did you mean pauseMode? [argument-unknown]",
   ],
   [
     "a command without a list",

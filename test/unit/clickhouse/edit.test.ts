@@ -122,7 +122,7 @@ describe("several ensembles", () => {
   test("a stopped server is edited at the locations that the preflight recorded", async () => {
     const { server, read, run } = createEditFixture({ [FILE]: BEFORE });
     server.running = false;
-    await expect(run(EDIT)).rejects.toThrow("Start ClickHouse, or set configPath and element.");
+    await expect(run(EDIT)).rejects.toThrow("Start ClickHouse");
     server.running = true;
     await run(tryEditStep(MIGRATION, { name: "ck1" }, "first"));
     server.running = false;

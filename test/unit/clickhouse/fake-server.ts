@@ -2,7 +2,7 @@
 import { Duplex } from "node:stream";
 import { clickhouseSchema, type ClickHouseArgs } from "../../../core/consumers/clickhouse/args";
 import { findMergedConfig } from "../../../core/consumers/clickhouse/loaded-config";
-import { findSameFiles, listFiles } from "../../../core/consumers/clickhouse/observe";
+import { listFiles } from "../../../core/consumers/clickhouse/observe";
 import { findService } from "../../../core/consumers/clickhouse/recognize";
 import { readInstalledVersion } from "../../../core/consumers/clickhouse/version";
 import { DialFailed } from "../../../core/host/contract";
@@ -108,8 +108,7 @@ export function fakeClickHouse(
     .on(findSupervisorScript, () => ({}))
     .on(findService, () => undefined)
     .on(findMergedConfig, () => undefined)
-    .on(listFiles, () => [])
-    .on(findSameFiles, () => []);
+    .on(listFiles, () => []);
   return server;
 }
 

@@ -62,11 +62,10 @@ test.each<[string, Case, string[]]>([
     [`${METRIKA} zookeeper-servers`],
   ],
   [
-    "an auxiliary ensemble on the source, although only the main one is claimed",
+    "an auxiliary ensemble on the source beside the main one",
     {
       loaded: MAIN_XML + buildAuxiliaryXml("10.0.0.11"),
       files: { [FILE]: buildConfigXml(MAIN_XML), [OTHER]: buildConfigXml(buildAuxiliaryXml("10.0.0.11")) },
-      args: { configPath: FILE, element: "zookeeper" },
     },
     [`${FILE} zookeeper`, `${OTHER} auxiliary_zookeepers/second`],
   ],
@@ -103,16 +102,6 @@ test.each<[string, Case, string[]]>([
 const FROM_ENV = '<zookeeper><node><host from_env="ZK"/></node></zookeeper>';
 
 test.each<[string, Case, string]>([
-  [
-    "a configPath that is not loaded",
-    { args: { configPath: METRIKA } },
-    `ck1:${METRIKA}: ClickHouse does not load this file; it takes its ZooKeeper nodes from ${FILE} (zookeeper)`,
-  ],
-  [
-    "an element that is not there",
-    { args: { element: "zookeeper-servers" } },
-    "the element zookeeper-servers has no nodes",
-  ],
   [
     "no merged configuration",
     { loaded: undefined },

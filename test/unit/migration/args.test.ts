@@ -2,9 +2,13 @@
 import { listHostNames } from "../../../core/arguments/hosts";
 import { formatProblem } from "../../../core/engine/errors";
 import { readArguments } from "../../../core/arguments/read";
+import { UNKNOWN_VALUE, validateKnownValues } from "../../../core/arguments/unknown-values";
 import { mergeHostMaps, getMigrationId } from "../../../core/migration/state/args";
 import { migrationSchema } from "../../../core/migration/state/schema";
 import { ensembleSchema, assignServerIds } from "../../../core/zookeeper/config/args";
+import { RECOMMENDED_VERSION } from "../../../core/zookeeper/config/releases";
+import { replaceOperatorSettings } from "../../../providers/lifecycle/operator-settings";
+import { readDocumentedProgram } from "../../documents";
 import {
   buildEnsembleArgs,
   buildEnsembleInput,
@@ -58,7 +62,7 @@ test.each([
   [{ jvm: { maxHeap: "5 GB" } }, /^jvm\.maxHeap: .*a size such as 4096m/],
   [{ version: "3.7" }, /^version: .*a release such as 3\.7\.1/],
   [{ distribution: { sha512: "ab".repeat(64) } }, /^distribution: neither url nor path/],
-  [{ distribution: { path: "/x", sha512: "abc" } }, /^distribution\.sha512: .*128 hexadecimal digits/],
+  [{ distribution: { path: "/x-3.7.1", sha512: "abc" } }, /^distribution\.sha512: .*128 hexadecimal digits/],
   [{ myIds: { "zk-new1": 2, "zk-new2": 2 } }, /^myIds: both zk-new1 and zk-new2 have the id 2/],
   [{ myIds: { zk9: 9 } }, /^myIds\.zk9: there is no host of that name/],
   [{ hosts: {} }, /^hosts: .*at least one host/],
@@ -70,6 +74,47 @@ test.each([
   expect(listArgumentProblems({ ...buildEnsembleInput(), ...change })).toEqual([
     expect.stringMatching(message),
   ]);
+});
+
+describe("the version", () => {
+  const sha512 = "ab".repeat(64);
+
+  test.each([
+    [{ path: "/srv/1.2.3/apache-zookeeper-3.9.5-bin.tar.gz" }, "3.9.5"],
+    [{ url: "https://192.0.2.1/apache-zookeeper-3.8.6-bin.tar.gz?path=/1.2.3" }, "3.8.6"],
+  ])("is taken from the file name of %j", (archive, version) => {
+    expect(buildEnsembleArgs({ distribution: { ...archive, sha512 } }).version).toBe(version);
+  });
+
+  test.each([
+    { path: "/srv/3.9.5/zookeeper.tar.gz" },
+    { url: "https://192.0.2.1" },
+    { url: "https://example.com/download?release=3.9.5" },
+  ])("is required beside %j", (archive) => {
+    const distribution = { ...archive, sha512 };
+    expect(listArgumentProblems(buildEnsembleInput({ distribution }))).toEqual([
+      expect.stringMatching(/^version: this is not set.* Set version to .*\[version-unknown\]$/),
+    ]);
+    expect(buildEnsembleArgs({ distribution, version: "3.9.4" }).version).toBe("3.9.4");
+  });
+
+  test("is not required beside an archive that another resource has yet to provide", () => {
+    const input = buildEnsembleInput({ distribution: { path: UNKNOWN_VALUE, sha512 } });
+    expect(validateKnownValues(ensembleSchema, input)).toEqual([]);
+  });
+
+  test("of a stored ensemble does not change with the current operator's archive", () => {
+    const buildInput = (path: string) => buildEnsembleInput({ distribution: { path, sha512 } });
+    const stored = buildInput("/alice/zookeeper-3.7.1.tar.gz");
+    const sameRelease = buildInput("/bob/zookeeper-3.7.1.tar.gz");
+    expect(replaceOperatorSettings(stored, sameRelease)).toEqual(sameRelease);
+    expect(replaceOperatorSettings(stored, buildInput("/bob/zookeeper-3.9.5.tar.gz"))).toEqual(stored);
+  });
+
+  test("in the README's program is the recommended one", () => {
+    const [, path = ""] = /distribution: \{ path: "(.*?)"/.exec(readDocumentedProgram("README.md")) ?? [];
+    expect(buildEnsembleArgs({ distribution: { path, sha512 } }).version).toBe(RECOMMENDED_VERSION);
+  });
 });
 
 test("a state with a directory inside the release directory can still be read, so that it can be destroyed", () => {

@@ -62,12 +62,10 @@ test.each<[string, Change]>([
   expect(getChoicesFingerprint(args(change), BACK)).not.toBe(getChoicesFingerprint(args(), BACK));
 });
 
-test("a repointing is replanned after a change of its file or its verify commands", () => {
+test("a repointing is replanned after a change of its pause mode or its verify commands", () => {
   const before = getChoicesFingerprint(args(), REPOINT);
   expect(getChoicesFingerprint(args({ consumer: { restart: "other" } }), REPOINT)).toBe(before);
-  expect(getChoicesFingerprint(args({ consumer: { configPath: "/etc/other.xml" } }), REPOINT)).not.toBe(
-    before,
-  );
+  expect(getChoicesFingerprint(args({ consumer: { pauseMode: "readOnly" } }), REPOINT)).not.toBe(before);
   expect(getChoicesFingerprint(args({ migration: { verify: { ck: ["true"] } } }), REPOINT)).not.toBe(before);
 });
 

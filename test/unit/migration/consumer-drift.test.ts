@@ -14,7 +14,7 @@ const migration = parseMigration({
   source: EXISTING_ENSEMBLE,
   target: buildEnsembleInput(),
   consumers: {
-    ck: { kind: "clickhouse", hosts: buildHostArgs(["ck1", "ck2"], "10.0.0.31"), configPath: PATH },
+    ck: { kind: "clickhouse", hosts: buildHostArgs(["ck1", "ck2"], "10.0.0.31") },
   },
 });
 

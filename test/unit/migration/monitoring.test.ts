@@ -14,7 +14,7 @@ const migration = {
   },
   target: {
     hosts: { new1: { connection: { ...connection, host: "10.0.0.2" } } },
-    distribution: { path: "/zookeeper.tar.gz", sha512: "0".repeat(128) },
+    distribution: { path: "/zookeeper-3.7.1.tar.gz", sha512: "0".repeat(128) },
   },
   onCall: [{ name: "Li Wei", contact: "+86 10 5555 0100" }],
 };

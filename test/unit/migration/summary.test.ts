@@ -157,10 +157,11 @@ function summarizePlanWithConsumer(consumer: object) {
 }
 
 test("the preview shows commands and paths in full", () => {
-  const [restart, configPath] = ["ck-ctl restart --roles server, keeper", "/etc/a, b edit c.xml"];
-  const summary = summarizePlanWithConsumer({ ...consumers.stats, restart, configPath });
-  expect(summary.get("Applied by")).toContain(restart);
-  expect(summary.get("Edits")).toContain(configPath);
+  const [restart, path] = ["ck-ctl restart --roles server, keeper", "/etc/a, b edit c.xml"];
+  expect(summarizePlanWithConsumer({ ...consumers.stats, restart }).get("Applied by")).toContain(restart);
+  const generic = { kind: "generic", hosts: consumers.stats.hosts, restart, stop: "stop", health: "true" };
+  const summary = summarizePlanWithConsumer({ ...generic, files: [{ path, key: "zk" }] });
+  expect(summary.get("Edits")).toContain(path);
 });
 
 test("the preview shows the start command of Pegasus's meta servers, whatever it begins with", () => {

@@ -59,7 +59,7 @@ test.each(["default", "forwarding=false"])(
 
 test("no ensemble is installed in the place of a source to which a rollback would return", async () => {
   const { cluster } = (await open("forwarding=false; up active=target")).driver;
-  const distribution = { url: "https://example.com/zookeeper.tar.gz", sha512: SHA512 };
+  const distribution = { url: "https://example.com/zookeeper-3.7.1.tar.gz", sha512: SHA512 };
   const { problems } = await runInVirtualTime(cluster, undefined, () =>
     reviewEnsemble(buildEnsembleArgs({ hosts: OLD_HOSTS, distribution })),
   );

@@ -23,7 +23,7 @@ function buildEnsembleInputsForOperator(operator: string, change: object = {}) {
   const { distribution } = buildEnsembleInput();
   return {
     hosts: Object.fromEntries(hosts),
-    distribution: { ...distribution, path: `/home/${operator}/zookeeper.tar.gz` },
+    distribution: { ...distribution, path: `/home/${operator}/zookeeper-3.7.1.tar.gz` },
     ...change,
   };
 }

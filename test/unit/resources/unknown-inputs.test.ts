@@ -32,7 +32,7 @@ jest.mock("../../../core/migration/preflight/hosts/try-hosts", () => ({
 }));
 jest.mock("node:timers/promises", () => ({ setTimeout: async () => undefined }));
 
-const distribution = { url: "https://example.com/zookeeper.tar.gz", sha512: SHA512 };
+const distribution = { url: "https://example.com/zookeeper-3.7.1.tar.gz", sha512: SHA512 };
 const buildTarget = (connection: object = {}) => ({
   hosts: { "zk-new1": { connection: { host: UNKNOWN_VALUE, ...connection } } },
   distribution,
@@ -63,7 +63,10 @@ test("an ensemble on new machines passes, with an unknown plan and a list of wha
 
 test.each([
   ["distribution.sha512", { ...buildTarget(), distribution: { ...distribution, sha512: "wrong" } }],
-  ["[release-file-invalid]", { ...buildTarget(), distribution: { path: "/no/such/file", sha512: SHA512 } }],
+  [
+    "[release-file-invalid]",
+    { ...buildTarget(), distribution: { path: "/no/such/zookeeper-3.7.1.tar.gz", sha512: SHA512 } },
+  ],
   ["[host-key-invalid]", buildTarget({ hostKey: `ssh-ed25519 ${"A".repeat(68)}` })],
   ["Did you mean clientPort", { ...buildTarget(), clientPorts: UNKNOWN_VALUE }],
 ])("a mistake beside an unknown value is refused: %s", async (text, news) => {

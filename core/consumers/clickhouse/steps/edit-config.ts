@@ -56,6 +56,6 @@ export function addDisplayedConfigPaths(subject: Subject, { configuration }: Rep
   return { ...subject, shown: configuration?.edited.map(({ path }) => path).join(", ") || undefined };
 }
 
-export function formatFiles({ configPath }: ClickHouseArgs): string {
-  return configPath ?? "the ZooKeeper configuration";
+export function formatFiles(): string {
+  return "the ZooKeeper configuration";
 }

@@ -27,7 +27,7 @@ export const tryEdit = defineClickHouseStep({
   role: "check",
   preview: { name: "a trial write of the consumers' files", runs: "never" },
   params: z.object({}),
-  describe: ({ consumer, shown = formatFiles(consumer) }) => ({
+  describe: ({ shown = formatFiles() }) => ({
     action: `rewrite ${shown} unchanged, to test write access`,
   }),
   observe: createAlwaysApplyObserver("it was written", "not tried yet"),

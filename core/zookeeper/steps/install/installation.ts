@@ -8,7 +8,7 @@ import { valid } from "semver";
 import type { Host } from "../../../host/contract";
 import { defineScript } from "../../../host/script";
 import { getMigrationDirectory } from "../../../journal/state-directory";
-import { getEnsembleId, type WrittenEnsemble } from "../../config/args";
+import { getEnsembleId, getVersion, type WrittenEnsemble } from "../../config/args";
 import { UNIT_PATH } from "../../config/config-files";
 import { parseMembers } from "../../config/members";
 
@@ -59,13 +59,13 @@ export const inspectInstallationScript = defineScript<{
 
 export function inspectInstallation(
   host: Host,
-  args: Pick<WrittenEnsemble, "installDir" | "version" | "dataDir" | "clientPort">,
+  args: Pick<WrittenEnsemble, "installDir" | "version" | "distribution" | "dataDir" | "clientPort">,
 ): Promise<HostInstallation> {
-  const { installDir, version, dataDir } = args;
+  const { installDir, dataDir } = args;
   const stateDir = getMigrationDirectory(getEnsembleId(args));
   return host.query(inspectInstallationScript, {
     installDir,
-    version,
+    version: getVersion(args),
     dataDir,
     unitPath: UNIT_PATH,
     stateDir,
