@@ -7,7 +7,7 @@ import { createLoginCompleter } from "../core/configuration/portable-connections
 import { runsPackagedProgram } from "../core/configuration/project";
 import { MigrationError } from "../core/engine/errors";
 import { printHostKeys, type NamedConnection } from "../stacks/host-keys";
-import { queryPulumi } from "./query-pulumi";
+import { queryConfiguration } from "./query-pulumi";
 import { loadStackInputs } from "./stack-state";
 
 /**
@@ -27,7 +27,7 @@ function selectConnections(stack: string | undefined, hosts: readonly string[]):
     const resolver = new ConnectionResolver(createSshConfigLookup(), {});
     return hosts.map((host) => ({ where: host, connection: resolver.complete(host, { host }) }));
   }
-  if (runsPackagedProgram()) return readConfiguration(readConfigTexts(stack)).connections;
+  if (runsPackagedProgram()) return readConfiguration(queryConfiguration(stack)).connections;
   const addLogins = createLoginCompleter();
   const stored = loadStackInputs(stack).flatMap((inputs) => listConnections(addLogins(inputs, {}), []));
   if (stored.length > 0) return stored;
@@ -35,16 +35,6 @@ function selectConnections(stack: string | undefined, hosts: readonly string[]):
     "stack-without-hosts",
     "the stack's state has no hosts. With your own Pulumi program, it has them only after pulumi up. " +
       "Name them instead: pulumi-zookeeper host-keys HOST…",
-  );
-}
-
-function readConfigTexts(stack: string | undefined): Record<string, string> {
-  const config = JSON.parse(queryPulumi(["config", "--json", "--show-secrets"], stack)) as Record<
-    string,
-    { readonly value: string }
-  >;
-  return Object.fromEntries(
-    Object.entries(config).map(([key, { value }]) => [key.replace(/^.*:/, ""), value]),
   );
 }
 

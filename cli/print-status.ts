@@ -1,7 +1,7 @@
 /** Implements `pulumi-zookeeper status`, which checks the ensembles and consumers after a move, or a managed ensemble. */
 import { getErrorText, MigrationError } from "../core/engine/errors";
 import type { ActiveSide } from "../core/engine/operation";
-import { advise, UP } from "../core/engine/remedy";
+import { readUpdateMark } from "../core/migration/review/report-files";
 import { closeConnectionPool } from "../core/migration/session/runtime";
 import { observeEnsembleOperation, observeEnsembleStatus } from "../core/operations/ensemble/ensemble-status";
 import {
@@ -9,15 +9,17 @@ import {
   formatRunningRows,
   formatStatusRows,
   observeStatus,
+  observeWithoutJournal,
   toRunningStatus,
   type MigrationStatus,
 } from "../core/operations/migration/migration-status";
+import { observeTargetStatus } from "../core/operations/migration/target-status";
 import type { Row } from "../core/report/model";
 import { formatFacts } from "../core/report/plan-text";
-import { createFinding, type Level } from "../core/zookeeper/observation/verify-serving";
+import type { Level } from "../core/zookeeper/observation/verify-serving";
 import { findEngineProcess } from "../providers/process/engine-process";
 import { wrapLines } from "../providers/process/wrap";
-import { loadStackSubject, type StackSelection } from "./stack-state";
+import { loadStackSubject, type StackSelection, type StackSubject } from "./stack-state";
 
 /** The exit codes that Nagios and Icinga expect from a check. */
 const EXIT_CODES: Readonly<Record<Level, number>> = { ok: 0, warning: 1, critical: 2, unknown: 3 };
@@ -35,17 +37,16 @@ export async function printStatus({ json, ...flags }: StatusFlags): Promise<numb
   return EXIT_CODES[status.level];
 }
 
-function formatStatus(status: StatusResult): string {
+export function formatStatus(status: StatusResult): string {
   const { level, running } = status;
-  const text = formatFacts(
-    running
-      ? [...formatRunningRows(running), ...formatStatusRows(status)]
-      : [
-          [level.toUpperCase(), formatHeadline(status)],
-          ...formatStatusRows(status),
-          ...formatStackFileMismatch(status),
-        ],
-  );
+  const text = formatFacts([
+    [running ? "RUNNING" : level.toUpperCase(), formatHeadline(status)],
+    ...(running ? formatRunningRows(running) : []),
+    ...formatStatusRows(status),
+    ...(running
+      ? []
+      : [...(status.isRecorded === false ? [UNRECORDED_NOTE] : []), ...formatStackFileMismatch(status)]),
+  ]);
   return process.stdout.columns ? wrapLines(text, process.stdout.columns) : text;
 }
 
@@ -53,18 +54,34 @@ type StatusResult = Omit<MigrationStatus, "active" | "finalized"> &
   Partial<MigrationStatus> & {
     /** The value of `active` in this checkout's stack file. Absent in a user's own program. */
     readonly configured?: ActiveSide;
+    /** Whether Pulumi's state has the migration. Absent if no migration is known. */
+    readonly isRecorded?: boolean;
+    /** Set if the stack has only an ensemble, which `serving` calls the target. */
+    readonly standsAlone?: true;
   };
 
-const MIGRATION_UNKNOWN = createFinding(
-  "unknown",
-  "the source and the consumers were not checked, because Pulumi's state does not have the migration.",
-  advise`Run ${UP}.`,
-);
+const UNRECORDED_NOTE: Row = [
+  "Note",
+  "no pulumi up has recorded this migration, so its hosts were taken from the stack file",
+];
 
-function formatHeadline({ active, finalized, ensemble, findings }: StatusResult): string {
-  if (active) return `the ${active} is active${finalized ? ", finalized" : ""}`;
-  if (!ensemble) return "nothing could be checked";
-  return findings.includes(MIGRATION_UNKNOWN) ? "only the target was checked" : "the ensemble stands alone";
+function formatHeadline({ serving, active, finalized, standsAlone, running }: StatusResult): string {
+  const only = standsAlone ? "the ensemble" : "the target";
+  const isOnlyOne = standsAlone === true || finalized === true;
+  const suffix = finalized ? "; the migration is finalized" : "";
+  if (running && !running.serving && (isOnlyOne || active)) {
+    const state = running.writesPausedSeconds === undefined ? "it is being changed" : "writes are paused";
+    return `${isOnlyOne ? only : `the ${active}`} has the data; ${state}`;
+  }
+  return (
+    {
+      source: "the source serves",
+      target: `${only} serves`,
+      both: "BOTH ensembles serve",
+      neither: isOnlyOne ? `${only} does not serve` : "NEITHER ensemble serves the data",
+      unknown: `it is unknown ${isOnlyOne ? `whether ${only}` : "which ensemble"} serves`,
+    }[serving] + suffix
+  );
 }
 
 /** Warns if the stack file names the inactive side. The exit code is unaffected, because the hosts may be healthy. */
@@ -81,35 +98,55 @@ function formatStackFileMismatch({
 }
 
 export async function queryStatus({ rollback, ...selection }: StatusFlags): Promise<StatusResult> {
+  let subject: StackSubject | undefined;
   try {
-    const subject = await loadStackSubject(selection);
-    const options = { isPulumiProcess: (pid: number) => findEngineProcess(pid) !== undefined };
-    if ("migration" in subject)
-      return {
-        ...(await observeStatus(subject.migration, { ...options, checksRollback: rollback })),
-        configured: subject.configured,
-      };
-    const { lacksMigration } = subject;
-    const running = await observeEnsembleOperation(subject.ensemble, {
-      ...options,
-      isTarget: lacksMigration,
-    });
-    if (running) return toRunningStatus(running);
-    const {
-      ensemble,
-      keptCopies,
-      findings: observed,
-    } = await observeEnsembleStatus(subject.ensemble, {
-      isTarget: lacksMigration,
-    });
-    const findings = lacksMigration ? [...observed, MIGRATION_UNKNOWN] : observed;
-    return { level: findWorstLevel(findings), servers: {}, ensemble, keptCopies, findings };
+    subject = await loadStackSubject(selection);
+    return await observeSubject(subject, rollback);
   } catch (error) {
     // A bug is reported as unknown too. Node would exit with 1, which monitoring takes for a mere warning.
     if (!(error instanceof MigrationError)) console.error(error);
     const text = error instanceof MigrationError ? error.message : `internal error: ${getErrorText(error)}`;
-    return { level: "unknown", servers: {}, findings: [{ level: "unknown", text }] };
+    const seen =
+      subject && "migration" in subject
+        ? await observeWithoutJournal(subject.migration).catch(() => undefined)
+        : undefined;
+    return {
+      level: "unknown",
+      serving: "unknown",
+      servers: {},
+      ...seen,
+      isRecorded: subject && "migration" in subject ? subject.isRecorded : undefined,
+      findings: [{ level: "unknown", text }],
+    };
   } finally {
     await closeConnectionPool();
   }
+}
+
+async function observeSubject(subject: StackSubject, checksRollback?: boolean): Promise<StatusResult> {
+  const { stackName } = subject;
+  const options = { isPulumiProcess: (pid: number) => findEngineProcess(pid) !== undefined };
+  if ("migration" in subject) {
+    const { migration, configured, isRecorded } = subject;
+    const readLocalUpdate = () =>
+      stackName === undefined ? undefined : readUpdateMark(stackName, migration.reports);
+    return {
+      ...(await observeStatus(migration, { ...options, readLocalUpdate, checksRollback })),
+      configured,
+      isRecorded,
+    };
+  }
+  if (subject.lacksMigration) return observeTargetStatus(subject.ensemble, subject.source, options);
+  const running = await observeEnsembleOperation(subject.ensemble, options);
+  if (running) return { ...toRunningStatus(running), standsAlone: true };
+  const { serving, ensemble, keptCopies, findings } = await observeEnsembleStatus(subject.ensemble);
+  return {
+    level: findWorstLevel(findings),
+    serving,
+    standsAlone: true,
+    servers: {},
+    ensemble,
+    keptCopies,
+    findings,
+  };
 }

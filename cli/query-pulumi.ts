@@ -18,11 +18,37 @@ export function queryPulumi(command: readonly string[], stack: string | undefine
       `${process.cwd()}: this directory is not in a Pulumi project. Run the command in the directory that has the ` +
         "migration's Pulumi.yaml.",
     );
+  const [, fix = "Correct that, and run the same command again."] =
+    FIXES.find(([cause]) => cause.test(stderr)) ?? [];
   throw new MigrationError(
     "stack-export-failed",
-    `pulumi ${args.join(" ")}: ${stderr.trim()}\nThe stack cannot be read. Check that you are in the project's directory, ` +
-      "are logged in to Pulumi, and have selected a stack or named it with --stack.",
+    `pulumi ${args.join(" ")}: ${stderr.trim()}\nThe stack cannot be read. ${fix}`,
   );
+}
+
+/** The way out of each of Pulumi's common failures, by the text that its CLI prints. */
+const FIXES: readonly (readonly [RegExp, string])[] = [
+  [/incorrect passphrase/, "Export the stack's own passphrase as PULUMI_CONFIG_PASSPHRASE in this terminal."],
+  [
+    /passphrase must be set/,
+    "This command cannot ask for the stack's passphrase, so export it as PULUMI_CONFIG_PASSPHRASE in this terminal.",
+  ],
+  [/PULUMI_ACCESS_TOKEN must be set/, "Run pulumi login with the backend that holds the stack."],
+  [/no stack selected/, "Name the stack with --stack. pulumi stack ls lists them."],
+  [
+    /no stack named/,
+    "Name one that pulumi stack ls lists. If yours is missing there, run pulumi login with its backend.",
+  ],
+];
+
+/**
+ * Returns the stack's decrypted configuration, by key without the project's name. Maps and lists are JSON.
+ * @throws MigrationError as {@link queryPulumi}
+ */
+export function queryConfiguration(stack: string | undefined): Record<string, string> {
+  const json = queryPulumi(["config", "--json", "--show-secrets"], stack);
+  const entries = Object.entries(JSON.parse(json) as Record<string, { readonly value: string }>);
+  return Object.fromEntries(entries.map(([key, { value }]) => [key.replace(/^.*:/, ""), value]));
 }
 
 /** @throws MigrationError if the CLI is missing, or would have to ask for a login */

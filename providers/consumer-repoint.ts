@@ -99,16 +99,10 @@ export const repointLifecycle: Lifecycle = {
 
   /**
    * Does nothing on the hosts. Pulumi deletes a repointing before its migration. If the consumer were fenced here, its
-   * writes would be paused during the whole preparation of the rollback.
+   * writes would be paused during the whole preparation of the rollback. It prints nothing either, because the migration's
+   * deletion that follows may well change those hosts.
    */
-  async delete(_id, props) {
-    const { consumer, migration } = parseResourceArgs(repointSchema, props);
-    createCaller(getSelfUrn(props)).log(
-      migration.finalized
-        ? "the migration is finalized: no host is touched"
-        : `no host is touched: ${consumer.name} keeps working, and rolls back together with the migration's data`,
-    );
-  },
+  async delete() {},
 };
 
 type WrittenRepoint = z.output<typeof repointSchema>;

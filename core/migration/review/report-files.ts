@@ -1,8 +1,9 @@
 /** Stores reports and plan pages on the operator's machine: each as a page, and as JSON beside it. */
-import { existsSync, statSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { mkdir, rename, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { resolveLocalPath } from "../../host/local-path";
+import { formatProcessIdentity } from "../session/process-state";
 import type { MigrationArgs } from "../state/args";
 
 /**
@@ -49,6 +50,34 @@ export function findPreviewAfter(planPath: string): Date | undefined {
   if (!existsSync(mark)) return undefined;
   const { mtime } = statSync(mark);
   return mtime > statSync(planPath).mtime ? mtime : undefined;
+}
+
+/**
+ * Records this process until it exits, so that `status` sees an update that has yet to take the lock on the hosts.
+ * @param reports the argument as it was written
+ */
+export function markUpdateRunning(stack: string, reports: unknown = "reports"): void {
+  try {
+    const path = getUpdateMarkPath(stack, reports as string);
+    mkdirSync(dirname(path), { recursive: true });
+    writeFileSync(path, formatProcessIdentity());
+    process.once("exit", () => rmSync(path, { force: true }));
+  } catch {
+    // `status` still sees the update once it has the lock.
+  }
+}
+
+/** Returns the identity of the process that {@link markUpdateRunning} has recorded. That process may have been killed. */
+export function readUpdateMark(stack: string, reports: string): string | undefined {
+  try {
+    return readFileSync(getUpdateMarkPath(stack, reports), "utf8");
+  } catch {
+    return undefined;
+  }
+}
+
+function getUpdateMarkPath(stack: string, reports: string): string {
+  return join(resolveReportsDirectory(reports), `.updating-${stack}`);
 }
 
 async function writeAtomically(path: string, content: string): Promise<void> {

@@ -282,7 +282,7 @@ export function formatUpToDateRows(
   takesOver?: string,
 ): Row[] {
   return [
-    ["PREVIEW", `nothing to do: the ${active} is active`],
+    ["PREVIEW", `the migration has nothing to do: the ${active} is active`],
     ...found,
     ...(takesOver === undefined ? [] : [["Takes over", takesOver] as const]),
     ...(finalized ? [] : formatRollbackRows(active)),

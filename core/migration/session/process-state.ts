@@ -1,4 +1,5 @@
 /** What outlasts a session, and lasts as long as the provider's process or the CLI's. */
+import { hostname, userInfo } from "node:os";
 import type { Entry } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
 import { createSerialQueue } from "../../engine/serial-queue";
@@ -74,4 +75,9 @@ const processState = new ProcessState();
 
 export function getProcessState(): ProcessState {
   return processState;
+}
+
+/** Identifies this process in the lock and in the journal. */
+export function formatProcessIdentity(): string {
+  return `${userInfo().username}@${hostname()}, pid ${process.pid}, since ${new Date().toISOString()}`;
 }

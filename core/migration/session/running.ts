@@ -14,7 +14,7 @@ import type { Host } from "../../host/contract";
 import { readLock, type LockState } from "../../journal/lock";
 import { numberSteps } from "../../report/model";
 import { groupRunsByReport } from "../../report/run-groups";
-import { verifyServing } from "../../zookeeper/observation/verify-serving";
+import { verifyServing, type Serving } from "../../zookeeper/observation/verify-serving";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import type { History } from "../state/history";
 import { findWritePauseInJournal } from "./last-line";
@@ -30,8 +30,8 @@ export interface RunningOperation {
   readonly step?: RunningStep;
   /** Absent unless writes are paused. The beginning is by the operator's clock, and the end by this machine's. */
   readonly writesPausedSeconds?: number;
-  /** Whether a quorum is open to clients. Absent if the servers were not asked, because they need not serve now. */
-  readonly isServing?: boolean;
+  /** Absent if the servers were not asked, because they need not serve now. */
+  readonly serving?: Serving;
 }
 
 export interface RunningStep {
@@ -50,12 +50,17 @@ export interface RunningOptions {
    * @default only the lock counts
    */
   readonly isPulumiProcess?: (pid: number) => boolean;
+  /**
+   * Returns the identity of the last `pulumi up` on this machine, which checks the hosts before it takes any lock.
+   * @default only the lock counts
+   */
+  readonly readLocalUpdate?: () => string | undefined;
 }
 
 /** Returns a function that finds the lock's current owner. A host that has failed to answer is not asked again. */
 export function createLockObserver(
   ensembles: readonly (readonly Host[])[],
-  { isPulumiProcess }: RunningOptions,
+  { isPulumiProcess, readLocalUpdate }: RunningOptions,
 ): () => Promise<LockState | undefined> {
   const failed = new Set<Host>();
   const isAlive = ({ owner, isHeld }: LockState) => {
@@ -75,7 +80,13 @@ export function createLockObserver(
       (state) => 2 * live.filter((other) => other?.owner === state?.owner).length >= states.length,
     );
   };
-  return async () => (await Promise.all(ensembles.map(findOwner))).find((owner) => owner !== undefined);
+  return async () => {
+    const lock = (await Promise.all(ensembles.map(findOwner))).find((owner) => owner !== undefined);
+    if (lock && !lock.yields) return lock;
+    const owner = readLocalUpdate?.();
+    const update = owner === undefined ? undefined : { owner, isHeld: false, yields: false };
+    return update && isAlive(update) ? update : lock;
+  };
 }
 
 /**
@@ -124,13 +135,15 @@ export function measureSecondsSince(since: string | undefined, now = new Date())
 export async function observeServing(
   findServingEnsemble: () => Promise<Ensemble | undefined>,
   clientHosts: readonly Host[] = [],
-): Promise<boolean | undefined> {
+): Promise<Serving | undefined> {
+  let verdict: Serving | undefined;
   for (const awaitsElection of [false, true]) {
     const ensemble = await findServingEnsemble();
     if (!ensemble) return undefined;
-    if ((await verifyServing(ensemble, { clientHosts, awaitsElection })).acceptsWrites) return true;
+    verdict = (await verifyServing(ensemble, { clientHosts, awaitsElection })).serving;
+    if (verdict === ensemble.side) break;
   }
-  return false;
+  return verdict;
 }
 
 function findRunningStep(

@@ -1,6 +1,5 @@
 /** Opens the hosts for an operation, and always closes them afterwards. */
 import { isIP } from "node:net";
-import { hostname, userInfo } from "node:os";
 import { hostsSchema } from "../../arguments/hosts";
 import { CommandFailed, gatherOrRefuse, Refusal, UnknownHost } from "../../engine/errors";
 import { runChange } from "../../engine/observation";
@@ -172,11 +171,6 @@ export function bindToLock(runtime: RuntimeContext, lock: Lock, state: SessionSt
     },
   };
   return bound;
-}
-
-/** Identifies this process in the lock and in the journal. */
-export function formatProcessIdentity(): string {
-  return `${userInfo().username}@${hostname()}, pid ${process.pid}, since ${new Date().toISOString()}`;
 }
 
 async function runCommand(runtime: Pick<RuntimeContext, "host">, command: UserCommand): Promise<RunResult> {

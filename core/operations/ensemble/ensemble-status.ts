@@ -1,7 +1,7 @@
 /** `pulumi-zookeeper status` for a managed ensemble, whether it stands alone or its migration is finalized. */
 import { ifObservable, MigrationError } from "../../engine/errors";
 import { reconstructRuns } from "../../engine/journal";
-import type { Operation } from "../../engine/operation";
+import type { ActiveSide, Operation } from "../../engine/operation";
 import { advise, UP } from "../../engine/remedy";
 import { findReachable } from "../../host/reachable";
 import { checkFormerMembersStopped } from "../../migration/preflight/members/former-members";
@@ -26,6 +26,7 @@ import {
   toFinding,
   verifyServing,
   type Finding,
+  type Serving,
 } from "../../zookeeper/observation/verify-serving";
 import { getZxidCounter } from "../../zookeeper/protocol/files/zxid-order";
 import { findHighestZxid, isLeaderMode } from "../../zookeeper/protocol/srvr";
@@ -76,6 +77,9 @@ export function observeEnsembleStatus(
   args: EnsembleArgs,
   { isTarget = false } = {},
 ): Promise<{
+  readonly serving: Serving;
+  /** For a target, the side that should serve. Absent if its journals cannot be read. */
+  readonly expected?: ActiveSide;
   readonly ensemble: EnsembleHealth;
   readonly findings: readonly Finding[];
   readonly keptCopies: readonly KeptCopyOnHost[];
@@ -110,7 +114,7 @@ export function observeEnsembleStatus(
       leftDown ?? (isIdle ? "the migration was undone, and the source is active" : undefined);
     const findings: Finding[] = [
       ...recorded.findings,
-      ...(whyStopped && !recorded.mustServe
+      ...(whyStopped && recorded.side !== "target"
         ? [{ level: "warning", text: `the servers stay stopped: ${whyStopped}` } as const]
         : serving.findings),
       ...drift.map((text): Finding => ({ level: "warning", text: `drift: ${text}` })),
@@ -120,7 +124,14 @@ export function observeEnsembleStatus(
         ? [CONSUMERS_HELD]
         : []),
     ];
-    return { ensemble: health, findings, keptCopies, isLeftDown: leftDown !== undefined };
+    return {
+      serving: serving.serving,
+      expected: recorded.side,
+      ensemble: health,
+      findings,
+      keptCopies,
+      isLeftDown: leftDown !== undefined,
+    };
   });
 }
 
@@ -144,7 +155,7 @@ export function observeEnsembleOperation(
     return {
       ...describeRunningOperation(lock, runs),
       writesPausedSeconds: measureSecondsSince(listRunsSinceRebuild(runs)[0]?.begun),
-      isServing: await observeServing(() => ifObservable(findServingMembers(runtime, args, isTarget))),
+      serving: await observeServing(() => ifObservable(findServingMembers(runtime, args, isTarget))),
     };
   });
 }

@@ -4,6 +4,7 @@
  */
 import type { Loss } from "../../engine/consent";
 import { MigrationError } from "../../engine/errors";
+import type { ActiveSide } from "../../engine/operation";
 import { advise, OR, UP } from "../../engine/remedy";
 import { getMigrationDirectory } from "../../journal/state-directory";
 import {
@@ -27,8 +28,11 @@ import { findEnsembleBaseline, hasMovedDataTo } from "./lost-data";
 
 interface RecordedMigrations {
   readonly findings: readonly Finding[];
-  /** Whether a migration that is not finalized has sent its clients to this ensemble. */
-  readonly mustServe: boolean;
+  /**
+   * `target` if a migration that is not finalized has sent its clients to this ensemble, and otherwise `source`. Absent if
+   * the journals cannot be read.
+   */
+  readonly side?: ActiveSide;
   /** Set if a migration to this ensemble has left its clients on the source. An undo does not restart the servers. */
   readonly isUnused?: boolean;
 }
@@ -48,13 +52,13 @@ export async function verifyRecordedMigrations(
         ...(isTarget ? open.flatMap(describeUnopenedSource) : []),
         ...losses,
       ],
-      mustServe: arrived !== undefined,
+      side: arrived ? "target" : "source",
       isUnused: isTarget && open.length > 0 && open.every(({ history }) => history.isSettledOn("source")),
     };
   } catch (error) {
     if (!(error instanceof MigrationError)) throw error;
     const text = `the journals were not checked: ${error.text}`;
-    return { findings: [{ level: "unknown", text }], mustServe: false };
+    return { findings: [{ level: "unknown", text }] };
   }
 }
 

@@ -6,6 +6,7 @@ import { formatOperation, type ActiveSide } from "../../engine/operation";
 import { formatMegabytes, prefixHosts } from "../../engine/progress";
 import { advise, OR, RECOVER, restore, UP } from "../../engine/remedy";
 import type { LockState } from "../../journal/lock";
+import { BUILT_IN_ZNODE_COUNT } from "../../migration/preflight/data/check-unused";
 import { listForwardedClients } from "../../migration/preflight/forwarding/forwarded-clients";
 import {
   describeBlockingNames,
@@ -31,11 +32,19 @@ import type { MigrationArgs } from "../../migration/state/args";
 import type { MigrationContext } from "../../migration/state/context";
 import { findServingSide, hasArmed, listFencedConsumers, type History } from "../../migration/state/history";
 import { getRecordedEnsemble } from "../../migration/state/sides";
-import { verifyMigration, type Verification } from "../../migration/verification/verification";
+import { formatModes, verifyMigration, type Verification } from "../../migration/verification/verification";
 import { concealSecrets } from "../../report/conceal";
 import type { Row } from "../../report/model";
 import { formatForwardedClients, type ForwardedClient } from "../../zookeeper/observation/forwarded-clients";
-import { createFinding, LEVELS, type Finding, type Level } from "../../zookeeper/observation/verify-serving";
+import {
+  combineServing,
+  createFinding,
+  LEVELS,
+  verifyServing,
+  type Finding,
+  type Level,
+  type Serving,
+} from "../../zookeeper/observation/verify-serving";
 import { readFence } from "../../zookeeper/server/fence/fence";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import {
@@ -49,6 +58,7 @@ import {
   type KeptCopyOnHost,
 } from "../ensemble/ensemble-status";
 import { readConsumerDrift } from "../repoint/consumer-drift";
+import { withShortConnectTimeouts } from "./recover";
 import { formatRollbackRow, observeOldHosts, observeRollback, type RollbackStatus } from "./rollback-status";
 import { formatStandbyRow, observeStandby, type StandbyStatus } from "./standby-status";
 
@@ -56,6 +66,9 @@ import { formatStandbyRow, observeStandby, type StandbyStatus } from "./standby-
 export interface MigrationStatus {
   /** The most severe level among the findings. */
   readonly level: Level;
+  /** What the servers have answered. It is `unknown` during a cutover, whose frozen servers are not asked. */
+  readonly serving: Serving;
+  /** The side that has the data, according to the journal. */
   readonly active: ActiveSide;
   readonly finalized: boolean;
   /** Set while another process is changing the hosts. Only the quorum is checked then. */
@@ -78,7 +91,15 @@ export interface MigrationStatus {
 
 type ServersStatus = Pick<
   MigrationStatus,
-  "servers" | "forwarded" | "movedNames" | "standby" | "rollback" | "ensemble" | "keptCopies" | "findings"
+  | "serving"
+  | "servers"
+  | "forwarded"
+  | "movedNames"
+  | "standby"
+  | "rollback"
+  | "ensemble"
+  | "keptCopies"
+  | "findings"
 >;
 
 interface StatusOptions extends RunningOptions {
@@ -107,6 +128,26 @@ export function observeStatus(args: MigrationArgs, options: StatusOptions = {}):
     // The findings may be the work of a run that has begun meanwhile.
     const later = status.level === "ok" ? undefined : await findLockOwner();
     return later && !later.yields ? observeRunning(await readContext(), later, options) : status;
+  });
+}
+
+/** Asks the servers alone, for when the journal cannot be read. An ensemble without znodes does not count as serving. */
+export function observeWithoutJournal(
+  args: MigrationArgs,
+): Promise<Pick<MigrationStatus, "serving" | "servers">> {
+  return withMigrationRuntime(withShortConnectTimeouts(args), async (runtime) => {
+    const observeSide = async (side: ActiveSide) => {
+      const { serving, servers } = await verifyServing(runtime.ensemble(side));
+      const hasData = servers.some(
+        ({ answer }) => answer?.kind === "serving" && answer.nodeCount > BUILT_IN_ZNODE_COUNT,
+      );
+      return { side, servers, serving: serving === side && !hasData ? "neither" : serving };
+    };
+    const sides = await Promise.all(listStatusSides(args).map(observeSide));
+    return {
+      serving: combineServing(...sides.map(({ serving }) => serving)),
+      servers: Object.fromEntries(sides.map(({ side, servers }) => [side, formatModes(servers)])),
+    };
   });
 }
 
@@ -158,7 +199,7 @@ async function observeRunning(
       : await observeEnsembleOperation(args.target, { ...options, isTarget: !finalized });
   const findServingEnsemble = async () => {
     const current = await readMigrationHistory(runtime, args);
-    if (measurePause(current) !== undefined) return undefined;
+    if (current.pendingMove && measurePause(current) !== undefined) return undefined;
     return getRecordedEnsemble(runtime, current.runs, findServingSide(current));
   };
   const hosts = runtime.hostNames.map((name) => runtime.host(name));
@@ -167,8 +208,7 @@ async function observeRunning(
     ...own,
     step: step && { ...step, description: concealSecrets(step.description, collectMigrationSecrets(args)) },
     writesPausedSeconds: ownPause ?? ofTarget?.writesPausedSeconds,
-    isServing:
-      ofTarget?.isServing ?? (finalized ? undefined : await observeServing(findServingEnsemble, hosts)),
+    serving: ofTarget?.serving ?? (finalized ? undefined : await observeServing(findServingEnsemble, hosts)),
   };
   return { active, finalized, ...toRunningStatus(running) };
 }
@@ -179,36 +219,46 @@ const MAX_ROUTINE_PAUSE_SECONDS = 300;
 /** The findings have no remedies, because every other command is refused until the run has ended. */
 export function toRunningStatus(running: RunningOperation): Omit<MigrationStatus, "active" | "finalized"> {
   const finding = judgeRunningOperation(running);
-  return { level: finding.level, running, servers: {}, findings: [finding] };
+  return {
+    level: finding.level,
+    serving: running.serving ?? "unknown",
+    running,
+    servers: {},
+    findings: [finding],
+  };
 }
 
-function judgeRunningOperation({ operator, writesPausedSeconds = 0, isServing }: RunningOperation): Finding {
+function judgeRunningOperation({ operator, writesPausedSeconds = 0, serving }: RunningOperation): Finding {
   const escalate = (found: string): Finding => ({
     level: "critical",
     text: `${found}. Ask ${operator} about the run in progress.`,
   });
-  if (isServing === false) return escalate("no quorum of ZooKeeper is open to clients");
+  if (lacksQuorum(serving)) return escalate("no quorum of ZooKeeper is open to clients");
   if (writesPausedSeconds > MAX_ROUTINE_PAUSE_SECONDS)
     return escalate(`writes have been paused for over ${MAX_ROUTINE_PAUSE_SECONDS / 60} minutes`);
-  const checked = isServing ? "only the quorum was checked" : "the servers were not checked";
+  const checked = serving ? "only the quorum was checked" : "the servers were not checked";
   return { level: "warning", text: `a run is in progress, so ${checked}` };
 }
 
-/** Formats the first rows of `status`, which begin with `RUNNING  ana@ops1, pid 4711, since 03:51:07`. */
+function lacksQuorum(serving: Serving | undefined): boolean {
+  return serving === "neither" || serving === "unknown";
+}
+
+/** Formats the rows below the headline, which begin with `Run by  ana@ops1, pid 4711, since 03:51:07`. */
 export function formatRunningRows({
   operator,
   pid,
   since,
   step,
   writesPausedSeconds,
-  isServing,
+  serving,
 }: RunningOperation): Row[] {
   const pause = writesPausedSeconds === undefined ? undefined : `paused for ${writesPausedSeconds} s`;
-  const writes = isServing === false ? "not possible" : pause;
+  const writes = lacksQuorum(serving) ? "not possible" : pause;
   const process = since === undefined ? "" : `, pid ${pid}, since ${formatTimeOfDay(new Date(since))}`;
   const position = step?.number === undefined ? "" : `, step ${step.number} of ${step.lastNumber}`;
   return [
-    ["RUNNING", `${operator}${process}`],
+    ["Run by", `${operator}${process}`],
     [
       "Step",
       step
@@ -241,7 +291,7 @@ export async function readFinalizedHistory(runtime: RuntimeContext, args: Migrat
 }
 
 export async function observeServers(context: MigrationContext): Promise<ServersStatus> {
-  const [{ servers, findings }, forwarded, ofStandby, former, ofNames] = await Promise.all([
+  const [{ serving, servers, findings }, forwarded, ofStandby, former, ofNames] = await Promise.all([
     verifyMigration(context),
     listForwardedClients(context),
     observeStandby(context),
@@ -250,6 +300,7 @@ export async function observeServers(context: MigrationContext): Promise<Servers
   ]);
   const movedNames = listMovedNames(context.args);
   return {
+    serving,
     servers,
     forwarded,
     ...(movedNames.length > 0 && { movedNames }),
@@ -320,7 +371,7 @@ async function describeLeftovers({ runtime, args, history }: MigrationContext): 
 /**
  * Formats the status as rows, such as `Target  zk1 follower, zk2 leader, zk3 follower`, plus a row for each finding.
  */
-export function formatStatusRows(status: ServersStatus): Row[] {
+export function formatStatusRows(status: Omit<ServersStatus, "serving">): Row[] {
   const {
     servers,
     forwarded,

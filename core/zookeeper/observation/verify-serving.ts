@@ -1,5 +1,6 @@
 /** Verifies that an ensemble accepts writes from clients. */
 import { formatProblem, type Problem } from "../../engine/errors";
+import type { ActiveSide } from "../../engine/operation";
 import { advise, repair, UP_WITH_REFRESH, type Advice, type Remedy } from "../../engine/remedy";
 import { waitFor } from "../../engine/wait";
 import type { Host } from "../../host/contract";
@@ -19,6 +20,9 @@ export interface Finding {
   readonly remedies?: readonly Remedy[];
 }
 
+/** Which ensemble was seen to accept writes to the data. `unknown` if those that were not reached could be a quorum. */
+export type Serving = ActiveSide | "both" | "neither" | "unknown";
+
 export interface ServingOptions {
   /** Hosts to connect from, besides the ensemble's own. @default none */
   readonly clientHosts?: readonly Host[];
@@ -30,6 +34,8 @@ export interface ServingVerification {
   readonly servers: readonly ClientAccess[];
   /** Whether there is one leader, and a quorum of the voters is open to clients. */
   readonly acceptsWrites: boolean;
+  /** The same verdict for `status`, which must not call an unreachable ensemble stopped. */
+  readonly serving: Serving;
   readonly findings: readonly Finding[];
 }
 
@@ -55,11 +61,19 @@ export async function verifyServing(
   return {
     servers,
     acceptsWrites: !outage,
+    serving: outage ? judgeOutage(servers) : ensemble.side,
     findings: [
       ...(outage ? [toFinding("critical", outage)] : []),
       ...servers.filter(({ isOpen }) => !isOpen).map(describeClosedServer),
     ],
   };
+}
+
+/** Combines the verdicts on two ensembles. */
+export function combineServing(...verdicts: readonly Serving[]): Serving {
+  const sides = (["source", "target"] as const).filter((side) => verdicts.includes(side));
+  if (sides.length > 1) return "both";
+  return sides[0] ?? (verdicts.includes("unknown") ? "unknown" : "neither");
 }
 
 export function toFinding(level: Finding["level"], problem: Problem): Finding {
@@ -93,6 +107,11 @@ function observeAllServers({ servers }: Ensemble, clientHosts: readonly Host[]):
       return observeClientAccess(server, [...peers, ...others]);
     }),
   );
+}
+
+function judgeOutage(servers: readonly ClientAccess[]): Serving {
+  const { voters, quorum } = findVoters(servers);
+  return voters.filter(({ isOpen, answer }) => isOpen || !answer).length >= quorum ? "unknown" : "neither";
 }
 
 function isElecting(servers: readonly ClientAccess[]): boolean {

@@ -93,6 +93,9 @@ test("one Ctrl-C during the copy prevents the cutover", async () => {
   const { code, output } = await run.done;
   expect([code !== 0, output]).toEqual([true, expect.stringContaining("[cancelled-move-undone]")]);
   expect(readLog()).not.toContain("WRITES PAUSED");
+  const { stdout: status } = await stage.runCli("status");
+  expect(status).toMatch(/^OK +the source serves\n/);
+  expect(status).not.toMatch(/Quorum|rm -/);
   await expectClientsUnharmed();
 });
 

@@ -117,14 +117,14 @@ test("a plan that Alice has saved is applied by Bob in his own folder", async ()
   await bob.runOrThrow(`pulumi login '${toFileBackendUrl(homes.alice)}' && pulumi stack select production`);
 
   const output = await runCommands(bob, listDocumentedCommands(GUIDE, "6. Migrate"));
-  expect(output).toMatch(/DONE +the target is active.*^OK +the target is active/ms);
+  expect(output).toMatch(/DONE +the target is active.*^OK +the target serves/ms);
   // The load starts only now, because it grows this small tree enough to outdate the saved plan.
   await stage.startLoad({ inserts: 0 });
   await stage.expectNoWritesLost("new");
 });
 
 test("Alice sees Bob's migration as finished, and rolls it back", async () => {
-  expect(await alice.runOrThrow("pulumi-zookeeper status")).toMatch(/^OK +the target is active/);
+  expect(await alice.runOrThrow("pulumi-zookeeper status")).toMatch(/^OK +the target serves/);
   expectNothingPersonal(await alice.runOrThrow("pulumi stack export --show-secrets"));
   const unchanged = await runCommands(alice, ["pulumi up"]);
   expect(unchanged).toMatch(/\d+ unchanged/);
@@ -139,7 +139,7 @@ test("Bob sees the rollback", async () => {
   await shareBackendWithBob();
   // His stack file is outdated, because Alice has changed only her own.
   expect(await bob.runOrThrow("pulumi-zookeeper status")).toMatch(
-    /^OK +the source is active.*^Caution .*pulumi up would migrate/ms,
+    /^OK +the source serves.*^Caution .*pulumi up would migrate/ms,
   );
 });
 

@@ -124,7 +124,7 @@ test("^C in the pause reports that writes are paused, and how to continue", asyn
   await up.waitForScreen(/ WRITES PAUSED for \d+ s +ck1 +pause writers of clickhouse/);
   const { stdout: status } = await stage.runCli("status");
   expect(status).toMatch(
-    /^RUNNING +\S+@\S+, pid \d+, since [^]*to the target, step \d+ of \d+\n[^]*paused for \d+ s/,
+    /^RUNNING +the source has the data; writes are paused\nRun by +\S+@\S+, pid \d+, since [^]*to the target, step \d+ of \d+\n[^]*paused for \d+ s/,
   );
   expect(status).not.toMatch(/pulumi up|recover|half done/);
   expect(readFileSync(join(stage.pulumi.reports, "progress.log"), "utf8")).toMatch(

@@ -54,6 +54,7 @@ test("a client writes to the target through the old addresses, and status lists 
 test("destroy rolls back live, with everything that was written since, and leaves no forwarding", async () => {
   const destroy = expectSuccess(await stage.pulumi.destroy());
   expect(destroy).toMatch(/replicate from zk-new\d until caught up/);
+  expect(destroy).not.toContain("no host is touched");
   expect(destroy).toMatch(/DONE +the source is active/);
   await stage.expectNoWritesLost("old");
   await withZooKeeperSession(stage.lab.inventory.old, (client) => client.get("/written-while-forwarded"));

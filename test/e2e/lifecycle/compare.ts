@@ -142,11 +142,12 @@ async function findDifference(
   await pollUntil("the hosts settle", compareHosts);
   const { level, text } = await driver.status();
   return (
-    compare(
-      `status (${text})`,
-      step.isStandbyRunning && step.status === "warning" && level === "ok" ? "warning" : level,
-      step.status,
-    ) ??
+    (step.status &&
+      compare(
+        `status (${text})`,
+        step.isStandbyRunning && step.status === "warning" && level === "ok" ? "warning" : level,
+        step.status,
+      )) ??
     (step.activeSide && compare("activeSide", await driver.readActiveSide(), step.activeSide)) ??
     // The hosts must not merely have passed through the expected state.
     compareHosts()

@@ -96,7 +96,7 @@ test("the procedure migrates", async () => {
   const output = await example.succeed(UP);
   expect(output).toMatch(/DONE +the target is active.*takes about \d+ min/s);
   expect(output).not.toContain("pulumi config set");
-  expect(await example.shell.runOrThrow("pulumi-zookeeper status")).toMatch(/^OK +the target is active/m);
+  expect(await example.shell.runOrThrow("pulumi-zookeeper status")).toMatch(/^OK +the target serves/m);
   await expectCheckedOn("new");
   expect(await runOnHost("zk-new1", "cat /alidata1/log/zookeeper/out/gc.log*")).not.toBe("");
   expect(existsSync(join(example.directory, "monitoring/rules/zookeeper.yml"))).toBe(true);

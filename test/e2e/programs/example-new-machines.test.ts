@@ -59,7 +59,7 @@ test("the preview refuses to migrate to machines that do not exist yet", async (
 test("a first update follows its saved plan, and installs Java and the ensemble", async () => {
   await example.succeed("preview --save-plan=plan.json");
   await example.succeed("up --yes --skip-preview --plan=plan.json");
-  expect(await example.shell.runOrThrow("pulumi-zookeeper status")).toMatch(/^OK +the source is active/m);
+  expect(await example.shell.runOrThrow("pulumi-zookeeper status")).toMatch(/^OK +the source serves/m);
 });
 
 test("a second update migrates, and destroy rolls back", async () => {

@@ -30,7 +30,7 @@ test("returns the inputs of the migration with their secrets revealed", () => {
 
 test("a stack without a migration is refused", () => {
   for (const state of [buildStackExport(), '{"version":3,"deployment":{}}'])
-    expect(() => findMigrationInputs(state)).toThrow(/has no migration.*pulumi up first/);
+    expect(() => findMigrationInputs(state)).toThrow(/has no migration.*active source && pulumi up/);
 });
 
 test("one of two migrations must be named", () => {

@@ -1,7 +1,9 @@
 /** Tests that `status` finds an outage whatever Pulumi's state lacks, through the entry point of the CLI. */
 import "./operator";
+import { formatStatus } from "../../../cli/print-status";
 import { formatRunningRows, formatStatusRows } from "../../../core/operations/migration/migration-status";
 import { isPinned } from "./cluster";
+import { buildProgram } from "./explorer/program";
 import { parseCommand, parseSequence } from "./explorer/sequence";
 import { createSimulator, type Simulation } from "./explorer/simulation";
 import { electLeaders, leaveQuorum } from "./zookeeper";
@@ -13,6 +15,10 @@ async function reach(sequence: string) {
   const simulation = await simulate(parseSequence(sequence));
   expect(simulation.failures).toEqual([]);
   return simulation;
+}
+
+function formatFirstLine(status: Parameters<typeof formatStatus>[0]): string {
+  return formatStatus(status).split("\n")[0]!.replace(/ +/g, " ");
 }
 
 async function killFirstUpOncePinned() {
@@ -40,14 +46,59 @@ describe("after the first up was killed in the pause", () => {
   test("status needs no pending operation, and counts no closed server as serving", async () => {
     const { driver } = await killFirstUpOncePinned();
     driver.stack = { ...driver.stack, creating: [] };
-    expect(await driver.status()).toMatchObject({ level: "critical", ensemble: { quorum: { serving: 0 } } });
+    expect(await driver.status()).toMatchObject({ level: "critical", serving: "neither" });
   });
 });
 
-test("status is not critical after the first up was undone, which leaves the target stopped", async () => {
-  const { driver, visits } = await reach("default; up active=target @ intent seed#1 @ break zk-new1 zk-new2");
-  expect([visits[0]!.end, driver.ledger.isWritable]).toEqual(["failed", true]);
-  expect(await driver.status()).toMatchObject({ level: "warning", ensemble: { quorum: { serving: 0 } } });
+describe("the first line says which ensemble serves", () => {
+  const MIGRATED = "default; up active=target";
+  const UNDONE = "default; up active=target @ intent seed#1 @ break zk-new1 zk-new2";
+  const OLD = "zk-old1 zk-old2 zk-old3";
+
+  test.each([
+    ["default; up", "OK the source serves"],
+    [`default; up; break ${OLD}`, "CRITICAL NEITHER ensemble serves the data"],
+    [MIGRATED, "OK the target serves"],
+    [`${MIGRATED}; break zk-new1 zk-new2`, "CRITICAL NEITHER ensemble serves the data"],
+    [`${MIGRATED}; power-off zk-new1 zk-new2`, "CRITICAL it is unknown which ensemble serves"],
+    [`${MIGRATED}; power-off ${OLD} zk-new1 zk-new2`, "UNKNOWN it is unknown which ensemble serves"],
+    [`${MIGRATED}; power-off ${OLD}; cut-ssh zk-new1 zk-new2`, "UNKNOWN the target serves"],
+    [`${MIGRATED}; enable ${OLD}`, "CRITICAL BOTH ensembles serve"],
+    [`${MIGRATED}; up active=source`, "OK the source serves"],
+    [`${MIGRATED}; up finalized=true`, "OK the target serves; the migration is finalized"],
+    [`${MIGRATED}; up finalized=true; up source=false`, "OK the ensemble serves"],
+  ])("%s: %s", async (sequence, expected) => {
+    const { driver } = await simulate(parseSequence(sequence));
+    expect(formatFirstLine(await driver.status())).toBe(expected);
+  });
+
+  test("after an undone first move of a user's own program, without advice that would start the target or a move", async () => {
+    const { driver, visits } = await reach(UNDONE);
+    expect([visits[0]!.end, driver.ledger.isWritable]).toEqual(["failed", true]);
+    const status = await driver.status();
+    expect(formatFirstLine(status)).toBe("WARNING the source serves");
+    expect(formatStatus(status)).not.toMatch(/Quorum|Leader|rm -|Run pulumi up/);
+  });
+
+  async function readFromStackFile(sequence: string, { losesState = false, finalized = false } = {}) {
+    const { driver, configuration } = await reach(sequence);
+    if (losesState) await driver.loseState();
+    const { source, target } = buildProgram(driver.cluster, driver.topology, configuration)[1]!.inputs;
+    const ssh = { user: "root", password: "secret", insecureIgnoreHostKey: true };
+    const entries = Object.entries({ source, target, ssh, finalized });
+    driver.stackFile = Object.fromEntries(entries.map(([key, value]) => [key, JSON.stringify(value)]));
+    return driver.status();
+  }
+
+  test.each([
+    ["default", {}, "OK the source serves"],
+    ["default", { finalized: true }, "OK the source serves"],
+    [UNDONE, {}, expect.stringMatching(/^(OK|WARNING) the source serves$/)],
+    [MIGRATED, { losesState: true }, "OK the target serves"],
+  ])("from the stack file, if the state has no migration: %s %j", async (sequence, options, expected) => {
+    const status = await readFromStackFile(sequence, options);
+    expect([formatFirstLine(status), status.isRecorded]).toEqual([expected, false]);
+  });
 });
 
 test("an undo keeps the copy on each target host, and status lists them", async () => {
@@ -98,9 +149,15 @@ describe("beside a run that holds the lock", () => {
   async function observeBeside({ driver, visits }: Simulation) {
     expect(visits.map(({ end }) => end)).toContain("killed");
     driver.cluster.lockOwner = "ana@ops1";
-    const { level, running, findings } = await driver.status();
+    const status = await driver.status();
+    const { level, running, findings } = status;
     expect(findings).toEqual([{ level, text: expect.any(String) }]);
-    return { level, ...running!, writes: new Map(formatRunningRows(running!)).get("Writes") };
+    return {
+      level,
+      ...running!,
+      headline: formatFirstLine(status),
+      writes: new Map(formatRunningRows(running!)).get("Writes"),
+    };
   }
 
   test.each([
@@ -116,15 +173,15 @@ describe("beside a run that holds the lock", () => {
   });
 
   test.each([
-    ["default; up; up active=target @ intent seed#1 @ kill", true],
-    [COMMITTED, true],
-    [`${MIGRATED}; up active=source @ intent seed#1 @ kill`, true],
-    [`${ALONE}; up heap=640m @ intent start zk-new1#1 @ kill`, true],
-    ["default; up @ intent start zk-new3#1 @ kill", undefined],
-  ])("routine work is a warning: %s", async (sequence, isServing) => {
+    ["default; up; up active=target @ intent seed#1 @ kill", "source"],
+    [COMMITTED, "target"],
+    [`${MIGRATED}; up active=source @ intent seed#1 @ kill`, "target"],
+    [`${ALONE}; up heap=640m @ intent start zk-new1#1 @ kill`, "target"],
+    ["default; up @ intent start zk-new3#1 @ kill", "source"],
+  ])("routine work is a warning: %s", async (sequence, serving) => {
     expect(await observeBeside(await reach(sequence))).toMatchObject({
       level: "warning",
-      isServing,
+      serving,
       writes: undefined,
     });
   });
@@ -138,12 +195,13 @@ describe("beside a run that holds the lock", () => {
       cluster.isElectionHeld = false;
       electLeaders(cluster);
     }, 20_000);
-    expect(await observeBeside(simulation)).toMatchObject({ level: "warning", isServing: true });
+    expect(await observeBeside(simulation)).toMatchObject({ level: "warning", serving: "target" });
     expect(cluster.isElectionHeld).toBe(false);
   });
 
   test("the frozen servers of a cutover are not asked", async () => {
-    const { isServing, writes } = await observeBeside(await killFirstUpOncePinned());
-    expect([isServing, writes]).toEqual([undefined, expect.stringMatching(/^paused for/)]);
+    const { serving, writes, headline } = await observeBeside(await killFirstUpOncePinned());
+    expect([serving, writes]).toEqual([undefined, expect.stringMatching(/^paused for/)]);
+    expect(headline).toBe("RUNNING the source has the data; writes are paused");
   });
 });

@@ -18,6 +18,8 @@ export interface Workstation {
   readonly files: Map<string, string>;
   /** Returns the output of `pulumi stack export`. */
   readonly exportStack?: () => string;
+  /** Returns the stack's configuration by key. A user's own program has none. */
+  readonly readStackFile?: () => Readonly<Record<string, string>>;
 }
 
 export interface Surroundings extends Workstation {
@@ -62,11 +64,15 @@ export const SUBSTITUTES: Readonly<Record<string, (loadActual: () => never) => o
     },
   }),
   "core/configuration/openssh.ts": () => ({ createSshConfigLookup: () => () => undefined }),
-  "cli/query-pulumi.ts": () => ({ queryPulumi: () => getCurrent().exportStack!() }),
+  "cli/query-pulumi.ts": () => ({
+    queryPulumi: () => getCurrent().exportStack!(),
+    queryConfiguration: () => getCurrent().readStackFile?.() ?? {},
+  }),
 
   "core/migration/session/process-state.ts"(loadActual: () => typeof ProcessStates) {
     const states = new WeakMap<Surroundings, ProcessStates.ProcessState>();
     return {
+      ...loadActual(),
       getProcessState() {
         if (!states.has(getCurrent())) states.set(getCurrent(), new (loadActual().ProcessState)());
         return states.get(getCurrent());

@@ -165,3 +165,17 @@ test("a stack needs no source, unless it has a key that only a migration reads",
   for (const key of [{ options: { strategy: "live" } }, { active: "source" }, { monitoring: {} }])
     expect(readTestConfig({ ...alone, ...key }).problems).toEqual([expect.stringMatching(/^source: /)]);
 });
+
+test.each([
+  [
+    { "options.maxPauseSeconds": "10" },
+    "pulumi config rm options.maxPauseSeconds && pulumi config set --path options.maxPauseSeconds VALUE",
+  ],
+  [{ "onCall[0].name": "Li" }, "pulumi config set --path 'onCall[0].name' VALUE"],
+  [{ maxPauseSeconds: "10" }, "Did you mean options.maxPauseSeconds? pulumi config set needs --path"],
+  [{ target: { ...base.target, "jvm.maxHeap": "1g" } }, "Write each part of the path as a key of its own."],
+  [{ options: { active: "source" } }, "Move it to the top level."],
+  [{ target: { ...base.target, maxPauseSeconds: 10 } }, "Move it under options."],
+])("the advice for the misplaced key %j keeps its setting", (config, advice) => {
+  expect(readTestConfig({ ...base, ...config }).problems).toEqual([expect.stringContaining(advice)]);
+});

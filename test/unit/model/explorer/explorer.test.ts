@@ -56,7 +56,7 @@ describe("a sabotaged product", () => {
   const reportOk = () =>
     jest
       .spyOn(ModelDriver.prototype, "status")
-      .mockResolvedValue({ level: "ok", servers: {}, findings: [], text: "" });
+      .mockResolvedValue({ level: "ok", serving: "unknown", servers: {}, findings: [], text: "" });
 
   function wipeTarget(cluster: Cluster): void {
     applyEvent(cluster, { name: "wipe", args: getMembers(cluster, "target").map(({ name }) => name) });

@@ -40,6 +40,8 @@ export class ModelDriver implements Driver {
   log?: (line: string) => void;
   /** The destination of the standby whose process counts as running. */
   runningStandby?: ActiveSide;
+  /** The packaged program's configuration, as `pulumi config` prints it. Empty for a user's own program. */
+  stackFile: Record<string, string> = {};
   /** The configuration of the last `up`, from which a second operator starts. */
   private configuration?: Configuration;
   private files = new Map<string, string>();
@@ -280,7 +282,11 @@ export class ModelDriver implements Driver {
     const visits = new Map<string, number>();
     const operator: OperatorProcess = new OperatorProcess(this.cluster, {
       startsAt: (this.now += COMMAND_TIMEOUT_MS),
-      workstation: { files: this.files, exportStack: () => this.exportStack() },
+      workstation: {
+        files: this.files,
+        exportStack: () => this.exportStack(),
+        readStackFile: () => this.stackFile,
+      },
       atCrashPoint: () => {
         this.ledger.writeAsClients();
         if (!interrupt) return;

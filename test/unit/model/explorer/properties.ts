@@ -181,7 +181,12 @@ async function checkStatus({ driver, configuration }: Step): Promise<Finding> {
   const outage = describeOutage(driver);
   const wrong = outage ?? describeDegradation(driver, configuration);
   if (resources.length === 0 || !knowsData || !wrong) return undefined;
-  const { level, text } = await driver.copy().status();
+  const { level, serving, text } = await driver.copy().status();
+  if ((serving === "source" || serving === "target") && !findOpenServer(cluster, serving))
+    return {
+      summary: `status says that the ${serving} serves although ${wrong}`,
+      details: `${level}: ${text}`,
+    };
   const isBlind =
     level === "unknown" && !text.includes("internal error") && isOutOfSight(driver, configuration);
   // Only its own hosts show that clients have written to an ensemble that was enabled by hand.

@@ -22,7 +22,8 @@ export interface TraceStep {
   readonly serving: readonly string[];
   readonly leaders: readonly string[];
   readonly clients: ClientView;
-  readonly status: Level;
+  /** Absent while the state lacks the migration: `status` then reads the stack file, which only the lab has. */
+  readonly status?: Level;
   /** The model only pretends that a standby keeps running, so its `status` warns that the standby has stopped. */
   readonly isStandbyRunning: boolean;
   /** The stack's output. Present only after a successful `up`, because Pulumi keeps the old outputs otherwise. */
@@ -61,6 +62,7 @@ async function recordTrace(finished: Simulation): Promise<Trace> {
     const { preview, outcome } = await simulation.perform(command, toInterrupter(command));
     const { driver } = simulation;
     const { cluster } = driver;
+    const status = await driver.copy().status();
     steps.push({
       command,
       end,
@@ -72,7 +74,7 @@ async function recordTrace(finished: Simulation): Promise<Trace> {
         target: viewEnsemble(cluster, "target"),
         areWritersPaused: cluster.consumer.areWritersPaused,
       },
-      status: (await driver.copy().status()).level,
+      status: status.isRecorded || status.standsAlone ? status.level : undefined,
       isStandbyRunning: driver.runningStandby !== undefined,
       activeSide: command.name === "up" && end === "succeeded" ? await driver.readActiveSide() : undefined,
     });
