@@ -883,7 +883,7 @@ export interface MonitoringSourceMetricsPrometheus {
 
 export interface MonitoringSourceMetricsTextfile {
   /**
-   * A script writes them for the node exporter, as docs/guides/runbook.md says.
+   * A script writes them for the node exporter, as docs/guides/operating.md says.
    */
   readonly kind: "textfile";
 }
@@ -986,7 +986,7 @@ export interface Monitoring {
    */
   readonly target?: MonitoringTarget;
   /**
-   * The address of docs/guides/runbook.md, for anyone who is on call.
+   * The address of docs/guides/alerts.md, for anyone who is on call.
    */
   readonly runbook?: string;
   /**
@@ -1059,7 +1059,7 @@ export interface ZooKeeperMonitoring {
    */
   readonly target?: MonitoringTarget;
   /**
-   * The address of docs/guides/runbook.md, for anyone who is on call.
+   * The address of docs/guides/alerts.md, for anyone who is on call.
    */
   readonly runbook?: string;
   /**

@@ -1,6 +1,14 @@
-/** Extracts shell commands and programs from the Markdown documents, so that tests run what a reader would type. */
-import { readFileSync } from "node:fs";
+/** Lists the users' documents, and extracts their commands and programs, so that tests run what a reader would type. */
+import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+
+/** Lists the README and the English pages that are written for users, relative to the checkout. */
+export function listUserPages(): string[] {
+  const pages = readdirSync(join(__dirname, "../docs"), { recursive: true, encoding: "utf8" }).filter(
+    (name) => name.endsWith(".md") && !/^(internals\/|zh\/|reference\/resources\.md$)/.test(name),
+  );
+  return ["README.md", ...pages.map((name) => `docs/${name}`)];
+}
 
 /**
  * Lists the lines of the `sh` code blocks, without their comments.

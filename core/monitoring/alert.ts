@@ -1,13 +1,13 @@
 /**
  * One alert as data, and its Prometheus rule.
  *
- * The name of the alert is also the heading of its section in docs/guides/runbook.md, so the alert links to what to do. A unit
+ * The name of the alert is also the heading of its section in docs/guides/alerts.md, so the alert links to what to do. A unit
  * test checks that both lists are the same.
  */
 import type { Monitoring } from "./args";
 
 export interface Alert {
-  /** The alert's name, which is also its heading in the runbook. */
+  /** The alert's name, which is also its heading in docs/guides/alerts.md. */
   readonly name: string;
   /** `critical` pages the on-call engineer, while `warning` can wait until morning. */
   readonly severity: "critical" | "warning";

@@ -80,7 +80,7 @@ export interface MonitoringArgs {
   readonly old?: MonitoredSide;
   readonly new: MonitoredSide;
   readonly onCall: readonly OnCall[];
-  /** The URL of docs/guides/runbook.md for on-call engineers. Alerts link to its sections. @default "docs/guides/runbook.md" */
+  /** The URL of docs/guides/alerts.md for on-call engineers. Alerts link to its sections. @default "docs/guides/alerts.md" */
   readonly runbook?: string;
   /** The directory of the delivered files on the Prometheus host. @default "/etc/prometheus/zookeeper" */
   readonly directory?: string;
@@ -120,7 +120,7 @@ export function applyMonitoringDefaults(args: MonitoringArgs): Monitoring {
   const problems = [...checkSides(args), ...checkContacts(args.onCall)];
   if (problems.length > 0) throw new Refusal(problems);
   return {
-    runbook: "docs/guides/runbook.md",
+    runbook: "docs/guides/alerts.md",
     directory: "/etc/prometheus/zookeeper",
     scrapeInterval: "15s",
     maxClientCnxns: 60,

@@ -87,7 +87,7 @@ config:
     log4j: { level: INFO, maxFileSize: 256MB, maxBackupIndex: 20 } # also for logback, which ZooKeeper uses from 3.8 on
     runAs: zookeeper # the user; created if it does not exist
     service: systemd # if all hosts run it; or else `zkServer`, with which nothing starts ZooKeeper after a reboot
-    startsWithData: false # `true`: the servers stay stopped until they are seeded; the default with `strategy: live`
+    startsWithData: false # `true`: the servers stay stopped until they have the data; the default with `strategy: live`
     removeData: false # `true`: `pulumi destroy` also removes the new ensemble's data
     takeOverFrom: pulumi-zookeeper/production@3f9c01ab # the owner whose ensemble this stack adopts; none by default. See docs/guides/teams-and-ci.md
     acceptLoss: [] # the tokens that refusals print if most servers have lost their data; see docs/guides/backup.md
@@ -152,7 +152,7 @@ config:
       healthTimeoutSeconds: 300 # how long to wait until every partition is healthy
       writers: { pause: [], resume: [] }
 
-    # Kafka's brokers. They are restarted one at a time with forwarding, and stopped without it. See docs/guides/kafka.md.
+    # Kafka's brokers. They are restarted one at a time with forwarding, and stopped without it. See docs/guides/other-clients.md.
     kafka:
       kind: kafka
       secure: false # `true`: it connects to the TLS port; implied if the source has no other port
@@ -224,16 +224,16 @@ config:
   # Monitoring of both ensembles: alert rules and scrape configuration for Prometheus, and a Grafana dashboard. Off by
   # default. `{}` writes the files on this machine.
   pulumi-zookeeper:monitoring:
-    source: # ZooKeeper 3.4 and 3.5 have no metrics port; set textfile or none, see docs/guides/runbook.md
+    source: # ZooKeeper 3.4 and 3.5 have no metrics port; set textfile or none, see docs/guides/operating.md
       ensemble: zk-old # its name in labels
       metrics: { kind: textfile }
       nodeExporter: 9100 # its port; `false` if there is none
     target: { ensemble: zk-new, nodeExporter: 9100 }
-    runbook: https://wiki.example.com/zookeeper/runbook.md # example; alerts link to this copy of docs/guides/runbook.md
+    runbook: https://wiki.example.com/zookeeper/alerts.md # example; alerts link to this copy of docs/guides/alerts.md
     scrapeInterval: 15s
     maxClientCnxns: 60 # as in zoo.cfg; 0 means no limit
     clientHosts: 1 # how many client addresses use one server
-    thresholds: # when alerts fire; see docs/guides/runbook.md
+    thresholds: # when alerts fire; see docs/guides/alerts.md
       cpuBusy: 0.9
       memoryAvailable: 0.1
       diskAvailable: 0.1

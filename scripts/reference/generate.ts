@@ -15,7 +15,7 @@ export function generateReferenceFiles(): Readonly<Record<string, string>> {
     "cli/plugin/schema.json": formatJson(buildPackageSchema(model)),
     "core/monitoring/dashboard.json": formatJson(buildDashboard()),
     "docs/reference/resources.md": renderReferencePage(model),
-    "docs/reference/states.md": renderStatesPage(),
+    "docs/internals/states.md": renderStatesPage(),
     // This must come last, because it adds types that only the stack has.
     "docs/stack.schema.json": formatJson(buildStackJsonSchema(model)),
   };

@@ -1,4 +1,4 @@
-/** `docs/reference/states.md`: which operation is allowed in which state, from the table that the product enforces. */
+/** `docs/internals/states.md`: which operation is allowed in which state, from the table that the product enforces. */
 import type { Problem } from "../../core/engine/errors";
 import {
   listTableCells,

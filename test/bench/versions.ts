@@ -1,6 +1,6 @@
 /**
  * `npm run versions`: moves real ensembles between all versions that are still in use, forward and back, and writes the
- * results into docs/reference/versions.md.
+ * results into docs/internals/versions.md.
  */
 import { Command } from "commander";
 import { MigrationError } from "../../core/engine/errors";
@@ -14,7 +14,7 @@ export function createVersionsCommand(): Command {
       "up, write, back, write, up, destroy between any two versions of ZooKeeper; the trees are compared",
     )
     .argument("[words...]", 'only the cases whose names have all of these in them, such as "3.4.5 → 3.9.4"')
-    .option("--sample", "only a few cases, and docs/reference/versions.md stays as it is", false)
+    .option("--sample", "only a few cases, and docs/internals/versions.md stays as it is", false)
     .action(runVersionMatrix);
 }
 

@@ -42,7 +42,7 @@ const optionFields = {
   source: z
     .strictObject({
       ensemble: z.string().min(1).default("zk-old").describe("the name of the old ensemble in labels"),
-      /** `textfile` for 3.4 and 3.5, which have no metrics port: see docs/guides/runbook.md. */
+      /** `textfile` for 3.4 and 3.5, which have no metrics port: see docs/guides/operating.md. */
       metrics: z
         .union([
           z.strictObject({
@@ -53,7 +53,7 @@ const optionFields = {
           z.strictObject({
             kind: z
               .literal("textfile")
-              .describe("a script writes them for the node exporter, as docs/guides/runbook.md says"),
+              .describe("a script writes them for the node exporter, as docs/guides/operating.md says"),
           }),
           z.strictObject({ kind: z.literal("none").describe("nothing watches its clients and writes") }),
         ])
@@ -71,7 +71,7 @@ const optionFields = {
     })
     .prefault({})
     .describe("how the new ensemble is watched"),
-  runbook: z.string().optional().describe("the address of docs/guides/runbook.md, for anyone who is on call"),
+  runbook: z.string().optional().describe("the address of docs/guides/alerts.md, for anyone who is on call"),
   scrapeInterval: z
     .string()
     .optional()

@@ -1,4 +1,4 @@
-/** docs/reference/versions.md: a row for each case, with the day of its last test. */
+/** docs/internals/versions.md: a row for each case, with the day of its last test. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { format, resolveConfig } from "prettier";
@@ -11,13 +11,13 @@ export interface Row extends RoundTripResult {
   readonly date: string;
 }
 
-const PAGE = join(__dirname, "../../../docs/reference/versions.md");
+const PAGE = join(__dirname, "../../../docs/internals/versions.md");
 const HEAD = [
   "| from → to | write pause: move | rollback | moving again | result | tested |",
   "|---|--:|--:|--:|---|---|",
 ];
 
-/** Writes a result to docs/reference/versions.md, replacing any earlier row of the same case. */
+/** Writes a result to docs/internals/versions.md, replacing any earlier row of the same case. */
 export async function saveRowToVersionsPage(row: Row): Promise<void> {
   const text = readFileSync(PAGE, "utf8");
   const begin = text.indexOf("| from");

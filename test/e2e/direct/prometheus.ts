@@ -99,7 +99,7 @@ export class Prometheus {
     });
   }
 
-  /** Copies the generated textfile script to /usr/local/bin, as docs/guides/runbook.md instructs. */
+  /** Copies the generated textfile script to /usr/local/bin, as docs/guides/operating.md instructs. */
   async installTextfileScript(host: string): Promise<void> {
     const script = readFileSync(join(this.files, "textfile/zookeeper-srvr.sh"), "utf8");
     await this.scene.runOnHost(

@@ -2,7 +2,7 @@
 import { spawn, type ChildProcessByStdio } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { basename } from "node:path";
-import { createInterface } from "node:readline";
+import { createInterface, type Interface } from "node:readline";
 import type { Readable, Writable } from "node:stream";
 import { quote } from "../../../core/host/quote";
 import { killProcessSession } from "../../lab/processes";
@@ -22,6 +22,7 @@ export interface ShellOptions {
 
 export class OperatorShell {
   private readonly bash: ChildProcessByStdio<Writable, Readable, null>;
+  private readonly output: Interface;
   private readonly lines: AsyncIterator<string, undefined>;
 
   /** Pulumi and ssh take the home from /etc/passwd, so the shell gets its own copy of that file in a mount namespace. */
@@ -35,7 +36,8 @@ export class OperatorShell {
       detached: true,
       stdio: ["pipe", "pipe", "inherit"],
     });
-    this.lines = createInterface({ input: this.bash.stdout })[Symbol.asyncIterator]();
+    this.output = createInterface({ input: this.bash.stdout });
+    this.lines = this.output[Symbol.asyncIterator]();
   }
 
   /** @param typed the line that the operator types if the command reads one */
@@ -61,6 +63,15 @@ export class OperatorShell {
     const { code, output } = await this.run(command, typed);
     if (code !== 0) throw new Error(`${command} ended with ${code}:\n${output}`);
     return output;
+  }
+
+  /** Resolves when a running command next prints a line that matches. */
+  waitForLine(pattern: RegExp): Promise<void> {
+    return new Promise((resolve) => {
+      this.output.on("line", (line) => {
+        if (pattern.test(line)) resolve();
+      });
+    });
   }
 
   close(): void {

@@ -1,6 +1,6 @@
 /**
  * Runs the commands of the README and the getting-started guide, read from those documents, as two operators. Alice
- * installs the package and saves a plan, Bob applies it, and Alice rolls back. They have different Unix users, folders,
+ * installs the package, starts a standby and saves a plan, Bob applies it, and Alice rolls back. They have different Unix users, folders,
  * SSH users and keys, and share only the project's committed files, the backend and the passphrase.
  *
  * Two things differ from the documents: `init` gets the lab's addresses and release archive, and an environment variable
@@ -39,6 +39,8 @@ const homes = { alice: join(root, "alice"), bob: join(root, "bob") };
 const projects = { alice: join(homes.alice, "move-zookeeper"), bob: join(homes.bob, "checkout") };
 const executed = new Set<string>();
 let alice: OperatorShell;
+let aliceStandby: OperatorShell;
+let standbyOutput: Promise<string>;
 let bob: OperatorShell;
 
 beforeAll(async () => {
@@ -68,11 +70,13 @@ beforeAll(async () => {
     GOGC: "400",
   };
   alice = new OperatorShell({ id: 0, home: homes.alice, env: { ...(await readNpmEnvironment()), ...env } });
+  aliceStandby = new OperatorShell({ id: 0, home: homes.alice, env });
   bob = new OperatorShell({ id: BOB_ID, home: homes.bob, env });
   await alice.runOrThrow(`cd ${clone}`);
 });
 afterAll(() => {
   alice?.close();
+  aliceStandby?.close();
   bob?.close();
   rmSync(root, { recursive: true, force: true });
 });
@@ -93,14 +97,33 @@ test("init creates the project and a stack whose preview passes", async () => {
   const stackFile = readFileSync(join(projects.alice, "Pulumi.production.yaml"), "utf8");
   const [, schema = "no schema"] = /\$schema=(\S+)/.exec(stackFile) ?? [];
   expect(existsSync(join(projects.alice, schema))).toBe(true);
-  expect(await runCommands(alice, ["pulumi preview"])).toMatch(/PREVIEW +checks passed/);
+  expect(await runCommands(alice, listDocumentedCommands(GUIDE, "5. Preview"))).toMatch(
+    /PREVIEW +checks passed/,
+  );
   expect(await alice.runOrThrow("pulumi-zookeeper host-keys")).toContain(
     stage.lab.inventory.hosts["zk-old1"]!.hostKey,
   );
 });
 
-test("a plan that Alice has saved is applied by Bob in his own folder", async () => {
-  await runCommands(alice, listDocumentedCommands(GUIDE, "5. Preview"));
+test("the trial installs the target and replicates to it, while the source stays active", async () => {
+  const [install = "", ...standby] = listDocumentedCommands(GUIDE, "6. Try it");
+  await runCommands(alice, [install]);
+
+  // The guide says to repeat these two lines in each new terminal.
+  const exports = listDocumentedCommands(GUIDE, "2. Install").filter((line) => line.includes("export "));
+  await runCommands(aliceStandby, exports);
+  standbyOutput = runCommands(aliceStandby, standby);
+  await Promise.race([aliceStandby.waitForLine(/ready: the target replicates/), standbyOutput]);
+
+  expect(await alice.runOrThrow("pulumi-zookeeper status")).toMatch(
+    /^OK +the source serves.*^Standby +running; the target is \d+ transactions? behind/ms,
+  );
+});
+
+test("a plan that Alice has saved is applied by Bob in his own folder, and ends the standby", async () => {
+  const commands = listDocumentedCommands(GUIDE, "7. Migrate");
+  const apply = commands.indexOf("pulumi up --plan=plan.json");
+  await runCommands(alice, commands.slice(0, apply));
   expectNothingPersonal(readFileSync(join(projects.alice, "plan.json"), "utf8"));
 
   await alice.runOrThrow("git init --quiet && git add --all");
@@ -116,8 +139,9 @@ test("a plan that Alice has saved is applied by Bob in his own folder", async ()
   await bob.runOrThrow('export PATH="$PATH:$PWD/node_modules/.bin"');
   await bob.runOrThrow(`pulumi login '${toFileBackendUrl(homes.alice)}' && pulumi stack select production`);
 
-  const output = await runCommands(bob, listDocumentedCommands(GUIDE, "6. Migrate"));
-  expect(output).toMatch(/DONE +the target is active.*^OK +the target serves/ms);
+  const output = await runCommands(bob, commands.slice(apply));
+  expect(output).toMatch(/continuing the standby.*DONE +the target is active.*^OK +the target serves/ms);
+  expect(await standbyOutput).toMatch(/taken over|nothing to prepare/);
   // The load starts only now, because it grows this small tree enough to outdate the saved plan.
   await stage.startLoad({ inserts: 0 });
   await stage.expectNoWritesLost("new");
@@ -126,11 +150,11 @@ test("a plan that Alice has saved is applied by Bob in his own folder", async ()
 test("Alice sees Bob's migration as finished, and rolls it back", async () => {
   expect(await alice.runOrThrow("pulumi-zookeeper status")).toMatch(/^OK +the target serves/);
   expectNothingPersonal(await alice.runOrThrow("pulumi stack export --show-secrets"));
-  const unchanged = await runCommands(alice, ["pulumi up"]);
+  const unchanged = await runCommands(alice, ["pulumi config set active target && pulumi up"]);
   expect(unchanged).toMatch(/\d+ unchanged/);
   expect(unchanged).not.toMatch(/\d+ (created|updated)/);
 
-  const output = await runCommands(alice, listDocumentedCommands(GUIDE, "7. Roll back or finalize"));
+  const output = await runCommands(alice, listDocumentedCommands(GUIDE, "8. Roll back or finalize"));
   expect(output).toMatch(/DONE +the source is active/);
   await stage.expectNoWritesLost("old");
 });

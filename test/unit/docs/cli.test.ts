@@ -7,14 +7,16 @@ const CLI = "cli/pulumi-zookeeper.ts";
 const readRepoFile = (path: string) => readFileSync(join(ROOT, path), "utf8");
 
 test("the CLI reference has a section for every command, with all its options", () => {
-  const sections = readRepoFile("docs/reference/cli.md").split(/^## /m);
+  // The introduction explains the options that several commands share.
+  const [introduction = "", ...sections] = readRepoFile("docs/reference/cli.md").split(/^## /m);
   const commands = readRepoFile(CLI).split('.command("').slice(1);
   expect(commands).not.toEqual([]);
   for (const source of commands) {
     const name = source.slice(0, source.indexOf('"'));
     const section = sections.find((text) => text.startsWith(`${name}\n`));
     expect(section).toBeDefined();
-    for (const option of source.match(/(?<=")--[a-z-]+/g) ?? []) expect(section).toContain(option);
+    for (const option of source.match(/(?<=")--[a-z-]+/g) ?? [])
+      expect(introduction + section).toContain(option);
   }
 });
 

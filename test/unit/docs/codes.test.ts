@@ -1,4 +1,5 @@
-import { extractCodes, findCodes, listExplainedCodes } from "./error-codes";
+import { listUserPages } from "../../documents";
+import { extractCodes, findCodes, listMentionedCodes } from "./error-codes";
 
 const defined = findCodes();
 
@@ -11,10 +12,10 @@ test("every code is written in one place only", () => {
   ).toEqual([]);
 });
 
-test("every code that is explained by hand exists", () => {
-  const explained = listExplainedCodes();
-  expect(explained).toContain("past-point-of-no-return");
-  expect(defined.map(({ code }) => code)).toEqual(expect.arrayContaining(explained));
+test("every code that the users' pages name exists", () => {
+  const mentioned = listUserPages().flatMap(listMentionedCodes);
+  expect(mentioned).toEqual(expect.arrayContaining(["rollback-refused", "dead-majority"]));
+  expect(mentioned.filter((name) => !defined.some(({ code }) => code === name))).toEqual([]);
 });
 
 test("codes are found in each form in which they are written, and other words are not", () => {

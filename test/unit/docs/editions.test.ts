@@ -9,6 +9,7 @@ import { join } from "node:path";
 const editions = [
   ["README.md", "docs/zh/README.md"],
   ["docs/guides/runbook.md", "docs/zh/runbook.md"],
+  ["docs/guides/alerts.md", "docs/zh/alerts.md"],
 ] as const;
 
 describe.each(editions)("%s and %s", (english, chinese) => {

@@ -58,7 +58,8 @@ function isInErrorCodeTable({ parent }: ts.PropertyAssignment): boolean {
   return ts.isVariableDeclaration(parent.parent) && isUsedAsCode(parent);
 }
 
-/** Returns the codes that have a hand-written section in docs/reference/pause-errors.md. */
-export function listExplainedCodes(): string[] {
-  return readFileSync(join(ROOT, "docs/reference/pause-errors.md"), "utf8").match(/(?<=^### ).+/gm) ?? [];
+/** Returns the codes that a page names, either in parentheses or as the bold label of a list item. */
+export function listMentionedCodes(page: string): string[] {
+  const mentions = readFileSync(join(ROOT, page), "utf8").match(/\(`[^)]+`\)|^- \*\*`.+?`:\*\*/gm) ?? [];
+  return mentions.flatMap((mention) => mention.split("`")).filter((text) => CODE_PATTERN.test(text));
 }

@@ -47,7 +47,7 @@ test("every alert has a severity, a summary, a link, and who is on call", () => 
     });
     expect(annotations).toEqual({
       summary: expect.stringMatching(/\S/) as string,
-      runbook_url: `docs/guides/runbook.md#${alert.toLowerCase()}`,
+      runbook_url: `docs/guides/alerts.md#${alert.toLowerCase()}`,
       on_call: "Ada: +44 20 7946 0000; Grace",
     });
   }

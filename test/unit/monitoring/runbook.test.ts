@@ -6,7 +6,7 @@ import { applyMonitoringDefaults } from "../../../core/monitoring/args";
 import { buildAlertGroups } from "../../../core/monitoring/files";
 import { BOTH_SIDES } from "./args";
 
-const text = readFileSync(join(__dirname, "../../../docs/guides/runbook.md"), "utf8");
+const text = readFileSync(join(__dirname, "../../../docs/guides/alerts.md"), "utf8");
 const monitoring = applyMonitoringDefaults(BOTH_SIDES);
 const alerts = Object.values(buildAlertGroups(monitoring)).flat();
 const headings = [...text.matchAll(/^### (.+)$/gm)].map(([, heading = ""]) => heading);
@@ -18,7 +18,7 @@ test("every alert has its section, and every section its alert", () => {
 test("every alert's link ends in the anchor of its section", () => {
   for (const alert of alerts)
     expect(toAlertRule(alert, monitoring).annotations["runbook_url"]).toBe(
-      `docs/guides/runbook.md#${toAnchor(alert.name)}`,
+      `docs/guides/alerts.md#${toAnchor(alert.name)}`,
     );
 });
 
