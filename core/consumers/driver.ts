@@ -74,10 +74,17 @@ export interface ConsumerDriver<Args extends ConsumerArgs, Facts extends object>
    */
   recognize?(program: Program, host: Host): Promise<RecognizedConsumer | undefined>;
   /**
-   * Plans the steps that run right after the commit if the consumer is forwarded, and return when it could write again
-   * (`writableSchema`). They must be brief, and must not fail. @default its pause ends with ZooKeeper's
+   * Plans the steps that run right after the commit if the consumer is forwarded. They wait until it can write again, so
+   * that the clean-up does not compete with it, and return that time (`writableSchema`). They must end within `timeoutMs`,
+   * and must not fail. @default its pause is reported as at least ZooKeeper's
    */
-  planResumeChecks?(move: ConsumerMove<Args, Facts>): Step[];
+  planResumeChecks?(move: ConsumerMove<Args, Facts>, timeoutMs: number): Step[];
+  /**
+   * Estimates the pause of the consumer's clients, for the preview.
+   * @param zookeeperSeconds the expected pause of ZooKeeper itself. Absent if it is unknown
+   * @returns a phrase that names the consumer, such as `1 to 8 s in clickhouse`, or undefined if there is no estimate
+   */
+  estimatePause?(move: ConsumerMove<Args, Facts>, zookeeperSeconds?: number): string | undefined;
   /** Describes the consumer and the expected impact, for the preview. @default no description */
   describe?(move: ConsumerMove<Args, Facts>): ConsumerDescription;
   /**
@@ -215,8 +222,6 @@ export interface ConsumerDescription {
   readonly impact?: readonly string[];
   /** The impact in full, which only the plan page and `pulumi-zookeeper plan` show. */
   readonly details?: readonly string[];
-  /** How much longer than ZooKeeper the consumer pauses, such as `about 9 s more`. It may change between previews. */
-  readonly pause?: string;
   /** How long a server needs to get ready after each new session, beyond its restart. @default 0 */
   readonly activationSeconds?: number;
 }

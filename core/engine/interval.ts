@@ -9,3 +9,8 @@ export interface Interval {
 export function createInterval(from: string, to: string): Interval {
   return { from, to, seconds: (Date.parse(to) - Date.parse(from)) / 1000 };
 }
+
+export function toEnclosingInterval(times: readonly string[]): Interval {
+  const sorted = [...times].sort();
+  return createInterval(sorted[0] ?? "", sorted[sorted.length - 1] ?? "");
+}

@@ -20,3 +20,14 @@ export function findMoveRun(runGroup: readonly Run[]): Run {
   if (!move) throw new Error("a switchover without a run");
   return move;
 }
+
+/** Finds each consumer's first finished repointing, or else its last attempt. Later ones only repair its files. */
+export function findRepointings(runGroup: readonly Run[]): Map<string, Run> {
+  const repointings = new Map<string, Run>();
+  for (const run of runGroup) {
+    const { operation } = run.plan;
+    if (operation.kind === "repoint" && repointings.get(operation.consumer)?.outcome !== "done")
+      repointings.set(operation.consumer, run);
+  }
+  return repointings;
+}

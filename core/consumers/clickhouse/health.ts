@@ -6,11 +6,15 @@ import { TlsFailed } from "../../host/http";
 import { matchCanaryTable } from "./canary";
 import { ignoreUnknownIdentifier, query, QueryFailed, quoteSqlString, type ClickHouseServer } from "./query";
 
-export interface ReplicaFacts {
+/** What a server knows about a replicated table without asking ZooKeeper. */
+interface LocalReplicaState {
   /** As `database.table`. */
   readonly table: string;
   readonly isReadonly: boolean;
   readonly isExpired: boolean;
+}
+
+export interface ReplicaFacts extends LocalReplicaState {
   readonly active: number;
   readonly total: number;
   /** Path of the table in ZooKeeper. It is the same on all replicas. */
@@ -20,7 +24,8 @@ export interface ReplicaFacts {
 }
 
 /**
- * Lists the server's replicated tables.
+ * Lists the server's replicated tables. For the numbers of replicas, ClickHouse sends several reads for each table, from up
+ * to 128 threads and through the session that its tables use (StorageSystemReplicas.cpp). Do not poll this.
  * @param staying names of the ensembles that do not move. Their tables are omitted if the version has the column
  * `zookeeper_name`.
  */
@@ -28,18 +33,26 @@ export async function readReplicas(
   server: ClickHouseServer,
   staying: readonly string[] = [],
 ): Promise<ReplicaFacts[]> {
-  const columns =
-    "database, table, is_readonly, is_session_expired, active_replicas, total_replicas, zookeeper_path, replica_name";
+  const columns = `${LOCAL_COLUMNS}, active_replicas, total_replicas, zookeeper_path, replica_name`;
   const rows = await selectMovingReplicas(server, columns, staying);
-  return rows.map(([database, table, readonly, expired, active, total, path = "", name = ""]) => ({
-    table: `${database}.${table}`,
-    isReadonly: readonly !== "0",
-    isExpired: expired !== "0",
-    active: Number(active),
-    total: Number(total),
-    path,
-    name,
-  }));
+  return rows.map((row) => {
+    const [active, total, path = "", name = ""] = row.slice(4);
+    return { ...toLocalState(row), active: Number(active), total: Number(total), path, name };
+  });
+}
+
+/** Like {@link readReplicas}, but sends no request to ZooKeeper. */
+export async function readLocalReplicaStates(
+  server: ClickHouseServer,
+  staying?: readonly string[],
+): Promise<LocalReplicaState[]> {
+  return (await selectMovingReplicas(server, LOCAL_COLUMNS, staying)).map(toLocalState);
+}
+
+const LOCAL_COLUMNS = "database, table, is_readonly, is_session_expired";
+
+function toLocalState([database, table, readonly, expired]: readonly string[]): LocalReplicaState {
+  return { table: `${database}.${table}`, isReadonly: readonly !== "0", isExpired: expired !== "0" };
 }
 
 /**
@@ -76,7 +89,9 @@ type HealthProblem = Pick<Problem, "code" | "fix"> & { readonly found: string };
 /**
  * Lists the problems of the replicated tables, with a fix for each. Tables with the same problem are reported together.
  */
-export function findReplicaProblems(replicas: readonly ReplicaFacts[]): HealthProblem[] {
+export function findReplicaProblems(
+  replicas: readonly (LocalReplicaState | ReplicaFacts)[],
+): HealthProblem[] {
   const byProblem = new Map<string, { tables: string[]; first: HealthProblem }>();
   for (const replica of replicas) {
     const first = findReplicaProblem(replica);
@@ -92,13 +107,12 @@ export function findReplicaProblems(replicas: readonly ReplicaFacts[]): HealthPr
   });
 }
 
-function findReplicaProblem({
-  table,
-  isReadonly,
-  isExpired,
-  active,
-  total,
-}: ReplicaFacts): HealthProblem | undefined {
+export function hasProblem(replica: LocalReplicaState | ReplicaFacts): boolean {
+  return findReplicaProblem(replica) !== undefined;
+}
+
+function findReplicaProblem(replica: LocalReplicaState | ReplicaFacts): HealthProblem | undefined {
+  const { table, isReadonly, isExpired } = replica;
   const repair =
     `Look for the cause in the server's log. Then run SYSTEM RESTART REPLICA ${table}, or SYSTEM RESTORE REPLICA if its ` +
     "znodes are lost. To move without the table, DETACH it until after the move.";
@@ -114,6 +128,8 @@ function findReplicaProblem({
       found: "has lost its ZooKeeper session",
       fix: repair,
     };
+  if (!("total" in replica)) return undefined;
+  const { active, total } = replica;
   // 0 of 0 is not healthy: a freshly started server reports that until it has queried ZooKeeper.
   if (active === total && total > 0) return undefined;
   return {

@@ -109,8 +109,8 @@ export function formatBriefImpact(impacts: ReadonlyMap<string, Impact>, pauses: 
 }
 
 function formatInsertWait(all: readonly Impact[], { isBrief = false } = {}): string {
-  const seconds = Math.min(
-    ...all.map((impact) => computeRetrySeconds(impact, impact.settings.get(RETRIES) ?? 0)),
+  const seconds = Math.ceil(
+    Math.min(...all.map((impact) => computeRetrySeconds(impact, impact.settings.get(RETRIES) ?? 0))),
   );
   if (seconds === 0) return `inserts fail during the pause, since ${RETRIES} is 0`;
   const timeout = Math.min(...all.map(({ settings }) => settings.get(ASYNC_TIMEOUT) ?? Infinity));
@@ -123,7 +123,15 @@ function computeRetrySeconds({ settings }: Impact, retries: number): number {
   const limit = settings.get(MAX_BACKOFF) ?? 0;
   let [backoff, total, left] = [settings.get(FIRST_BACKOFF) ?? 0, 0, retries];
   for (; left > 0 && backoff > 0 && backoff < limit; left--, backoff *= 2) total += backoff;
-  return Math.ceil((total + left * Math.min(backoff, limit)) / 1000);
+  return (total + left * Math.min(backoff, limit)) / 1000;
+}
+
+/** Returns when an insert is first retried after it has waited for `seconds`, or else when it is retried last. */
+export function findRetrySeconds(impact: Impact, seconds: number): number {
+  const maxRetries = impact.settings.get(RETRIES) ?? 0;
+  let retries = 0;
+  while (retries < maxRetries && computeRetrySeconds(impact, retries) < seconds) retries++;
+  return computeRetrySeconds(impact, retries);
 }
 
 function formatProfilesWithFewerRetries(impacts: ReadonlyMap<string, Impact>): string[] {
@@ -133,7 +141,8 @@ function formatProfilesWithFewerRetries(impacts: ReadonlyMap<string, Impact>): s
     return profiles
       .filter(({ retries }) => retries < (settings.get(RETRIES) ?? 0))
       .map(({ name, retries }) => {
-        const fate = retries === 0 ? "fail" : `fail after ${computeRetrySeconds(impact, retries)} s`;
+        const fate =
+          retries === 0 ? "fail" : `fail after ${Math.ceil(computeRetrySeconds(impact, retries))} s`;
         return `inserts with the settings of ${name} ${fate}, since ${RETRIES} is ${retries} there`;
       });
   });

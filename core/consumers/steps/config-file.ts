@@ -8,6 +8,7 @@ import { EditError } from "../../editors/errors";
 import { isRemovedHostError, Refusal } from "../../engine/errors";
 import { editResultSchema, type EditResult } from "../../engine/file-edit";
 import type { Observation } from "../../engine/step";
+import { loadedSchema } from "../../engine/timeline";
 import { lookUpServers } from "../../host/addresses";
 import { readInterruptedWriteContent, type EditedFile } from "../../journal/in-place";
 import {
@@ -43,9 +44,10 @@ interface Files<Args> {
   /** Describes the files for the preview, using only the consumer's arguments. */
   formatFiles(consumer: Args): string;
   /**
-   * Makes a server that watches its files load them immediately, because its clients are waiting. May fail silently.
+   * Makes a server that watches its files load them immediately, because its clients are waiting.
+   * @returns whether it has loaded them
    */
-  loadNow?(context: HostContext<Args>): Promise<unknown>;
+  loadNow?(context: HostContext<Args>): Promise<boolean>;
 }
 
 /**
@@ -60,7 +62,7 @@ export function defineEditStep<Args extends ConsumerArgs>(kind: string, files: F
     kind,
     role: "edit",
     params: z.object({ loads: z.enum(["atStart", "atOnce", "unknown"]) }),
-    result: editResultSchema,
+    result: editResultSchema.extend(loadedSchema.shape),
     describe({ consumer, to, shown = files.formatFiles(consumer), params: { loads } }) {
       const restores = isRollback({ to });
       const edit = `${restores ? "restore" : "edit"} ${shown}`;
@@ -80,8 +82,9 @@ export function defineEditStep<Args extends ConsumerArgs>(kind: string, files: F
     },
     async apply(context) {
       const result = await writeChanges(await planChanges(context));
-      if (context.params.loads === "atOnce") await files.loadNow?.(context);
-      return result;
+      const loadedAt = new Date().toISOString();
+      const isLoaded = context.params.loads === "atOnce" && (await files.loadNow?.(context));
+      return isLoaded ? { ...result, loadedAt } : result;
     },
     async undo(context) {
       const changes = await computeChanges(context, { from: context.to, to: context.from, restores: true });

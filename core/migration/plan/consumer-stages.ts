@@ -12,6 +12,9 @@ import { buildConsumerMove, isForwardedDuringMove } from "../state/consumers";
 import type { DataMove } from "./data-move";
 import { insertVerifyStages } from "./verify";
 
+/** How long the clean-up waits for forwarded consumers. Fenced consumers and paused writers resume only after it. */
+const RESUME_TIMEOUT_MS = { whileOthersWait: 2_000, otherwise: 30_000 };
+
 /** Adds the consumers' fence stages and excluded paths to a move. */
 export function addConsumerFence(
   move: Omit<DataMove, "consumerFence" | "excluded" | "forwardedConsumers" | "resumeChecks">,
@@ -27,16 +30,16 @@ export function addConsumerFence(
       : planConsumerFence(consumerMove),
   );
   const forwarded = moves.filter(isForwardedDuringMove);
+  const stop = stages.filter(({ phase }) => phase === "fence");
+  const timeoutMs = stop.length > 0 ? RESUME_TIMEOUT_MS.whileOthersWait : RESUME_TIMEOUT_MS.otherwise;
   return {
     ...move,
-    consumerFence: {
-      check: stages.filter(({ phase }) => phase !== "fence"),
-      stop: stages.filter(({ phase }) => phase === "fence"),
-    },
+    consumerFence: { check: stages.filter(({ phase }) => phase !== "fence"), stop },
     excluded: consumers.flatMap(({ facts }) => facts?.excludedPaths ?? []),
     forwardedConsumers: forwarded.map(({ consumer }) => consumer.name),
     resumeChecks: forwarded.flatMap(
-      (consumerMove) => getConsumerDriver(consumerMove.consumer).planResumeChecks?.(consumerMove) ?? [],
+      (consumerMove) =>
+        getConsumerDriver(consumerMove.consumer).planResumeChecks?.(consumerMove, timeoutMs) ?? [],
     ),
   };
 }

@@ -16,6 +16,7 @@ import type { Diff, Row } from "../../report/model";
 import { renderPlanPage, type PlanReview } from "../../report/page/plan-page";
 import { planRepointStages } from "../plan/consumer-stages";
 import { collectEnsembleWarnings } from "../preflight/settings/ensemble-warnings";
+import type { ExpectedPause } from "../prepare/describe-data";
 import { collectMigrationSecrets } from "../session/secrets";
 import { getMigrationId, type MigrationArgs, type RepointArgs, type WrittenMigration } from "../state/args";
 import {
@@ -44,7 +45,7 @@ export interface PlanToShow {
   readonly review?: Review;
   readonly brief?: ReviewBrief;
   /** For a rollback, which has no `brief`. */
-  readonly expectedPause?: string;
+  readonly expectedPause?: ExpectedPause;
   readonly problems?: readonly Problem[];
   readonly consumers: readonly ConsumerState[];
   /** The commands that replace `args.verify` in the repointings. */

@@ -14,14 +14,16 @@ import { listSteps, type Plan, type Stage, type Step } from "../../engine/step";
 import { quoteCommand } from "../../host/quote";
 import type { Report, Row } from "../../report/model";
 import type { PlanReview } from "../../report/page/plan-page";
+import { formatPauses } from "../../report/pauses";
 import { planRepointStages } from "../plan/consumer-stages";
-import { describePauseLimit } from "../plan/pause-limit";
 import { collectPlanNotes, collectPlanWarnings } from "../preflight/warnings";
+import type { ExpectedPause } from "../prepare/describe-data";
 import type { MigrationArgs } from "../state/args";
 import { buildConsumerMove, describeConsumer } from "../state/consumers";
 import { findForwardingSide } from "../state/forwarding";
 import type { History } from "../state/history";
 import type { ReviewedChoices } from "../state/route";
+import { formatExpectedPauses } from "./expected-pause";
 import type { Review, ReviewBrief } from "./review";
 import {
   formatRollbackTime,
@@ -40,7 +42,7 @@ export interface SummaryInput {
   readonly review?: Review;
   readonly brief?: ReviewBrief;
   /** For a rollback, which has no `brief`. */
-  readonly expectedPause?: string;
+  readonly expectedPause?: ExpectedPause;
   readonly leftToUp?: readonly string[];
 }
 
@@ -70,8 +72,6 @@ export function buildSummary(reviewed: SummaryInput): Row[] {
     ...(brief?.notes ?? []),
     ...collectPlanNotes(plan),
   ];
-  const expectedPause = brief?.pause ?? reviewed.expectedPause;
-  const pauseLimit = describePauseLimit(args, plan);
   const warnings = [
     ...(review?.warnings ?? []),
     ...collectPlanWarnings(args, { route, plan }, reviewed.chosen),
@@ -80,7 +80,7 @@ export function buildSummary(reviewed: SummaryInput): Row[] {
   const facts: Row[] = [
     review ? ["Move", review.moves] : [route.to === "source" ? "Roll back" : "Plan", plan.title],
     ["Data", review?.size ?? ""],
-    ["WRITES PAUSE", [...(expectedPause ? [expectedPause] : []), ...pauseLimit].join(", ")],
+    ["WRITES PAUSE", formatExpectedPauses(reviewed, brief?.pause ?? reviewed.expectedPause)],
     ["Clients", brief ? formatClients(brief) : ""],
     ...descriptions.map(({ name, impact }): Row => [name, impact.join("; ")]),
     ["Forwarding", route.forwards ? describeForwarding(route.to) : ""],
@@ -328,13 +328,8 @@ export function formatOutlookRows(history: History, hasFailed: boolean): Row[] {
   return [forwarding, ["Next", next], ...formatRollbackRows(active, measureRollbackTime(history.runs))];
 }
 
-/** Formats the pause as `; writes were paused for 4.1 s`. The report has its parts. */
-function formatMeasuredPause({ writePause, clientPause }: Report): string {
-  if (!writePause) return "";
-  const aborted =
-    clientPause?.abortedSeconds.map((seconds) => `aborted attempt: ${seconds.toFixed(1)} s`) ?? [];
-  const length = `${clientPause?.isUnconfirmed ? "at least " : ""}${writePause.seconds.toFixed(1)} s`;
-  return `; writes were paused for ${length}${aborted.length > 0 ? ` (${aborted.join(", ")})` : ""}`;
+function formatMeasuredPause({ pauses }: Report): string {
+  return pauses.length > 0 ? `; writes were paused for ${formatPauses(pauses)}` : "";
 }
 
 function formatFinalizeHint(): string {

@@ -75,11 +75,11 @@ export function formatWritesResumed(writers: string, time: Date): string {
   return `${formatTimeOfDay(time)}  WRITES RESUMED: ${writers}`;
 }
 
-/** With forwarding, the commit ends the pause. Consumers that were fenced announce their own, once they are repointed. */
+/** With forwarding, the commit ends ZooKeeper's pause. Consumers that were fenced announce their own, once they are repointed. */
 function formatForwardedResume({ plan, result }: StepEvent): string | undefined {
   const pause = clientPauseSchema.safeParse(result?.["clientPause"]).data;
   if (!pause || pause.isUnconfirmed || !plan.route?.forwards) return undefined;
-  return formatWritesResumed("forwarded clients", new Date(pause.to));
+  return formatWritesResumed("ZooKeeper", new Date(pause.to));
 }
 
 const MAX_LISTED_HOSTS = 8;

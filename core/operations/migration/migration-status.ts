@@ -5,6 +5,7 @@ import { ifReachable } from "../../engine/errors";
 import { formatOperation, type ActiveSide } from "../../engine/operation";
 import { formatMegabytes, prefixHosts } from "../../engine/progress";
 import { advise, OR, RECOVER, restore, UP } from "../../engine/remedy";
+import type { Pause } from "../../engine/timeline";
 import type { LockState } from "../../journal/lock";
 import { BUILT_IN_ZNODE_COUNT } from "../../migration/preflight/data/check-unused";
 import { listForwardedClients } from "../../migration/preflight/forwarding/forwarded-clients";
@@ -35,6 +36,8 @@ import { getRecordedEnsemble } from "../../migration/state/sides";
 import { formatModes, verifyMigration, type Verification } from "../../migration/verification/verification";
 import { concealSecrets } from "../../report/conceal";
 import type { Row } from "../../report/model";
+import { formatPauses, listPauses } from "../../report/pauses";
+import { findMoveRun, groupRunsByReport } from "../../report/run-groups";
 import { formatForwardedClients, type ForwardedClient } from "../../zookeeper/observation/forwarded-clients";
 import {
   combineServing,
@@ -86,6 +89,8 @@ export interface MigrationStatus {
   readonly ensemble?: EnsembleHealth;
   /** What undone moves have left on the reachable hosts. After finalizing, only on the target's. */
   readonly keptCopies?: readonly KeptCopyOnHost[];
+  /** Who could not write during the last finished move, and for how long. Absent once the migration is finalized. */
+  readonly pauses?: readonly Pause[];
   readonly findings: readonly Finding[];
 }
 
@@ -99,6 +104,7 @@ type ServersStatus = Pick<
   | "rollback"
   | "ensemble"
   | "keptCopies"
+  | "pauses"
   | "findings"
 >;
 
@@ -176,8 +182,17 @@ async function observeAtRest(
     ...ofServers,
     ...ofRollback,
     keptCopies,
+    pauses: listLastPauses(history),
     findings,
   };
+}
+
+function listLastPauses({ runs, finalized }: History): Pause[] | undefined {
+  const group = groupRunsByReport(runs).findLast((candidate) => {
+    const { plan, outcome } = findMoveRun(candidate);
+    return plan.operation.kind === "move" && outcome === "done";
+  });
+  return group && !finalized ? listPauses(group) : undefined;
 }
 
 /** Asks the servers only whether a quorum serves, and not even that while the run stops and freezes them on purpose. */
@@ -380,6 +395,7 @@ export function formatStatusRows(status: Omit<ServersStatus, "serving">): Row[] 
     rollback,
     ensemble,
     keptCopies = [],
+    pauses = [],
     findings,
   } = status;
   const capitalize = (word: string) => word.replace(/^./, (first) => first.toUpperCase());
@@ -395,6 +411,7 @@ export function formatStatusRows(status: Omit<ServersStatus, "serving">): Row[] 
       isCurrent ? "Forwarded" : "Earlier",
       text,
     ]),
+    ...(pauses.length > 0 ? [["Last pause", formatPauses(pauses)] as const] : []),
     ...formatMovedNameRows(movedNames),
     ...(ensemble ? formatEnsembleRows(ensemble) : []),
     ...(standby ? [formatStandbyRow(standby)] : []),

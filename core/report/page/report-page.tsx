@@ -1,5 +1,7 @@
 /** The report as an HTML page: one screen with the outcome and the next step, and the details folded below it. */
+import type { Pause } from "../../engine/timeline";
 import type { Report, ReportedRun, Row, StepState } from "../model";
+import { formatPauseLength, listLongestPauses } from "../pauses";
 import { renderDocument } from "./document";
 import {
   CollapsibleSection,
@@ -41,8 +43,11 @@ export function renderReportPage(report: Report): string {
         <Timeline report={report} />
         {report.pauses.length > 1 && (
           <>
-            <p class="soft">The write pause is the longest of these:</p>
-            <Facts facts={report.pauses.map(({ name, seconds }) => [name, formatDuration(seconds)])} />
+            <p class="soft">
+              Writes were not possible for these times. A client that retries continues only at its next
+              attempt.
+            </p>
+            <Facts facts={report.pauses.map(toPauseRow)} />
           </>
         )}
         {report.runs
@@ -84,13 +89,22 @@ export function renderReportPage(report: Report): string {
   );
 }
 
+function toPauseRow(pause: Pause): Row {
+  return [
+    pause.host ? `${pause.name} on ${pause.host}, while it was repointed` : pause.name,
+    formatPauseLength(pause),
+  ];
+}
+
 function listFigures(report: Report): Row[] {
-  const { writePause, clientPause, whole, verifications } = report;
+  const { pauses, whole, verifications } = report;
   const findCompared = (key: string) =>
     verifications.findLast(({ compared }) => key in compared)?.compared[key] ?? "";
-  const atLeast = clientPause?.isUnconfirmed ? "at least " : "";
   const figures: Row[] = [
-    ["writes paused", writePause ? atLeast + formatDuration(writePause.seconds) : ""],
+    ...listLongestPauses(pauses).map((pause): Row => [
+      `writes paused in ${pause.name}`,
+      formatPauseLength(pause),
+    ]),
     ["znodes verified", findCompared("znodes")],
     ["later transactions verified", findCompared("transactions")],
     ["from the first step to the last", formatDuration(whole.seconds)],

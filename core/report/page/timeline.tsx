@@ -5,6 +5,7 @@
  */
 import type { Interval } from "../../engine/interval";
 import type { NamedInterval, Report } from "../model";
+import { formatPauseLength } from "../pauses";
 import { formatDuration } from "./parts";
 
 const TOP_MARGIN_PX = 26;
@@ -56,7 +57,15 @@ function Bar({ row, scale, top }: { row: NamedInterval; scale: Scale; top: numbe
   );
 }
 
-function Pause({ pause, scale, height }: { pause: Interval; scale: Scale; height: number }) {
+function Pause({
+  pause,
+  scale,
+  height,
+}: {
+  pause: NonNullable<Report["writePause"]>;
+  scale: Scale;
+  height: number;
+}) {
   const left = scale(pause.from);
   const right = scale(pause.to);
   const bottom = height - AXIS_HEIGHT_PX + 4;
@@ -68,7 +77,7 @@ function Pause({ pause, scale, height }: { pause: Interval; scale: Scale; height
       <Label
         at={(left + right) / 2}
         y={15}
-        text={`writes paused ${formatDuration(pause.seconds)}`}
+        text={`writes paused ${formatPauseLength(pause)}`}
         className="pausetext"
         middle
       />
@@ -129,5 +138,5 @@ function formatPercent(value: number): string {
 
 function formatAriaLabel({ writePause }: Report, rows: readonly NamedInterval[]): string {
   const phases = rows.map(({ name, seconds }) => `${name} ${formatDuration(seconds)}`).join(", ");
-  return writePause ? `${phases}; writes paused ${formatDuration(writePause.seconds)}` : phases;
+  return writePause ? `${phases}; writes paused ${formatPauseLength(writePause)}` : phases;
 }

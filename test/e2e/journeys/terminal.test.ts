@@ -100,7 +100,7 @@ test("the review fits on a screen, and its lines break between words", async () 
     [preview],
     [
       /PREVIEW +checks passed; no changes were made/,
-      /WRITES PAUSE +about \d+ s, aborted after \d+ s/,
+      /WRITES PAUSE +about \d+ s in ZooKeeper, aborted after \d+ s/,
       /Follow +tail -F \S+progress\.log/,
       /Next +pulumi-zookeeper plan lists the details; then pulumi up/,
     ],
@@ -176,13 +176,13 @@ test("the same command continues, and ends with a status summary", async () => {
   expectScreensMatch(
     [up, ...(await replayEventsAtAllWidths())],
     [
-      /DONE +the target is active; writes were paused for [\d.]+ s/,
+      /DONE +the target is active; writes were paused for (at most )?[\d.]+ s/,
       /WRITES RESUMED: clickhouse/,
       /Rollback +pulumi config set active source && pulumi up/,
     ],
   );
   expect(up.fullOutput).not.toMatch(/^ (\d+:\d\d|WRITES PAUSED for) /m);
-  const [, shown] = /writes were paused for ([\d.]+) s/.exec(up.fullOutput) ?? [];
+  const [, shown] = /writes were paused for (?:at most )?([\d.]+) s in clickhouse/.exec(up.fullOutput) ?? [];
   expect((await stage.pulumi.outputs())["writePauseSeconds"]).toEqual({ clickhouse: Number(shown) });
 });
 

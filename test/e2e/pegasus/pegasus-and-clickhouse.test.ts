@@ -33,7 +33,7 @@ test("one up moves both, and no secret is left or shown", async () => {
   expect(progress.match(/fence [\d.]+ s, cutover/g)).toHaveLength(1);
   expect(text).toMatch(/WRITES RESUMED: clickhouse/);
   // Pegasus has no writers to pause, so its pause ends at the cutover.
-  expect(text).toMatch(/WRITES RESUMED: forwarded clients/);
+  expect(text).toMatch(/WRITES RESUMED: ZooKeeper/);
   await pegasus.expectHealthyOnEnsemble("new", before);
   await stage.expectNoWritesLost("new");
   await expectClickHouseOnlyOnTarget();

@@ -120,5 +120,5 @@ test("the commit announces that writes have resumed only if the old addresses ar
       result: { clientPause },
     });
   }
-  expect(lines).toEqual([expect.stringMatching(/^[\d:]{8} {2}WRITES RESUMED: forwarded clients$/)]);
+  expect(lines).toEqual([expect.stringMatching(/^[\d:]{8} {2}WRITES RESUMED: ZooKeeper$/)]);
 });

@@ -76,7 +76,12 @@ test("the page opens with what is done by hand, and has at most ten rows for any
       ]),
     ),
   });
-  const brief = { pause: "about 1 s", byHand: ["repoint app1"], consumerHosts: names, otherClients: [] };
+  const brief = {
+    pause: { text: "about 1 s" },
+    byHand: ["repoint app1"],
+    consumerHosts: names,
+    otherClients: [],
+  };
   const input = {
     args,
     brief,

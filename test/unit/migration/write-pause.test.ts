@@ -6,6 +6,7 @@ import { readHistory } from "../../../core/migration/state/history";
 import { findWritePause } from "../../../core/operations/repoint/repoint";
 import { formatWriteStatus, WRITES_NOT_PAUSED } from "../../../core/migration/session/last-line";
 import { buildReport } from "../../../core/report/model";
+import { formatPauses } from "../../../core/report/pauses";
 import { context, buildSampleRun } from "../report/sample";
 
 const LIVE: Route = { to: "target", strategy: "live", forwards: false };
@@ -57,46 +58,77 @@ describe("a forwarded consumer whose driver observes its writes", () => {
   const toTime = (seconds: number) =>
     new Date(Date.parse("2026-11-28T01:00:00.000Z") + seconds * 1000).toISOString();
   const clientPause = { from: toTime(0), to: toTime(0.5), abortedMs: [] };
-  const buildObservedMove = (...writableSeconds: (number | undefined)[]) =>
+  /** @param seconds when the consumer was last found read-only, and when it was found writable */
+  const toResult = ([blocked, writable]: readonly (number | undefined)[]) => ({
+    blockedAt: blocked && toTime(blocked),
+    writableAt: writable && toTime(writable),
+  });
+  type Observed = Parameters<typeof toResult>[0];
+  const buildObservedMove = (checks: readonly Observed[]) =>
     buildSampleRun(
       { title: "move", operation: createMoveOperation("target"), route: { ...LIVE, forwards: true } },
       [
         { phase: "cutover", host: "zk-new1", description: "commit", takes: 0.5, result: { clientPause } },
-        ...writableSeconds.map((seconds, index) => ({
-          ...{ phase: "clean up" as const, host: `ck${index}`, description: "record", takes: 1 },
-          ...{ params: { consumer: "ck" }, result: { writableAt: seconds && toTime(seconds) } },
+        ...checks.map((check, index) => ({
+          ...{ phase: "clean up" as const, host: `ck${index}`, description: "wait", takes: 1 },
+          ...{ params: { consumer: "ck" }, result: toResult(check) },
         })),
       ],
       toTime(0),
     );
-  const repointing = buildSampleRun(
-    { title: "repoint", operation: { kind: "repoint", consumer: "ck", to: "target" } },
-    [
-      { phase: "repoint", host: "ck0", description: "ready", takes: 7, result: { writableAt: toTime(17) } },
-      { phase: "repoint", host: "ck0", description: "edit", role: "edit", takes: 1 },
-      {
-        phase: "repoint",
-        host: "ck0",
-        description: "writable",
-        takes: 5,
-        result: { writableAt: toTime(23) },
-      },
-      { phase: "repoint", host: "ck0", description: "healthy", takes: 9, result: { writableAt: toTime(32) } },
-    ],
-    toTime(10),
-  );
+  const buildRepointing = (ready: Observed, loadedSeconds?: number) => {
+    const step = { phase: "repoint" as const, host: "ck0", description: "" };
+    const loadedAt = loadedSeconds && toTime(loadedSeconds);
+    return buildSampleRun(
+      { title: "repoint", operation: { kind: "repoint", consumer: "ck", to: "target" } },
+      [
+        { ...step, takes: 7, result: toResult(ready) },
+        { ...step, role: "edit", takes: 2, result: { loadedAt } },
+        { ...step, takes: 1, result: toResult([19.8, 20]) },
+        { ...step, role: "restart", takes: 3 },
+        { ...step, takes: 1, result: toResult([23.8, 24]) },
+      ],
+      toTime(10),
+    );
+  };
 
-  test.each([
-    ["the move has found every server writable", [1, 8.04], 8],
-    ["the repointing has found the last one writable", [1, undefined], 17],
-    ["a server is writable after its reload, if that takes longer", [1, 2], 6],
-  ])("is paused until %s, in the output as in the report", (_, writableSeconds, seconds) => {
-    const move = buildObservedMove(...writableSeconds);
-    expect(findWritePause(readHistory([move]), "ck", repointing)?.seconds).toBe(seconds);
-    expect(buildReport([move, repointing], [], context)).toMatchObject({
-      writePause: { seconds },
-      pauses: [{ name: "ZooKeeper", seconds: 0.5 }, { name: "ck" }, { seconds: 6 }],
-    });
+  test.each<[string, Observed[], Observed, number | undefined, string]>([
+    [
+      "the move has found every server writable",
+      [
+        [0.8, 1],
+        [7.8, 8.04],
+      ],
+      [undefined, 17],
+      18.5,
+      "8.0 s",
+    ],
+    ["the repointing has seen the end", [[0.8, 1], [2]], [16.8, 17], 18.5, "17.0 s"],
+    ["the repointing's first look, at the latest", [[0.8, 1], [2]], [undefined, 17], 18.5, "at most 17.0 s"],
+    [
+      "a server is writable after its reload, if that takes longer",
+      [[undefined, 1]],
+      [undefined, 17],
+      18.5,
+      "1.5 s",
+    ],
+    [
+      "a server that did not reload is writable after its restart",
+      [[undefined, 1]],
+      [undefined, 17],
+      undefined,
+      "4.0 s",
+    ],
+  ])("is paused until %s, in the output as in the report", (_, ...[checks, ready, loadedSeconds, length]) => {
+    const [move, repointing] = [buildObservedMove(checks), buildRepointing(ready, loadedSeconds)];
+    const { writePause, pauses } = buildReport([move, repointing], [], context);
+    expect(formatPauses(pauses)).toBe(`${length} in ck, 0.5 s in ZooKeeper`);
+    expect(findWritePause(readHistory([move]), "ck", repointing)?.seconds).toBe(writePause?.seconds);
+  });
+
+  test("is paused for at least as long as ZooKeeper if nothing has observed it", () => {
+    const { pauses } = buildReport([buildObservedMove([]), buildRepointRun("app")], [], context);
+    expect(formatPauses(pauses)).toBe("0.5 s in ZooKeeper, at least 0.5 s in app");
   });
 });
 

@@ -33,7 +33,7 @@ test("a move with its repointings is one report; so is a destroy", () => {
 
 test("the write pause runs from the first fence to the last step of the last run", () => {
   const report = buildReport([migrated, repointed], [], context);
-  expect(report.writePause).toEqual({
+  expect(report.writePause).toMatchObject({
     from: "2026-11-28T01:10:26.600Z",
     to: "2026-11-28T01:10:41.700Z",
     seconds: 15.1,

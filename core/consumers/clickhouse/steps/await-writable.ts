@@ -3,39 +3,46 @@
  * reload in that time makes activations fail, and those are retried only after tens of seconds.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import type { z } from "zod";
+import { z } from "zod";
 import { listHostNames } from "../../../arguments/hosts";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { writableSchema } from "../../../engine/timeline";
-import { waitFor } from "../../../engine/wait";
+import { findLatestTimes, writableSchema, type Writable } from "../../../engine/timeline";
+import { Deadline } from "../../../host/deadline";
 import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import type { ReplicaServerFacts } from "../observe";
 import { defineClickHouseStep, type Context, type Subject } from "./define";
 import { observeHealth, stayingParams, waitForHealth, type HealthContext } from "./verify-healthy";
 
-export function observeResumedStep(subject: Subject, { name, staying }: ReplicaServerFacts): Step {
+/** @param timeoutMs the longest wait. If the tables take longer, a later step observes the end of their pause */
+export function observeResumedStep(
+  subject: Subject,
+  { name, staying }: ReplicaServerFacts,
+  timeoutMs: number,
+): Step {
   const id = `resumed ${subject.consumer.name} ${name}`;
-  return observeResumed.step(subject, { id, host: name, params: { staying } });
+  return observeResumed.step(subject, { id, host: name, params: { staying, timeoutMs } });
 }
 
-/** Paused consumers wait for the move to end. If the tables take longer, the repointing observes the end of their pause. */
-const RESUME_TIMEOUT_MS = 2_000;
+/** Tables that make no progress may be waiting for one of the steps that follow. */
+const RESUME_STALL_TIMEOUT_MS = 5_000;
 
-/** Only measures the pause, so it never fails. */
+/** Measures the pause, and keeps the following steps from competing with the activation. Never fails. */
 export const observeResumed = defineClickHouseStep({
   kind: "ck.observeResumed",
   role: "cleanup",
-  params: stayingParams,
+  params: stayingParams.extend({ timeoutMs: z.int().positive() }),
   result: writableSchema,
-  describe: () => ({ action: "record when the replicated tables are writable again" }),
-  observe: createAlwaysApplyObserver("recorded", "not recorded yet"),
+  describe: () => ({ action: "wait briefly until the replicated tables are writable again" }),
+  observe: createAlwaysApplyObserver("waited", "not waited yet"),
   async apply(context) {
-    const waiting = waitFor(() => observeHealth(selectServer(context, context.step.host)), {
-      timeoutMs: RESUME_TIMEOUT_MS,
+    const { timeoutMs } = context.params;
+    const waiting = waitForHealth(selectServer(context, context.step.host), {
+      stallMs: RESUME_STALL_TIMEOUT_MS,
+      deadline: new Deadline(timeoutMs),
     });
-    // A query to an unreachable host takes much longer than the wait.
-    const health = await Promise.race([waiting, sleep(RESUME_TIMEOUT_MS, undefined, { ref: false })]);
+    // A query to an unreachable host may take much longer than the wait.
+    const health = await Promise.race([waiting, sleep(timeoutMs, undefined, { ref: false })]);
     return health?.result ?? {};
   },
 });
@@ -58,18 +65,22 @@ export const awaitWritable = defineClickHouseStep({
   async apply(context) {
     const own = selectServer(context, context.step.host);
     const first = await observeHealth(own);
-    const isActivating = !first.done && first.unhealthyTables !== undefined;
-    const health = isActivating ? await waitForHealth(own, OWN_STALL_TIMEOUT_MS) : first;
+    const isActivating = !first.done && first.remaining !== undefined;
+    const health = isActivating ? await waitForHealth(own, { stallMs: OWN_STALL_TIMEOUT_MS }) : first;
     if (!health.done) return {};
-    await awaitWritablePeers(context);
-    return { writableAt: new Date().toISOString() };
+    return findLatestTimes([first.result, health.result, ...(await awaitWritablePeers(context))]);
   },
 });
 
-/** @throws MigrationError if another server's tables stop becoming writable */
-export async function awaitWritablePeers(context: Context<ServerParams>): Promise<void> {
+/**
+ * @returns what was observed on each of the other servers
+ * @throws MigrationError if another server's tables stop becoming writable
+ */
+export async function awaitWritablePeers(context: Context<ServerParams>): Promise<(Writable | undefined)[]> {
+  const results = [];
   for (const name of listHostNames(context.consumer.hosts).filter((peer) => peer !== context.host.name)) {
-    const { done, found } = await waitForHealth(selectServer(context, name));
+    const { done, found, result } = await waitForHealth(selectServer(context, name));
+    results.push(result);
     if (!done)
       throw new MigrationError(
         "clickhouse-peer-unhealthy",
@@ -77,6 +88,7 @@ export async function awaitWritablePeers(context: Context<ServerParams>): Promis
           `Repair ${name}, or take it out of the consumer's hosts. Then run the same command again.`,
       );
   }
+  return results;
 }
 
 type ServerParams = z.output<typeof stayingParams>;

@@ -32,7 +32,7 @@ export const editConfig = defineEditStep("ck.edit", {
   configFiles: listConfigFiles,
   formatFiles,
   // A failure is ignored here, because the reconnect step repeats the reload and reports the error.
-  loadNow: (context) => reloadConfig(toClickHouseServer(context)),
+  loadNow: async (context) => (await reloadConfig(toClickHouseServer(context))) === undefined,
 });
 
 /**

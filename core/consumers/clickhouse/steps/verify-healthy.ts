@@ -6,12 +6,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
-import { writableSchema } from "../../../engine/timeline";
+import { writableSchema, type Writable } from "../../../engine/timeline";
 import { Deadline } from "../../../host/deadline";
 import type { ConsumerStepContext } from "../../define-step";
 import { isRollback } from "../../driver";
 import type { ClickHouseArgs } from "../args";
-import { findReplicaProblems, readReplicas } from "../health";
+import { findReplicaProblems, hasProblem, readLocalReplicaStates, readReplicas } from "../health";
 import type { ReplicaServerFacts } from "../observe";
 import { toClickHouseServer } from "../server";
 import { defineClickHouseStep, type Subject } from "./define";
@@ -30,7 +30,7 @@ export function verifyWritableStep(subject: Subject, { name, staying }: ReplicaS
 }
 
 const STALL_TIMEOUT_MS = 120_000;
-const POLL_INTERVAL_MS = 100;
+const POLL_INTERVAL_MS = 200;
 
 export const stayingParams = z.object({
   /** Names of the server's ensembles that do not move. */
@@ -59,46 +59,69 @@ export type HealthContext = ConsumerStepContext<
   { staying?: readonly string[]; alone?: true }
 >;
 
-interface Health extends Observation<z.output<typeof writableSchema>> {
-  /** Absent if the server did not answer. */
-  readonly unhealthyTables?: number;
+interface Health extends Observation<Writable> {
+  /** Decreases as the tables recover. Absent if the server did not answer. */
+  readonly remaining?: number;
+}
+
+interface WaitLimits {
+  /** The time without progress after which to give up. @default 120 s */
+  readonly stallMs?: number;
+  /** @default none */
+  readonly deadline?: Deadline;
 }
 
 /** Waits for as long as tables keep becoming healthy, because thousands of them take minutes. */
-export async function waitForHealth(context: HealthContext, stallMs = STALL_TIMEOUT_MS): Promise<Health> {
+export async function waitForHealth(
+  context: HealthContext,
+  { stallMs = STALL_TIMEOUT_MS, deadline }: WaitLimits = {},
+): Promise<Health> {
   let [fewest, stall] = [Infinity, new Deadline(stallMs)];
+  let blockedAt: string | undefined;
   for (;;) {
     const health = await observeHealth(context);
-    const { done, unhealthyTables = Infinity } = health;
-    if (unhealthyTables < fewest) [fewest, stall] = [unhealthyTables, new Deadline(stallMs)];
-    if (done || stall.remaining() === 0) return health;
+    const { done, remaining = Infinity } = health;
+    blockedAt = health.result?.blockedAt ?? blockedAt;
+    if (remaining < fewest) [fewest, stall] = [remaining, new Deadline(stallMs)];
+    if (done || stall.remaining() === 0 || deadline?.remaining() === 0)
+      return { ...health, result: { ...health.result, blockedAt } };
     await sleep(POLL_INTERVAL_MS);
   }
 }
 
 /**
+ * Asks ZooKeeper only once the server itself considers its tables writable, because those reads would slow down the
+ * activation. They are still needed: a server may not have noticed yet that its session is gone.
+ *
  * A rollback ignores inactive replicas, so that a replica that is permanently lost and was removed from the arguments
  * cannot block it.
  */
 export async function observeHealth(context: HealthContext): Promise<Health> {
-  const ignoresInactive = isRollback(context) || context.params.alone;
+  const { staying, alone } = context.params;
+  const ignoresInactive = isRollback(context) || alone;
+  const askedAt = new Date().toISOString();
+  const toUnhealthy = (problems: readonly { found: string }[], remaining: number): Health => ({
+    done: false,
+    found: problems.map(({ found }) => found).join("; "),
+    remaining,
+    result: { blockedAt: askedAt },
+  });
   try {
-    const replicas = await readReplicas(toClickHouseServer(context), context.params.staying);
-    const unhealthy = replicas
+    const server = toClickHouseServer(context);
+    const tables = await readLocalReplicaStates(server, staying);
+    const blocked = tables.filter(hasProblem);
+    // Every table has yet to pass the second query, so it counts as remaining.
+    if (blocked.length > 0) return toUnhealthy(findReplicaProblems(blocked), blocked.length + tables.length);
+    const writableAt = new Date().toISOString();
+    const unhealthy = (await readReplicas(server, staying))
       .map((replica) =>
         ignoresInactive && replica.active > 0 ? { ...replica, total: replica.active } : replica,
       )
-      .filter((replica) => findReplicaProblems([replica]).length > 0);
-    if (unhealthy.length === 0)
-      return {
-        done: true,
-        found: "every replicated table works",
-        result: { writableAt: new Date().toISOString() },
-      };
-    const problems = findReplicaProblems(unhealthy).map(({ found }) => found);
-    return { done: false, found: problems.join("; "), unhealthyTables: unhealthy.length };
+      .filter(hasProblem);
+    if (unhealthy.length > 0) return toUnhealthy(findReplicaProblems(unhealthy), unhealthy.length);
+    return { done: true, found: "every replicated table works", result: { writableAt } };
   } catch (error) {
     if (!(error instanceof MigrationError)) throw error;
-    return { done: false, found: error.text };
+    return { done: false, found: error.text, result: { blockedAt: askedAt } };
   }
 }

@@ -1,0 +1,46 @@
+/**
+ * Estimates the pause of ClickHouse's clients. A server never resumes its session: it opens a new one, and activates each
+ * table again. An insert that is waiting continues only at its next retry. Pure.
+ *
+ * The ranges reach from idle, fast hosts to two cores that are shared with both ensembles. Check them with
+ * `npm run bench -- switchover --tables N`.
+ */
+import { findRetrySeconds } from "./impact";
+import { isRolling, listServerFacts, mustStopServers, type Move } from "./plan";
+import { canReloadZooKeeperConfig } from "./version";
+
+const ACTIVATION_SECONDS_PER_TABLE = { low: 0.001, high: 0.03 };
+/** From ZooKeeper's first confirmed write until the server has a new session, through the old addresses or a reload. */
+const RECONNECTION_SECONDS = { forwarded: { low: 0, high: 3 }, repointed: { low: 0.5, high: 9 } };
+/** The time for the retried insert itself. */
+const INSERT_SECONDS = 1;
+
+/** See `ConsumerDriver.estimatePause`. */
+export function estimateClickHousePause(move: Move, zookeeperSeconds?: number): string | undefined {
+  const { name, writers } = move.consumer;
+  const servers = listServerFacts(move);
+  if (servers.every(({ replicas }) => replicas === undefined)) return undefined;
+  const activation = estimateActivationSeconds(move);
+  const isForwarded = isRolling(move) && writers.pause.length === 0;
+  const runsUserCommands =
+    writers.pause.length > 0 ||
+    mustStopServers(move) ||
+    !servers.every(({ version }) => canReloadZooKeeperConfig(version));
+  if (runsUserCommands || zookeeperSeconds === undefined)
+    return `in ${name} until it is ${isForwarded ? "reconnected" : "repointed"}, plus up to ${Math.ceil(activation.high)} s for its tables`;
+
+  const reconnection = RECONNECTION_SECONDS[isForwarded ? "forwarded" : "repointed"];
+  // ZooKeeper's estimate is rounded up, so the low end counts only half of it.
+  const low = zookeeperSeconds / 2 + reconnection.low + activation.low;
+  const readOnly = zookeeperSeconds + reconnection.high + activation.high;
+  const waits = servers.flatMap(({ impact }) => (impact ? findRetrySeconds(impact, readOnly) : []));
+  const high = Math.ceil(Math.max(readOnly, ...waits) + INSERT_SECONDS);
+  const again = isForwarded ? ", and again as each replica is repointed" : "";
+  return `${low < 1 ? Math.floor(low * 10) / 10 : Math.floor(low)} to ${high} s in ${name}${again}`;
+}
+
+/** Estimates how long the server with the most tables needs to activate them. */
+export function estimateActivationSeconds(move: Move): { low: number; high: number } {
+  const tables = Math.max(0, ...listServerFacts(move).map(({ replicas = [] }) => replicas.length));
+  return { low: tables * ACTIVATION_SECONDS_PER_TABLE.low, high: tables * ACTIVATION_SECONDS_PER_TABLE.high };
+}

@@ -1,0 +1,78 @@
+/** The pauses of a move, as the terminal, `progress.log`, the report and `status` state them. Read from the journal. */
+import { createInterval, toEnclosingInterval } from "../engine/interval";
+import type { Run } from "../engine/journal";
+import { movesWholeEnsemble } from "../engine/route";
+import {
+  findClientPause,
+  findLongestPause,
+  findWritesPausedTime,
+  findWritesResumedTime,
+  isConsumerForwarded,
+  listConsumerPauses,
+  type Pause,
+} from "../engine/timeline";
+import { findMoveRun, findRepointings } from "./run-groups";
+
+/**
+ * Lists the pauses of ZooKeeper's clients and of each consumer. If a run has failed, the pause lasts until its last entry,
+ * which includes its undo. Undoing a move that had already finished is a pause of its own.
+ */
+export function listPauses(runGroup: readonly Run[]): Pause[] {
+  const move = findMoveRun(runGroup);
+  const end = move.entries.findIndex((entry) => entry.event === "end" && entry.outcome === "done");
+  const laterUndo = end === -1 || move.entries.at(-1)?.event === "kept" ? [] : move.entries.slice(end + 1);
+  if (laterUndo.length > 0)
+    return [{ name: "the undo", ...toEnclosingInterval(laterUndo.map(({ at }) => at)) }];
+  const pausedAt = findWritesPausedTime(move);
+  if (pausedAt === undefined) return [];
+  const untilLastEntry = (name: string, from: string, { entries }: Run) => ({
+    name,
+    ...toEnclosingInterval([from, entries.at(-1)?.at ?? from]),
+  });
+  if (move.outcome !== "done") return [untilLastEntry("the move", pausedAt, move)];
+  const ofConsumers = [...findRepointings(runGroup)].flatMap(([consumer, run]) =>
+    run.outcome === "done" || isConsumerForwarded(move, consumer)
+      ? listConsumerPauses(move, consumer, run)
+      : untilLastEntry(consumer, findWritesPausedTime(move, consumer) ?? pausedAt, run),
+  );
+  // In a partial move, both ensembles keep serving, so only the consumers pause.
+  const isPartial = move.plan.route !== undefined && !movesWholeEnsemble(move.plan.route);
+  if (isPartial && ofConsumers.length > 0) return ofConsumers;
+  return [measureZooKeeperPause(move, pausedAt), ...ofConsumers];
+}
+
+function measureZooKeeperPause(move: Run, pausedAt: string): Pause {
+  const name = "ZooKeeper";
+  const pause = findClientPause(move);
+  if (!pause) return { name, ...createInterval(pausedAt, findWritesResumedTime(move) ?? pausedAt) };
+  return {
+    name,
+    ...createInterval(pause.from, pause.to),
+    bound: pause.isUnconfirmed && "at least",
+    abortedSeconds: pause.abortedMs.map((ms) => ms / 1000),
+  };
+}
+
+/** Formats the longest pause of each party, the longest first: `3.3 s in clickhouse, 0.1 s in ZooKeeper`. */
+export function formatPauses(pauses: readonly Pause[]): string {
+  return listLongestPauses(pauses)
+    .map((pause) => {
+      const aborted = (pause.abortedSeconds ?? []).map(
+        (seconds) => `aborted attempt: ${seconds.toFixed(1)} s`,
+      );
+      return `${formatPauseLength(pause)} in ${pause.name}${aborted.length > 0 ? ` (${aborted.join(", ")})` : ""}`;
+    })
+    .join(", ");
+}
+
+/** Returns the longest pause of each party, the longest first. */
+export function listLongestPauses(pauses: readonly Pause[]): Pause[] {
+  return [...new Set(pauses.map(({ name }) => name))]
+    .flatMap((party) => findLongestPause(pauses.filter(({ name }) => name === party)) ?? [])
+    .sort((first, second) => second.seconds - first.seconds);
+}
+
+/** Formats as `3.3 s` or `at most 3.3 s`. */
+export function formatPauseLength({ bound, seconds }: Pause): string {
+  return `${bound ? `${bound} ` : ""}${seconds.toFixed(1)} s`;
+}
