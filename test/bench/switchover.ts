@@ -12,27 +12,42 @@
  * If the clients are not paused and the move is live, the limits apply to a run with forwarding. Two more runs, with and
  * without forwarding, also send quorum inserts and ON CLUSTER statements, which fail when a session ends.
  *
- * With `--tables`, the baseline is a restart of ZooKeeper's leader, after which ClickHouse activates all its tables too.
+ * With `--tables`, the baseline is a restart of ZooKeeper's leader, after which ClickHouse activates all its tables too. That
+ * run also compares the pause that the preview estimates and the move reports with what an independent probe sees.
  */
 import { Command, Option } from "commander";
 import { mkdtempSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ensureEnsemble } from "../../core/operations/ensemble/ensure";
-import { queryClickHouse, waitForWritableTables } from "../lab/clickhouse";
+import { createEmptyTables, TABLES, waitForWritableTables } from "../lab/clickhouse";
 import { CLICKHOUSE_VERSIONS } from "../lab/clickhouse-config";
 import { bootLab, type Lab } from "../lab/lab";
 import { findLongestPause } from "../lab/load/ledger";
 import { Load, NEVER_PAUSED, type LoadOptions } from "../lab/load/process";
+import { probeReadOnlyTime } from "../lab/read-only-probe";
 import { runOrThrow } from "../lab/shell";
 import { pollUntil } from "../lab/wait";
 import { restartLeader } from "./live";
 import { median } from "./measurements";
 import { writeUntilAllServersSnapshot } from "./switchover/age";
-import { buildSwitchoverArgs, mustPauseWriters, runOurProcedure, type Choices } from "./switchover/ours";
+import {
+  buildSwitchoverArgs,
+  mustPauseWriters,
+  previewPause,
+  readReportedPauses,
+  runOurProcedure,
+  type Choices,
+} from "./switchover/ours";
 import { runPublishedProcedure } from "./switchover/published";
 import type { SwitchoverMeasurement, Phases } from "./switchover/table";
-import { formatInsertsTable, formatPhasesTable } from "./switchover/table";
+import {
+  formatInsertsTable,
+  formatPausesTable,
+  formatPhasesTable,
+  isPauseTruthful,
+  type PauseComparison,
+} from "./switchover/table";
 
 interface Options extends Choices {
   readonly znodes: string;
@@ -57,7 +72,8 @@ export function createSwitchoverCommand(): Command {
       "failed and slow inserts of a switchover and of its rollback, against the published procedure",
     )
     .option("--znodes <count>", "znodes in the old ensemble", "300000")
-    .option("--tables <count>", "add replicated tables, and compare with a restart of the leader instead")
+    .option("--tables <count>", "replicated tables in all; compares with a restart of the leader instead")
+    .option("--no-metrics", "install the new ensemble without the Prometheus provider")
     .addOption(new Option("--only <which>", "run only this procedure").choices(["published", "ours"]))
     .addOption(new Option("--clickhouse-version <version>").choices(CLICKHOUSE_VERSIONS).default("25.8"))
     .addOption(
@@ -172,50 +188,45 @@ async function withLoad<Result>(
 }
 
 const LEADER_RESTARTS = 3;
-const TABLE_BATCH_SIZE = 10;
 
 async function compareWithLeaderRestart(lab: Lab, options: Options, log: Bench["log"]): Promise<void> {
-  await createReplicatedTables(lab, Number(options.tables));
+  await createEmptyTables(lab.clickhouse, Number(options.tables) - TABLES.length);
   const bench = { lab, log, rates: { ...RATES, ...NEVER_PAUSED } };
-  const waitForTables = async (phases: Phases) => {
-    await waitForWritableTables(lab.clickhouse);
-    return phases;
-  };
-  const restarts = await withLoad(bench, async (measure) => {
-    const pauses: number[] = [];
-    while (pauses.length < LEADER_RESTARTS)
-      pauses.push(
-        (await measure("leader restart", () => restartLeader(lab).then(() => waitForTables([])))).pause,
+  const restarts: PauseComparison[] = [];
+  const moves: PauseComparison[] = [];
+  await withLoad(bench, async (measure) => {
+    const probe = async (title: string, disturb: () => Promise<unknown>) => {
+      const { result, readOnlySeconds } = await probeReadOnlyTime(lab.clickhouse, () =>
+        measure(title, async () => {
+          await disturb();
+          await waitForWritableTables(lab.clickhouse);
+          return [];
+        }),
       );
-    return pauses;
+      return { ...result, title, readOnlySeconds };
+    };
+    while (restarts.length < LEADER_RESTARTS)
+      restarts.push(await probe("leader restart", () => restartLeader(lab)));
+    for (const [title, to] of [
+      ["forward", "target"],
+      ["back", "source"],
+    ] as const) {
+      const args = buildSwitchoverArgs(lab.inventory, to, { ...options, forwards: true });
+      const estimate = await previewPause(args);
+      const measured = await probe(title, () => runOurProcedure(args, log));
+      moves.push({ ...measured, estimate, reported: await readReportedPauses(args) });
+    }
   });
-  const ours = await measureProcedure(bench, "ours", (to) =>
-    runOurProcedure(buildSwitchoverArgs(lab.inventory, to, { ...options, forwards: true }), log).then(
-      waitForTables,
-    ),
+  console.log(formatPausesTable([...restarts, ...moves]));
+  const isTruthful = moves.every(isPauseTruthful);
+  console.log(
+    `the estimates and the reported pauses ${isTruthful ? "agree" : "do NOT agree"} with the probe`,
   );
-  console.log(formatInsertsTable(DIRECTIONS.map((title) => ({ title, ...ours[title] }))));
-  const ratio = Math.max(ours.forward.pause, ours.back.pause) / median(restarts);
-  const isWithin = ratio <= 1 && DIRECTIONS.every((direction) => ours[direction].inserts.failed === 0);
-  console.log(`a restart of the leader: no insert for ${median(restarts).toFixed(1)} s`);
+  const ratio = Math.max(...moves.map(({ pause }) => pause)) / median(restarts.map(({ pause }) => pause));
+  const isWithin = ratio <= 1 && moves.every(({ inserts }) => inserts.failed === 0);
   console.log(`${isWithin ? "within" : "NOT within"} the limits: ratio 1, failed 0`);
   console.log(`worst ratio ${ratio.toFixed(2)}`);
-  if (!isWithin) process.exitCode = 1;
-}
-
-async function createReplicatedTables({ clickhouse }: Lab, count: number): Promise<void> {
-  const createTable = async (index: number) => {
-    const engine = `ReplicatedMergeTree('/clickhouse/tables/t${index}', '{replica}') ORDER BY id`;
-    for (const host of clickhouse)
-      await queryClickHouse(host, `CREATE TABLE lab.t${index} (id UInt64) ENGINE = ${engine}`);
-  };
-  for (let first = 0; first < count; first += TABLE_BATCH_SIZE)
-    await Promise.all(
-      Array.from({ length: Math.min(TABLE_BATCH_SIZE, count - first) }, (_, index) =>
-        createTable(first + index),
-      ),
-    );
-  await waitForWritableTables(clickhouse);
+  if (!isWithin || !isTruthful) process.exitCode = 1;
 }
 
 /**

@@ -180,6 +180,24 @@ async function tryCreateTable(host: layout.HostSpec, table: string, oldEnsemble:
   }
 }
 
+const TABLE_BATCH_SIZE = 10;
+
+/** Creates the replicated tables `lab.t0`, `lab.t1` and so on, on every host. */
+export async function createEmptyTables(hosts: readonly layout.HostSpec[], count: number): Promise<void> {
+  const createTable = async (index: number) => {
+    const engine = `ReplicatedMergeTree('/clickhouse/tables/t${index}', '{replica}') ORDER BY id`;
+    for (const host of hosts)
+      await queryClickHouse(host, `CREATE TABLE lab.t${index} (id UInt64) ENGINE = ${engine}`);
+  };
+  for (let first = 0; first < count; first += TABLE_BATCH_SIZE)
+    await Promise.all(
+      Array.from({ length: Math.min(TABLE_BATCH_SIZE, count - first) }, (_, index) =>
+        createTable(first + index),
+      ),
+    );
+  await waitForWritableTables(hosts);
+}
+
 /**
  * Runs a query over HTTP.
  * @throws Error with the server's message if the query fails

@@ -1,6 +1,10 @@
 /** Runs this package's own switchover on the lab, with the functions that its Pulumi resources call. */
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { moveData, repointOrRollBack } from "../../../core/operations/migration/move";
+import type { Pause } from "../../../core/engine/timeline";
+import { observeStatus } from "../../../core/operations/migration/migration-status";
+import { previewMigration } from "../../../core/operations/migration/preview";
+import { listLongestPauses } from "../../../core/report/pauses";
 import { buildLabArguments } from "../../lab/arguments";
 import type { ClickHouseVersion } from "../../lab/clickhouse-config";
 import type { Inventory } from "../../lab/inventory";
@@ -14,6 +18,8 @@ export interface Choices {
   readonly strategy: "auto" | "live" | "snapshot";
   /** @default false */
   readonly forwards?: boolean;
+  /** Whether the new ensemble has the Prometheus provider. @default true */
+  readonly metrics?: boolean;
 }
 
 /**
@@ -33,11 +39,11 @@ export function buildSwitchoverArgs(
   active: "target" | "source",
   choices: Choices,
 ): MigrationArgs {
-  const { pauseMode, strategy, forwards = false } = choices;
+  const { pauseMode, strategy, forwards = false, metrics = true } = choices;
   const { source, target, consumers } = buildLabArguments(inventory, { withLoad: mustPauseWriters(choices) });
   return parseMigration({
     source,
-    target,
+    target: metrics ? target : { ...target, metrics },
     consumers: [{ ...consumers["clickhouse"], name: "clickhouse", pauseMode }],
     active,
     strategy,
@@ -53,4 +59,18 @@ export async function runOurProcedure(args: MigrationArgs, log: (line: string) =
   const moved = await moveData(args, active, { log });
   const repointed = await repointOrRollBack({ consumer, migration: args, verify: [] }, { log });
   return [...moved.timeline, ...repointed.timeline].map(({ phase, seconds }) => ({ name: phase, seconds }));
+}
+
+/** Returns the preview's range for ClickHouse's pause, in seconds. */
+export async function previewPause(args: MigrationArgs): Promise<{ low: number; high: number }> {
+  const preview = await previewMigration(args, { log: () => undefined });
+  const text = "summary" in preview ? preview.summary.flat().join("\n") : JSON.stringify(preview);
+  const [, low, high] = /([\d.]+) to (\d+) s in clickhouse/.exec(text) ?? [];
+  if (high === undefined) throw new Error(`the preview has no range for ClickHouse's pause: ${text}`);
+  return { low: Number(low), high: Number(high) };
+}
+
+/** Returns the pauses of the last move, as `status` has them. */
+export async function readReportedPauses(args: MigrationArgs): Promise<Pause[]> {
+  return listLongestPauses((await observeStatus(args)).pauses ?? []);
 }

@@ -1,5 +1,7 @@
 /** The tables that the bench prints: the phases of each direction, and what the writers saw. */
 import Table from "cli-table3";
+import type { Pause } from "../../../core/engine/timeline";
+import { formatPauseLength } from "../../../core/report/pauses";
 import type { StatementCounts } from "../../lab/load/ledger";
 
 /** The phases of one switchover, in the order in which they began. */
@@ -47,6 +49,65 @@ export function formatInsertsTable(
       formatFailures(onCluster),
     ]);
   return table.toString();
+}
+
+export interface PauseComparison extends SwitchoverMeasurement {
+  readonly title: string;
+  /** The longest time for which the probe found a replica with a read-only table. */
+  readonly readOnlySeconds: number;
+  /** The preview's range for ClickHouse, in seconds. Absent for a restart of the leader, as is `reported`. */
+  readonly estimate?: { readonly low: number; readonly high: number };
+  readonly reported?: readonly Pause[];
+}
+
+export function formatPausesTable(runs: readonly PauseComparison[]): string {
+  const table = new Table({
+    head: [
+      "",
+      "ZooKeeper",
+      "estimate",
+      "reported",
+      "probe",
+      "slowest insert",
+      "no insert for",
+      "failed inserts",
+    ],
+    style: PLAIN,
+  });
+  for (const { title, estimate, reported = [], readOnlySeconds, slowestInsert, pause, inserts } of runs) {
+    const formatReported = (party: string) =>
+      reported
+        .filter(({ name }) => name === party)
+        .map(formatPauseLength)
+        .join();
+    table.push([
+      title,
+      formatReported("ZooKeeper"),
+      estimate ? `${estimate.low} to ${estimate.high} s` : "",
+      formatReported("clickhouse"),
+      ...[readOnlySeconds, slowestInsert, pause].map(formatSeconds),
+      formatFailures(inserts),
+    ]);
+  }
+  return table.toString();
+}
+
+/** Whether the probe and the slowest insert lie within the estimate, and the reported pause within 1 s of the probe. */
+export function isPauseTruthful({
+  estimate,
+  reported,
+  readOnlySeconds,
+  slowestInsert,
+}: PauseComparison): boolean {
+  const pause = reported?.find(({ name }) => name === "clickhouse");
+  if (!estimate || !pause) return false;
+  const excess = pause.seconds - readOnlySeconds;
+  return (
+    estimate.low <= readOnlySeconds &&
+    Math.max(readOnlySeconds, slowestInsert) <= estimate.high &&
+    excess >= -1 &&
+    (excess <= 1 || pause.bound === "at most")
+  );
 }
 
 const formatFailures = ({ failed, sent }: StatementCounts) =>

@@ -8,11 +8,18 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { formatProblem } from "../../../core/engine/errors";
 import type { MigrationArgs } from "../../../core/migration/state/args";
+import { formatStatusRows, observeStatus } from "../../../core/operations/migration/migration-status";
 import { previewMigration } from "../../../core/operations/migration/preview";
 import type { Arguments } from "../../lab/arguments";
-import { CLICKHOUSE_SERVICE, queryClickHouse, waitForWritableTables } from "../../lab/clickhouse";
+import {
+  CLICKHOUSE_SERVICE,
+  createEmptyTables,
+  queryClickHouse,
+  waitForWritableTables,
+} from "../../lab/clickhouse";
 import { ENSEMBLE_FILES } from "../../lab/clickhouse-config";
 import type { HostSpec } from "../../lab/layout";
+import { probeReadOnlyTime } from "../../lab/read-only-probe";
 import { pollUntil } from "../../lab/wait";
 import { Scene, captureRun } from "../direct/scene";
 
@@ -187,4 +194,21 @@ test("that move's canary, in a Replicated database with two shards, has left not
     "UNION ALL SELECT name FROM system.zookeeper WHERE path = '/clickhouse' AND name LIKE 'pulumi%'";
   // Polls, because the other replica drops its canary table a moment later.
   await pollUntil("nothing is left", async () => (await queryClickHouse(ck2, leftovers)) || undefined);
+});
+
+test("with 60 more tables, the estimated and the reported pause of a rollback agree with an independent probe", async () => {
+  await createEmptyTables(scene.lab.clickhouse, 60);
+  const args = { ...buildClickHouseMigrationArgs(), active: "source" as const };
+  const [, low, high] = /([\d.]+) to (\d+) s in clickhouse/.exec(await previewMigrationAsText(args)) ?? [];
+
+  const { result, readOnlySeconds } = await probeReadOnlyTime(scene.lab.clickhouse, () => scene.up(args));
+
+  expect(result.failed).toBe("");
+  expect(readOnlySeconds).toBeGreaterThanOrEqual(Number(low));
+  expect(readOnlySeconds).toBeLessThanOrEqual(Number(high));
+  const reported = new Map(formatStatusRows(await observeStatus(args))).get("Last pause") ?? "";
+  const [, atMost, seconds] =
+    /^(at most )?([\d.]+) s in clickhouse, [\d.]+ s in ZooKeeper/.exec(reported) ?? [];
+  expect(Number(seconds)).toBeGreaterThanOrEqual(readOnlySeconds - 1);
+  expect(Number(seconds)).toBeLessThanOrEqual(readOnlySeconds + (atMost ? 5 : 1));
 });
