@@ -92,6 +92,15 @@ export interface RunResult {
 export interface ShellText {
   readonly text: string;
   readonly args: readonly string[];
+  /** Set if the text only starts a program that stays on the host, to which this request goes. See `resident.ts`. */
+  readonly request?: ResidentRequest;
+}
+
+export interface ResidentRequest {
+  /** The program's Python modules. */
+  readonly sources: readonly (readonly [name: string, source: string])[];
+  readonly name: string;
+  readonly params: object;
 }
 
 /** A shell script of this package. See `script.ts`. */
@@ -260,8 +269,11 @@ export interface Host {
     params: NoInfer<Params>,
     input?: string,
   ): Promise<HeldProcess>;
-  /** Starts a persistent shell on the host, which makes later scripts faster. Call this before the write pause. */
-  warmUp(): Promise<void>;
+  /**
+   * Starts persistent programs on the host, which make later calls faster. Call this before the write pause.
+   * @param upcoming rendered requests that the resident program is to prepare. @default none
+   */
+  warmUp(upcoming?: readonly ShellText[]): Promise<void>;
   /**
    * The content of a file; undefined when there is no such file. Refuses files above 64 MiB.
    * A path through another user's link to something that is not theirs is read with that user's rights, and a path below

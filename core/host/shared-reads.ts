@@ -49,7 +49,7 @@ function createView(host: Host, login: readonly unknown[]): Host {
     readStream: (...args) => host.readStream(...args),
     readRange: (...args) => host.readRange(...args),
     dial: (...args) => host.dial(...args),
-    warmUp: () => host.warmUp(),
+    warmUp: (...args) => host.warmUp(...args),
     close: (...args) => host.close(...args),
   };
 }

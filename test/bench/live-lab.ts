@@ -17,6 +17,7 @@ const ZNODES_WITHIN_INIT_LIMIT = 4_000_000;
 export async function withLiveLab<T>(
   znodes: number,
   action: (lab: Lab, args: Arguments) => Promise<T>,
+  { oldHosts }: { readonly oldHosts?: boolean } = {},
 ): Promise<T> {
   const autogroups = existsSync(AUTOGROUPS) ? readFileSync(AUTOGROUPS, "utf8") : undefined;
   const lab = await bootLab({
@@ -24,6 +25,7 @@ export async function withLiveLab<T>(
     znodes,
     startsFromSnapshot: true,
     sourceSettings: ["snapCount=100000"],
+    oldHosts,
     replace: true,
   });
   try {

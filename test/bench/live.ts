@@ -61,7 +61,7 @@ const LARGE_TREE_ZNODES = 1_000_000;
  * From this size on, the destination's hosts get a low priority. That is avoided where possible, because the client depends on
  * their proxies in a rollback and on their servers after the cutover, and any other load on this machine can then starve those.
  */
-const SLOW_LOAD_ZNODES = 100_000;
+export const SLOW_LOAD_ZNODES = 100_000;
 const AIMS = {
   pause: 0.15,
   pauseFromFar: 0.3,

@@ -8,6 +8,7 @@ import { createReplicationCommand } from "./replication";
 import { createForwardingCommand } from "./forwarding";
 import { createLiveCommand } from "./live";
 import { createPegasusCommand } from "./pegasus";
+import { createPauseCommand } from "./pause";
 import { createReconfigCommand } from "./reconfig";
 import { createRecoverCommand } from "./recover";
 import { createStandbyCommand } from "./standby";
@@ -23,6 +24,7 @@ const program = new Command("bench")
   .showHelpAfterError()
   .addCommand(createSwitchoverCommand())
   .addCommand(createLiveCommand())
+  .addCommand(createPauseCommand())
   .addCommand(createReconfigCommand())
   .addCommand(createForwardingCommand())
   .addCommand(createUpCommand())

@@ -1,16 +1,16 @@
 /** Times the round trips of this process's cutovers, by observing when their scripts are sent and answered. */
 import type { Script } from "../../core/host/contract";
-import { removeRulesScript } from "../../core/host/firewall";
 import { commitScript, freezeScript, pinScript } from "../../core/zookeeper/server/fence/fence";
+import { openScript } from "../../core/zookeeper/server/fence/open";
 
 /** Each part of the pause ends when a script is sent (`render`) or answered (`parse`) for the last host. */
 const PARTS = [
   ["freeze", freezeScript, "parse"],
   ["replay", pinScript, "render"],
   ["pin", pinScript, "parse"],
-  ["journal and sessions", removeRulesScript, "render"],
+  ["journal and sessions", openScript, "render"],
   ["open", commitScript, "render"],
-  ["forward and kill", commitScript, "parse"],
+  ["forward and reset", commitScript, "parse"],
 ] as const;
 
 /** @returns a function that formats the parts of the latest cutover, as `freeze 35 ms, replay 4 ms, …` */

@@ -1,5 +1,5 @@
 /**
- * Runs the scripts of a commit one at a time on real kernels, and connects to both hosts between any two of them and
+ * Runs the parts of a commit one at a time on real kernels, and connects to both hosts between any two of them and
  * throughout. No connection may be left waiting. The servers are fakes that greet each client with their name.
  *
  * The destination's host still forwards after an earlier move. Both hosts have rules like Calico's, which drop packets with
@@ -7,20 +7,19 @@
  */
 import { once } from "node:events";
 import { createInterface } from "node:readline";
-import { applyRules, removeRules, resetConnections } from "../../core/host/firewall";
+import { applyRules, removeRules } from "../../core/host/firewall";
 import { chooseMark } from "../../core/host/firewall/marks";
 import { listRulesScript } from "../../core/host/firewall/port-filter";
 import type { Ruleset } from "../../core/host/firewall/ruleset";
 import {
-  beginForwarding,
   getMarkFile,
   prepareForwarding,
   removeForwarding,
-  stopForwarding,
   type Forwarding,
 } from "../../core/zookeeper/server/forwarding-rules";
-import { closeClientPort, openClientPort } from "../../core/zookeeper/server/port-rule";
+import { closeClientPort } from "../../core/zookeeper/server/port-rule";
 import { pollUntil } from "../lab/wait";
+import { beginForwarding, openPort, resetConnections, stopDiverting } from "./commit-parts";
 import {
   buildIptablesToolset,
   connectHosts,
@@ -160,10 +159,10 @@ describe.each(HOSTS)("with $tool", ({ toolset, calico, listOurs }) => {
       const steps = {
         freeze: () => run(from, `kill -s STOP ${pid}`),
         pin: () => applyRules(from.host, PIN),
-        "stop diverting": () => stopForwarding(earlier, { keepsConnections: true }),
-        open: () => openClientPort(to.host, { port: PORT }),
+        "stop diverting": () => stopDiverting(earlier),
+        open: () => openPort(to.host, PORT, () => ask("before the deferred work")),
         forward: () => beginForwarding(forwarding),
-        reset: () => resetConnections(from.host, [PORT], { state: "connected", markFile }),
+        reset: () => resetConnections(from.host, PORT),
         kill: () => run(from, `kill -s KILL ${pid}`),
       };
       await ask("before the freeze");

@@ -6,14 +6,11 @@ import { once } from "node:events";
 import { findBridgedPeersScript, tryForwardingScript } from "../../core/host/firewall/forwarding";
 import { observeEnsembleConnections } from "../../core/consumers/connections";
 import { findConnectedPrograms } from "../../core/host/programs";
-import { resetConnections } from "../../core/host/firewall";
 import { isPortFiltered } from "../../core/host/firewall/port-filter";
 import { renderTextfileScript } from "../../core/monitoring/textfile";
 import { RESERVED_ADDRESS } from "../../core/zookeeper/protocol/srvr";
 import {
-  beginForwarding,
   closeForwardedConnections,
-  getMarkFile,
   prepareForwarding,
   readForwardedClients,
   readForwardingState,
@@ -26,6 +23,7 @@ import {
 } from "../../core/zookeeper/server/forwarding-rules";
 import { closeClientPort, isPortClosed, openClientPort } from "../../core/zookeeper/server/port-rule";
 import { pollUntil } from "../lab/wait";
+import { beginForwarding, resetConnections, stopDiverting } from "./commit-parts";
 import { connectHosts, startNamespaceHost, type NamespaceHost, type Toolset } from "./namespace-host";
 import { PYTHON_3 } from "./pythons";
 
@@ -315,10 +313,7 @@ export function testForwarding(getToolset: () => Toolset | Promise<Toolset>): vo
     const session = await connect("");
     const direct = old.start(`bash -c 'exec 3<>/dev/tcp/${RESERVED_ADDRESS}/2181; cat <&3'`);
     await once(direct.stdout!, "data");
-    await Promise.all([
-      once(direct, "exit"),
-      resetConnections(old.host, [2181], { state: "connected", markFile: getMarkFile(2181) }),
-    ]);
+    await Promise.all([once(direct, "exit"), resetConnections(old.host, 2181)]);
     expect(await session.isOpen()).toBe(true);
     await session.close();
   });
@@ -427,7 +422,7 @@ export function testForwarding(getToolset: () => Toolset | Promise<Toolset>): vo
 
   test("once stopped, the host's own server has its clients back, and the forwarded connections end", async () => {
     const session = await connect("");
-    await stopForwarding(forwarding, { keepsConnections: true });
+    await stopDiverting(forwarding);
     expect([readGreeting(client, OLD), await session.isOpen()]).toEqual([`old sees ${CLIENT}`, true]);
     await stopForwarding(forwarding);
     expect(await session.isOpen()).toBe(false);

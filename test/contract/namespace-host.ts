@@ -7,6 +7,11 @@ import { once } from "node:events";
 import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { text as readText } from "node:stream/consumers";
+import { CommandFailed } from "../../core/engine/errors";
+import type { ResidentRequest, ShellText } from "../../core/host/contract";
+import { ResidentPool, type ResidentProcess } from "../../core/host/resident";
 import { findAssets, LIBRARY_DIR } from "../lab/assets";
 import { FakeHost } from "../unit/fake-host";
 import { PYTHON_3, type Python } from "./pythons";
@@ -42,6 +47,12 @@ export interface NamespaceHost {
   /** Runs the real scripts in the namespaces. */
   readonly host: FakeHost;
   readonly pid: number;
+  /** Changes each request to the resident program. A change of its sources takes effect in a new process. */
+  editRequest: (request: ResidentRequest) => ResidentRequest;
+  /** The arguments of `enter_turn` that the resident program gets. @default none */
+  hostLock?: readonly string[];
+  /** Ends the input of the resident program's idle processes, as a lost SSH connection does, and waits for their exit. */
+  disconnect(): Promise<void>;
   run(command: string): SpawnSyncReturns<string>;
   start(command: string): ChildProcess;
   stop(): void;
@@ -71,8 +82,25 @@ export async function startNamespaceHost(
   };
   const started: ChildProcess[] = [];
   const host = new FakeHost(name);
+  const start = (command: string) => {
+    const child = spawn("nsenter", [...enter, command], { env });
+    started.push(child);
+    return child;
+  };
+  const residents = new ResidentPool((loader, input) => connectToResident(name, () => start(loader), input));
+  const sendToResident = async ({ request, ...rendered }: ShellText, onlyPrepares?: true) => {
+    const edited = { ...rendered, request: machine.editRequest(request!) };
+    const result = await residents.send(edited, { hostLock: machine.hostLock, onlyPrepares });
+    if (result.code !== 0) throw new CommandFailed(name, request!.name, { ...result, output: result.stdout });
+    return result;
+  };
+  host.warmUp = async (upcoming = []) => {
+    for (const request of upcoming) await sendToResident(request, true);
+  };
   host.fallback = (script, params, { stdin }) => {
-    const { text, args } = script.render(params);
+    const rendered = script.render(params);
+    if (rendered.request) return sendToResident(rendered).then((result) => script.parse(result)) as never;
+    const { text, args } = rendered;
     const { status, stdout, stderr } = spawnSync("nsenter", [...enter, text, "sh", ...args], {
       encoding: "utf8",
       env,
@@ -81,19 +109,42 @@ export async function startNamespaceHost(
     if (status !== 0) throw new Error(`${script.name}: exit code ${status}: ${stderr}`);
     return script.parse({ code: 0, stdout, stderr });
   };
-  return {
+  const machine: NamespaceHost = {
     host,
     pid,
+    editRequest: (request) => request,
+    disconnect: () => residents.end(),
     run: (command) => spawnSync("nsenter", [...enter, command], { encoding: "utf8", env }),
-    start(command) {
-      const child = spawn("nsenter", [...enter, command], { env });
-      started.push(child);
-      return child;
-    },
+    start,
     stop() {
       // nsenter stops itself when its child is frozen, and then outlives the namespace.
       for (const child of [first, ...started]) child.kill("SIGKILL");
       rmSync(directory, { recursive: true });
+    },
+  };
+  return machine;
+}
+
+/** Like `SshResidentProcess`, this starts a new process if the last one has exited. */
+function connectToResident(name: string, start: () => ChildProcess, input: string): ResidentProcess {
+  const launch = () => {
+    const child = start();
+    child.stdin!.on("error", () => undefined).write(`${input}\n`);
+    const answers = createInterface(child.stdout!)[Symbol.asyncIterator]();
+    return { child, answers, errors: readText(child.stderr!), closed: once(child, "close") };
+  };
+  let running = launch();
+  return {
+    async send(line) {
+      if (running.child.exitCode !== null || running.child.signalCode !== null) running = launch();
+      running.child.stdin!.write(line);
+      const { value, done } = await running.answers.next();
+      if (done) throw new CommandFailed(name, "python", { code: 137, output: await running.errors });
+      return value;
+    },
+    async end() {
+      running.child.stdin!.end();
+      await running.closed;
     },
   };
 }

@@ -7,7 +7,7 @@ import {
   isDisabledScript,
 } from "../../core/zookeeper/server/disable";
 import { unmarkClosedScript } from "../../core/zookeeper/server/closed";
-import { releaseScript, removeFenceScript } from "../../core/zookeeper/server/fence/fence";
+import { readFenceScript } from "../../core/zookeeper/server/fence/fence";
 import type { FakeHost } from "./fake-host";
 
 /**
@@ -30,7 +30,6 @@ export function fakeDataDirectory(host: FakeHost): FakeHost {
     .on(isDisabledScript, () => false)
     .on(disableServerScript, doNothing)
     .on(enableServerScript, doNothing)
-    .on(releaseScript, () => ({ hasExited: false }))
-    .on(removeFenceScript, () => false)
+    .on(readFenceScript, () => undefined)
     .on(unmarkClosedScript, doNothing);
 }

@@ -160,7 +160,7 @@ export class FakeHost implements Host {
 
   readStream = () => Promise.reject(new Error("not in this test"));
   writeStream = () => Promise.reject(new Error("not in this test"));
-  warmUp = () => Promise.resolve();
+  warmUp: Host["warmUp"] = () => Promise.resolve();
   withHostLock = () => this;
   claim = async () => this.throwIfDown();
   close = () => Promise.resolve();

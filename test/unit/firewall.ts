@@ -4,7 +4,6 @@ import {
   checkRulesScript,
   probeRulesScript,
   removeRulesScript,
-  resetConnectionsScript,
 } from "../../core/host/firewall";
 import {
   findBridgedPeersScript,
@@ -22,7 +21,6 @@ export function fakeEmptyFirewall(host: FakeHost): FakeHost {
     .on(canSurviveReloadScript, () => true)
     .on(checkRulesScript, () => false)
     .on(removeRulesScript, () => undefined)
-    .on(resetConnectionsScript, () => undefined)
     .on(readForwardingStateScript, () => "none" as const)
     .on(listForwardedClientsScript, () => ({ connections: [], addresses: [] }))
     .on(findBridgedPeersScript, () => [])

@@ -6,8 +6,6 @@
 import { Deadline } from "../deadline";
 import { startProgram, type ExecContext, type RemoteProgram } from "./program";
 
-/** A coprocess of this age is replaced, so that its last request ends before `lifeSeconds` is over. */
-const MAX_REUSE_AGE_MS = 25_000;
 const START_TIMEOUT_MS = 15_000;
 
 /** Receives each chunk of a response. @returns the response once it is complete */
@@ -18,6 +16,8 @@ export class Coprocess {
   private last: Promise<unknown> = Promise.resolve();
   /** The program on the host exits after this time, because it would not notice a cut network and would run forever. */
   protected readonly lifeSeconds: number = 60;
+  /** A coprocess of this age is replaced, so that its last request ends before `lifeSeconds` is over. */
+  protected readonly maxReuseAgeMs: number = 25_000;
   private startedAt = 0;
 
   /**
@@ -38,7 +38,7 @@ export class Coprocess {
    */
   sendRequest<Answer>(request: Buffer, read: ResponseParser<Answer>, timeoutMs = 15_000): Promise<Answer> {
     const response = this.last.then(async () => {
-      if (performance.now() - this.startedAt > MAX_REUSE_AGE_MS) await this.end();
+      if (performance.now() - this.startedAt > this.maxReuseAgeMs) await this.end();
       try {
         const program = await (this.program ??= this.start());
         return await writeAndAwaitResponse(program, { request, read, deadline: new Deadline(timeoutMs) });

@@ -21,6 +21,7 @@ import type {
 import { Deadline } from "../deadline";
 import { dialWhileLocked } from "../lock-rules";
 import { abbreviateCommand, quote } from "../quote";
+import { ResidentPool } from "../resident";
 import { toFileError } from "../safe-paths";
 import { toArgv } from "../script";
 import { STDIN_SHELL_ARGV } from "../user-command";
@@ -35,6 +36,7 @@ import { readFile, readStream } from "./read";
 import { RangeReader } from "./read-range";
 import { runRead } from "./read-shell";
 import { reportRequest } from "./requests";
+import { SshResidentProcess } from "./resident-process";
 import { MAX_OUTPUT_BYTES, runProgram, runUserCommand, spawnHeldProcess } from "./run";
 import { findSudoPassword } from "./sudo-password";
 import type { DialContext } from "./transport";
@@ -77,6 +79,7 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
   const appenders = new Map<string, Appender>();
   const ranges = new RangeReader(reader);
   const shell = new WarmShell(reader);
+  const residents = new ResidentPool((loader, input) => new SshResidentProcess(reader, loader, input));
   let isWarmedUp = false;
   const unfinishedReads = new Set<Promise<unknown>>();
   const trackRead = <Result>(reading: Promise<Result>) => {
@@ -94,6 +97,13 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
     return isPlain && shell.isFree
       ? shell.run({ name: script.name, argv, hostLock: writer.hostLock })
       : runInOwnChannel(script.name, () => runProgram(writer, argv, runOptions));
+  };
+  const sendToResident = async ({ hostLock }: ExecContext, script: NamedText, onlyPrepares?: true) => {
+    await hostLock?.acquire();
+    reportRequest(name, [script.name]);
+    const result = await residents.send(script, { hostLock: hostLock?.args, onlyPrepares });
+    if (result.code === 0) return result;
+    throw new CommandFailed(name, script.name, { code: result.code, output: result.stdout });
   };
   // In the write pause, a query must not wait behind another one.
   const canShareShell = ({ timeoutMs, stdin }: RunOptions) =>
@@ -144,11 +154,10 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
         : runInOwnChannel(program.name, () => runProgram(writer, argv, runOptions));
     },
     exec: async (script, params, runOptions = {}) => {
-      const running = (script.runsUserCommand ? runViaStdin : runShellText)(
-        writer,
-        { name: script.name, ...script.render(params) },
-        runOptions,
-      );
+      const rendered = { name: script.name, ...script.render(params) };
+      const running = rendered.request
+        ? sendToResident(writer, rendered)
+        : (script.runsUserCommand ? runViaStdin : runShellText)(writer, rendered, runOptions);
       return script.parse(await withScriptNameInErrors(script.name, running));
     },
     query: async (script, params, runOptions = {}) => {
@@ -172,10 +181,14 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
         ),
       );
     },
-    warmUp: async () => {
+    warmUp: async (upcoming = []) => {
       isWarmedUp = true;
       await Promise.all([...appenders.values(), ranges, shell].map((coprocess) => coprocess.renew()));
       await shell.run({ name: "true", argv: ["true"], hostLock: writer.hostLock });
+      for (const request of upcoming) {
+        const preparing = sendToResident(writer, { name: PREPARATION, ...request }, true);
+        await withScriptNameInErrors(PREPARATION, preparing);
+      }
     },
     readFile: async (path) => {
       const from = requireAbsolutePath(name, path);
@@ -215,7 +228,7 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
     close: async ({ keepInPool = false } = {}) => {
       if (keepInPool)
         await Promise.all([
-          ...[...appenders.values(), ranges, shell].map((coprocess) => coprocess.end()),
+          ...[...appenders.values(), ranges, shell, residents].map((coprocess) => coprocess.end()),
           connection.isOpen &&
             Promise.race([
               Promise.allSettled(unfinishedReads),
@@ -227,6 +240,8 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
   });
   return createHost(reader);
 }
+
+const PREPARATION = "the preparation of the cutover";
 
 type NamedText = ShellText & { readonly name: string };
 

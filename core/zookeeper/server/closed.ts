@@ -43,14 +43,13 @@ interface ClosedPaths {
   readonly envFile?: string;
 }
 
+export type UnmarkClosedParams = ClosedPaths & { readonly link?: string };
+
 export const markClosedScript = defineScript<ClosedPaths & { closeCommand: string }>(
   __dirname,
   "scripts/mark-closed.sh",
 );
-export const unmarkClosedScript = defineScript<ClosedPaths & { link?: string }>(
-  __dirname,
-  "scripts/unmark-closed.sh",
-);
+export const unmarkClosedScript = defineScript<UnmarkClosedParams>(__dirname, "scripts/unmark-closed.sh");
 
 /**
  * Closes a server, or restores what a reboot or a firewall reload has removed.
@@ -117,13 +116,15 @@ export async function enableForStart(server: Server): Promise<boolean> {
 
 /** Admits clients, and lets the server start at boot. Requires that the other ensemble is fenced. Takes one round trip. */
 export async function openToClients(server: Server): Promise<void> {
-  await Promise.all([openClientPort(server.host, buildPortRule(server)), unmarkClosed(server)]);
+  await Promise.all([
+    openClientPort(server.host, buildPortRule(server)),
+    server.host.exec(unmarkClosedScript, toUnmarkClosedParams(server)),
+  ]);
 }
 
-/** The part of {@link openToClients} that lets the server start at boot. It waits for up to three flushes. */
-export async function unmarkClosed(server: Server): Promise<void> {
-  const link = getStartBlockingTxnLogPath(server.directories.log);
-  await server.host.exec(unmarkClosedScript, { ...getClosedPaths(server), link });
+/** The parameters with which {@link unmarkClosedScript} lets a server start at boot. */
+export function toUnmarkClosedParams(server: Server): UnmarkClosedParams {
+  return { ...getClosedPaths(server), link: getStartBlockingTxnLogPath(server.directories.log) };
 }
 
 /** Cleans up the host of a stopped server whose copy is abandoned. The link stays, so the server cannot start by itself. */

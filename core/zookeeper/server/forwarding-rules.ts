@@ -66,13 +66,7 @@ export async function prepareForwarding(forwarding: Forwarding): Promise<void> {
   await startForwardingKeeper(forwarding);
 }
 
-/** Forwards new connections from now on. After {@link prepareForwarding}, this only adds one rule. */
-export async function beginForwarding(forwarding: Forwarding): Promise<void> {
-  const params = { ...toBeginForwardingParams(forwarding), keepsDestination: true };
-  await forwarding.host.exec(beginForwardingScript, params);
-}
-
-/** Like {@link beginForwarding}, but replaces a recorded destination that differs, which ends its connections. */
+/** Forwards new connections from now on. Replaces a recorded destination that differs, which ends its connections. */
 export async function redirectForwarding(forwarding: Forwarding): Promise<void> {
   await forwarding.host.exec(beginForwardingScript, toBeginForwardingParams(forwarding));
 }
@@ -87,15 +81,9 @@ export async function startForwardingKeeper({ host, port }: Endpoint<Host>): Pro
   });
 }
 
-/**
- * Stops forwarding new connections, and ends the established ones.
- * @param options.keepsConnections leaves them open, so that no client reconnects before a server can accept it
- */
-export async function stopForwarding(
-  { host, port }: Endpoint<Host>,
-  options: { readonly keepsConnections?: boolean } = {},
-): Promise<void> {
-  await host.exec(stopForwardingScript, { ...toForwardingScriptParams(port), ...options });
+/** Stops forwarding new connections, and ends the established ones. */
+export async function stopForwarding({ host, port }: Endpoint<Host>): Promise<void> {
+  await host.exec(stopForwardingScript, toForwardingScriptParams(port));
 }
 
 /** Makes the proxy close its connections within a second. It goes on forwarding new ones. */
@@ -156,7 +144,7 @@ export function readForwardedClients({ host, port }: Endpoint<Host>): Promise<Pr
   return host.query(listForwardedClientsScript, toForwardingScriptParams(port));
 }
 
-function toForwardingScriptParams(port: number): ForwardingParams {
+export function toForwardingScriptParams(port: number): ForwardingParams {
   return { port, stateFolder: STATE_DIRECTORY, reservedAddress: RESERVED_ADDRESS, ...getProxyParams() };
 }
 

@@ -16,8 +16,9 @@ import {
   hasRules,
   probeRules,
   removeRules,
-  resetConnections,
   toApplyRulesParams,
+  toRemoveRulesParams,
+  type RemoveRulesParams,
 } from "../../host/firewall";
 import type { Rule, Ruleset } from "../../host/firewall/ruleset";
 import { renderCommand } from "../../host/script";
@@ -103,16 +104,9 @@ export async function openClientPort(host: Host, rule: PortRule): Promise<void> 
   await removeRules(host, toRuleset(rule));
 }
 
-/**
- * Resets the connections on the client ports, so that clients notice immediately that the server is gone. If the kernel
- * does not support this, they notice when it has freed the server's memory.
- */
-export async function resetClientConnections(server: Server): Promise<void> {
-  const rule = buildPortRule(server);
-  await resetConnections(server.host, listPorts(rule), {
-    state: "connected",
-    markFile: getMarkFile(rule.port),
-  });
+/** The parameters of the script that {@link openClientPort} runs. */
+export function toOpenPortParams(rule: PortRule): RemoveRulesParams {
+  return toRemoveRulesParams(toRuleset(rule));
 }
 
 export function isPortClosed({ host, port }: Endpoint<Host>): Promise<boolean> {

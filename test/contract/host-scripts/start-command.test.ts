@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { waitFor } from "../../../core/engine/wait";
 import { startScript, startServer } from "../../../core/zookeeper/server/start-server";
-import { releaseScript } from "../../../core/zookeeper/server/fence/fence";
+import { readFenceScript } from "../../../core/zookeeper/server/fence/fence";
 import { awaitStopScript } from "../../../core/zookeeper/server/stop-server";
 import { fakeEnsemble } from "../../unit/runtime";
 import { createShellHost } from "../../unit/shell";
@@ -29,7 +29,7 @@ function runStartCommandInShell(startCommand: string) {
 
 test("a server's start command that fails is reported with what it printed", async () => {
   const host = createShellHost("zk1", SCRIPTS)
-    .on(releaseScript, () => ({ hasExited: false }))
+    .on(readFenceScript, () => undefined)
     .on(awaitStopScript, () => ({ isStillRunning: false }));
   const start = "echo Starting; printf 'JAVA_HOME is not set' >&2; exit 4";
   const ensemble = fakeEnsemble("source", ["zk1"], { start, dataDir: directory, clientPort: 1 });

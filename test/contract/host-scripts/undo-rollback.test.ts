@@ -10,7 +10,7 @@ import { toStepArguments } from "../../../core/migration/state/args";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { handlers } from "../../../core/migration/session/handlers";
 import { isDisabled, disableServer } from "../../../core/zookeeper/server/disable";
-import { releaseScript, removeFenceScript } from "../../../core/zookeeper/server/fence/fence";
+import { readFenceScript } from "../../../core/zookeeper/server/fence/fence";
 import { awaitStopScript, stopScript } from "../../../core/zookeeper/server/stop-server";
 import { createTestContext } from "../../unit/runtime";
 import { EXISTING_ENSEMBLE } from "../../unit/zookeeper/samples";
@@ -27,9 +27,8 @@ test("after a rollback or standby is undone, the old servers still cannot start"
     "follower",
   );
   start.host
-    .on(releaseScript, () => ({ hasExited: false }))
+    .on(readFenceScript, () => undefined)
     .on(awaitStopScript, () => ({ isStillRunning: false }))
-    .on(removeFenceScript, () => false)
     .on(stopScript, () => undefined);
   await disableServer(start.host, server);
   await start.handler.apply(start.context);

@@ -7,25 +7,29 @@ import { readFileSync, readSync, writeSync } from "node:fs";
 import type { Script } from "../../../core/host/contract";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { moveData } from "../../../core/operations/migration/move";
+import { finishScript } from "../../../core/zookeeper/server/fence/agent";
 import { freezeScript, pinScript } from "../../../core/zookeeper/server/fence/fence";
 
-/** Each step of the protocol, as the script's nth message or answer after replication has caught up. */
+/** Each step of the protocol, as a request's nth message or answer from the first freeze on. */
 const POINTS = {
+  freeze: [freezeScript, "render", 1],
   drain: [freezeScript, "parse", 2],
   pin: [pinScript, "render", 1],
+  commit: [pinScript, "parse", 2],
+  finish: [finishScript, "render", 1],
 } as const;
 
 export type ProtocolStep = keyof typeof POINTS;
 
 const [argsFile = "", step] = process.argv.slice(2);
 const [script, method, count] = POINTS[step as ProtocolStep];
-let isReplicating = false;
+let hasFrozen = false;
 let calls = 0;
 
 const original = (script as Script<unknown, unknown>)[method] as (value: unknown) => unknown;
 Object.assign(script, {
   [method](value: unknown) {
-    if (isReplicating && ++calls === count) {
+    if (hasFrozen && ++calls === count) {
       writeSync(1, "at step\n");
       readSync(0, Buffer.alloc(1));
     }
@@ -36,16 +40,14 @@ Object.assign(script, {
 const renderFreeze = freezeScript.render.bind(freezeScript);
 Object.assign(freezeScript, {
   render(params: Parameters<typeof renderFreeze>[0]) {
+    hasFrozen = true;
     writeSync(1, "freezing\n");
     return renderFreeze(params);
   },
 });
 
 const migration = JSON.parse(readFileSync(argsFile, "utf8")) as MigrationArgs;
-moveData(migration, migration.active, {
-  log: (line) => console.log(line),
-  step: (event) => void (isReplicating ||= event.step.id === "check replication"),
-}).then(
+moveData(migration, migration.active, { log: (line) => console.log(line) }).then(
   () => process.exit(0),
   (error: unknown) => {
     console.log(error instanceof Error ? error.message : error);

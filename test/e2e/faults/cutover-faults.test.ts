@@ -62,9 +62,33 @@ function buildArgs(to: ActiveSide): MigrationArgs {
 interface Fault {
   /** The model tries every step; see test/unit/model/cutover-rules.test.ts. */
   readonly step: ProtocolStep;
+  /** Whether the same run has to complete the move, in a later attempt if necessary. */
+  readonly mustCommit?: boolean;
   /** Runs while the operator's process is blocked at the step. It calls `resume` unless it kills that process. */
   inject(context: { from: ActiveSide; resume: () => void }): Promise<unknown>;
 }
+
+/** Matches the process of `agent.py`, and neither its watchdogs nor the shells around it. */
+const AGENT = "'^[^ ]*python[^ ]* -E -S -c'";
+
+/** At these steps the fences are armed, frozen, pinned and committed. One host means one of each ensemble. */
+const AGENT_FAULTS = (["freeze", "drain", "commit", "finish"] as const).flatMap((step) =>
+  (["killed", "suspended"] as const).flatMap((fate) =>
+    (["one host", "all hosts"] as const).map((extent): [string, Fault] => [
+      `the agent is ${fate} on ${extent} before the ${step}`,
+      {
+        step,
+        mustCommit: true,
+        async inject({ from, resume }) {
+          const to = listNames(getOppositeSide(from));
+          const hosts = extent === "one host" ? [leader, to[0]!] : [...listNames(from), ...to];
+          await runOnHosts(hosts, `pkill -${fate === "killed" ? "KILL" : "STOP"} -f ${AGENT}`);
+          resume();
+        },
+      },
+    ]),
+  ),
+);
 
 /** After each of these faults, writes must resume without a further command, and within the limit. */
 const FAULTS: Readonly<Record<string, Fault>> = {
@@ -107,7 +131,7 @@ const FAULTS: Readonly<Record<string, Fault>> = {
 /** The leader of the ensemble that the current test moves away from. */
 let leader: string;
 
-describe.each(Object.entries(FAULTS))("%s", (title, fault) => {
+describe.each([...Object.entries(FAULTS), ...AGENT_FAULTS])("%s", (title, fault) => {
   const { step } = fault;
 
   test(`at the step ${step}`, async () => {
@@ -133,6 +157,10 @@ describe.each(Object.entries(FAULTS))("%s", (title, fault) => {
     await run.exited;
     const { longestGapMs } = ledger;
     const pinnedFor = /pinned for (.*?) of them/.exec(run.output)?.[1];
+
+    if (fault.mustCommit) expect(run.output).toContain("pinned for");
+    // A suspended agent now reads the requests that it has missed, which must do no harm.
+    if (fault.mustCommit) await runOnHosts([from, to].flatMap(listNames), `pkill -CONT -f ${AGENT} || :`);
 
     const status = await observeStatus(args);
     const findings = status.findings.map(({ text }) => text).join("\n");

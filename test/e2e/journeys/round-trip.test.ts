@@ -80,7 +80,7 @@ test("the round trip stays below its ceiling of requests to the hosts", () => {
     throw new Error(
       `expected at most ${exceeded.map((key) => `${CEILINGS[key]} ${key}`).join(", ")}, found ${table}`,
     );
-  expect(table).toContain("commit.sh");
+  expect(table).toContain("agent.py commit");
 });
 
 /** Expects that only the servers with this role run, and that each has every acknowledged write. */

@@ -9,9 +9,9 @@ const WRITES =
 
 /** Their files are locks, trials, or state that must end with a reboot. */
 const TEMPORARY = `
-  arm await-barrier check-file-access enter-turn fence find-obstacles forwarding freeze hold-lock keeper launch-restart log-to-console
+  await-barrier check-file-access enter-turn find-obstacles forwarding hold-lock keeper launch-restart log-to-console
   mark policies proxy restart-meta run-keytool run-quorum-login run-shell start start-offline stop-server try-login try-tools
-  watchdog zookeeper-srvr`;
+  zookeeper-srvr`;
 /** These build a file under a temporary name, and finish with `move_durably`. */
 const STAGED = "copy-original mark-closed receive-file unpack";
 /** These change files in place, or rename several at once, and flush them afterwards. */

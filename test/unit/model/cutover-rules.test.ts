@@ -8,7 +8,6 @@ import { setMaxListeners } from "node:events";
 import { HostUnreachable } from "../../../core/engine/errors";
 import type { ActiveSide } from "../../../core/engine/operation";
 import type { Script } from "../../../core/host/contract";
-import { removeRulesScript } from "../../../core/host/firewall";
 import { RemoteJournal } from "../../../core/journal/remote-journal";
 import { OpCode } from "../../../core/zookeeper/protocol/files/txn-types";
 import { LogTail, measureLogScript } from "../../../core/zookeeper/relay/log-tail";
@@ -19,6 +18,7 @@ import {
   pinScript,
   releaseScript,
 } from "../../../core/zookeeper/server/fence/fence";
+import { openScript } from "../../../core/zookeeper/server/fence/open";
 import { EnsembleFence } from "../../../core/zookeeper/steps/fence/ensemble-fence";
 import { writeAsUndeclaredClient } from "./clients";
 import {
@@ -312,7 +312,7 @@ test.each(["live", "snapshot"])(
 test("rule 7: the source is not thawed once the commit may have reached the target", async () => {
   const { cluster, up, listUnfinished } = await setUp();
   const failure = await up((script, host) => {
-    if (script !== removeRulesScript || !host.startsWith("zk-new")) return;
+    if (script !== openScript || !host.startsWith("zk-new")) return;
     if (host === "zk-new1") return;
     writeAsUndeclaredClient(cluster, getClientAddresses(cluster, "target"));
     throw new Error("the operator's process dies here");

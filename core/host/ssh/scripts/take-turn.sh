@@ -45,7 +45,8 @@ fi
 
 if ! flock -w "$timeout_seconds" 9; then
   for shell in $(list_holders "$file"); do
-    [ "$shell" = $$ ] || ps -o pid=,args= --ppid "$shell" | head -n 1 | cut -c 1-160
+    # A script runs as a child of the lock's holder, whereas the resident program holds the lock itself.
+    [ "$shell" = $$ ] || { ps -o pid=,args= --ppid "$shell"; ps -o pid=,args= -p "$shell"; } | head -n 1 | cut -c 1-160
   done
   exit 75
 fi

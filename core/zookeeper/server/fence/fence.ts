@@ -1,21 +1,7 @@
 /**
- * Fences one server by freezing it under a lease that its own host enforces.
- *
- * ```
- * armed ──freeze──► frozen ──pin──► pinned ──commit──► committed ──remove──► (no fence)
- *   └──────────────────┴───────────────┴──release──► (no fence; the same process serves on)
- * ```
- *
- * A frozen server is stopped with SIGSTOP, so it keeps its memory, its sessions and its connections. Two watchdog
- * processes release it when the lease expires, even if the operator is gone. A pinned server has no lease any more: it is
- * disabled, which survives a reboot, and its ports are blocked, which makes a stray SIGCONT harmless (`systemctl stop` and
- * `sv down` both send one).
- *
- * A pin and its release wait for the disk and the firewall, in the states `pinning` and `releasing`. The thaw waits for
- * neither: it comes first, and the lease applies until the pin is complete.
- *
- * Every message names its attempt, so a message that arrives after the attempt has ended does nothing. All transitions
- * take one lock on the host. `steps/fence/ensemble-fence.ts` combines the fences of an ensemble.
+ * Fences one server by freezing it under a lease that its own host enforces. `fence.py` has the state machine, and this file
+ * sends it the requests. Every request names its attempt, so one that arrives after the attempt has ended does nothing.
+ * `steps/fence/ensemble-fence.ts` combines the fences of an ensemble.
  */
 import { randomBytes } from "node:crypto";
 import { z } from "zod";
@@ -28,8 +14,10 @@ import {
   toApplyRulesParams,
   toRemoveRulesParams,
 } from "../../../host/firewall";
-import type { Ruleset } from "../../../host/firewall/ruleset";
-import { defineScript, renderCommand, type ScriptOutput } from "../../../host/script";
+import { beginForwardingScript, type DestinationParams } from "../../../host/firewall/forwarding";
+import { renderNft } from "../../../host/firewall/nft";
+import { PROXIED_MARK, type Ruleset } from "../../../host/firewall/ruleset";
+import { defineScript, renderCommand } from "../../../host/script";
 import { STATE_DIRECTORY } from "../../../journal/state-directory";
 import { listClientPorts } from "../../config/client-ports";
 import { parseMembers } from "../../config/members";
@@ -39,9 +27,16 @@ import { readRunningConfig, type RunningConfig } from "../../discovery/running-c
 import { parseFileName, parseFileZxid } from "../../protocol/files/file-name";
 import { isProcessUp } from "../../protocol/srvr";
 import type { LogPosition } from "../data/walk-logs";
-import { disableServerScript, enableServerScript, isDisabledScript } from "../disable";
+import {
+  disableServerScript,
+  enableServerScript,
+  formatDisabledNotice,
+  isDisabledScript,
+  type StoppedServer,
+} from "../disable";
 import type { Server } from "../ensemble";
-import { getMarkFile } from "../forwarding-rules";
+import { getMarkFile, toBeginForwardingParams, type Forwarding } from "../forwarding-rules";
+import { defineAgentRequest, execOrResend, type AgentAnswer } from "./agent";
 
 export type FenceState = "armed" | "frozen" | "pinning" | "pinned" | "releasing" | "committed";
 
@@ -73,9 +68,6 @@ export interface FrozenFiles {
 /** How much of a log comes with the answer to a freeze. It usually holds the whole tail, and fits one TCP flight. */
 export const FREEZE_WINDOW_BYTES = 8 * 1024;
 
-/** How long the watchdogs wait for the freeze before they exit. */
-const ARMED_SECONDS = 600;
-
 /**
  * Prepares everything that the later transitions need, and starts the watchdogs. The server is not affected.
  * @throws MigrationError `fence-refused` if the server cannot be frozen, or if an earlier attempt still holds it
@@ -87,19 +79,13 @@ export async function armFence(server: Server): Promise<ArmedFence> {
     throw createRefusedError(host, `port ${endpoint.port} answers, but no process on this host holds it`);
   const directories = { dataDir: ensemble.dataDir, dataLogDir: ensemble.dataLogDir };
   const config = getKnownValue(await readRunningConfig(host, processes[0], directories));
-  const ruleset = buildPinRuleset(server, config);
-  const stopped = { ...directories, alone: ensemble.servers.length === 1 };
   const fence = { port: endpoint.port, attempt: randomBytes(8).toString("hex") };
   const refusal = await host.exec(armScript, {
     ...fence,
-    armedSeconds: ARMED_SECONDS,
-    watchdog: renderCommand(watchdogScript, fence),
-    disable: renderCommand(disableServerScript, stopped),
-    isDisabled: renderCommand(isDisabledScript, stopped),
-    enable: renderCommand(enableServerScript, directories),
-    block: ruleset ? renderCommand(applyRulesScript, toApplyRulesParams(ruleset)) : "false",
-    unblock: ruleset ? renderCommand(removeRulesScript, toRemoveRulesParams(ruleset)) : "true",
-    args: processes.map(({ pid }) => pid),
+    pids: processes.map(({ pid }) => pid),
+    server: { ...directories, alone: ensemble.servers.length === 1 },
+    containedWith: endpoint.containedWith,
+    ruleset: buildPinRuleset(server, config),
   });
   if (refusal !== undefined) throw createRefusedError(host, refusal);
   return {
@@ -110,12 +96,23 @@ export async function armFence(server: Server): Promise<ArmedFence> {
 }
 
 /**
+ * Warms up an armed server's host for {@link pinServer} and {@link commitFence}. Changes nothing.
+ * @param forwarding as the commit will get it
+ */
+export function prepareCutover(server: Server, attempt: string, forwarding?: Forwarding): Promise<void> {
+  return server.host.warmUp([
+    pinScript.render({ port: server.endpoint.port, attempt }),
+    commitScript.render(toCommitParams(server, attempt, forwarding)),
+  ]);
+}
+
+/**
  * Starts the lease and stops the server. Resolves when no thread of it runs, so that its logs can no longer grow.
  * @param options.readFrom a position in its logs from which to read in the same round trip
  * @throws MigrationError `fence-refused`
  */
 export async function freezeServer(
-  { host, endpoint, directories }: Server,
+  { host, endpoint }: Server,
   attempt: string,
   { leaseMs, readFrom }: { readonly leaseMs: number; readonly readFrom?: LogPosition },
 ): Promise<FrozenFiles> {
@@ -125,47 +122,52 @@ export async function freezeServer(
     port: endpoint.port,
     attempt,
     leaseCentiseconds: Math.floor(leaseMs / 10),
-    dataDir: directories.data,
-    dataLogDir: directories.log,
-    log: readFrom?.log,
-    offset: readFrom?.bytes,
-    length: FREEZE_WINDOW_BYTES,
+    window: readFrom && { name: readFrom.log, offset: readFrom.bytes, length: FREEZE_WINDOW_BYTES },
   });
   if (refusal !== undefined) throw createRefusedError(host, refusal);
   return files;
 }
 
 /** @throws MigrationError `fence-refused` if the lease has expired, or if the server has run since it was frozen */
-export async function pinServer({ host, endpoint, directories }: Server, attempt: string): Promise<void> {
-  const { port, containedWith } = endpoint;
+export async function pinServer({ host, endpoint }: Server, attempt: string): Promise<void> {
   host.lockLost?.throwIfAborted();
-  const refusal = await host.exec(pinScript, { port, attempt, containedWith, dataLogDir: directories.log });
+  const refusal = await host.exec(pinScript, { port: endpoint.port, attempt });
   if (refusal !== undefined) throw createRefusedError(host, refusal);
 }
 
-/** Kills the server, after disabling it if it was not pinned. Its ports stay blocked until {@link removeFence}. */
-export function commitFence({ host, port }: Endpoint<Host>, attempt: string): Promise<void> {
-  return host.exec(commitScript, { port, attempt });
+/**
+ * Makes the server's clients reconnect: begins the forwarding, if there is one, resets their connections, and kills the
+ * server. A host that has received this request finishes it alone. Its ports stay blocked until {@link removeFence}.
+ *
+ * Freeing a JVM's memory competes with those clients for the CPU, so the kill is deferred (`finishDeferredWork`), unless the
+ * server has missed its pin or only the kill can end its connections.
+ */
+export function commitFence(server: Server, attempt: string, forwarding?: Forwarding): Promise<void> {
+  return execOrResend(server.host, commitScript, toCommitParams(server, attempt, forwarding));
 }
 
 /**
  * Thaws and unpins the server. It serves long before this resolves if its disk is slow. Does nothing if it has no fence.
- * @param attempt releases only the fence of this attempt. Leave it out only if no later attempt can begin meanwhile.
+ * @param attempt releases only the fence of this attempt. @default the one that the host has now
  * @returns `hasExited` if the process that was frozen is gone, so that the server has to be started
  */
-export function releaseFence(
-  { host, port }: Endpoint<Host>,
+export async function releaseFence(
+  endpoint: Endpoint<Host>,
   attempt?: string,
 ): Promise<{ hasExited: boolean }> {
-  return host.exec(releaseScript, { port, attempt });
+  const named = attempt ?? (await readFence(endpoint))?.attempt;
+  if (named === undefined) return { hasExited: false };
+  return endpoint.host.exec(releaseScript, { port: endpoint.port, attempt: named });
 }
 
 /**
  * Removes the fence of a server that is being stopped, and kills the server if it is frozen.
  * @returns whether the server was frozen or killed, in which case its supervisor has not been told to stop it
  */
-export function removeFence({ host, port }: Endpoint<Host>): Promise<boolean> {
-  return host.exec(removeFenceScript, { port });
+export async function removeFence(endpoint: Endpoint<Host>): Promise<boolean> {
+  const fence = await readFence(endpoint);
+  if (!fence) return false;
+  return endpoint.host.exec(removeFenceScript, { port: endpoint.port, attempt: fence.attempt });
 }
 
 /** @returns undefined if the server has no fence. A reboot removes the fence, but the server stays disabled. */
@@ -182,6 +184,8 @@ export interface HostLatency {
   /** The server's data directories, which the pin changes. */
   readonly dataMs: number;
   readonly journalMs: number;
+  /** Such a host starts several programs for each change of its firewall. */
+  readonly lacksNftables?: boolean;
 }
 
 /** Changes nothing but the directories' ctime. */
@@ -231,10 +235,19 @@ export function needsEveryMember({ entries, properties }: RunningConfig): boolea
   );
 }
 
+function toCommitParams({ ensemble }: Server, attempt: string, forwarding?: Forwarding): CommitParams {
+  return {
+    port: ensemble.clientPort,
+    attempt,
+    clientPorts: listClientPorts(ensemble),
+    forwarding: forwarding && toBeginForwardingParams(forwarding),
+  };
+}
+
 function createRefusedError({ name }: Host, reason: string): MigrationError {
   return new MigrationError(
     "fence-refused",
-    `${name}: cannot fence ZooKeeper, because ${reason}. The cutover must suspend this server's process (the fence), so that it accepts no more writes. Fix the cause on that host, and run the same command again.`,
+    `${name}: cannot suspend ZooKeeper, because ${reason}. The cutover must suspend this server's process, so that it accepts no more writes. Fix the cause on that host, and run the same command again.`,
   );
 }
 
@@ -243,65 +256,104 @@ interface FenceParams {
   readonly attempt: string;
 }
 
-const parseRefusal = (output: ScriptOutput) => output.first("refused");
+interface ArmParams extends FenceParams {
+  readonly pids: readonly number[];
+  readonly server: StoppedServer;
+  readonly containedWith?: string;
+  /** The rules of the pin. Without them, it kills the server. */
+  readonly ruleset?: Ruleset;
+}
 
-export const armScript = defineScript<
-  FenceParams &
-    Record<"watchdog" | "disable" | "isDisabled" | "enable" | "block" | "unblock", string> & {
-      armedSeconds: number;
-      args: readonly number[];
-    }
->(__dirname, "arm.sh").returning(parseRefusal);
+interface FreezeParams extends FenceParams {
+  readonly leaseCentiseconds: number;
+  readonly window?: { readonly name: string; readonly offset: number; readonly length: number };
+}
 
-const watchdogScript = defineScript<FenceParams>(__dirname, "watchdog.sh");
+interface CommitParams extends FenceParams {
+  readonly clientPorts: readonly number[];
+  readonly forwarding?: DestinationParams;
+}
 
-export const freezeScript = defineScript<
-  FenceParams & {
-    leaseCentiseconds: number;
-    dataDir: string;
-    dataLogDir: string;
-    log?: string;
-    offset?: number;
-    length: number;
-  }
->(__dirname, "freeze.sh").returning((output): FrozenFiles & { refusal?: string } => {
-  const [epoch = "", window] = [output.first("epoch"), output.first("window")];
+const resolveDirectoriesScript = defineScript<{ dataDir: string; dataLogDir: string }>(
+  __dirname,
+  "resolve-directories.sh",
+);
+const findServersScript = defineScript<{ port: number; containedWith?: string }>(
+  __dirname,
+  "find-servers.sh",
+);
+
+const getRefusal = ({ refusal }: AgentAnswer<never>) => refusal;
+const toMarkParams = (port: number) => ({ mark: PROXIED_MARK, markFile: getMarkFile(port) });
+
+/** The host stores the scripts, so that its watchdogs can lift a pin alone. */
+export const armScript = defineAgentRequest("arm", getRefusal, (params: ArmParams) => {
+  const { port, attempt, pids, server, containedWith, ruleset } = params;
+  const directories = { dataDir: server.dataDir, dataLogDir: server.dataLogDir };
   return {
-    refusal: parseRefusal(output),
-    epoch: /^\d+$/.test(epoch) ? BigInt(epoch) : undefined,
-    logs: output
-      .all("log")
-      .map((line) => line.split(" ")[1] ?? "")
-      .filter((name) => parseFileName(name)?.kind === "log")
-      .sort((a, b) => (parseFileZxid(a) < parseFileZxid(b) ? -1 : 1)),
-    // An empty window may mean that the read has failed, so the caller reads again.
-    window: window ? Buffer.from(window, "base64") : undefined,
+    port,
+    attempt,
+    pids,
+    ...toMarkParams(port),
+    alone: server.alone,
+    notice: formatDisabledNotice(server.dataLogDir),
+    nftInput: ruleset && renderNft(ruleset),
+    resolve: renderCommand(resolveDirectoriesScript, directories),
+    findServers: renderCommand(findServersScript, { port, containedWith }),
+    disable: renderCommand(disableServerScript, server),
+    isDisabled: renderCommand(isDisabledScript, server),
+    enable: renderCommand(enableServerScript, directories),
+    block: ruleset ? renderCommand(applyRulesScript, toApplyRulesParams(ruleset)) : "false",
+    unblock: ruleset ? renderCommand(removeRulesScript, toRemoveRulesParams(ruleset)) : "true",
   };
 });
 
-export const pinScript = defineScript<FenceParams & { containedWith?: string; dataLogDir: string }>(
-  __dirname,
-  "pin.sh",
-).returning(parseRefusal);
+export const freezeScript = defineAgentRequest<
+  FreezeParams,
+  FrozenFiles & { refusal?: string },
+  { epoch: string | null; logs: string[]; window: string }
+>("freeze", ({ result, refusal }) => ({
+  refusal,
+  epoch: result?.epoch ? BigInt(result.epoch) : undefined,
+  logs: (result?.logs ?? [])
+    .filter((name) => parseFileName(name)?.kind === "log")
+    .sort((a, b) => (parseFileZxid(a) < parseFileZxid(b) ? -1 : 1)),
+  // An empty window may mean that the read has failed, so the caller reads again.
+  window: result?.window ? Buffer.from(result.window, "base64") : undefined,
+}));
+
+export const pinScript = defineAgentRequest<FenceParams, string | undefined>("pin", getRefusal);
+
+export const commitScript = defineAgentRequest<CommitParams, void>(
+  "commit",
+  () => undefined,
+  ({ forwarding, ...params }) => ({
+    ...params,
+    ...toMarkParams(params.port),
+    stateFolder: forwarding?.stateFolder,
+    beginForwarding:
+      forwarding && renderCommand(beginForwardingScript, { ...forwarding, keepsDestination: true }),
+  }),
+);
+
+export const releaseScript = defineAgentRequest<FenceParams, { hasExited: boolean }, boolean>(
+  "release",
+  ({ result }) => ({ hasExited: result === true }),
+);
+
+export const removeFenceScript = defineAgentRequest<FenceParams, boolean, boolean>(
+  "remove",
+  ({ result }) => result === true,
+);
 
 export const measureFlushScript = defineScript<{ dataDir: string; dataLogDir: string; journalDir: string }>(
   __dirname,
   "measure-flush.sh",
-).returning((output) => ({
+).returning((output): Omit<HostLatency, "roundTripMs"> => ({
+  lacksNftables: output.has("nft"),
   dataMs: Number(output.first("data_ms")),
   journalMs: Number(output.first("journal_ms")),
 }));
-
-export const commitScript = defineScript<FenceParams>(__dirname, "commit.sh");
-
-export const releaseScript = defineScript<{ port: number; attempt?: string }>(
-  __dirname,
-  "release.sh",
-).returning((output) => ({ hasExited: output.has("exited") }));
-
-export const removeFenceScript = defineScript<{ port: number }>(__dirname, "remove.sh").returning((output) =>
-  output.has("fenced"),
-);
 
 export const readFenceScript = defineScript<{ port: number }>(__dirname, "read-state.sh").returning(
   (output) => {

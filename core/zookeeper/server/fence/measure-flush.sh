@@ -1,6 +1,7 @@
 #!/bin/sh
 # Times what a pin and a journal entry wait for. Prints in milliseconds how long it takes to flush the server's
-# directories (`data_ms`), and then the directory of the journals (`journal_ms`).
+# directories (`data_ms`), and then the directory of the journals (`journal_ms`). Prints `nft=no` if the host lacks
+# nftables.
 . ../../../host/flush.sh
 . ../../../host/safe-paths.sh
 . ../data/data-directory.sh
@@ -21,3 +22,5 @@ began_ms=$now_ms
 flush_directory "$journal_dir"
 read_clock
 echo "journal_ms=$((now_ms - began_ms))"
+PATH=$PATH:/usr/sbin:/sbin
+command -v nft >/dev/null || echo nft=no

@@ -5,6 +5,7 @@
  * Clients are waiting, so this step does not wait for hosts that are not needed, and does not fail if a host does. The
  * steps after it check every host, and are deferred for those that are unreachable.
  */
+import { setTimeout as sleep } from "node:timers/promises";
 import { z } from "zod";
 import { runUntilEnough } from "../../../engine/enough";
 import { ifReachable, MigrationError } from "../../../engine/errors";
@@ -14,12 +15,12 @@ import { clientPauseSchema } from "../../../engine/timeline";
 import { formatMs } from "../../../host/deadline";
 import { formatZxid } from "../../protocol/files/file-name";
 import { isProcessUp } from "../../protocol/srvr";
-import { unmarkClosed } from "../../server/closed";
 import type { Ensemble, EnsemblePair, Server } from "../../server/ensemble";
+import { finishDeferredWork } from "../../server/fence/agent";
 import { commitFence } from "../../server/fence/fence";
+import { admitClients } from "../../server/fence/open";
 import { buildForwardingSpec } from "../../server/forwarding-pairs";
-import { beginForwarding, stopForwarding } from "../../server/forwarding-rules";
-import { buildPortRule, isPortClosed, openClientPort, resetClientConnections } from "../../server/port-rule";
+import { isPortClosed } from "../../server/port-rule";
 import { awaitConfirmedWrite } from "../../server/probe";
 import {
   createAlwaysApplyObserver,
@@ -30,7 +31,7 @@ import {
 import { isLiveMove, type MoveArgs, type MoveFacts } from "../definition/move";
 import { namesParam } from "../definition/params";
 import { EnsembleFence, STRAGGLER_TIMEOUT_MS, type ArmedFences } from "../fence/ensemble-fence";
-import { cutover } from "./cutover";
+import { cutover, hasQuorum } from "./cutover";
 import { buildKeptSessionFilter } from "./keep-sessions";
 import { pin } from "./pin";
 import {
@@ -52,6 +53,9 @@ const params = relayParams.extend({
 
 /** The steps after the commit repair a destination that does not accept writes, so they must not wait much longer. */
 const CONFIRM_TIMEOUT_MS = 10_000;
+
+/** How long the hosts stay idle after the confirmed write. A client that reconnects at once needs a few round trips more. */
+const RECONNECT_GRACE_MS = 200;
 
 type Context = StepContextFor<typeof params, EnsemblePair>;
 
@@ -97,19 +101,14 @@ export const commit = defineMoveStep({
   observe: createAlwaysApplyObserver("committed", "not committed yet"),
   async apply(context) {
     const { result, log } = context;
-    const { isLive, isClosed } = context.params;
+    const { isLive } = context.params;
     const { fences, frozenAt, pinnedAt, abortedMs } = isLive
       ? result(cutover)
       : { ...result(pin), abortedMs: [] };
 
     const zxid = isLive ? await endSessions(context) : undefined;
 
-    // The barriers against a start at boot are removed in the message that opens the port, so a host finishes without
-    // this process. Clients need not wait for those flushes.
-    const [{ sentOnAt, confirmedAt }] = await Promise.all([
-      redirectClients(context, fences),
-      isClosed && runOnDestinationQuorum(context, unmarkClosed),
-    ]);
+    const { sentOnAt, confirmedAt } = await redirectClients(context, fences);
 
     const pinnedMs = sentOnAt.getTime() - Date.parse(pinnedAt);
     const clientPause = {
@@ -134,26 +133,35 @@ export function isCommitUnconfirmed(move: Run | undefined): boolean {
 
 /** Opens the destination, sends the clients of `from` there, and waits for a confirmed write. */
 async function redirectClients(context: Context, fences: ArmedFences) {
-  const { from, to } = context;
-  await runOnDestinationQuorum(context, (server) => admitClients(context, server));
+  const { from, to, params } = context;
+  const { servers } = to.selectServers(params.servers);
+  const patience = {
+    isEnough: (done: readonly Server[]) => hasQuorum(to, done),
+    graceMs: STRAGGLER_TIMEOUT_MS.paused,
+  };
+  const opened = await runUntilEnough(servers, (server) => admitClients(server, params), patience);
 
   const fence = new EnsembleFence(from, fences);
-  await fence.run(fence.names, (server, attempt) => sendClientsOn(context, server, attempt));
-  context.runtime.state.isInPinWindow = false;
-  const sentOnAt = new Date();
+  const sendClientsOn = async () => {
+    const { results } = await fence.run(fence.names, (server, attempt) =>
+      commitFence(server, attempt, params.forwards ? buildForwardingSpec(context, server.name) : undefined),
+    );
+    context.runtime.state.isInPinWindow = false;
+    return { committed: [...results.keys()], sentOnAt: new Date() };
+  };
+  const [{ committed, sentOnAt }, writtenAt] = await Promise.all([
+    sendClientsOn(),
+    awaitConfirmedWrite(servers, CONFIRM_TIMEOUT_MS),
+  ]);
 
-  const { servers } = to.selectServers(context.params.servers);
-  return { sentOnAt, confirmedAt: await awaitConfirmedWrite(servers, CONFIRM_TIMEOUT_MS) };
-}
-
-async function runOnDestinationQuorum(
-  { to, params: { servers } }: Context,
-  work: (server: Server) => Promise<void>,
-): Promise<void> {
-  await runUntilEnough(to.selectServers(servers).servers, work, {
-    isEnough: (done) => done.filter(({ observer }) => !observer).length >= to.quorum,
-    graceMs: STRAGGLER_TIMEOUT_MS.paused,
-  });
+  // The hosts have yet to kill the old servers, and to let the new ones start at boot.
+  await sleep(RECONNECT_GRACE_MS);
+  await Promise.all([
+    fence.run(committed, ({ host }) => finishDeferredWork(host)),
+    params.isClosed &&
+      runUntilEnough([...opened.results.keys()], ({ host }) => finishDeferredWork(host), patience),
+  ]);
+  return { sentOnAt, confirmedAt: writtenAt && (writtenAt > sentOnAt ? writtenAt : sentOnAt) };
 }
 
 /**
@@ -190,25 +198,4 @@ async function isAnyServerOpen(ensemble: Ensemble): Promise<boolean> {
   const running = (await ensemble.status({ quick: true })).filter(isProcessUp);
   const closed = await Promise.all(running.map(({ server }) => ifReachable(isPortClosed(server.endpoint))));
   return closed.includes(false);
-}
-
-/** After an earlier move, the destination's host may still forward its client port to `from`. Takes one round trip. */
-async function admitClients({ to, params: { isClosed } }: Context, server: Server): Promise<void> {
-  await Promise.all([
-    to.mayForward && stopForwarding(server.endpoint, { keepsConnections: true }),
-    isClosed && openClientPort(server.host, buildPortRule(server)),
-  ]);
-}
-
-/**
- * Makes a frozen server's clients reconnect. The three scripts travel in one message and run in this order, so a host
- * that has received the message finishes without this process. The connections are reset first, because they outlive a
- * killed server while the kernel frees its memory.
- */
-async function sendClientsOn(context: Context, server: Server, attempt: string): Promise<void> {
-  await Promise.all([
-    context.params.forwards && beginForwarding(buildForwardingSpec(context, server.name)),
-    resetClientConnections(server),
-    commitFence(server.endpoint, attempt),
-  ]);
 }

@@ -20,7 +20,9 @@ import type { Checkpoint } from "../../relay/log-tailer";
 import type { Relay } from "../../relay/relay";
 import { requireDigestsAgree } from "../../server/digest-agreement";
 import { formatServers, type Ensemble, type Server } from "../../server/ensemble";
-import type { FrozenFiles } from "../../server/fence/fence";
+import { prepareCutover, type FrozenFiles } from "../../server/fence/fence";
+import { prepareAdmission } from "../../server/fence/open";
+import { buildForwardingSpec } from "../../server/forwarding-pairs";
 import { awaitConfirmedWrite } from "../../server/probe";
 import { createAlwaysApplyObserver, defineMoveStep } from "../definition/define-step";
 import type { MoveArgs, MoveFacts } from "../definition/move";
@@ -44,7 +46,7 @@ const SLOW_HOSTS_POLL_MS = 500;
 
 export function cutoverStep(move: MoveArgs, { donor }: MoveFacts): Step {
   return cutover.step(move, {
-    params: { donor },
+    params: { donor, forwards: move.route.forwards === true },
   });
 }
 
@@ -53,7 +55,7 @@ export const cutover = defineMoveStep({
   // Later steps and runs need the same facts as from the tail step of a move by snapshot.
   id: tail.id,
   role: "copy",
-  params: relayParams,
+  params: relayParams.extend({ forwards: z.boolean() }),
   result: tailResultSchema.extend({
     ...pinResultSchema.shape,
     /** How long each aborted attempt paused writes, from its freeze to a confirmed write, in milliseconds. */
@@ -70,13 +72,21 @@ export const cutover = defineMoveStep({
   }),
   observe: createAlwaysApplyObserver("nothing is missing", "no cutover yet"),
   async apply(context) {
-    const { runtime, from, to, log } = context;
+    const { runtime, from, to, params, log } = context;
     const limitMs = runtime.options.maxPauseSeconds * 1000;
     const relay = await ensureRelay(context);
     const abortedMs: number[] = [];
     let fence = getArmedFence(from, context);
     for (;;) {
-      const prepared = await prepareAttempt({ fence, relay, to, limitMs, abortedMs, log });
+      const prepared = await prepareAttempt({
+        fence,
+        relay,
+        to,
+        forwards: params.forwards,
+        limitMs,
+        abortedMs,
+        log,
+      });
       throwIfCancelled(context.cancelled);
       const [frozenAt, deadline] = [new Date(), new Deadline(limitMs)];
       try {
@@ -99,6 +109,11 @@ export const cutover = defineMoveStep({
   },
 });
 
+/** Whether these servers include a majority of the ensemble's voters. */
+export function hasQuorum({ quorum }: Ensemble, servers: readonly Server[]): boolean {
+  return servers.filter(({ observer }) => !observer).length >= quorum;
+}
+
 interface PreparedAttempt {
   readonly fence: EnsembleFence;
   readonly relay: Relay;
@@ -112,6 +127,7 @@ interface PreparedAttempt {
 
 interface AttemptOptions extends Pick<PreparedAttempt, "fence" | "relay"> {
   readonly to: Ensemble;
+  readonly forwards: boolean;
   readonly limitMs: number;
   /** The pauses of the earlier attempts. */
   readonly abortedMs: readonly number[];
@@ -120,7 +136,7 @@ interface AttemptOptions extends Pick<PreparedAttempt, "fence" | "relay"> {
 
 /** Does everything that can be done while `from` serves, and makes sure that the destination commits and agrees on its tree. */
 async function prepareAttempt(options: AttemptOptions): Promise<PreparedAttempt> {
-  const { fence, relay, to, abortedMs, log } = options;
+  const { fence, relay, to, forwards, abortedMs, log } = options;
   const requireCommit = <Result>(commit: Promise<Result>) =>
     new Deadline(READY_TIMEOUT_MS).race(commit, () =>
       createNotReadyError(`the ${to.side} (${formatServers(to)}) commits no transactions`, abortedMs),
@@ -130,14 +146,17 @@ async function prepareAttempt(options: AttemptOptions): Promise<PreparedAttempt>
   await relay.verify();
 
   const patience = { graceMs: STRAGGLER_TIMEOUT_MS.serving };
-  const warmUpAndLocate = async (server: Server) => {
-    await server.host.warmUp();
+  const prepareAndLocate = async (server: Server, attempt: string) => {
+    const forwarding = forwards ? buildForwardingSpec({ from: fence.ensemble, to }, server.name) : undefined;
+    await prepareCutover(server, attempt, forwarding);
     return LogTail.locate(server);
   };
-  const [located] = await Promise.all([
-    fence.run(fence.names, warmUpAndLocate, patience),
-    runUntilEnough(to.servers, ({ host }) => host.warmUp(), { ...patience, isEnough: () => true }),
+  const [located, admissions] = await Promise.all([
+    fence.run(fence.names, prepareAndLocate, patience),
+    runUntilEnough(to.servers, prepareAdmission, { ...patience, isEnough: (done) => hasQuorum(to, done) }),
   ]);
+  if (!hasQuorum(to, [...admissions.results.keys()]))
+    throw createUnpreparedError(to, admissions.failures, abortedMs);
   const tails = new Map(fence.requireEnough("readable", located));
   await requireLimitWithinReach(options);
 
@@ -279,6 +298,20 @@ function createNotReadyError(found: string, abortedMs: readonly number[]): Migra
   return new MigrationError(
     "cutover-not-ready",
     `the cutover did not begin, because ${found}. Waited ${formatMs(READY_TIMEOUT_MS)}. Check that the hosts are up, and the servers' logs. Then run the same command again.${formatEarlierPauses(abortedMs)}`,
+  );
+}
+
+function createUnpreparedError(
+  to: Ensemble,
+  failures: ReadonlyMap<Server, MigrationError>,
+  abortedMs: readonly number[],
+): MigrationError {
+  return new MigrationError(
+    "cutover-cannot-open",
+    [
+      `the cutover did not begin, because too few hosts of the ${to.side} are ready to admit clients. Fix these hosts, and run the same command again.${formatEarlierPauses(abortedMs)}`,
+      ...[...failures.values()].map(({ text }) => text),
+    ].join("\n"),
   );
 }
 

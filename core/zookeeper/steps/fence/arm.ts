@@ -8,13 +8,7 @@ import type { Run } from "../../../engine/journal";
 import type { Step } from "../../../engine/step";
 import { enableForStart } from "../../server/closed";
 import type { Ensemble, Server } from "../../server/ensemble";
-import {
-  armedFenceSchema,
-  armFence,
-  readFence,
-  releaseFence,
-  type ArmedFence,
-} from "../../server/fence/fence";
+import { armedFenceSchema, armFence, releaseFence, type ArmedFence } from "../../server/fence/fence";
 import { hasServingQuorum, waitForLeader } from "../../server/quorum";
 import { restartMember, toManualStartError } from "../../server/start-order";
 import { createAlwaysApplyObserver, defineServerStep, type StepContext } from "../definition/define-step";
@@ -90,12 +84,8 @@ function getArmStepId({ name }: Server): string {
   return `arm ${name}`;
 }
 
-/**
- * Arms a server, after releasing any fence that an undo could not reach. That fence's attempt is named, so that a delayed
- * message cannot release a later fence.
- */
+/** Arms a server, after releasing any fence that an undo could not reach. */
 export async function replaceFence(server: Server): Promise<ArmedFence> {
-  const earlier = await readFence(server.endpoint);
-  if (earlier) await releaseFence(server.endpoint, earlier.attempt);
+  await releaseFence(server.endpoint);
   return armFence(server);
 }

@@ -6,11 +6,11 @@ import type { Ensemble, Server } from "../../server/ensemble";
 import { measureHostLatency, type HostLatency } from "../../server/fence/fence";
 import { STRAGGLER_TIMEOUT_MS } from "./ensemble-fence";
 
-/** The round trips of a live cutover: freeze and drain, replay, pin, journal, end sessions, open, and kill. */
+/** The round trips of a live cutover: freeze and drain, replay, pin, journal, end sessions, open, and reset. */
 const CUTOVER_ROUND_TRIPS = 7;
 
-/** The time that the hosts spend on their part of these round trips, rounded up from `npm run bench -- live`. */
-const CUTOVER_WORK_MS = 200;
+/** The time that the hosts spend on their part of these round trips, from `npm run bench -- pause`. */
+const CUTOVER_WORK_MS = { nftables: 100, iptables: 300 };
 
 export interface PauseEstimate {
   /** Infinite if too few hosts have answered in time. */
@@ -62,8 +62,9 @@ export async function estimatePause(
   };
 }
 
-function computePauseMs({ roundTripMs, dataMs, journalMs }: HostLatency): number {
-  return CUTOVER_WORK_MS + CUTOVER_ROUND_TRIPS * roundTripMs + dataMs + journalMs;
+function computePauseMs({ roundTripMs, dataMs, journalMs, lacksNftables }: HostLatency): number {
+  const workMs = CUTOVER_WORK_MS[lacksNftables ? "iptables" : "nftables"];
+  return workMs + CUTOVER_ROUND_TRIPS * roundTripMs + dataMs + journalMs;
 }
 
 function formatLatency({ roundTripMs, dataMs, journalMs }: HostLatency): string {

@@ -1,4 +1,12 @@
-/** Models of the scripts that fence a server. `test/contract/fence.test.ts` covers the real scripts. */
+/**
+ * Models of the requests to `agent.py`, which `test/contract/fence.test.ts` covers. They do their deferred work at once,
+ * because a host finishes it alone within a second, and a later run waits for it.
+ */
+import { removeRulesScript } from "../../../../core/host/firewall";
+import { beginForwardingScript, stopForwardingScript } from "../../../../core/host/firewall/forwarding";
+import { unmarkClosedScript } from "../../../../core/zookeeper/server/closed";
+import { finishScript } from "../../../../core/zookeeper/server/fence/agent";
+import { openScript } from "../../../../core/zookeeper/server/fence/open";
 import { measureLogScript } from "../../../../core/zookeeper/relay/log-tail";
 import { disableServerScript, enableServerScript } from "../../../../core/zookeeper/server/disable";
 import {
@@ -16,14 +24,15 @@ import { isPinned, isStandalone, LAYOUTS, type Cluster, type ServerMachine } fro
 import { settleCluster } from "../invariants";
 import { getScriptModel, modelScript } from "../script-models";
 
-modelScript(armScript, ({ server }, { attempt, args: pids }) => {
+modelScript(armScript, ({ server }, { attempt, pids }) => {
   if (server.fence && server.fence.state !== "armed") return "an earlier attempt holds the server";
   server.fence = { attempt, state: "armed", hadProcess: pids.length > 0 };
   return undefined;
 });
 
 modelScript(freezeScript, ({ cluster, server, disk }, params) => {
-  const { attempt, leaseCentiseconds, dataDir, dataLogDir, log, offset = 0, length } = params;
+  const { attempt, leaseCentiseconds, window } = params;
+  const { dataDir, dataLogDir } = LAYOUTS[server.side];
   const { fence, process } = server;
   if (fence?.attempt !== attempt || isPinned(server)) return { refusal: "this attempt has ended", logs: [] };
   if (fence.hadProcess && !process) return { refusal: "the server has exited", logs: [] };
@@ -35,7 +44,11 @@ modelScript(freezeScript, ({ cluster, server, disk }, params) => {
   return {
     epoch: epoch && BigInt(String(epoch)),
     logs: toDataFiles(Object.fromEntries(names.map((name) => [name, 0]))).logs.map(({ name }) => name),
-    window: disk.read(`${dataLogDir}/version-2/${log}`)?.subarray(offset, offset + length),
+    window:
+      window &&
+      disk
+        .read(`${dataLogDir}/version-2/${window.name}`)
+        ?.subarray(window.offset, window.offset + window.length),
   };
 });
 
@@ -48,8 +61,20 @@ modelScript(pinScript, ({ cluster, server }, { attempt }) => {
   return undefined;
 });
 
-modelScript(commitScript, ({ cluster, server }, { attempt }) => {
-  if (server.fence?.attempt !== attempt) return;
+modelScript(openScript, (context, { forwarding, closed }) => {
+  if (forwarding) getScriptModel(stopForwardingScript)(context, forwarding);
+  if (!closed) return;
+  getScriptModel(removeRulesScript)(context, closed.rules);
+  getScriptModel(unmarkClosedScript)(context, closed.barriers);
+});
+
+modelScript(finishScript, () => undefined);
+
+modelScript(commitScript, (context, { attempt, forwarding }) => {
+  const { cluster, server } = context;
+  if (server.fence && server.fence.attempt !== attempt) return;
+  if (forwarding) getScriptModel(beginForwardingScript)(context, forwarding);
+  if (!server.fence) return;
   disable(cluster, server);
   server.fence = { ...server.fence, state: "committed" };
   server.process = undefined;
@@ -57,13 +82,14 @@ modelScript(commitScript, ({ cluster, server }, { attempt }) => {
 
 modelScript(releaseScript, ({ cluster, server }, { attempt }) => {
   const { fence } = server;
-  if (!fence || (attempt ?? fence.attempt) !== fence.attempt) return { hasExited: false };
+  if (fence?.attempt !== attempt) return { hasExited: false };
   release(cluster, server);
   return { hasExited: fence.hadProcess && !server.process };
 });
 
-modelScript(removeFenceScript, ({ server }) => {
-  const wasFenced = (server.fence?.state ?? "armed") !== "armed";
+modelScript(removeFenceScript, ({ server }, { attempt }) => {
+  if (server.fence?.attempt !== attempt) return false;
+  const wasFenced = server.fence.state !== "armed";
   if (wasFenced) server.process = undefined;
   server.fence = undefined;
   return wasFenced;

@@ -6,7 +6,6 @@ import {
   checkRulesScript,
   probeRulesScript,
   removeRulesScript,
-  resetConnectionsScript,
 } from "../../../../core/host/firewall";
 import {
   beginForwardingScript,
@@ -41,7 +40,6 @@ modelScript(removeRulesScript, ({ server }) => void (server.portRule = undefined
 modelScript(checkRulesScript, ({ server }) => server.portRule !== undefined);
 modelScript(canSurviveReloadScript, () => true);
 modelScript(probeRulesScript, ({ server }) => (server.lacksFirewall ? NO_FIREWALL : undefined));
-modelScript(resetConnectionsScript, () => undefined);
 
 modelScript(prepareForwardingScript, ({ server }) => {
   server.forwarding ??= { hasRule: false, hasKeeper: false };

@@ -1,0 +1,7 @@
+#!/bin/sh
+# Prints the input for `ip -batch` with which remove-rules.sh deletes the policies of a ruleset. Changes nothing.
+. ./policies.sh
+. ./mark.sh
+
+use_recorded_mark
+for_each_policy print_deletion

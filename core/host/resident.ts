@@ -1,0 +1,92 @@
+/**
+ * Requests to a Python program that stays on a host, because starting programs takes most of a script's time. A request is a
+ * {@link Script}, so it is sent with `Host.exec`, and faked like any other. `Host.warmUp` lets the program prepare it.
+ *
+ * A message is one line of JSON with these fields, and its answer is the line `EXIT_CODE OUTPUT`:
+ * - `name` and `params`. Without `params`, the program runs the request that it has prepared with the same `id`, or else
+ *   answers {@link UNPREPARED}.
+ * - `onlyPrepares`.
+ * - `hostLock`: the arguments of `enter_turn`, with which the program takes the host lock for this request.
+ *
+ * The program must keep no other state in memory, because any request may go to a new process.
+ */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import type { ResidentRequest, RunResult, Script, ShellText } from "./contract";
+import { readShellText } from "./script";
+
+/** A process of a resident program. */
+export interface ResidentProcess {
+  /** @returns the answer, without its line break */
+  send(line: string): Promise<string>;
+  end(): Promise<void>;
+}
+
+/** @param input what `loader` reads before the first message, with its final line break left out */
+type StartProcess = (loader: string, input: string) => ResidentProcess;
+
+const UNPREPARED = 2;
+
+/** @param modules the names of the `.py` files in `directory`, each after those that it imports */
+export function defineResidentProgram(directory: string, modules: readonly string[]) {
+  let sources: ResidentRequest["sources"] | undefined;
+  const readSource = (name: string) => [name, readFileSync(join(directory, `${name}.py`), "utf8")] as const;
+
+  /** @param codec turns the parameters into JSON data, and the program's output into the result */
+  return <Params, Result>(
+    name: string,
+    codec: { encode(params: Params): object; parse(output: string): Result },
+  ): Script<Params, Result> => ({
+    name: `${modules.at(-1)}.py ${name}`,
+    runsUserCommand: false,
+    render: (params) => ({
+      text: readShellText(join(__dirname, "scripts/load-python.sh")),
+      args: [],
+      request: { sources: (sources ??= modules.map(readSource)), name, params: codec.encode(params) },
+    }),
+    parse: ({ stdout }) => codec.parse(stdout),
+  });
+}
+
+/** The processes of the resident program on one host. */
+export class ResidentPool {
+  /** The most recently used process is last. A request never waits for a busy one, whose disk may hang. */
+  private readonly idle: ResidentProcess[] = [];
+  /** By the name and parameters of each request that has been prepared. */
+  private readonly preparedIds = new Map<string, number>();
+
+  constructor(private readonly startProcess: StartProcess) {}
+
+  async send(
+    { text, request }: ShellText,
+    options: { readonly hostLock?: readonly string[]; readonly onlyPrepares?: boolean } = {},
+  ): Promise<RunResult> {
+    if (!request) throw new TypeError("this script is not a request to a resident program");
+    const { sources, name, params } = request;
+    const key = JSON.stringify([name, params]);
+    const knownId = options.onlyPrepares ? undefined : this.preparedIds.get(key);
+    if (options.onlyPrepares && !this.preparedIds.has(key)) this.preparedIds.set(key, this.preparedIds.size);
+
+    const resident = this.idle.pop() ?? this.startProcess(text, formatModules(sources));
+    const exchange = async (fields: object) => {
+      const message = { name, id: this.preparedIds.get(key), ...options, ...fields };
+      const [, code, stdout = ""] =
+        /^(\d+) (.*)/s.exec(await resident.send(`${JSON.stringify(message)}\n`)) ?? [];
+      return { code: Number(code), stdout, stderr: "" };
+    };
+    // The parameters may hold long scripts, which would cost a further round trip during TCP's slow start.
+    let result = await exchange(knownId === undefined ? { params } : {});
+    if (result.code === UNPREPARED) result = await exchange({ params });
+    this.idle.push(resident);
+    return result;
+  }
+
+  async end(): Promise<void> {
+    await Promise.all(this.idle.splice(0).map((resident) => resident.end()));
+  }
+}
+
+function formatModules(sources: ResidentRequest["sources"]): string {
+  const json = JSON.stringify(sources);
+  return `${String(Buffer.byteLength(json) + 1).padStart(10, "0")}${json}`;
+}

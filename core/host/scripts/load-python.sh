@@ -1,0 +1,19 @@
+#!/bin/sh
+# Runs a Python program whose modules arrive on standard input: ten digits with the length of what follows, and a JSON list
+# of `[NAME, SOURCE]` in the order of their imports. The function `main` of the last one gets the sources, by name, and
+# the rest of the input.
+. ../python.sh
+
+python=$(find_python) && cd / && exec "$python" -E -S -c '
+import json, os, sys, types
+def read(length):
+    data = b""
+    while len(data) < length:
+        data += os.read(0, length - len(data)) or sys.exit(1)
+    return data.decode("utf-8")
+sources = json.loads(read(int(read(10))))
+for name, source in sources:
+    module = sys.modules[name] = types.ModuleType(str(name))
+    exec(compile(source, name + ".py", "exec"), vars(module))
+module.main(dict(sources))
+'

@@ -1,0 +1,20 @@
+/** A process of a resident program (`../resident.ts`) on an SSH channel. */
+import type { ResidentProcess } from "../resident";
+import { Coprocess } from "./coprocess";
+
+const REQUEST_TIMEOUT_MS = 30_000;
+
+export class SshResidentProcess extends Coprocess implements ResidentProcess {
+  /** A process that has been prepared for a cutover must not be replaced during it. A fence stays armed for ten minutes. */
+  protected override readonly lifeSeconds = 900;
+  protected override readonly maxReuseAgeMs = 840_000;
+
+  send(line: string): Promise<string> {
+    let received = Buffer.alloc(0);
+    const parseAnswer = (chunk: Buffer) => {
+      received = Buffer.concat([received, chunk]);
+      return received.includes("\n") ? received.toString("utf8", 0, received.length - 1) : undefined;
+    };
+    return this.sendRequest(Buffer.from(line), parseAnswer, REQUEST_TIMEOUT_MS);
+  }
+}

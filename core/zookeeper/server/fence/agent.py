@@ -1,0 +1,189 @@
+"""Does a host's part of a cutover, as requests that arrive on the standard input of an SSH channel.
+
+host/resident.ts describes the messages. The agent runs on Python 2.7 and 3, uses only the standard
+library, and listens on no port. Starting a program takes longer than anything else in the write pause, so
+each request has two parts: a method of `Agent` prepares it without changing anything, and returns the
+function that carries it out. The parameters are described in fence.ts and open.ts.
+"""
+
+import fcntl
+import json
+import os
+import select
+import signal
+import sys
+
+import network
+import system
+from fence import Fence, RefusalError
+
+FAILED, UNPREPARED, SUPERSEDED = 1, 2, 75
+# How long deferred work leaves the CPU to the clients that reconnect, unless another request comes first.
+DEFER_SECONDS = 1
+
+
+class Agent(object):
+    def __init__(self, sources):
+        self.sources = sources
+        self.nftables = None
+        # The id and the function of each request that has been prepared in advance, by name.
+        self.prepared = {}
+        # What the current request has left to do after its answer.
+        self.deferred = []
+
+    def arm(self, params):
+        return lambda: get_fence(params).arm(params, self.sources)
+
+    def freeze(self, params):
+        return lambda: get_fence(params).freeze(params["leaseCentiseconds"], params.get("window"))
+
+    def pin(self, params):
+        fence = get_fence(params)
+        rules = fence.load() and fence.settings.get("nftInput")
+        if not rules:
+            return lambda: fence.pin(lambda: False)
+        run_nft = self.get_nftables().prepare()
+        return lambda: fence.pin(
+            lambda: run_nft(rules.replace(fence.settings["mark"], read_mark(fence.settings)))
+        )
+
+    def commit(self, params):
+        """Sends a frozen server's clients on. A host whose fence is gone, as after a reboot, still forwards."""
+        fence, begin_script = get_fence(params), params.get("beginForwarding")
+        forwarding = begin_script and self.prepare_forwarding(params)
+
+        def commit():
+            if fence.is_superseded():
+                return
+            try:
+                if forwarding and not forwarding.begin():
+                    system.run_checked(begin_script)
+            finally:
+                # Connections outlive a killed server while the kernel frees its memory, so they go first.
+                are_reset = network.reset_connections(params["clientPorts"], int(read_mark(params), 0))
+                if fence.commit():
+                    if are_reset:
+                        self.deferred.append(fence.kill)
+                    else:
+                        fence.kill()
+
+        return commit
+
+    def open(self, params):
+        """Admits clients to a server of the destination."""
+        stop_script, closed = params.get("stopForwarding"), params.get("closed")
+        forwarding = stop_script and self.prepare_forwarding(params)
+        remove_rules = closed and self.prepare_removal(closed)
+
+        def open_port():
+            try:
+                if forwarding and not forwarding.stop_diverting():
+                    system.run_checked(stop_script)
+            finally:
+                if closed:
+                    self.deferred.append(lambda: system.run(closed["unmark"]))
+                    if remove_rules():
+                        # The script also tidies up the files and settings that came with the rules.
+                        self.deferred.insert(0, lambda: system.run(closed["removeRules"]))
+                    else:
+                        system.run_checked(closed["removeRules"])
+
+        return open_port
+
+    def finish(self, _params):
+        """Only ends the wait of the deferred work, which is done before this request is read."""
+        return lambda: None
+
+    def release(self, params):
+        return get_fence(params).release
+
+    def remove(self, params):
+        return get_fence(params).remove
+
+    def prepare_forwarding(self, params):
+        return network.Forwarding(self.get_nftables(), params["port"], params["stateFolder"])
+
+    def prepare_removal(self, closed):
+        if not self.get_nftables().is_usable:
+            return lambda: False
+        deletions = system.run_checked(closed["printPolicyDeletions"])
+        run_ip, run_nft = network.start_in_advance(["ip", "-batch", "-"]), self.nftables.prepare()
+        # The policies go first, because without the firewall rule they would drop packets.
+        return lambda: run_ip(deletions) and run_nft("delete table inet " + closed["table"])
+
+    def get_nftables(self):
+        self.nftables = self.nftables or network.Nftables()
+        return self.nftables
+
+    def handle(self, message):
+        """Returns the exit code and the output of a request."""
+        name = message["name"]
+        try:
+            if "params" in message:
+                self.prepared[name] = message.get("id"), getattr(self, name)(message["params"])
+            if message.get("onlyPrepares"):
+                return 0, ""
+            prepared_id, carry_out = self.prepared.pop(name, (None, None))
+            if not carry_out or prepared_id != message.get("id"):
+                return UNPREPARED, ""
+            return 0, json.dumps({"result": carry_out()})
+        except RefusalError as refusal:
+            return 0, json.dumps({"refusal": str(refusal)})
+        except (EnvironmentError, system.ScriptError) as error:
+            return FAILED, str(error)
+
+    def serve(self, message, requests, answers):
+        """Answers a message, and then does its deferred work, even if the operator is gone."""
+        path, holder = message.get("hostLock") or (os.devnull, "")
+        # A later run waits for this lock, and the line in the file shuts earlier runs out (host-lock.ts).
+        with system.lock(path, fcntl.LOCK_SH):
+            current = system.read_text(path).strip()
+            if current == holder:
+                answer(answers, *self.handle(message))
+            else:
+                answer(
+                    answers, SUPERSEDED, "another run has started on this host: " + current.partition(" ")[2]
+                )
+            if self.deferred:
+                select.select([requests], [], [], DEFER_SECONDS)
+            while self.deferred:
+                self.deferred.pop(0)()
+
+
+def get_fence(params):
+    return Fence(params["port"], params["attempt"])
+
+
+def read_mark(params):
+    """Returns the firewall mark of the forwarding proxy's packets on this host."""
+    return system.read_text(params["markFile"], default="").strip() or params["mark"]
+
+
+def answer(descriptor, code, output):
+    try:
+        system.write_all(descriptor, "%d %s\n" % (code, output.replace("\n", "; ")))
+    except OSError:
+        pass
+
+
+def main(sources):
+    """The loader has read its own line from standard input, and no further."""
+    system.extend_path()
+    signal.signal(signal.SIGHUP, lambda *_: None)
+    # Nothing that the agent starts or loads may keep the channel open, or write into an answer.
+    requests, answers = os.fdopen(detach(0), "rb"), detach(1)
+    sys.stderr = os.fdopen(detach(2), "w")
+    agent = Agent(sources)
+    for line in iter(requests.readline, b""):
+        # The connection may have been lost in the middle of a message.
+        if line.endswith(b"\n"):
+            agent.serve(system.parse_json(line.decode("utf-8")), requests, answers)
+
+
+def detach(descriptor):
+    """Points a standard stream at /dev/null, and returns a descriptor for it that no program inherits."""
+    copy = os.dup(descriptor)
+    fcntl.fcntl(copy, fcntl.F_SETFD, fcntl.FD_CLOEXEC)
+    with system.open_file(os.devnull, os.O_RDWR) as null:
+        os.dup2(null, descriptor)
+    return copy

@@ -1,0 +1,54 @@
+/** Defines the requests of `agent.py`, the program that does each host's part of a cutover. */
+import { CommandFailed } from "../../../engine/errors";
+import type { Host, Script } from "../../../host/contract";
+import { Deadline } from "../../../host/deadline";
+import { defineResidentProgram } from "../../../host/resident";
+
+const defineRequest = defineResidentProgram(__dirname, ["system", "files", "network", "fence", "agent"]);
+
+/** Far longer than a healthy agent takes, even with iptables. */
+const RESEND_AFTER_MS = 2_000;
+
+export interface AgentAnswer<Result> {
+  readonly result?: Result;
+  /** Why the fence does not allow the request. */
+  readonly refusal?: string;
+}
+
+export function defineAgentRequest<Params extends object, Result, Raw = never>(
+  name: string,
+  parse: (answer: AgentAnswer<Raw>) => Result,
+  encode: (params: Params) => object = (params) => params,
+) {
+  return defineRequest(name, { encode, parse: (output) => parse(JSON.parse(output) as AgentAnswer<Raw>) });
+}
+
+/**
+ * Sends a request of the commit, which is safe to repeat. No lease limits the pause any more, so an agent that has died or
+ * does not answer is not waited for: the request goes to a new process as well, and the first success counts.
+ */
+export async function execOrResend<Params>(
+  host: Host,
+  script: Script<Params, void>,
+  params: Params,
+): Promise<void> {
+  const first = host.exec(script, params);
+  const silence = new Error("no answer yet");
+  try {
+    await new Deadline(RESEND_AFTER_MS).race(first, () => silence);
+  } catch (error) {
+    if (error !== silence && !(error instanceof CommandFailed)) throw error;
+    const second = host.exec(script, params);
+    await Promise.any([first, second]).catch(() => second);
+  }
+}
+
+export const finishScript = defineAgentRequest<Record<string, never>, void>("finish", () => undefined);
+
+/**
+ * Has the host do the work that it has deferred in order to leave the CPU to reconnecting clients, and waits for that.
+ * Without this request, the host begins a second after its last answer.
+ */
+export function finishDeferredWork(host: Host): Promise<void> {
+  return host.exec(finishScript, {});
+}

@@ -1,0 +1,186 @@
+"""Changes the firewall and resets connections without starting a program, which takes most of a script's time.
+
+These are shortcuts for the usual case. Each returns whether it has worked. If it has not, the caller runs
+the script in host/firewall/ that covers every case, including iptables.
+"""
+
+import errno
+import os
+import socket
+import struct
+
+import files
+import system
+
+try:
+    import ctypes
+except ImportError:
+    ctypes = None
+
+# From linux/netlink.h, linux/sock_diag.h and linux/inet_diag.h.
+NETLINK_SOCK_DIAG, SOCK_DIAG_BY_FAMILY, SOCK_DESTROY, INET_DIAG_MARK = 4, 20, 21, 15
+NLMSG_ERROR, NLMSG_DONE, NLM_F_REQUEST, NLM_F_ACK, NLM_F_DUMP = 2, 3, 0x1, 0x4, 0x300
+HEADER, ATTRIBUTE, DIAG_REQUEST = struct.Struct("=IHHII"), struct.Struct("=HH"), struct.Struct("=BBxxI48s")
+DIAG_MESSAGE_BYTES = 72
+# ESTABLISHED, SYN_RECV, FIN_WAIT1 and CLOSE_WAIT: the states in which a client may be waiting.
+CONNECTED_STATES = 1 << 1 | 1 << 3 | 1 << 4 | 1 << 8
+
+
+class Nftables(object):
+    """Uses libnftables where it loads, and otherwise an `nft` that was started in advance."""
+
+    def __init__(self):
+        # The scripts use nftables only if the program exists, and the library exits if the kernel lacks it.
+        self.is_usable = system.succeeds(["nft", "list", "tables"])
+        self.run_in_library = self.is_usable and load_libnftables()
+
+    def prepare(self):
+        """Returns a function that runs commands once, as one transaction."""
+        if not self.is_usable:
+            return lambda _commands: False
+        return self.run_in_library or start_in_advance(["nft", "-f", "-"])
+
+
+def load_libnftables():
+    if ctypes is None:
+        return None
+    try:
+        library = ctypes.CDLL("libnftables.so.1")
+    except OSError:
+        return None
+    library.nft_ctx_new.restype = ctypes.c_void_p
+    context = ctypes.c_void_p(library.nft_ctx_new(0))
+
+    def run(commands):
+        return library.nft_run_cmd_from_buffer(context, system.to_bytes(commands + "\n")) == 0
+
+    return run if context and run("list tables") else None
+
+
+def start_in_advance(argv):
+    """Returns a function that gives the program its whole input, and returns whether it has succeeded."""
+    try:
+        program = system.start(argv)
+    except OSError:
+        return lambda _commands: False
+
+    def run(commands):
+        program.communicate(system.to_bytes(commands + "\n"))
+        return program.returncode == 0
+
+    return run
+
+
+class Forwarding(object):
+    """A forwarding that forwarding.sh has prepared with nftables. That file describes its files."""
+
+    def __init__(self, nftables, port, state_folder):
+        self.run_nft = nftables.prepare()
+        self.state = "%s/forward-%d/" % (state_folder, port)
+        self.run = "/run/pulumi-zookeeper/forward-%d/" % port
+        self.table = "inet pulumi_zookeeper_forward_%d" % port
+
+    def begin(self):
+        if not self.uses_nftables():
+            return False
+        with system.lock(self.run + "lock"):
+            if not self.has("destination") or self.has("on") or self.has("stopped"):
+                return False
+            # The keeper flushes this file, and repairs the rules if they are damaged.
+            with system.open_file(self.state + "on", os.O_WRONLY | os.O_CREAT, 0o644):
+                jumps = "add rule {0} prerouting jump to_proxy; add rule {0} earliest jump from_bridges"
+                return self.run_nft(jumps.format(self.table))
+
+    def stop_diverting(self):
+        """Leaves the established connections, so that no client reconnects before a server can accept it."""
+        if not os.path.exists(self.state):
+            return True
+        if not self.uses_nftables():
+            return False
+        with system.lock(self.run + "lock"):
+            if self.has("on"):
+                os.remove(self.state + "on")
+                files.flush(self.state)
+            return self.run_nft("flush chain {0} prerouting; flush chain {0} earliest".format(self.table))
+
+    def uses_nftables(self):
+        return system.read_text(self.run + "tool", default="").strip() == "nft"
+
+    def has(self, name):
+        return os.path.exists(self.state + name)
+
+
+def reset_connections(ports, spared_mark):
+    """Resets the connections of these local ports as `ss -K` does, except those with the proxy's mark.
+
+    Returns False where that is not possible: before Linux 4.9, without CONFIG_INET_DIAG_DESTROY, or for a
+    login without CAP_NET_ADMIN.
+    """
+    try:
+        netlink = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, NETLINK_SOCK_DIAG)
+    except EnvironmentError:
+        return False
+    try:
+        for family in (socket.AF_INET, socket.AF_INET6):
+            for port in ports:
+                for socket_id, mark in list_connections(netlink, family, port):
+                    if mark is None:
+                        return False
+                    if mark != spared_mark:
+                        destroy_connection(netlink, family, socket_id)
+    except EnvironmentError:
+        return False
+    finally:
+        netlink.close()
+    return True
+
+
+def list_connections(netlink, family, port):
+    request = DIAG_REQUEST.pack(family, socket.IPPROTO_TCP, CONNECTED_STATES, struct.pack("!H", port))
+    messages = query_netlink(netlink, SOCK_DIAG_BY_FAMILY, NLM_F_DUMP, request)
+    # The kernel has filtered by port, but a mistake there would reset the connections of other services.
+    return [
+        (message[4:52], find_mark(message[DIAG_MESSAGE_BYTES:]))
+        for message in messages
+        if struct.unpack_from("!H", message, 4) == (port,)
+    ]
+
+
+def find_mark(attributes):
+    while attributes:
+        length, kind = ATTRIBUTE.unpack_from(attributes)
+        if kind == INET_DIAG_MARK:
+            return struct.unpack_from("=I", attributes, ATTRIBUTE.size)[0]
+        attributes = attributes[align(length) :]
+    return None
+
+
+def destroy_connection(netlink, family, socket_id):
+    request = DIAG_REQUEST.pack(family, socket.IPPROTO_TCP, CONNECTED_STATES, socket_id)
+    try:
+        query_netlink(netlink, SOCK_DESTROY, NLM_F_ACK, request)
+    except OSError as error:
+        # The client may have closed the connection since it was listed.
+        if error.errno not in (errno.ENOENT, errno.ESTALE):
+            raise
+
+
+def query_netlink(netlink, kind, flags, request):
+    """Returns the payloads of the answer. Raises OSError if the kernel reports an error."""
+    netlink.send(HEADER.pack(HEADER.size + len(request), kind, NLM_F_REQUEST | flags, 0, 0) + request)
+    payloads = []
+    while True:
+        data = netlink.recv(65536)
+        while data:
+            length, answer_kind = HEADER.unpack_from(data)[:2]
+            payload, data = data[HEADER.size : length], data[align(length) :]
+            if answer_kind in (NLMSG_ERROR, NLMSG_DONE):
+                code = -struct.unpack_from("=i", payload)[0]
+                if code > 0:
+                    raise OSError(code, os.strerror(code))
+                return payloads
+            payloads.append(payload)
+
+
+def align(length):
+    return (length + 3) & ~3

@@ -1,0 +1,208 @@
+"""Processes, locks and small files, with the same behaviour in Python 2.7 and 3. All text is a native `str`."""
+
+import collections
+import contextlib
+import errno
+import fcntl
+import json
+import os
+import signal
+import subprocess
+import time
+
+# Python 2.7 lacks this constant.
+O_CLOEXEC = getattr(os, "O_CLOEXEC", 0o2000000)
+LOCK_POLL_SECONDS = (0.001, 0.002, 0.005)
+SLOW_LOCK_POLL_SECONDS = 0.02
+
+# `identity` is the pid and the start time, which tells a process from a later one with the same pid.
+Process = collections.namedtuple("Process", "identity parent is_stopped")
+
+
+class ScriptError(Exception):
+    """The message is the script's output."""
+
+
+def to_str(data):
+    """Converts bytes so that the operating system gets them back unchanged, whatever the locale."""
+    return data if str is bytes else os.fsdecode(data)
+
+
+def to_bytes(text):
+    return text if isinstance(text, bytes) else text.encode("utf-8", "surrogateescape")
+
+
+def parse_json(text):
+    def convert(value):
+        if isinstance(value, dict):
+            return {convert(key): convert(item) for key, item in value.items()}
+        if isinstance(value, list):
+            return [convert(item) for item in value]
+        return to_str(to_bytes(value)) if isinstance(value, type(b"".decode())) else value
+
+    return convert(json.loads(text))
+
+
+@contextlib.contextmanager
+def open_file(path, flags, mode=0o600):
+    descriptor = os.open(path, flags | O_CLOEXEC, mode)
+    try:
+        yield descriptor
+    finally:
+        os.close(descriptor)
+
+
+def read_text(path, default=None):
+    """Returns `default`, if there is one, for a file or a process that does not exist."""
+    try:
+        with open_file(path, os.O_RDONLY) as descriptor:
+            return to_str(b"".join(iter(lambda: os.read(descriptor, 65536), b"")))
+    except OSError as error:
+        if default is None or error.errno not in (errno.ENOENT, errno.ESRCH):
+            raise
+        return default
+
+
+def write_all(descriptor, text):
+    data = to_bytes(text)
+    while data:
+        data = data[os.write(descriptor, data) :]
+
+
+def read_uptime():
+    """Returns hundredths of a second."""
+    return int(read_text("/proc/uptime").split()[0].replace(".", ""))
+
+
+def extend_path():
+    os.environ["PATH"] = os.environ.get("PATH", "/usr/bin:/bin") + ":/usr/sbin:/sbin"
+
+
+def start(argv):
+    """Starts a program whose standard input stays open. Descriptors that it must not inherit say so."""
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+    return subprocess.Popen(argv, close_fds=False, **pipes)
+
+
+def succeeds(argv):
+    try:
+        return subprocess.call(argv, close_fds=False) == 0
+    except OSError:
+        return False
+
+
+def run(script):
+    """Runs shell text. Returns its exit code, and its output on both streams."""
+    shell = start(["sh", "-c", script])
+    output = shell.communicate()[0]
+    return shell.returncode, to_str(output).strip()
+
+
+def run_checked(script):
+    code, output = run(script)
+    if code != 0:
+        raise ScriptError(output or "a script ended with exit code %d" % code)
+    return output
+
+
+def read_stat(directory):
+    """Returns the fields of proc_pid_stat(5) from the state on, or none if the process or thread is gone."""
+    return read_text(directory + "/stat", default="").rpartition(") ")[2].split()
+
+
+def find_process(pid):
+    """Returns None if the process has exited."""
+    fields = read_stat("/proc/%d" % pid)
+    if not fields or fields[0] == "Z":
+        return None
+    return Process([pid, int(fields[19])], int(fields[1]), fields[0] in "Tt")
+
+
+def list_ancestors(process):
+    parent = process.parent > 1 and find_process(process.parent)
+    return [parent] + list_ancestors(parent) if parent else []
+
+
+def is_running(identity):
+    process = find_process(identity[0])
+    return process is not None and process.identity == identity
+
+
+def send_signal(identity, number):
+    """Returns whether it was sent. Skips a pid that another process has taken over."""
+    if not is_running(identity):
+        return False
+    try:
+        os.kill(identity[0], number)
+    except OSError:
+        return False
+    return True
+
+
+def have_threads_stopped(pid):
+    """A thread in an uninterruptible system call, such as a hung fsync, stops only when that call returns."""
+    tasks = "/proc/%d/task/" % pid
+    threads = (read_stat(tasks + thread) for thread in list_directory(tasks))
+    return all(fields[0] in "TtZX" for fields in threads if fields)
+
+
+def list_directory(path):
+    """Returns no names if the directory does not exist."""
+    try:
+        return os.listdir(path)
+    except OSError as error:
+        if error.errno not in (errno.ENOENT, errno.ESRCH):
+            raise
+        return []
+
+
+def exempt_from_oom_killer():
+    try:
+        with open_file("/proc/self/oom_score_adj", os.O_WRONLY) as descriptor:
+            write_all(descriptor, "-1000")
+    except OSError:
+        pass
+
+
+@contextlib.contextmanager
+def lock(path, operation=fcntl.LOCK_EX):
+    with open_file(path, os.O_RDWR | os.O_CREAT) as descriptor:
+        fcntl.flock(descriptor, operation)
+        yield
+
+
+@contextlib.contextmanager
+def lock_despite_suspended_holder(path, is_inherited):
+    """Kills a holder that is suspended. It would never unlock, and must not act on what it has seen."""
+    with open_file(path, os.O_RDWR | os.O_CREAT) as descriptor:
+        delays = list(LOCK_POLL_SECONDS)
+        while not try_lock(descriptor):
+            if not delays:
+                kill_suspended_users(os.readlink("/proc/self/fd/%d" % descriptor))
+            time.sleep(delays.pop(0) if delays else SLOW_LOCK_POLL_SECONDS)
+        if is_inherited:
+            fcntl.fcntl(descriptor, fcntl.F_SETFD, 0)
+        yield
+
+
+def try_lock(descriptor):
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except EnvironmentError as error:
+        if error.errno != errno.EWOULDBLOCK:
+            raise
+        return False
+    return True
+
+
+def kill_suspended_users(path):
+    for pid in filter(str.isdigit, os.listdir("/proc")):
+        descriptors = "/proc/%s/fd/" % pid
+        # Another user's process may be hidden, and any process may exit meanwhile.
+        try:
+            process = find_process(int(pid))
+            names = os.listdir(descriptors) if process and process.is_stopped else []
+            if any(os.readlink(descriptors + name) == path for name in names):
+                send_signal(process.identity, signal.SIGKILL)
+        except OSError:
+            continue

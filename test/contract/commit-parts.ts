@@ -1,0 +1,43 @@
+/** The parts of a commit, one at a time. Each is a real request to `agent.py`, for a host that has no fence. */
+import type { Host } from "../../core/host/contract";
+import { commitScript } from "../../core/zookeeper/server/fence/fence";
+import { finishDeferredWork } from "../../core/zookeeper/server/fence/agent";
+import { openScript } from "../../core/zookeeper/server/fence/open";
+import {
+  toBeginForwardingParams,
+  toForwardingScriptParams,
+  type Forwarding,
+} from "../../core/zookeeper/server/forwarding-rules";
+import { toOpenPortParams } from "../../core/zookeeper/server/port-rule";
+
+const attempt = "0123456789abcdef";
+
+export function beginForwarding(forwarding: Forwarding): Promise<void> {
+  const { host, port } = forwarding;
+  return host.exec(commitScript, {
+    port,
+    attempt,
+    clientPorts: [],
+    forwarding: toBeginForwardingParams(forwarding),
+  });
+}
+
+export function resetConnections(host: Host, port: number): Promise<void> {
+  return host.exec(commitScript, { port, attempt, clientPorts: [port] });
+}
+
+export function stopDiverting({ host, port }: Forwarding): Promise<void> {
+  return host.exec(openScript, { forwarding: toForwardingScriptParams(port) });
+}
+
+/** @param whileDeferred runs before the host has tidied up */
+export async function openPort(
+  host: Host,
+  port: number,
+  whileDeferred: () => Promise<unknown>,
+): Promise<void> {
+  const barriers = { record: "/var/lib/closed", mark: "/run/closed" };
+  await host.exec(openScript, { closed: { rules: toOpenPortParams({ port }), barriers } });
+  await whileDeferred();
+  await finishDeferredWork(host);
+}
