@@ -1,4 +1,5 @@
 """Moves ZooKeeper to new hosts. The hosts, and how to log in, are in the stack's configuration."""
+
 import pulumi
 import pulumi_zookeeper as zookeeper
 

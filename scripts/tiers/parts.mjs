@@ -54,7 +54,10 @@ const STATIC_CHECKS = [
   toQuickPart("build"),
 ];
 
-const CI_BASE = [SET_UP, UNIT, ...STATIC_CHECKS, toQuickPart("shellcheck"), SEQUENCES, GRIDS, WORKLOAD];
+/** `npm run check` leaves these out, because they need system packages. */
+const SCRIPT_CHECKS = [toQuickPart("shellcheck"), toQuickPart("python")];
+
+const CI_BASE = [SET_UP, UNIT, ...STATIC_CHECKS, ...SCRIPT_CHECKS, SEQUENCES, GRIDS, WORKLOAD];
 
 /** A fixed list, because every end-to-end file imports all of core/, so any change may affect any of them. */
 const CI_E2E = ["round-trip", "up-and-destroy", "pegasus-copy"];

@@ -6,6 +6,7 @@ but crashes when it links some of them from the archive.
 
 usage: python3 classes-to-archive.py RELEASE LIST…
 """
+
 import sys
 from pathlib import Path
 from zipfile import ZipFile

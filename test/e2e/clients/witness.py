@@ -1,4 +1,5 @@
 """witness.py ZOOKEEPER: writes in a single kazoo session until it reads a line, and then reports in JSON."""
+
 import json
 import select
 import sys
@@ -19,6 +20,12 @@ while not select.select([sys.stdin], [], [], 0.05)[0]:
     except KazooException:
         pass  # An unacknowledged write may be lost, so it is not recorded.
 there = {folder + "/" + name for name in client.retry(client.get_children, folder)}
-faults = {"a write is lost": not there.issuperset(written), "another session": client.client_id[0] != session or held not in there}
-print(json.dumps({"done": len(written), "faults": [fault for fault, is_so in faults.items() if is_so]}), flush=True)
+faults = {
+    "a write is lost": not there.issuperset(written),
+    "another session": client.client_id[0] != session or held not in there,
+}
+print(
+    json.dumps({"done": len(written), "faults": [fault for fault, is_so in faults.items() if is_so]}),
+    flush=True,
+)
 client.stop()

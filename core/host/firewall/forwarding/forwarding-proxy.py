@@ -4,7 +4,16 @@
 #   SIGUSR1 makes it close all connections.
 # - `clients` prints what the proxy in the working directory knows of its clients; see Proxy.describe_clients.
 # - `dial ADDRESS PORT` connects as the proxy would, and prints the error if that fails.
-import errno, os, pwd, re, select, signal, socket, struct, sys, time
+import errno
+import os
+import pwd
+import re
+import select
+import signal
+import socket
+import struct
+import sys
+import time
 from select import EPOLLIN, EPOLLOUT
 
 # Older versions of Python lack these constants.
@@ -26,7 +35,7 @@ FIRST_BYTES_OF_REQUEST = (b"\x00", b"\x16")
 
 # One of the two sockets of a proxied connection. `unsent` is the data that waits to be written to it.
 class End(object):
-    __slots__ = ("socket", "peer", "unsent", "has_ended", "events", "client", "last_read", "has_requests")
+    __slots__ = ("client", "events", "has_ended", "has_requests", "last_read", "peer", "socket", "unsent")
 
     def __init__(self, connection, client=None):
         self.socket, self.client = connection, client
@@ -38,16 +47,17 @@ class End(object):
 
 
 class Proxy(object):
-    def __init__(self, address, ports, listeners, control, heartbeat, limits_file):
-        self.address, self.ports, self.control, self.heartbeat = address, ports, control, heartbeat
-        self.listeners = dict((listener.fileno(), listener) for listener in listeners)
+    def __init__(self, address, ports, listeners, files):
+        self.address, self.ports = address, ports
+        self.control, self.heartbeat, self.limits_file = files
+        self.listeners = {listener.fileno(): listener for listener in listeners}
         self.ends, self.history, self.unanswered = {}, {}, set()
-        self.limits_file, self.limits, self.counts = limits_file, (0, 0), {}
+        self.limits, self.counts = (0, 0), {}
         self.now, self.last_beat = time.time(), None
         self.spare_descriptor, self.must_close_all = os.dup(0), False
         signal.signal(signal.SIGUSR1, lambda *_: setattr(self, "must_close_all", True))
         self.poller = select.epoll()
-        for listener in listeners + [control]:
+        for listener in listeners + [self.control]:
             listener.setblocking(False)
             self.poller.register(listener.fileno(), EPOLLIN)
 
@@ -68,19 +78,22 @@ class Proxy(object):
                 self.last_beat = int(self.now)
                 write_heartbeat(self.heartbeat, self.last_beat)
                 self.limits = read_limits(self.limits_file) or self.limits
-            # Accepting comes last, because a new socket may reuse a descriptor that has an event in this batch.
-            accepting = []
-            for descriptor, events in ready:
-                end = self.ends.get(descriptor)
-                if end:
-                    self.transfer(end, events)
-                else:
-                    accepting.append(descriptor)
-            for descriptor in accepting:
-                if descriptor in self.listeners:
-                    self.accept_clients(self.listeners[descriptor])
-                elif descriptor == self.control.fileno():
-                    self.answer_query()
+            self.handle_events(ready)
+
+    # Accepting comes last, because a new socket may reuse a descriptor that has an event in this batch.
+    def handle_events(self, ready):
+        accepting = []
+        for descriptor, events in ready:
+            end = self.ends.get(descriptor)
+            if end:
+                self.transfer(end, events)
+            else:
+                accepting.append(descriptor)
+        for descriptor in accepting:
+            if descriptor in self.listeners:
+                self.accept_clients(self.listeners[descriptor])
+            elif descriptor == self.control.fileno():
+                self.answer_query()
 
     # Accepts a batch, so that the established connections are served while thousands of clients reconnect.
     def accept_clients(self, listener):
@@ -167,7 +180,7 @@ class Proxy(object):
                 end.has_requests = bool(end.client) and data[:1] in FIRST_BYTES_OF_REQUEST
                 self.unanswered.discard(end)
             end.last_read = self.now
-            data = data[peer.socket.send(data):]
+            data = data[peer.socket.send(data) :]
         except EnvironmentError as error:
             if error.errno not in WOULD_BLOCK:
                 raise
@@ -176,7 +189,7 @@ class Proxy(object):
 
     def write(self, end):
         try:
-            end.unsent = end.unsent[end.socket.send(end.unsent):]
+            end.unsent = end.unsent[end.socket.send(end.unsent) :]
         except EnvironmentError as error:
             if error.errno not in WOULD_BLOCK:
                 raise
@@ -296,9 +309,11 @@ def drop_privileges():
 
 
 def serve(address, mark, *pairs):
-    listeners = [listen_transparently(socket.AF_INET, LISTEN_ADDRESS, (socket.IPPROTO_IP, IP_TRANSPARENT), int(mark, 0))]
+    mark = int(mark, 0)
+    ipv4_option, ipv6_option = (socket.IPPROTO_IP, IP_TRANSPARENT), (socket.IPPROTO_IPV6, IPV6_TRANSPARENT)
+    listeners = [listen_transparently(socket.AF_INET, LISTEN_ADDRESS, ipv4_option, mark)]
     if has_ipv6():
-        listeners.append(listen_transparently(socket.AF_INET6, "::1", (socket.IPPROTO_IPV6, IPV6_TRANSPARENT), int(mark, 0)))
+        listeners.append(listen_transparently(socket.AF_INET6, "::1", ipv6_option, mark))
     control = socket.socket(socket.AF_UNIX)
     control.bind(CONTROL_SOCKET)
     control.listen(16)
@@ -309,14 +324,16 @@ def serve(address, mark, *pairs):
     drop_privileges()
     child = os.fork()
     if child:
-        print(" ".join(str(number) for number in [child] + [listener.getsockname()[1] for listener in listeners]))
+        numbers = [child] + [listener.getsockname()[1] for listener in listeners]
+        print(" ".join(map(str, numbers)))
         return
     os.setsid()
     for descriptor in 0, 1, 2:
         null = os.open(os.devnull, os.O_RDWR)
         os.dup2(null, descriptor)
         os.close(null)
-    Proxy(address, dict(map(int, pair.split(":")) for pair in pairs), listeners, control, heartbeat, limits_file).run()
+    ports = dict(map(int, pair.split(":")) for pair in pairs)
+    Proxy(address, ports, listeners, (control, heartbeat, limits_file)).run()
 
 
 def print_clients():
