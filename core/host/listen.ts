@@ -15,8 +15,6 @@ export const listenOnPortsScript = defineScript<{ program: string; args: readonl
 export interface TemporaryListeners {
   /** The ports that were free and are now bound. Undefined if the host has no Python, or cannot be reached. */
   readonly ports?: readonly number[];
-  /** Whether the host was reached and has no Python. */
-  readonly lacksInterpreter: boolean;
   release(): Promise<void>;
 }
 
@@ -30,7 +28,6 @@ export async function openTemporaryListeners(
   const [word, ...bound] = held?.firstLine.trim().split(" ") ?? [];
   return {
     ports: word === "listening" ? bound.map(Number) : undefined,
-    lacksInterpreter: word === "cannot",
     release: async () => held?.release(),
   };
 }

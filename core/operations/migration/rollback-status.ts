@@ -9,6 +9,7 @@ import { MigrationError, Refusal, type Problem } from "../../engine/errors";
 import { observeOnce } from "../../engine/observation";
 import { movesWholeEnsemble, type Route } from "../../engine/route";
 import { checkUserCommands } from "../../migration/preflight/hosts/check-commands";
+import { checkRollbackPython } from "../../migration/preflight/hosts/check-python";
 import { chooseSourceServers } from "../../migration/prepare/broken-hosts";
 import { planRollback } from "../../migration/prepare/rollback";
 import { runPreviewChecks } from "../../migration/session/preview-checks";
@@ -34,7 +35,7 @@ interface Observed {
   readonly findings: readonly Finding[];
 }
 
-/** Runs the rollback's checks of the old hosts' Java, disks and commands, which only read. */
+/** Runs the rollback's checks of the old hosts' Java, disks and commands, and of Python, which only read. */
 export async function observeOldHosts(context: MigrationContext): Promise<Observed> {
   const { runtime, args, history } = context;
   const route = findMigrationRoute(history);
@@ -46,8 +47,9 @@ export async function observeOldHosts(context: MigrationContext): Promise<Observ
     checkUserCommands(runtime, { ...args, consumers: [], verify: {} }),
   ]);
   const ensemble = getRecordedEnsemble(runtime, history.runs, "source");
-  const { problems, warnings } = await chooseSourceServers(context, ensemble, { source, target });
-  return { findings: toFindings(context, [...problems, ...ofCommands], warnings) };
+  const { usable, problems, warnings } = await chooseSourceServers(context, ensemble, { source, target });
+  const ofPython = await checkRollbackPython(context, usable, target);
+  return { findings: toFindings(context, [...problems, ...ofPython, ...ofCommands], warnings) };
 }
 
 /** Runs every check of the rollback's preview, and leaves the hosts as it found them. */

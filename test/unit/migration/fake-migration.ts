@@ -20,6 +20,7 @@ import {
 import { readUnitScript } from "../../../core/migration/preflight/hosts/data-directories";
 import { readJournalsScript } from "../../../core/migration/preflight/ownership/found-migrations";
 import { findManagementSignsScript } from "../../../core/migration/preflight/hosts/config-management";
+import { checkPythonScript } from "../../../core/migration/preflight/hosts/check-python";
 import { inspectOldHostScript } from "../../../core/migration/preflight/hosts/old-hosts";
 import { listScheduledJobsScript } from "../../../core/migration/preflight/hosts/scheduled-jobs";
 import { inspectInstallationScript } from "../../../core/zookeeper/steps/install/installation";
@@ -112,6 +113,7 @@ function fakePreflightScripts(host: FakeHost): void {
   host
     .on(inspectHostScript, () => inspectHostScript.parse(noOutput))
     .on(inspectJavaScript, () => ({}))
+    .on(checkPythonScript, () => "works" as const)
     .on(inspectOldHostScript, () => ({
       hasJava: false,
       freeBytes: { dataDir: 1e12, dataLogDir: 1e12 },

@@ -1,7 +1,9 @@
 /** Tests when the checks of a migration run, and how often. The hosts are fakes. */
 import { setServerState, OLD, buildMigrationArgs, fake, NEW, runPreview } from "./fake-migration";
 import { setImmediate as nextTurn } from "node:timers/promises";
+import { CommandFailed } from "../../../core/engine/errors";
 import { listenOnPortsScript } from "../../../core/host/listen";
+import { checkPythonScript } from "../../../core/migration/preflight/hosts/check-python";
 import { inspectMigration, prepareMigration } from "../../../core/migration/prepare/migration";
 import {
   checkAnnouncedAddresses,
@@ -99,12 +101,22 @@ test("old servers that would announce a loopback address after a restart are ref
   ]);
 });
 
-test("auto does not forward to a host that could not answer the trial once its server is stopped", async () => {
-  fake.runtime.host("zk-new2").holds = "cannot";
-  const { route, forwarding } = await prepare("move");
-  expect(route.forwards).toBe(false);
-  expect(forwarding?.warnings).toEqual([expect.stringContaining("[forwarding-not-testable]")]);
-});
+test.each(["auto", "snapshot"] as const)(
+  "a move with the strategy %s needs Python on both ensembles",
+  async (strategy) => {
+    fake.runtime.host("zk-old1").on(checkPythonScript, () => ({ packageManager: "dnf" }));
+    fake.runtime.host("zk-new2").on(checkPythonScript, () => ({}));
+    fake.runtime.host("zk-new3").on(checkPythonScript, () => {
+      throw new CommandFailed("zk-new3", "check-python.sh", { code: 1, output: "" });
+    });
+    fake.runtime.host("ck1").on(checkPythonScript, () => ({}));
+    expect((await prepare("move", { strategy })).problems).toMatchObject([
+      { code: "python-missing", where: "zk-old1", fix: expect.stringContaining("dnf install python3") },
+      { code: "python-missing", where: "zk-new2" },
+      { code: "python-not-checked", where: "zk-new3" },
+    ]);
+  },
+);
 
 test("a preview without the trial of forwarding listens once on the target's ports, and runs no script meanwhile", async () => {
   const listeners: string[] = [];

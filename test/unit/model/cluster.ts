@@ -85,6 +85,7 @@ export interface ServerMachine extends Machine {
   isBroken?: boolean;
   /** Whether {@link JAVA} has been removed. */
   lacksJava?: boolean;
+  lacksPython?: boolean;
   /** Whether somebody has enabled the server by hand since the product last enabled or disabled it. */
   isEnabledByHand?: boolean;
   /** Whether the product has started the server while its peers' names led to the other ensemble. */

@@ -73,6 +73,34 @@ describe.each([
   });
 });
 
+test.each(["source", "target"] as const)(
+  "if a host of the %s loses Python, status and the rollback refuse",
+  async (side) => {
+    const simulation = await migrate();
+    const { driver } = simulation;
+    const server = getMembers(driver.cluster, side)[1]!;
+    server.lacksPython = true;
+
+    const text = expect.stringMatching(
+      new RegExp(`${server.name}.*apt-get install python3.*python-missing`, "s"),
+    );
+    expect(await driver.status()).toMatchObject({ level: "critical", text });
+    expect(await driver.status({ rollback: true })).toMatchObject({ text, rollback: { state: "refused" } });
+    expect((await previewRollback(simulation)).error).toEqual(text);
+
+    server.lacksPython = false;
+    await simulation.run(ROLL_BACK);
+    expect(listServingOldServers(simulation)).toBe("zk-old1 zk-old2 zk-old3");
+  },
+);
+
+test("the first preview refuses a new host without Python, before the target is installed", async () => {
+  const { driver, configuration } = await simulate(parseSequence("default"));
+  getMembers(driver.cluster, "target")[0]!.lacksPython = true;
+  const { error } = await driver.preview({ configuration: { ...configuration, active: "target" } });
+  expect(error).toMatch(/zk-new1.*\[python-missing\]/s);
+});
+
 test("status --rollback reports a refusal that only the rollback's full checks find", async () => {
   const { driver } = await migrate();
   const { disk } = getMembers(driver.cluster, "source")[0]!;

@@ -33,9 +33,6 @@ export async function testPortForwarding(
     to.servers.map(({ host }) => openTemporaryListeners(host, listClientPorts(to))),
   );
   try {
-    // A running server would answer the trial now, but the move stops that server and then repeats the trial.
-    const unfit = to.servers.filter((_, index) => listening[index]?.lacksInterpreter);
-    if (unfit.length > 0) return unfit.map(({ name }) => cannotListenProblem(name));
     const testIfReachable = async (server: Server) =>
       (await ifReachable(testServerForwarding(move, server, clients))) ?? [
         cannotForwardProblem(server.name, "it cannot be reached"),
@@ -142,17 +139,9 @@ const cannotForwardProblem = defineProblem("forwarding-not-possible", (where: st
   where,
   message:
     `this host cannot forward a port: ${reason}. ` +
-    "Forwarding needs Python, nftables or iptables, a kernel with TPROXY, and a firewall that accepts " +
+    "Forwarding needs nftables or iptables, a kernel with TPROXY, and a firewall that accepts " +
     "loopback connections.",
   fix: "Provide what is missing, and run the same command again. Or set forwardClientPort: false, and list every client application under consumers, so that the migration gives it the target's addresses.",
-}));
-
-const cannotListenProblem = defineProblem("forwarding-not-testable", (where: string) => ({
-  where,
-  message:
-    "this host has no Python. Forwarding needs it to accept a trial connection while " +
-    "ZooKeeper is stopped.",
-  fix: "Install Python there, and run the same command again. Or set forwardClientPort: false, and list every client application under consumers, so that the migration gives it the target's addresses.",
 }));
 
 /** Warns about hosts without systemd, where nothing restores the forwarding after a reboot. */

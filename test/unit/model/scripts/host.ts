@@ -8,6 +8,7 @@ import { checkMountPointScript } from "../../../../core/journal/in-place";
 import { copyOriginalScript, readModeAndOwnerScript } from "../../../../core/journal/originals";
 import { findObstaclesScript } from "../../../../core/journal/replaceable";
 import { holdLockScript, readLockScript } from "../../../../core/journal/lock";
+import { checkPythonScript } from "../../../../core/migration/preflight/hosts/check-python";
 import {
   awaitBarrierScript,
   beginTrialScript,
@@ -36,6 +37,9 @@ modelScript(beginTrialScript, ({ disk }) => {
   return { isRoot: true, user: "root", folder: "/tmp/trial" };
 });
 modelScript(checkToolsScript, () => undefined);
+modelScript(checkPythonScript, ({ server }) =>
+  server.lacksPython ? { packageManager: "apt-get" } : "works",
+);
 modelScript(awaitBarrierScript, () => true);
 
 // Commands run one after the other, so nobody holds the lock while another command looks, unless a test says so.

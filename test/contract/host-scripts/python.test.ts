@@ -1,0 +1,125 @@
+/** Finds and checks real interpreters. A host is a directory that is the whole PATH; its package managers are fakes. */
+import { spawnSync } from "node:child_process";
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { listenOnPortsScript } from "../../../core/host/listen";
+import { readShellText } from "../../../core/host/script";
+import { checkPython, REQUIRED_MODULES } from "../../../core/migration/preflight/hosts/check-python";
+import { FakeHost } from "../../unit/fake-host";
+import { allocatePort } from "../free-port";
+import { PYTHONS } from "../pythons";
+
+const CORE = join(__dirname, "../../../core");
+const PROGRAMS = readdirSync(CORE, { recursive: true, encoding: "utf8" })
+  .filter((name) => name.endsWith(".py"))
+  .map((name) => join(CORE, name));
+
+let directory: string;
+beforeEach(() => {
+  directory = mkdtempSync(join(tmpdir(), "python-"));
+  symlinkSync("/usr/bin/tail", join(directory, "tail"));
+});
+afterEach(() => rmSync(directory, { recursive: true }));
+
+const runShell = (path: string, text: string, args: readonly string[] = []) =>
+  spawnSync("/bin/sh", ["-c", text, "sh", ...args], {
+    encoding: "utf8",
+    env: { PATH: path },
+    cwd: directory,
+  });
+
+const findPython = (path: string) =>
+  runShell(path, `${readShellText(join(CORE, "host/python.sh"))}\nfind_python`).stdout.trim();
+
+function addProgram(name: string, body = ""): void {
+  writeFileSync(join(directory, name), `#!/bin/sh\n${body}\n`, { mode: 0o755 });
+}
+
+function check(path: string) {
+  const host = new FakeHost("zk1");
+  host.fallback = (script, params) => {
+    const { text, args } = script.render(params);
+    const { status, stdout, stderr } = runShell(path, text, args);
+    expect({ status, stderr }).toEqual({ status: 0, stderr: "" });
+    return script.parse({ code: 0, stdout, stderr });
+  };
+  return checkPython([{ name: "zk1", host }]);
+}
+
+describe.each(PYTHONS)("$name", (python) => {
+  const getPath = () => `${python.directory}:/usr/bin`;
+
+  test("is found, and passes the check", async () => {
+    expect(findPython(getPath())).toBe(join(python.directory, python.program));
+    expect(await check(getPath())).toEqual([]);
+  });
+
+  test("compiles every program, as it is sent to a host", () => {
+    const compile = "import sys; compile(sys.stdin.read(), sys.argv[1], 'exec')";
+    const errors = PROGRAMS.map((path) => {
+      const options = { input: `${readShellText(path)}\n`, encoding: "utf8" } as const;
+      return spawnSync(join(python.directory, python.program), ["-c", compile, path], options).stderr;
+    });
+    expect([errors.length > 1, errors.join("")]).toEqual([true, ""]);
+  });
+
+  test("checks and listens without importing from the working directory", async () => {
+    for (const name of ["json.py", "socket.py"]) writeFileSync(join(directory, name), "raise Exception()");
+    const port = await allocatePort();
+    const program = readShellText(join(CORE, "host/scripts/listen.py"));
+    const { text, args } = listenOnPortsScript.render({ program, args: [port] });
+    expect(runShell(getPath(), text, args).stdout).toBe(`listening ${port}\n`);
+    expect(await check(getPath())).toEqual([]);
+  });
+});
+
+test("Python 3 is preferred, and relative directories of PATH are ignored", () => {
+  addProgram("python2.7");
+  addProgram("python3");
+  expect([findPython(directory), findPython(".::")]).toEqual([join(directory, "python3"), ""]);
+});
+
+test.each([
+  [["apt-get"], "Install Python there, as root: `apt-get install python3`."],
+  [["yum", "dnf"], "Install Python there, as root: `dnf install python3`."],
+  [["yum"], "Install Python there, as root: `yum install python3`."],
+  [["zypper"], "Install Python there, as root: `zypper install python3`."],
+  [["apk"], "Install Python there, as root: `apk add python3`."],
+  [[], "Install Python there."],
+])("a host with %j and without Python is refused", async (managers, fix) => {
+  for (const name of managers) addProgram(name);
+  expect(await check(directory)).toMatchObject([{ code: "python-missing", where: "zk1", fix }]);
+});
+
+test("an interpreter that lacks a module is refused, as Debian's python3-minimal would be", async () => {
+  const [library] = readdirSync("/usr/lib").filter((name) => /^python3\.\d+$/.test(name));
+  mkdirSync(join(directory, "lib", library!), { recursive: true });
+  for (const name of readdirSync(join("/usr/lib", library!)).filter((entry) => entry !== "json"))
+    symlinkSync(join("/usr/lib", library!, name), join(directory, "lib", library!, name));
+  // Python looks for its library relative to its own location.
+  mkdirSync(join(directory, "bin"));
+  writeFileSync(join(directory, "bin/python3"), readFileSync("/usr/bin/python3"), { mode: 0o755 });
+  expect(await check(`${directory}/bin:/usr/bin`)).toMatchObject([
+    {
+      code: "python-missing",
+      message: expect.stringContaining("No module named 'json'"),
+      fix: expect.stringContaining(`Then remove ${directory}/bin/python3`),
+    },
+  ]);
+});
+
+test("the check covers every module that a program always imports", () => {
+  const imported = PROGRAMS.flatMap(
+    (path) => readFileSync(path, "utf8").match(/(?<=^(import|from) )\w+/gm) ?? [],
+  );
+  expect(["__future__", ...REQUIRED_MODULES.split(", ")]).toEqual(expect.arrayContaining(imported));
+});
