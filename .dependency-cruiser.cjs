@@ -113,10 +113,10 @@ module.exports = {
       to: { path: "^core/zookeeper/server/[^/]+$" },
     },
     {
-      name: "host-and-arguments-know-only-errors-and-observation",
+      name: "host-and-arguments-know-only-errors-advice-and-observation",
       severity: "error",
       from: { path: "^core/(host|arguments)/" },
-      to: { path: "^core/(engine|editors)/", pathNot: "^core/engine/(errors|observation)\\.ts$" },
+      to: { path: "^core/(engine|editors)/", pathNot: "^core/engine/(errors|remedy|observation)\\.ts$" },
     },
     {
       name: "only-migration-opens-hosts",
