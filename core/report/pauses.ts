@@ -25,9 +25,10 @@ export function listPauses(runGroup: readonly Run[]): Pause[] {
     return [{ name: "the undo", ...toEnclosingInterval(laterUndo.map(({ at }) => at)) }];
   const pausedAt = findWritesPausedTime(move);
   if (pausedAt === undefined) return [];
-  const untilLastEntry = (name: string, from: string, { entries }: Run) => ({
+  const untilLastEntry = (name: string, from: string, { entries, outcome }: Run): Pause => ({
     name,
     ...toEnclosingInterval([from, entries.at(-1)?.at ?? from]),
+    ...(outcome === undefined && { bound: "at least" }),
   });
   if (move.outcome !== "done") return [untilLastEntry("the move", pausedAt, move)];
   const ofConsumers = [...findRepointings(runGroup)].flatMap(([consumer, run]) =>

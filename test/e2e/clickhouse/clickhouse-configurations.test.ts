@@ -196,7 +196,7 @@ test("that move's canary, in a Replicated database with two shards, has left not
   await pollUntil("nothing is left", async () => (await queryClickHouse(ck2, leftovers)) || undefined);
 });
 
-test("with 60 more tables, the estimated and the reported pause of a rollback agree with an independent probe", async () => {
+test("with 60 more tables, the estimated and the reported pause of a rollback by snapshot agree with an independent probe", async () => {
   await createEmptyTables(scene.lab.clickhouse, 60);
   const args = { ...buildClickHouseMigrationArgs(), active: "source" as const };
   const [, low, high] = /([\d.]+) to (\d+) s in clickhouse/.exec(await previewMigrationAsText(args)) ?? [];

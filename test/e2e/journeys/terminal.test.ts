@@ -182,7 +182,7 @@ test("the same command continues, and ends with a status summary", async () => {
     ],
   );
   expect(up.fullOutput).not.toMatch(/^ (\d+:\d\d|WRITES PAUSED for) /m);
-  const [, shown] = /writes were paused for (?:at most )?([\d.]+) s in clickhouse/.exec(up.fullOutput) ?? [];
+  const [, shown] = /writes were paused for (?:at most )?([\d.]+) s/.exec(up.fullOutput) ?? [];
   expect((await stage.pulumi.outputs())["writePauseSeconds"]).toEqual({ clickhouse: Number(shown) });
 });
 

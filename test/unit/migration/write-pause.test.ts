@@ -132,6 +132,11 @@ describe("a forwarded consumer whose driver observes its writes", () => {
   });
 });
 
+test("the pause of a consumer whose repointing has failed is not stated as over", () => {
+  const runs = [FORWARDED_MOVE, buildRepointRun("paused", { ends: "failed" })];
+  expect(formatPauses(buildReport(runs, [], context).pauses)).toMatch(/^at least 150.0 s in paused/);
+});
+
 test("a later repair of a consumer's files does not lengthen the reported pause", () => {
   const runs = [FORWARDED_MOVE, buildRepointRun("paused"), buildRepointRun("paused", { minute: 9 })];
   expect(buildReport(runs, [], context).writePause?.seconds).toBe(150);
