@@ -500,7 +500,7 @@ export interface ClickHouse {
    */
   readonly query?: ClickHouseQuery;
   /**
-   * Whether a replicated table is made, filled and dropped on all replicas before the fence and after the repointing; false if the user may not create tables.
+   * Whether a replicated table is made, filled and dropped on all replicas before the pause and after the repointing; false if the user may not create tables.
    * @default true
    */
   readonly canary?: boolean;
