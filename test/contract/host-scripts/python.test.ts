@@ -10,7 +10,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { listenOnPortsScript } from "../../../core/host/listen";
 import { readShellText } from "../../../core/host/script";
 import { checkPython, REQUIRED_MODULES } from "../../../core/migration/preflight/hosts/check-python";
@@ -121,5 +121,6 @@ test("the check covers every module that a program always imports", () => {
   const imported = PROGRAMS.flatMap(
     (path) => readFileSync(path, "utf8").match(/(?<=^(import|from) )\w+/gm) ?? [],
   );
-  expect(["__future__", ...REQUIRED_MODULES.split(", ")]).toEqual(expect.arrayContaining(imported));
+  const known = [...REQUIRED_MODULES.split(", "), ...PROGRAMS.map((path) => basename(path, ".py"))];
+  expect(imported.filter((name) => !known.includes(name))).toEqual([]);
 });

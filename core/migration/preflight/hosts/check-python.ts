@@ -13,7 +13,7 @@ import type { ObservedMigration } from "../facts";
 
 /** What the programs import, except the optional `ctypes`. Debian's python3-minimal lacks some of these. */
 export const REQUIRED_MODULES =
-  "base64, errno, fcntl, json, os, pwd, re, select, signal, socket, stat, struct, subprocess, sys, threading, time";
+  "base64, collections, contextlib, errno, fcntl, json, os, pwd, re, select, shutil, signal, socket, stat, struct, subprocess, sys, threading, time, types";
 
 interface UnusablePython {
   /** The interpreter that was found, and the last line of its error. Absent if the host has none. */
