@@ -1,5 +1,5 @@
 /** The parts of a commit, one at a time. Each is a real request to `agent.py`, for a host that has no fence. */
-import type { Host } from "../../core/host/contract";
+import type { Host, ResidentRequest } from "../../core/host/contract";
 import { commitScript } from "../../core/zookeeper/server/fence/fence";
 import { finishDeferredWork } from "../../core/zookeeper/server/fence/agent";
 import { openScript } from "../../core/zookeeper/server/fence/open";
@@ -40,4 +40,12 @@ export async function openPort(
   await host.exec(openScript, { closed: { rules: toOpenPortParams({ port }), barriers } });
   await whileDeferred();
   await finishDeferredWork(host);
+}
+
+/** @param code Python that runs once the agent's modules are loaded */
+export function appendToAgent(request: ResidentRequest, code: string): ResidentRequest {
+  const sources = request.sources.map(
+    ([name, source]) => [name, name === "agent" ? `${source}\n${code}` : source] as const,
+  );
+  return { ...request, sources };
 }

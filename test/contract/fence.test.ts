@@ -17,8 +17,10 @@ import {
   removeFence,
 } from "../../core/zookeeper/server/fence/fence";
 import type { Server } from "../../core/zookeeper/server/ensemble";
+import { closeClientPort } from "../../core/zookeeper/server/port-rule";
 import { pollUntil } from "../lab/wait";
 import { fakeEnsemble } from "../unit/runtime";
+import { appendToAgent, openPort } from "./commit-parts";
 import {
   buildIptablesToolset,
   NFTABLES,
@@ -104,21 +106,14 @@ async function armAndFreeze(lease = LONG_LEASE): Promise<string> {
 /**
  * Injects a fault. Call it before the first request. The watchdogs do not run the code.
  * @param code Python that runs once the agent's modules are loaded
- * @param prefixes shell text to put before the scripts that `arm` stores, by their names
+ * @param prefixes shell text to put before the scripts in its requests, by their names
  */
 function patchAgent(code: string, prefixes: Readonly<Record<string, string>> = {}): void {
-  machine.editRequest = ({ sources, name, params }) => ({
-    name,
-    sources: sources.map(([module, source]) => [
-      module,
-      module === "agent" ? `${source}\nimport files\n${STALL_BEFORE}\n${code}` : source,
-    ]),
-    params: Object.fromEntries(
-      Object.entries(params).map(([key, value]) => [
-        key,
-        key in prefixes ? `${prefixes[key]}\n${value}` : value,
-      ]),
-    ),
+  machine.editRequest = (request) => ({
+    ...appendToAgent(request, `import files, signal\n${STALL_BEFORE}\n${code}`),
+    params: JSON.parse(JSON.stringify(request.params), (key, value: unknown) =>
+      Object.hasOwn(prefixes, key) ? `${prefixes[key]}\n${String(value)}` : value,
+    ) as object,
   });
 }
 
@@ -277,10 +272,9 @@ describe.each(PYTHONS)("on $name", (python) => {
         patchAgent("files.DataDirectories.disable = lambda *_: False", { disable: STALL_IN_SHELL }),
       "the firewall": () =>
         patchAgent(
-          "prepare = network.Nftables.prepare\nnetwork.Nftables.prepare = lambda self: stall_before(prepare(self))",
+          "library = network.load_libnftables()\nnetwork.load_libnftables = lambda: stall_before(library)",
         ),
-      "the firewall, in a script": () =>
-        patchAgent("network.Nftables.prepare = lambda _: lambda _: False", { block: STALL_IN_SHELL }),
+      "the firewall, in a script": () => patchAgent("network.ctypes = None", { block: STALL_IN_SHELL }),
     };
     type Stall = keyof typeof STALLS;
 
@@ -312,22 +306,27 @@ describe.each(PYTHONS)("on $name", (python) => {
       },
     );
 
-    test("while a script outlives its killed agent, and what that script does afterwards is reverted", async () => {
-      await beginStalledPin("the disk, in a script");
-      run(`pkill -KILL -f ${AGENT}`);
-      await waitUntil("the server runs", () => !isStopped());
-      // The watchdogs must still be waiting for the script when it goes on.
-      await waitUntil(
-        "a watchdog waits",
-        () =>
-          run(
-            "find /proc/[0-9]*/fd -lname '*.change-lock' | cut -d / -f 3 | grep -xFf " + FENCE + "/watchdogs",
-          ) !== "",
-      );
-      run(`rm ${HOLD}`);
-      await waitForThaw();
-      expect(await readTraces()).toEqual([false, "1", ""]);
-    });
+    test.each(["the disk, in a script", "the firewall, in a script"] as const)(
+      "while a script outlives its killed agent and waits for %s, and its work is reverted",
+      async (stall) => {
+        await beginStalledPin(stall);
+        run(`pkill -KILL -f ${AGENT}`);
+        await waitUntil("the server runs", () => !isStopped());
+        // The watchdogs must still be waiting for the script when it goes on.
+        await waitUntil(
+          "a watchdog waits",
+          () =>
+            run(
+              "find /proc/[0-9]*/fd -lname '*.change-lock' | cut -d / -f 3 | grep -xFf " +
+                FENCE +
+                "/watchdogs",
+            ) !== "",
+        );
+        run(`rm ${HOLD}`);
+        await waitForThaw();
+        expect(await readTraces()).toEqual([false, "1", ""]);
+      },
+    );
 
     test("with the commit, which kills a server whose pin waits for the disk", async () => {
       await beginStalledPin("the disk", LONG_LEASE);
@@ -525,14 +524,29 @@ system.subprocess.Popen = record`);
     await waitForExit();
   });
 
-  test("a host that has its commit kills the server although the operator is gone", async () => {
+  test.each([
+    ["the operator is gone", "true"],
+    ["the agent gets SIGTERM", `pkill -TERM -f ${AGENT}`],
+    ["the agent gets SIGHUP", `pkill -HUP -f ${AGENT}`],
+  ])("a host that has its commit kills the server although %s", async (_, command) => {
     patchAgent("DEFER_SECONDS = 600");
     await startServer();
     const attempt = await armAndFreeze();
     await pinServer(server, attempt);
     await commitFence(server, attempt);
+    run(command);
     await machine.disconnect();
     await waitForExit();
+  });
+
+  test("a port that nftables fails to open stays known as closed", async () => {
+    patchAgent("network.Nftables.prepare = lambda _: lambda _: False", {
+      removeRules: "nft() { return 1; }",
+      removeRulesAfterPolicies: "nft() { return 1; }",
+    });
+    await closeClientPort(server.host, { port: 2181 });
+    await expect(openPort(server.host, 2181, async () => undefined)).rejects.toThrow("exit code 1");
+    expect(run("ip xfrm policy")).toContain("dport 2181");
   });
 
   test("the kill is not deferred if the kernel cannot reset connections", async () => {
@@ -652,17 +666,16 @@ Fence.save = save_and_signal`);
 });
 
 describe.each([
-  { tool: "an nft that was started in advance", toolset: NFTABLES, list: "nft list tables", block: "exit 1" },
+  { tool: "nft", toolset: NFTABLES, list: "nft list tables" },
   {
     tool: "iptables",
     toolset: { ...buildIptablesToolset("legacy"), python: PYTHON_2 },
     list: "iptables -S | grep pulumi",
-    block: "",
   },
-])("without libnftables, with $tool", ({ toolset, list, block }) => {
+])("without libnftables, with $tool", ({ toolset, list }) => {
   test("a pin cuts the server off, and its release removes the rules", async () => {
     await startHost(toolset);
-    patchAgent("network.ctypes = None", { block });
+    patchAgent("network.ctypes = None");
     await startServer();
     const attempt = await armAndFreeze();
     await pinServer(server, attempt);

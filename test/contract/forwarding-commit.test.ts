@@ -19,7 +19,7 @@ import {
 } from "../../core/zookeeper/server/forwarding-rules";
 import { closeClientPort } from "../../core/zookeeper/server/port-rule";
 import { pollUntil } from "../lab/wait";
-import { beginForwarding, openPort, resetConnections, stopDiverting } from "./commit-parts";
+import { appendToAgent, beginForwarding, openPort, resetConnections, stopDiverting } from "./commit-parts";
 import {
   buildIptablesToolset,
   connectHosts,
@@ -27,20 +27,29 @@ import {
   startNamespaceHost,
   type NamespaceHost,
 } from "./namespace-host";
+import { PYTHON_2 } from "./pythons";
 
 const [FROM, TO] = ["192.0.2.2", "192.0.2.3"];
 const PORT = 2181;
 const markFile = getMarkFile(PORT);
 
 const IPTABLES = buildIptablesToolset("legacy");
-const HOSTS = [
-  {
-    tool: "nftables",
-    toolset: NFTABLES,
-    calico: `nft 'table inet calico {
+const WITH_NFTABLES = {
+  tool: "libnftables",
+  toolset: NFTABLES,
+  calico: `nft 'table inet calico {
       chain input { type filter hook input priority 0; meta mark set meta mark & 0x000fffff; meta mark & 0xfff00000 != 0 return; }
       chain output { type filter hook output priority 0; meta mark & 0xfff00000 != 0 drop; }; }'`,
-    listOurs: "nft list tables",
+  listOurs: "nft list tables",
+  patch: "",
+};
+const HOSTS = [
+  WITH_NFTABLES,
+  {
+    ...WITH_NFTABLES,
+    tool: "an nft that is started in advance",
+    toolset: { ...NFTABLES, python: PYTHON_2 },
+    patch: "network.ctypes = None",
   },
   {
     tool: "iptables",
@@ -51,6 +60,7 @@ const HOSTS = [
     calico:
       "iptables -A INPUT -j MARK --set-xmark 0/0xfff00000 && iptables -A OUTPUT -m mark ! --mark 0/0xfff00000 -j DROP",
     listOurs: "iptables-save",
+    patch: "",
   },
 ];
 
@@ -129,13 +139,16 @@ function countRepeatedSyns(machine: NamespaceHost): number {
   return Number(values[names.indexOf("TCPSynRetrans")]);
 }
 
-describe.each(HOSTS)("with $tool", ({ toolset, calico, listOurs }) => {
+describe.each(HOSTS)("with $tool", ({ toolset, calico, listOurs, patch }) => {
   let client: NamespaceHost, from: NamespaceHost, to: NamespaceHost;
   beforeEach(async () => {
     const start = (name: string) => startNamespaceHost(name, toolset, IDLE);
     [client, from, to] = await Promise.all([start("client"), start("from"), start("to")]);
     connectHosts(client, from, to);
-    for (const machine of [from, to]) run(machine, calico);
+    for (const machine of [from, to]) {
+      run(machine, calico);
+      machine.editRequest = (request) => appendToAgent(request, patch);
+    }
   }, 60_000);
   afterEach(() => [client, from, to].forEach((machine) => machine.stop()));
 

@@ -4,7 +4,8 @@
 # the rest of the input.
 . ../python.sh
 
-python=$(find_python) && cd / && exec "$python" -E -S -c '
+# In any other locale, Python 3 would convert the names of files.
+python=$(find_python) && cd / && LC_ALL=C exec "$python" -E -S -c '
 import json, os, sys, types
 def read(length):
     data = b""

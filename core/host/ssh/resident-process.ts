@@ -5,7 +5,7 @@ import { Coprocess } from "./coprocess";
 const REQUEST_TIMEOUT_MS = 30_000;
 
 export class SshResidentProcess extends Coprocess implements ResidentProcess {
-  /** A process that has been prepared for a cutover must not be replaced during it. A fence stays armed for ten minutes. */
+  /** A process that has been prepared for a cutover must outlast the wait for it, which ends after ten minutes. */
   protected override readonly lifeSeconds = 900;
   protected override readonly maxReuseAgeMs = 840_000;
 

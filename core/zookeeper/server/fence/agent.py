@@ -10,7 +10,6 @@ import fcntl
 import json
 import os
 import select
-import signal
 import sys
 
 import network
@@ -40,12 +39,13 @@ class Agent(object):
     def pin(self, params):
         fence = get_fence(params)
         rules = fence.load() and fence.settings.get("nftInput")
-        if not rules:
-            return lambda: fence.pin(lambda: False)
-        run_nft = self.get_nftables().prepare()
-        return lambda: fence.pin(
-            lambda: run_nft(rules.replace(fence.settings["mark"], read_mark(fence.settings)))
-        )
+        # An `nft` that was started in advance would not hold the change lock, and could outlive a release.
+        run_nft = rules and self.get_nftables().run_in_library
+
+        def block():
+            return run_nft and run_nft(rules.replace(fence.settings["mark"], read_mark(fence.settings)))
+
+        return lambda: fence.pin(block)
 
     def commit(self, params):
         """Sends a frozen server's clients on. A host whose fence is gone, as after a reboot, still forwards."""
@@ -82,11 +82,7 @@ class Agent(object):
             finally:
                 if closed:
                     self.deferred.append(lambda: system.run(closed["unmark"]))
-                    if remove_rules():
-                        # The script also tidies up the files and settings that came with the rules.
-                        self.deferred.insert(0, lambda: system.run(closed["removeRules"]))
-                    else:
-                        system.run_checked(closed["removeRules"])
+                    remove_rules()
 
         return open_port
 
@@ -104,12 +100,25 @@ class Agent(object):
         return network.Forwarding(self.get_nftables(), params["port"], params["stateFolder"])
 
     def prepare_removal(self, closed):
+        def run_script():
+            system.run_checked(closed["removeRules"])
+
         if not self.get_nftables().is_usable:
-            return lambda: False
+            return run_script
         deletions = system.run_checked(closed["printPolicyDeletions"])
         run_ip, run_nft = network.start_in_advance(["ip", "-batch", "-"]), self.nftables.prepare()
-        # The policies go first, because without the firewall rule they would drop packets.
-        return lambda: run_ip(deletions) and run_nft("delete table inet " + closed["table"])
+
+        def remove_rules():
+            # The policies go first, because without the firewall rule they would drop packets.
+            if not run_ip(deletions):
+                run_script()
+            elif run_nft("delete table inet " + closed["table"]):
+                # The script also tidies up the files and settings that came with the rules.
+                self.deferred.insert(0, run_script)
+            else:
+                system.run_checked(closed["removeRulesAfterPolicies"])
+
+        return remove_rules
 
     def get_nftables(self):
         self.nftables = self.nftables or network.Nftables()
@@ -145,9 +154,18 @@ class Agent(object):
                     answers, SUPERSEDED, "another run has started on this host: " + current.partition(" ")[2]
                 )
             if self.deferred:
-                select.select([requests], [], [], DEFER_SECONDS)
+                # A signal ends the wait with an error before Python 3.5.
+                try_to(lambda: select.select([requests], [], [], DEFER_SECONDS))
             while self.deferred:
-                self.deferred.pop(0)()
+                try_to(self.deferred.pop(0))
+
+
+def try_to(work):
+    """Ignores a failure. The steps after the commit check every host."""
+    try:
+        work()
+    except (EnvironmentError, select.error, system.ScriptError):
+        return
 
 
 def get_fence(params):
@@ -160,16 +178,12 @@ def read_mark(params):
 
 
 def answer(descriptor, code, output):
-    try:
-        system.write_all(descriptor, "%d %s\n" % (code, output.replace("\n", "; ")))
-    except OSError:
-        pass
+    try_to(lambda: system.write_all(descriptor, "%d %s\n" % (code, output.replace("\n", "; "))))
 
 
 def main(sources):
     """The loader has read its own line from standard input, and no further."""
     system.extend_path()
-    signal.signal(signal.SIGHUP, lambda *_: None)
     # Nothing that the agent starts or loads may keep the channel open, or write into an answer.
     requests, answers = os.fdopen(detach(0), "rb"), detach(1)
     sys.stderr = os.fdopen(detach(2), "w")
@@ -177,7 +191,8 @@ def main(sources):
     for line in iter(requests.readline, b""):
         # The connection may have been lost in the middle of a message.
         if line.endswith(b"\n"):
-            agent.serve(system.parse_json(line.decode("utf-8")), requests, answers)
+            with system.postpone_termination():
+                agent.serve(system.parse_json(line.decode("utf-8")), requests, answers)
 
 
 def detach(descriptor):

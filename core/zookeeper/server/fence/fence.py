@@ -145,7 +145,7 @@ class Fence(object):
                 raise RefusalError("the server could not be disabled; check whether its disk is writable")
             # The ports are blocked second, so that clients stay connected if the disk outlasts the lease.
             self.require_lease("pinning")
-            is_blocked = block_quickly() or self.run("block") == (0, "")
+            is_blocked = block_quickly() or self.run("block")[:2] == (0, "")
 
             # These checks come last, because until now the server could have been continued or started.
             self.require_lease("pinning")
@@ -264,7 +264,7 @@ class Fence(object):
 
     def start_watchdogs(self):
         arguments = [str(self.port), self.attempt]
-        python = [sys.executable, "-E", "-S", "-B"]
+        python = ["/usr/bin/env", "LC_ALL=C", sys.executable, "-E", "-S", "-B"]
 
         def start_detached():
             # The path is relative, so that the watchdog has no arguments for `pkill -f zookeeper` to match.
@@ -293,7 +293,7 @@ class Fence(object):
         if self.get_directories().disable(self.settings["notice"], self.settings["alone"]):
             return True
         self.run("disable")
-        return "disabled=yes" in self.run("isDisabled")[1]
+        return "disabled=yes" in self.run("isDisabled").stdout
 
     def kill(self):
         self.signal("processes", signal.SIGKILL)

@@ -17,6 +17,7 @@ SLOW_LOCK_POLL_SECONDS = 0.02
 
 # `identity` is the pid and the start time, which tells a process from a later one with the same pid.
 Process = collections.namedtuple("Process", "identity parent is_stopped")
+Result = collections.namedtuple("Result", "code stdout stderr")
 
 
 class ScriptError(Exception):
@@ -24,8 +25,8 @@ class ScriptError(Exception):
 
 
 def to_str(data):
-    """Converts bytes so that the operating system gets them back unchanged, whatever the locale."""
-    return data if str is bytes else os.fsdecode(data)
+    """Converts bytes so that `to_bytes` and the operating system get them back. That needs LC_ALL=C."""
+    return data if str is bytes else os.fsdecode(data)  # novermin
 
 
 def to_bytes(text):
@@ -80,7 +81,7 @@ def extend_path():
 
 def start(argv):
     """Starts a program whose standard input stays open. Descriptors that it must not inherit say so."""
-    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
     return subprocess.Popen(argv, close_fds=False, **pipes)
 
 
@@ -92,17 +93,31 @@ def succeeds(argv):
 
 
 def run(script):
-    """Runs shell text. Returns its exit code, and its output on both streams."""
+    """Runs shell text, and returns its exit code and its outputs."""
     shell = start(["sh", "-c", script])
-    output = shell.communicate()[0]
-    return shell.returncode, to_str(output).strip()
+    stdout, stderr = shell.communicate()
+    return Result(shell.returncode, to_str(stdout).strip(), to_str(stderr).strip())
 
 
 def run_checked(script):
-    code, output = run(script)
+    code, stdout, stderr = run(script)
     if code != 0:
-        raise ScriptError(output or "a script ended with exit code %d" % code)
-    return output
+        raise ScriptError(stderr or stdout or "a script ended with exit code %d" % code)
+    return stdout
+
+
+@contextlib.contextmanager
+def postpone_termination():
+    """Exits after the block if SIGTERM or SIGHUP arrives in it. Unlike ignoring them, this is not inherited."""
+    received = []
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, lambda number, _frame: received.append(number))
+        signal.siginterrupt(number, False)
+    yield
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, signal.SIG_DFL)
+    if received:
+        raise SystemExit(128 + received[0])
 
 
 def read_stat(directory):
