@@ -1,9 +1,6 @@
 /** `npm run bench -- NAME`: measurements against real servers. Each is a command in its own file. */
 import { Command } from "commander";
 import { MigrationError } from "../../core/engine/errors";
-import { createCommandsCommand } from "./commands";
-import { createBackupCommand } from "./backup";
-import { createSeedCommand } from "./seed";
 import { createReplicationCommand } from "./replication";
 import { createForwardingCommand } from "./forwarding";
 import { createLiveCommand } from "./live";
@@ -13,8 +10,6 @@ import { createReconfigCommand } from "./reconfig";
 import { createRecoverCommand } from "./recover";
 import { createStandbyCommand } from "./standby";
 import { createSwitchoverCommand } from "./switchover";
-import { createTreeCommand } from "./tree";
-import { createUpCommand } from "./up";
 import { createVersionsCommand } from "./versions";
 
 const program = new Command("bench")
@@ -27,14 +22,9 @@ const program = new Command("bench")
   .addCommand(createPauseCommand())
   .addCommand(createReconfigCommand())
   .addCommand(createForwardingCommand())
-  .addCommand(createUpCommand())
-  .addCommand(createCommandsCommand())
   .addCommand(createRecoverCommand())
   .addCommand(createStandbyCommand())
   .addCommand(createReplicationCommand())
-  .addCommand(createTreeCommand())
-  .addCommand(createBackupCommand())
-  .addCommand(createSeedCommand())
   .addCommand(createPegasusCommand())
   .addCommand(createVersionsCommand());
 
