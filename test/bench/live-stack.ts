@@ -17,8 +17,6 @@ export const UP_TIMEOUT_MS = 1_800_000;
 interface LiveStackOptions {
   readonly znodes: number;
   readonly rehearses: boolean;
-  /** The directory whose program runs. @default this checkout */
-  readonly checkout?: string;
   /** Prints the output of each `pulumi up`, with the seconds since its start. @default false */
   readonly verbose?: boolean;
 }
@@ -33,7 +31,7 @@ interface LiveStack {
 }
 
 export function withLiveStack<Result>(
-  { znodes, rehearses, checkout, verbose }: LiveStackOptions,
+  { znodes, rehearses, verbose }: LiveStackOptions,
   action: (live: LiveStack) => Promise<Result>,
 ): Promise<Result> {
   const directory = mkdtempSync(join(tmpdir(), "bench-stack-"));
@@ -41,7 +39,7 @@ export function withLiveStack<Result>(
     const config = buildStackConfig(lab.inventory, { rehearses });
     Object.assign(config["target"] as object, { metrics: false, jvm });
     Object.assign(config["options"] as object, { strategy: "live", acceptForeignClients: true });
-    const stack = await PulumiStack.create(directory, config, checkout);
+    const stack = await PulumiStack.create(directory, config);
     const setActive = (active: ActiveSide) => stack.configure({ ...config, active });
     const timeUp = async (active: ActiveSide) => {
       setActive(active);

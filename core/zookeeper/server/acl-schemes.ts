@@ -6,7 +6,7 @@ import { parseAclSchemes } from "../protocol/files/tree-summary";
 import { listTxnChanges } from "../protocol/files/txn";
 import { decompressSnapshot } from "../protocol/files/unpack";
 import { getDataFilePath, listServerFiles } from "./data/data-directory";
-import { seekLog } from "./data/seek-log";
+import { seekLogs } from "./data/seek-log";
 import { walkLogs } from "./data/walk-logs";
 import { findNewestCompleteSnapshot } from "./donor-files";
 import type { Server } from "./ensemble";
@@ -25,8 +25,7 @@ export async function readAclSchemes(server: Server): Promise<ReadonlySet<string
   const addSchemes = (list: Buffer) => parseAclSchemes(list).forEach((scheme) => schemes.add(scheme));
 
   const { logs } = await listServerFiles(host, ensemble);
-  const first = logs.findLast((log) => parseFileZxid(log.name) <= after);
-  const end = first && (await seekLog(host, { ...first, dataLogDir }, after));
+  const end = await seekLogs(host, { dataLogDir, logs }, after);
   const isIntact = await walkLogs(host, { dataLogDir, logs, after, end }, (txn, file) => {
     for (const change of listTxnChanges(file, txn)) if ("acl" in change) addSchemes(change.acl);
   });

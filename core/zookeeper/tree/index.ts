@@ -4,7 +4,6 @@ export { copyTree } from "./copy";
 export { dumpTree } from "./dump";
 export { createNamespace, type Namespace } from "./namespace";
 export { loadTree } from "./load";
-export { formatTreeProgress } from "./progress";
 export { listAclObstacles, toAclSubject, type AclSubject } from "./rights";
 export { removeTree } from "./remove";
 export { surveyTree } from "./survey";

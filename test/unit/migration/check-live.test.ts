@@ -31,7 +31,6 @@ const plain: TreeSummary = {
   ...{
     largest: { path: "/", bytes: 0 },
     ephemerals: buildPathSample("/held"),
-    missingAcls: buildPathSample(),
     restricted: buildPathSample(),
   },
   ...{

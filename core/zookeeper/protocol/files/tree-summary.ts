@@ -48,8 +48,6 @@ export interface TreeSummary {
   readonly ttls: Sample;
   /** TTL nodes in the layout of 3.5.3. */
   readonly ttls353: Sample;
-  /** Nodes whose ACL is not in the file: possible in a fuzzy snapshot, never in a merged one. */
-  readonly missingAcls: Sample;
   /** Nodes that not everyone may read. */
   readonly restricted: Sample;
   /** Nodes whose ACLs name an unusual scheme, such as `ip`, `sasl` or `x509`; by scheme. */
@@ -78,7 +76,6 @@ export class TreeSummarizer implements SnapshotVisitor {
     ttl: new MutableSample(),
     ttl353: new MutableSample(),
   };
-  private readonly missing = new MutableSample();
   /**
    * The unusual schemes of each ACL list, by ACL key. Only schemes that a znode uses are reported, because servers
    * before 3.4.7 keep unused ACL lists.
@@ -112,7 +109,6 @@ export class TreeSummarizer implements SnapshotVisitor {
     this.updateMaxZxid(node);
     const { aclKey } = node;
     const acl = this.acls.get(aclKey);
-    if (acl === undefined) this.missing.add(node);
     if (this.restrictedAcls.has(aclKey)) this.restricted.add(node);
     if (this.unusualSchemes.size > 0) this.countSchemes(node, aclKey);
     const { buffer, start, pathEnd } = node;
@@ -137,7 +133,6 @@ export class TreeSummarizer implements SnapshotVisitor {
       containers: this.kinds.container.toSample(),
       ttls: this.kinds.ttl.toSample(),
       ttls353: this.kinds.ttl353.toSample(),
-      missingAcls: this.missing.toSample(),
       restricted: this.restricted.toSample(),
       aclSchemes: new Map([...this.schemes].map(([scheme, nodes]) => [scheme, nodes.toSample()])),
     };

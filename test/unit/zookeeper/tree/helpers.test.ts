@@ -1,4 +1,5 @@
 /** The parts of a tree copy that need no server: limits, ACLs, counters, paths, progress, lines of a dump. */
+import { formatTreeProgress } from "../../../../core/zookeeper/tree/progress";
 import {
   hasMaskedDigest,
   canManageChildren,
@@ -14,11 +15,7 @@ import {
   isReservedPath,
   splitPath,
 } from "../../../../core/zookeeper/tree/namespace";
-import {
-  ProgressMeter,
-  formatTreeProgress,
-  type TreeProgress,
-} from "../../../../core/zookeeper/tree/progress";
+import { ProgressMeter, type TreeProgress } from "../../../../core/zookeeper/tree/progress";
 import { countChildrenEverCreated } from "../../../../core/zookeeper/tree/read";
 import { splitIntoBatches } from "../../../../core/zookeeper/tree/write";
 import type { Stat } from "../../../../core/zookeeper/protocol/client";

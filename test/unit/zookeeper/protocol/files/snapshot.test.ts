@@ -51,7 +51,6 @@ describe("a snapshot of each version", () => {
       largest: { path: "/app/big", bytes: 200000 },
       containers: { count: 1, paths: ["/app/container"] },
       ttls: { count: 1, paths: ["/app/ttl"] },
-      missingAcls: { count: 0 },
     });
     expect(summary.ephemerals.count).toBe(5);
   });
