@@ -14,6 +14,13 @@ export interface Edit {
   readonly content: string;
 }
 
+export function replaceRange(
+  { start, end }: { readonly start: number; readonly end: number },
+  content: string,
+): Edit {
+  return { offset: start, length: end - start, content };
+}
+
 /** A text before and after it was edited. */
 export interface TextChange {
   readonly before: string;

@@ -176,6 +176,7 @@ config:
         app1: { connection: { host: 192.0.2.61 } }
       files: # format: properties, xml, yaml or env; default: by the file's name
         - { path: /etc/orders/server.properties, key: zookeeper.connect, format: properties }
+        - { path: /etc/orders/application.yml, key: dubbo.registry.address, document: 2 } # if several YAML documents have the key
       restart: systemctl restart orders # must also start it if it is stopped
       reload: systemctl reload orders # default: none; it is tried before `restart`
       stop: systemctl stop orders

@@ -177,6 +177,36 @@ describe("the steps", () => {
     expect(read()).toBe(buildSiteXml("old.example/hbase"));
   });
 
+  test.each([
+    [
+      { path: "/app/application.yml", key: "zk", document: 2 },
+      "zk: dev:2181\n---\nzk: zookeeper://old.example:2181?backup=10.0.0.11:2181\n",
+      `zk: dev:2181\n---\nzk: zookeeper://${NEW}\n`,
+    ],
+    [
+      { path: "/bookkeeper/conf/bk_server.conf", key: "metadataServiceUri" },
+      `metadataServiceUri=zk+hierarchical://old.example:2181;${OLD}/ledgers\n`,
+      `metadataServiceUri=zk+hierarchical://${NEW}/ledgers\n`,
+    ],
+    [
+      { path: "/storm/conf/storm.yaml", key: "storm.zookeeper.servers" },
+      "storm.zookeeper.servers:\n  - old.example\n  - '10.0.0.11' # again\n",
+      "storm.zookeeper.servers:\n  - 10.0.0.21\n",
+    ],
+  ])("%j is checked, edited, watched for drift, and restored", async (file, original, edited) => {
+    const { move, host, codes, apply, observe } = createConsumerFixture(OLD, { args: { files: [file] } });
+    host.files.set(file.path, Buffer.from(original));
+    expect(await codes()).toEqual([]);
+    await apply("generic.edit");
+    expect(String(host.files.get(file.path))).toBe(edited);
+    expect(await observe("generic.edit")).toMatchObject({ done: true });
+    host.files.set(file.path, Buffer.from(edited.replace("10.0.0.21", "10.9.9.9")));
+    expect(await observe("generic.edit")).toMatchObject({ found: `it names 10.9.9.9:2181, not ${NEW}` });
+    host.files.set(file.path, Buffer.from(edited));
+    await apply("generic.edit", fakeConsumerMove(move.consumer, { to: "source" }));
+    expect(String(host.files.get(file.path))).toBe(original);
+  });
+
   test("another program's connection to the target does not count as a restart", async () => {
     const { observe, apply } = createConsumerFixture(NEW, { peers: [NEW] });
     expect(await observe("generic.restart")).toMatchObject({ done: false });

@@ -2,6 +2,7 @@ import {
   findSpansOutsideSettings,
   readServers,
   setServers,
+  type SettingLocation,
 } from "../../../core/editors/connect-string/connect-string";
 import type { Format } from "../../../core/editors/connect-string/find-setting";
 import { applyEdits, maskSecrets } from "../../../core/editors/edit";
@@ -29,6 +30,10 @@ const FILES: readonly (readonly [Format, string, string])[] = [
   ["yaml", "spring.zookeeper.connect", "connect: x\nspring:\n  zookeeper:\n    connect: @/app # note\n"],
   ["yaml", "high-availability.zookeeper.quorum", 'high-availability.zookeeper.quorum: "@"\n'],
   ["yaml", "a.b.c", "a: { b.c: '@/x', d: 1 }\n"],
+  ["yaml", "spring.zk", "server.port: 8080\n---\nspring.zk: @\n---\n"],
+  ["properties", "metadataStoreUrl", "metadataStoreUrl=zk:@/pulsar\n"],
+  ["xml", "zk/@servers", '<a><zk timeout="1" servers="@/a"/><zk/></a>'],
+  ["env", "MESOS_ZK", "MESOS_ZK=zk://@/mesos\n"],
   ["env", "ZK_HOST", `#ZK_HOST="${OLD}"\nOLD_ZK_HOST=x\nexport ZK_HOST="@/solr" # ZK_HOST=y\n`],
   ["env", "ZK", "ZK=@; export ZK\n"],
   ["env", "ZK", "ZK=@/$NAME"],
@@ -52,15 +57,95 @@ test("a properties file keeps its escapes, and may continue a line", () => {
   );
 });
 
+function edit(text: string, place: SettingLocation, servers: readonly string[]): string {
+  return applyEdits(text, setServers(text, place, servers));
+}
+
+// In each row, either text is edited into the other.
+test.each<readonly [Format, string, string, string]>([
+  ["properties", "zk", "zk=zookeeper://a:1", "zk=zookeeper://x:2?backup=y:2,z:2"],
+  ["properties", "zk", "zk=zookeeper://u:p@a:1?timeout=3", "zk=zookeeper://u:p@x:2?timeout=3&backup=y:2,z:2"],
+  ["properties", "zk", "zk=zookeeper://a:1,b:1?t=3", "zk=zookeeper://x:2,y:2,z:2?t=3"],
+  ["properties", "zk", "zk=zookeeper\\://a\\:1", "zk=zookeeper\\://x\\:2?backup\\=y\\:2,z\\:2"],
+  ["properties", "zk", "zk=a:1?backup=b:1", "zk=x:2?backup=y:2,z:2"],
+  ["xml", "r/@at", '<r at="zookeeper://a:1?t=3"/>', '<r at="zookeeper://x:2?t=3&amp;backup=y:2,z:2"/>'],
+  ["properties", "zk", "zk=zk:2181", "zk=x:2,y:2"],
+  ["properties", "zk", "zk=zk:10.0.0.1:1", "zk=zk:x:2,y:2"],
+  ["properties", "zk", "zk=zk+hierarchical://a:1/ledgers", "zk=zk+hierarchical://x:2;y:2/ledgers"],
+  ["properties", "zk", "zk=metadata-store:zk:a:1/ledgers", "zk=metadata-store:zk:x:2;y:2/ledgers"],
+  ["properties", "metadataServiceUri", "metadataServiceUri=zk://a:1/l", "metadataServiceUri=zk://x:2;y:2/l"],
+  ["properties", "zk", "zk=zk://a:1/mesos", "zk=zk://x:2,y:2/mesos"],
+  ["env", "ZK", 'ZK="zk+null://a:1/l"; export ZK', 'ZK="zk+null://x:2;y:2/l"; export ZK'],
+  ["yaml", "zk", "zk: ['a:1'] # c\n", "zk: ['x:2', 'y:2'] # c\n"],
+  ["yaml", "zk", "zk: [\n  a:1,\n  b:1,\n]\n", "zk: [\n  x:2,\n  y:2,\n  z:2,\n]\n"],
+  ["yaml", "zk", "zk:\r\n  - a:1 # c\r\n  # d\r\nb: c", "zk:\r\n  - x:2 # c\r\n  - y:2\r\n  # d\r\nb: c"],
+  ["yaml", "s.zookeeper.servers", 's.zookeeper.servers:\n - "a"', 's.zookeeper.servers:\n - "x"\n - "y"'],
+  ["yaml", "s.zk.servers", "s.zk.port: 1\ns.zk.servers: [a]", "s.zk.port: 2\ns.zk.servers: [x, y]"],
+])("%s, %s: %j and %j differ only in their servers", (format, key, short, long) => {
+  const place = { format, key };
+  expect(edit(short, place, readServers(long, place))).toBe(long);
+  expect(edit(long, place, readServers(short, place))).toBe(short);
+});
+
+test.each([
+  ["zk: zookeeper://a:1?backup=b:1&t=3", ["x:2"], "zk: zookeeper://x:2?t=3"],
+  ["zk: a:1 # c", ["[fd00::1]:2"], 'zk: "[fd00::1]:2" # c'],
+  ["{ zk: a:1, b: c }", ["x:2", "y:2"], '{ zk: "x:2,y:2", b: c }'],
+  ["zk:\n- a:1\n# c\n- b:1 # of b\n", ["[fd00::1]:2"], 'zk:\n- "[fd00::1]:2"\n# c\n'],
+  ["zk: [a:1, # c, d\n  b:1]", ["x:2"], "zk: [x:2 # c, d\n  ]"],
+])("%j with %j becomes %j", (before, servers, after) => {
+  expect(edit(before, { format: "yaml", key: "zk" }, servers)).toBe(after);
+});
+
+test("Storm's servers have the default port, until the file has the setting for another", () => {
+  const place = { format: "yaml", key: "storm.zookeeper.servers" } as const;
+  const text = "storm.zookeeper.servers: [a]\n";
+  expect(readServers(text, place)).toEqual(["a:2181"]);
+  expect(() => edit(text, place, NEW)).toThrow(
+    "storm.zookeeper.port, as Storm does, add it with the value 2181",
+  );
+  expect(readServers(edit(`${text}storm.zookeeper.port: 2181\n`, place, NEW), place)).toEqual(NEW);
+});
+
+test("of several documents with the key, only the chosen one is edited", () => {
+  const text = "zk: dev:1\n---\nzk: prod:1\n";
+  expect(edit(text, { format: "yaml", key: "zk", document: 2 }, ["x:2"])).toBe("zk: dev:1\n---\nzk: x:2\n");
+});
+
+test.each([
+  [
+    "zk: zookeeper://u:hunter2@a:1?password=hunter2&backup=b:1&key=hunter2",
+    "zk: zookeeper://******a:1?******&backup=b:1******",
+  ],
+  ["zk: zookeeper://a:1?password=hunter2", "zk: zookeeper://a:1?******"],
+  ["zk:\n- a:1 # hunter2\n- b:1 # hunter2\nkey: hunter2", "zk:\n- a:1 ******\n- b:1 ******\n******"],
+])("%j is shown as %j", (text, shown) => {
+  const masked = maskSecrets(text, (all) => findSpansOutsideSettings(all, [{ format: "yaml", key: "zk" }]));
+  expect(masked.join("\n")).toBe(shown);
+});
+
 test.each<readonly [Format, string, string]>([
   ["properties", "#zk=a:1\n", "no setting zk"],
   ["properties", "zk=a:1\nzk=b:1\n", "zk is set more than once, on lines 1 and 2"],
   ["properties", "zk=\n", "not a connect string"],
-  ["properties", "zk=zookeeper://hunter2:2181\n", "not a connect string"],
+  ["properties", "zk=nacos://hunter2:8848\n", "not a connect string"],
+  ["properties", "zk=etcd:http://hunter2:2379\n", "not a connect string"],
+  ["properties", "zk=zookeeper://a:1;zookeeper://hunter2:1\n", "not a connect string"],
+  ["properties", "zk=zookeeper://a:1?timeout=1|zookeeper://hunter2:1\n", "not a connect string"],
+  ["env", "zk=zk+hierarchical://a:1;b:1/hunter2\n", "set its format to properties"],
+  ["env", "zk=zk+hierarchical://a:1/hunter2\n", "Put the value in quotes"],
+  ["env", "zk=zookeeper://a:1?password=hunter2\n", "Put the value in quotes"],
   ["xml", "<a><zk><host>a</host></zk></a>", "not a connect string"],
   ["xml", "<a><zk>a:1<!-- hunter2 --></zk></a>", "not a connect string"],
   ["xml", "<a><zk>hunter2</a>", "well-formed XML"],
-  ["yaml", "zk: [a, b]\n", "not a connect string"],
+  ["yaml", "zk: []\n", "not a connect string"],
+  ["yaml", "zk: [{ host: hunter2 }]\n", "not a connect string"],
+  ["yaml", "zk:\n- &first a:1\n- b:1\nother: *first\n", "not a connect string"],
+  ["yaml", "zk:\n-\n  a:1\n", "not a connect string"],
+  ["yaml", "zk: [a, b]\nport: 2182\n", "Add :2181 to each server"],
+  ["yaml", "zk: ${ZK:a:1}\n", "declare the file and key that define the variable"],
+  ["yaml", "zk: a:1\n---\nb: c\n---\nzk: b:1\n", "documents 1 and 3. In the consumer's files, set document"],
+  ["yaml", "zk: a:1\n---\nb: [hunter2\n", "well-formed YAML"],
   ["yaml", "zk: >-\n  a:1\n", "not a connect string"],
   ["yaml", "x: &x a:1\nzk: *x\n", "not a connect string"],
   ["yaml", "zk: a:1\nb: [hunter2\n", "well-formed YAML"],
