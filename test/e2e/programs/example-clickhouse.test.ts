@@ -36,13 +36,11 @@ beforeAll(async () => {
   example = await installExample("clickhouse");
   await runOnHost("zk-new1", MOVE_JAVA_TO_PROFILE);
   await runOnHost("ck1", INSTALL_LOGGING_CLIENT);
-  const { consumers } = stage.buildConfig({ withLoad: true });
-  const { restart, stop, writers } = (consumers as Record<string, Record<string, unknown>>)["clickhouse"]!;
   example.program = example.program
     .replace(/writers: \{\n.*?\n *\},\n/s, "")
     .replace(/const PROVISION_DASHBOARD.*?\n\);\n/s, "");
   example.edit({
-    'hosts("ck1", "ck2"),': `hosts(${formatReplicas()}), ...${JSON.stringify({ restart, stop, writers })},`,
+    'hosts("ck1", "ck2")': formatLabReplicas(),
     "-Xms4096m -Xmx5120m": `-Xms256m -Xmx768m ${getLabJvmFlags("target").join(" ")}`,
     "warehouse.orders realtime.events": "lab.events",
     ', host: hosts("prometheus")': "",
@@ -51,8 +49,12 @@ beforeAll(async () => {
   await stage.startLoad();
 });
 
-function formatReplicas(): string {
-  return stage.clickhouse.map(({ name }) => `"${name}"`).join();
+/** Formats the value of the consumer's `hosts`, followed by the lab's commands and its load as the writers. */
+function formatLabReplicas(): string {
+  const { consumers } = stage.buildConfig({ withLoad: true });
+  const { restart, stop, writers } = (consumers as Record<string, Record<string, unknown>>)["clickhouse"]!;
+  const replicas = stage.clickhouse.map(({ name }) => `"${name}"`).join();
+  return `hosts(${replicas}), ...${JSON.stringify({ restart, stop, writers })}`;
 }
 
 async function findMigrationUrn(): Promise<string> {
@@ -67,14 +69,12 @@ test("the README's program passes its preview with the archive that it names", a
   const { target } = await ensureAssets({ targetVersion }, () => undefined);
   copyFileSync(target.release, join(example.directory, archive));
   // The lab has one small host for each ensemble, and no systemd from which the commands could be derived.
-  const { source, consumers } = stage.buildConfig();
-  const { start, stop } = source as Record<string, unknown>;
-  const clickhouse = (consumers as Record<string, Record<string, unknown>>)["clickhouse"]!;
+  const { start, stop } = stage.buildConfig().source as Record<string, unknown>;
   example.edit({
     '"…"': `"${readReleaseSha512(target)}"`,
     '"zk-new1", "zk-new2", "zk-new3"),': '"zk-new1"), jvm: { initialHeap: "256m", maxHeap: "768m" },',
     '"zk-old1", "zk-old2", "zk-old3")': `"zk-old1"), ...${JSON.stringify({ start, stop })}`,
-    '"ck1", "ck2")': `${formatReplicas()}), ...${JSON.stringify({ restart: clickhouse["restart"], stop: clickhouse["stop"] })}`,
+    'hosts("ck1", "ck2")': formatLabReplicas(),
   });
   try {
     const preview = await example.succeed("preview");
