@@ -1,5 +1,5 @@
 /** The hosts that `init` logs in to. Each has one short name, whatever its roles. */
-import { isIPv6 } from "node:net";
+import { isIPv4 } from "node:net";
 import { hostSchema } from "../../core/arguments/hosts";
 import { readArguments } from "../../core/arguments/read";
 import { ConnectionResolver, type PlainObject } from "../../core/configuration/connections";
@@ -96,12 +96,12 @@ export class MachineRegistry {
       return confirmed;
     }
     const own = new Set([...addresses].filter((ip) => !isLoopback(ip)));
-    // Only IPv4 addresses are listed, so an IPv6 address is taken to be the machine's own.
-    const isOwn = (ip: string) => own.has(ip) || (isIPv6(ip) && !isLoopback(ip));
     const machine = {
       name: this.chooseShortName(hostname),
       addresses: own,
-      ownAddress: [address, host.connection.host].find((name) => resolved.get(name)?.some(isOwn)),
+      ownAddress: [address, host.connection.host].find((name) =>
+        resolved.get(name)?.some((ip) => own.has(ip)),
+      ),
       host,
       // A key from known_hosts is written too, because a colleague or a CI job may not know it.
       written: {
@@ -220,7 +220,8 @@ export async function withListenableAddress(
     const [interfaces, resolved] = await Promise.all([readInterfaces(host), resolveNames(host, quorumHosts)]);
     return findAddressesNear(interfaces, [...resolved.values()].flat());
   });
-  const address = near ?? (machine.addresses.size === 1 ? [...machine.addresses][0] : undefined);
+  const ipv4 = [...machine.addresses].filter((ip) => isIPv4(ip));
+  const address = near ?? (ipv4.length === 1 ? ipv4[0] : undefined);
   return address === undefined ? machine : withServiceAddress(machine, address);
 }
 

@@ -7,6 +7,7 @@ import { defineProblem, MigrationError, Refusal } from "../../core/engine/errors
 import { getKnownValue } from "../../core/engine/fact";
 import { isLoopback, resolveNames } from "../../core/host/addresses";
 import type { Host } from "../../core/host/contract";
+import { splitHostAndPort } from "../../core/host/host-and-port";
 import { normalizeServerId, parseMembers } from "../../core/zookeeper/config/members";
 import type { EnsembleSettings } from "../../core/zookeeper/config/settings";
 import type { DiscoveredExisting } from "../../core/zookeeper/discovery/complete";
@@ -56,11 +57,11 @@ export async function findSource(
   registry: MachineRegistry,
   operator: OperatorPrompt,
 ): Promise<Source> {
-  const [, address = where, port] = /^([^:]+):(\d+)$/.exec(where) ?? [];
+  const [address, port] = isIP(where) === 0 ? splitHostAndPort(where) : [where, ""];
   const first = await registry.logInAndRegister(address, "an old server");
   const { server, peers } = await withHosts([first], async (hostOf) => {
     const host = hostOf(first.name);
-    const server = await findServer(host, { clientPort: port === undefined ? undefined : Number(port) });
+    const server = await findServer(host, { clientPort: port === "" ? undefined : Number(port) });
     if (!server) throw new Refusal([serverNotFoundProblem(where)]);
     return { server, peers: await resolvePeers(host, server) };
   });

@@ -158,12 +158,12 @@ function checkAddress(written: string): CustomProblem | undefined {
       expected,
       fix: `Write ${parts.join(", ")}.`,
     };
-  return /[\s/]/.test(written)
+  return /[\s/[\]]/.test(written)
     ? {
         code: "address-invalid",
         found,
         expected,
-        fix: "Write only the host name or IP address, without spaces, a scheme or a path.",
+        fix: "Write only the host name or IP address, without spaces, brackets, a scheme or a path.",
       }
     : undefined;
 }

@@ -134,9 +134,14 @@ function toConnectionSettings(given: PlainObject, entry: SshEntry, otherwiseUser
 
 const LOGIN_KEYS = ["privateKey", "privateKeyFile", "password", "agentSocketPath"];
 
-/** Omits the default key files, which are tried anyway. */
+/**
+ * The files that `ssh -G` lists if the configuration names none. The built-in client tries those that it can use anyway, and
+ * naming one of the others would keep it from doing so.
+ */
+const DEFAULT_KEY_FILE_PATTERN = /^~\/\.ssh\/id_(rsa|dsa|xmss|(ecdsa|ed25519)(_sk)?)$/;
+
 function toLoginSettings({ keyFiles, agent }: SshEntry): PlainObject {
-  const own = keyFiles.filter((file) => !/^~\/\.ssh\/id_(\w+)$/.test(file));
+  const own = keyFiles.filter((file) => !DEFAULT_KEY_FILE_PATTERN.test(file));
   const privateKeyFile = own.find((file) => existsSync(resolveLocalPath(file)));
   return {
     ...(privateKeyFile === undefined ? {} : { privateKeyFile: toPortablePath(privateKeyFile) }),

@@ -5,6 +5,7 @@
 import { connectionSchema } from "../arguments/hosts";
 import { isMap } from "../arguments/schema-lookup";
 import { formatFinding, type Problem } from "../engine/errors";
+import { joinHostAndPort } from "../host/host-and-port";
 import { hostKeyUnknownProblem } from "../host/ssh/host-key";
 import { checkConnection } from "../host/ssh/login";
 import type { PlainObject } from "./connections";
@@ -52,7 +53,7 @@ function listHostsWithoutKey(connection: unknown): string[] {
   const isKnown = hostKey !== undefined || insecureIgnoreHostKey === true || typeof host !== "string";
   return [
     ...listHostsWithoutKey(proxy),
-    ...(isKnown ? [] : [port === 22 ? host : `${host}:${String(port)}`]),
+    ...(isKnown ? [] : [port === 22 ? host : joinHostAndPort(host, String(port))]),
   ];
 }
 

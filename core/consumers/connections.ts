@@ -1,7 +1,8 @@
 /** Determines which ensemble a list of servers refers to, and which ensemble a host is connected to. */
 import type { Observation } from "../engine/step";
-import { isLoopback, readOwnAddresses, resolveServers, splitHostAndPort } from "../host/addresses";
+import { isLoopback, readOwnAddresses, resolveServers } from "../host/addresses";
 import type { Host } from "../host/contract";
+import { joinHostAndPort, splitHostAndPort } from "../host/host-and-port";
 import { findConnectedPrograms, type Program } from "../host/programs";
 import { listTcpConnections } from "../host/sockets";
 import type { NamedSides } from "../journal/originals";
@@ -41,7 +42,7 @@ export async function createServerClassifier(
 ): Promise<(subset: readonly string[]) => NamedSides> {
   const ports = [...new Set([...from, ...to].map((server) => splitHostAndPort(server)[1]))];
   const expandWithKnownPorts = (server: string) =>
-    /:\d+$/.test(server) ? [server] : ports.map((port) => `${server}:${port}`);
+    /:\d+$/.test(server) ? [server] : ports.map((port) => joinHostAndPort(server, port));
   const getAliases = await createAliasResolver(host, [
     ...servers.flatMap(expandWithKnownPorts),
     ...from,
@@ -71,7 +72,9 @@ export async function observeEnsembleConnections(
   ]);
   const findConnections = (server: string) =>
     own.filter(({ peer }) =>
-      getAliases(server).includes(`${isLoopback(peer.address) ? LOOPBACK : peer.address}:${peer.port}`),
+      getAliases(server).includes(
+        joinHostAndPort(isLoopback(peer.address) ? LOOPBACK : peer.address, peer.port),
+      ),
     );
   const isConnected = (server: string) => findConnections(server).length > 0;
   const onFrom = from.filter(isConnected);

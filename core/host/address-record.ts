@@ -5,7 +5,7 @@
  * Each host has its own table, because a name may resolve differently in another network, or to loopback on its own host.
  */
 import { lookup } from "node:dns/promises";
-import { isIP } from "node:net";
+import { isIP, isIPv4 } from "node:net";
 import { z } from "zod";
 import { ifWorking } from "../engine/errors";
 import {
@@ -170,11 +170,11 @@ function isRenumbered(
   views: readonly HostView[],
   earlier: AddressRecord,
 ): boolean {
-  const isOwn = (address: string) => ownAddresses.has(address) && !isLoopback(address);
-  return (
-    !listRecordedAddresses(earlier, name).some(isOwn) &&
-    views.some(({ current }) => current[name]?.some(isOwn))
-  );
+  const recorded = listRecordedAddresses(earlier, name);
+  // A recorded IPv4 address is the one that is dialled, so a new one counts even if the IPv6 address has stayed.
+  const isDialled = (address: string) => isIPv4(address) || !recorded.some((known) => isIPv4(known));
+  const isOwn = (address: string) => ownAddresses.has(address) && !isLoopback(address) && isDialled(address);
+  return !recorded.some(isOwn) && views.some(({ current }) => current[name]?.some(isOwn));
 }
 
 function leadsElsewhere(current: readonly string[], known: readonly string[]): boolean {

@@ -1,6 +1,7 @@
 /** Resolves the names of servers to addresses, on the host that uses the names. */
 import { BlockList, isIP, isIPv4 } from "node:net";
 import type { AddressTable, Host } from "./contract";
+import { joinHostAndPort, normalizeAddress, splitHostAndPort } from "./host-and-port";
 import { defineScript } from "./script";
 
 export const resolveNamesScript = defineScript<{ args: readonly string[] }>(__dirname, "resolve-names.sh", {
@@ -26,8 +27,8 @@ export async function resolveServers(
   );
   return new Map(
     servers.map((server) => {
-      const [name] = splitHostAndPort(server);
-      return [server, (known.get(name) ?? [name]).map((ip) => `${ip}${server.slice(name.length)}`)];
+      const [name, port] = splitHostAndPort(server);
+      return [server, (known.get(name) ?? [name]).map((ip) => joinHostAndPort(ip, port))];
     }),
   );
 }
@@ -37,13 +38,12 @@ export async function resolveServers(
  * Leaves out a recorded name that was deleted. Any other unknown name stays, because a container may resolve it.
  */
 export async function lookUpServers(host: Host, servers: readonly string[]): Promise<string[]> {
-  const getName = (server: string) => server.replace(/:\d+$/, "");
-  const names = servers.map(getName).filter((name) => isIP(name) === 0);
+  const split = servers.map(splitHostAndPort);
+  const names = split.map(([name]) => name).filter((name) => isIP(name) === 0);
   const current = await lookUpNames(host, names);
-  return servers.flatMap((server) => {
-    const name = getName(server);
+  return split.flatMap(([name, port]) => {
     const addresses = current[name] ?? (host.recordedAddresses?.[name] ? [] : [name]);
-    return addresses.map((address) => `${address}${server.slice(name.length)}`);
+    return addresses.map((address) => joinHostAndPort(address, port));
   });
 }
 
@@ -55,7 +55,8 @@ export async function resolveNames(
   const recorded = host.recordedAddresses ?? {};
   const unrecorded = [...new Set(names)].filter((name) => isIP(name) === 0 && !recorded[name]);
   const table = { ...(await lookUpNames(host, unrecorded)), ...recorded };
-  return new Map(names.map((name) => [name, [name, ...(table[name] ?? [])]]));
+  const listSpellings = (name: string) => new Set([name, normalizeAddress(name)]);
+  return new Map(names.map((name) => [name, [...listSpellings(name), ...(table[name] ?? [])]]));
 }
 
 /** Returns what the names resolve to on `host` now, as a program there would find. Leaves out unknown names. */
@@ -85,12 +86,28 @@ export function selectPreferredAddress(addresses: readonly string[] = []): strin
 }
 
 /**
- * Reads the host's own IPv4 addresses from the kernel's routing table, which has an address on one line and its type on
- * the next.
+ * Reads the host's own addresses, IPv4 first.
  * @param pid a process in a container, to read that container's addresses instead
  */
 export async function readOwnAddresses(host: Host, pid?: number): Promise<ReadonlySet<string>> {
-  return new Set((await readInterfaces(host, pid)).addresses);
+  const [{ addresses }, ipv6] = await Promise.all([readInterfaces(host, pid), readIPv6Addresses(host, pid)]);
+  return new Set([...addresses, ...ipv6]);
+}
+
+/**
+ * Each line of the file has an address in hex, the interface's index, the prefix length and the scope. The scopes 10 (loopback) and 20
+ * (link-local) are left out, because they do not identify a host.
+ */
+async function readIPv6Addresses(host: Host, pid?: number): Promise<string[]> {
+  const lines = (await readNetworkTable(host, "if_inet6", pid)).matchAll(
+    /^([\da-f]{32}) \S+ \S+ (?!10|20)/gm,
+  );
+  return [...lines].map(([, hex = ""]) => normalizeAddress(hex.replace(/.{4}(?!$)/g, "$&:")));
+}
+
+/** @returns an empty text if the kernel lacks that protocol */
+async function readNetworkTable(host: Host, name: string, pid?: number): Promise<string> {
+  return String((await host.readFile(`/proc/${pid === undefined ? "" : `${pid}/`}net/${name}`)) ?? "");
 }
 
 /** A host's IPv4 addresses, and the networks to which it is directly connected. */
@@ -99,10 +116,12 @@ export interface Interfaces {
   readonly networks: readonly { readonly base: string; readonly bits: number }[];
 }
 
-/** @param pid as for {@link readOwnAddresses} */
+/**
+ * Reads the kernel's routing table, which has an address on one line and its type on the next.
+ * @param pid as for {@link readOwnAddresses}
+ */
 export async function readInterfaces(host: Host, pid?: number): Promise<Interfaces> {
-  const routes =
-    (await host.readFile(`/proc/${pid === undefined ? "" : `${pid}/`}net/fib_trie`))?.toString() ?? "";
+  const routes = await readNetworkTable(host, "fib_trie", pid);
   const addresses = [...routes.matchAll(/-- (\S+)\n\s+\/32 host LOCAL/g)].flatMap(
     ([, address]) => address ?? [],
   );
@@ -131,9 +150,4 @@ export function findAddressesNear({ addresses, networks }: Interfaces, others: r
 /** Whether the address always refers to the local host: a loopback address or the wildcard. */
 export function isLoopback(address: string): boolean {
   return /^(127\.|(localhost|::1?|0\.0\.0\.0|(0:){7}[01])$)/.test(address);
-}
-
-export function splitHostAndPort(server: string): [host: string, port: string] {
-  const colon = server.lastIndexOf(":");
-  return [server.slice(0, colon), server.slice(colon + 1)];
 }

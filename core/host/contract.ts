@@ -6,6 +6,7 @@
  */
 import type { Duplex, Readable } from "node:stream";
 import { HostUnreachable, type ErrorCode } from "../engine/errors";
+import { joinHostAndPort } from "./host-and-port";
 
 /**
  * How to reach a host over SSH. The names are those of `@pulumi/command`'s `remote.ConnectionArgs` 1.2. Without a key,
@@ -203,7 +204,7 @@ export async function dial(endpoint: Endpoint): Promise<Duplex> {
 
 /** Formats the endpoint as `address:port`. */
 export function formatEndpoint({ host, port, address = host.address }: Endpoint): string {
-  return `${address}:${port}`;
+  return joinHostAndPort(address, port);
 }
 
 /** The size and checksum of a written file. */

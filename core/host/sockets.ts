@@ -6,6 +6,7 @@ import { HostUnreachable } from "../engine/errors";
 import type { Endpoint, Host } from "./contract";
 import { Deadline } from "./deadline";
 import { dialWithDeadline } from "./dial-with-deadline";
+import { normalizeAddress } from "./host-and-port";
 import { defineScript, type ScriptOutput } from "./script";
 
 /** A process that listens on a port. */
@@ -203,8 +204,7 @@ function formatIpAddress(bytes: readonly number[]): string {
   const groups = bytes.flatMap((byte, index) =>
     index % 2 === 0 ? [(byte * 256 + (bytes[index + 1] ?? 0)).toString(16)] : [],
   );
-  // Let the URL parser compress the IPv6 address, so that it equals the form that getent prints.
-  return new URL(`http://[${groups.join(":")}]`).hostname.slice(1, -1);
+  return normalizeAddress(groups.join(":"));
 }
 
 const IPV4_MAPPED_PREFIX = [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 255, 255].join();

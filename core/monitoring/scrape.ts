@@ -4,6 +4,7 @@
  * A cutover changes only the roles, which are in the target files. Prometheus reads these again by itself, so its
  * configuration does not change.
  */
+import { joinHostAndPort } from "../host/host-and-port";
 import { listMonitoredSides, type Monitoring } from "./args";
 
 export interface ScrapeJob {
@@ -46,7 +47,7 @@ export function buildHostTargets(monitoring: Monitoring): TargetGroup[] {
 
 function buildTargetGroups(side: ReturnType<typeof listMonitoredSides>[number], port: number): TargetGroup[] {
   return Object.entries(side.servers).map(([host, address]) => ({
-    targets: [`${address.includes(":") ? `[${address}]` : address}:${port}`],
+    targets: [joinHostAndPort(address, port)],
     labels: { ensemble: side.ensemble, host, side: side.side, role: side.role },
   }));
 }

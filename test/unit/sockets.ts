@@ -99,6 +99,12 @@ export function fakeServerProcess(host: FakeHost, view: ProcessView = {}): void 
  */
 export const formatFibTrie = (address: string) => Buffer.from(`  |-- ${address}\n     /32 host LOCAL\n`);
 
+/** The content of /proc/net/if_inet6 for a host with the address fd00::31. */
+export const IF_INET6 = Buffer.from(`00000000000000000000000000000001 01 80 10 80       lo
+fd000000000000000000000000000031 02 40 00 82     eth0
+fe80000000000000a8c1abfffe120031 02 40 20 80     eth0
+`);
+
 /** Computes what find-listeners.sh would return for these fake sockets and the queried ports. */
 export function selectListeners({ listener, ports, args = [] }: Sockets, queriedPorts: readonly number[]) {
   if (listener === undefined) return [];

@@ -10,8 +10,8 @@ import { readZooKeeperNodes } from "../../editors/xml/read-zookeeper-nodes";
 import { setZooKeeperNodes } from "../../editors/xml/set-zookeeper-nodes";
 import { findYamlEnsemble, listYamlEnsembles } from "../../editors/yaml/find-ensemble";
 import { setYamlNodes } from "../../editors/yaml/set-zookeeper-nodes";
-import { splitHostAndPort } from "../../host/addresses";
 import type { Host } from "../../host/contract";
+import { bracketIPv6, joinHostAndPort, splitHostAndPort } from "../../host/host-and-port";
 import type { NamedSides } from "../../journal/originals";
 import type { ConfigFile } from "../config-files";
 import { createServerClassifier, type Sides } from "../connections";
@@ -64,7 +64,11 @@ export interface EditedConfig {
 }
 
 export function toConfigFile({ path, content, elements }: EditedConfig): ConfigFile {
-  const toNode = ([host, port]: readonly [string, string]) => ({ host, port: Number(port) });
+  // ClickHouse joins <host> and <port> with a colon, so an IPv6 address needs its brackets in <host>.
+  const toNode = ([host, port]: readonly [string, string]) => ({
+    host: bracketIPv6(host),
+    port: Number(port),
+  });
   return {
     path,
     content,
@@ -98,7 +102,7 @@ export function formatNodes(nodes: readonly Node[]): string {
 
 /** Formats each node as `host:port`. */
 export function toServerAddresses(nodes: readonly Node[]): string[] {
-  return nodes.map(({ host, port }) => `${host}:${port}`);
+  return nodes.map(({ host, port }) => joinHostAndPort(host, port));
 }
 
 function isYaml(path: string): boolean {

@@ -1,7 +1,7 @@
 /** Reads the state of a server's replicated tables, and explains their problems. */
 import { HostUnreachable, type MigrationError, type Problem } from "../../engine/errors";
 import { chooseWording } from "../../engine/remedy";
-import { DialFailed } from "../../host/contract";
+import { DialFailed, formatEndpoint } from "../../host/contract";
 import { TlsFailed } from "../../host/http";
 import { matchCanaryTable } from "./canary";
 import { ignoreUnknownIdentifier, query, QueryFailed, quoteSqlString, type ClickHouseServer } from "./query";
@@ -147,10 +147,8 @@ export interface QueryProblem extends HealthProblem {
   readonly mayPass: boolean;
 }
 
-export function explainQueryFailure(
-  error: MigrationError,
-  { port, user }: Pick<ClickHouseServer, "port" | "user">,
-): QueryProblem {
+export function explainQueryFailure(error: MigrationError, server: ClickHouseServer): QueryProblem {
+  const { port, user } = server;
   if (error instanceof QueryFailed) {
     const fix = error.is("UNKNOWN_USER", "WRONG_PASSWORD", "REQUIRED_PASSWORD", "AUTHENTICATION_FAILED")
       ? `Correct query.user, and set its password: ${chooseWording("`pulumi config set --secret clickhousePassword`, or query.password", "query.password")}.`
@@ -174,11 +172,12 @@ export function explainQueryFailure(
   }
   if (error instanceof DialFailed && error.kind === "refused") {
     const fix =
-      "Start ClickHouse, or correct query.port, its port for HTTP. If it is gone for good, run SYSTEM DROP REPLICA with " +
+      "If ClickHouse runs, set the host's address to its listen_host, or correct query.port, its port for HTTP. " +
+      "Otherwise start it. If it is gone for good, run SYSTEM DROP REPLICA with " +
       "its name on another replica, and take its host out of the consumer's hosts.";
     return {
       code: "clickhouse-not-listening",
-      found: `nothing listens on port ${port}`,
+      found: `nothing listens at ${formatEndpoint(server)}, nor on that port of localhost`,
       fix,
       mayPass: true,
     };

@@ -3,7 +3,7 @@
  * headers, never in a URL or on a command line.
  */
 import { MigrationError } from "../../engine/errors";
-import type { Endpoint, Host } from "../../host/contract";
+import { DialFailed, type Dialler, type Endpoint, type Host } from "../../host/contract";
 import { requestText, type TlsOptions } from "../../host/http";
 
 /** A server's HTTP endpoint, and the credentials for querying it. */
@@ -61,7 +61,7 @@ export function quoteSqlString(text: string): string {
 /** Returns the rows of the answer, with each cell as text. The format is TabSeparated, and its escapes are decoded. */
 export async function query(server: ClickHouseServer, sql: string, timeoutMs = 15_000): Promise<string[][]> {
   const { host, user, password, tls } = server;
-  const { status, body } = await requestText(server, "/", {
+  const { status, body } = await requestText({ ...server, host: withLoopbackFallback(host) }, "/", {
     method: "POST",
     headers: {
       "X-ClickHouse-User": user,
@@ -89,6 +89,29 @@ export async function reloadConfig(server: ClickHouseServer): Promise<MigrationE
     if (error instanceof MigrationError) return error;
     throw error;
   }
+}
+
+/**
+ * A server may not listen at its host's address: `listen_host` 0.0.0.0 does not cover IPv6, :: does not cover IPv4, and the
+ * default is localhost. Each of these is reached on a loopback address.
+ */
+function withLoopbackFallback(host: Host): Dialler {
+  return {
+    name: host.name,
+    address: host.address,
+    dial: (port, address) =>
+      host.dial(port, address).catch(async (refusal: unknown) => {
+        if (!(refusal instanceof DialFailed) || refusal.kind !== "refused") throw refusal;
+        for (const loopback of ["127.0.0.1", "::1"]) {
+          try {
+            return await host.dial(port, loopback);
+          } catch (error) {
+            if (!(error instanceof DialFailed)) throw error;
+          }
+        }
+        throw refusal;
+      }),
+  };
 }
 
 function getFirstLine(text: string): string {

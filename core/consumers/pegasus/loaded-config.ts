@@ -6,6 +6,7 @@
  * since the process started: a meta reads the file only on start.
  */
 import type { Host } from "../../host/contract";
+import { joinHostAndPort } from "../../host/host-and-port";
 import { defineScript } from "../../host/script";
 import { findListeners, listProcessConnections } from "../../host/sockets";
 import { isRecoveryEnabled, readZooKeeperSettings } from "./config";
@@ -57,7 +58,7 @@ export async function observeLoadedConfig(
   if (age === "ended") return undefined;
   const file = config && readZooKeeperSettings(config);
   const recover = file && age === "older" ? isRecoveryEnabled(file) : undefined;
-  const peers = connections.map(({ peer }) => `${peer.address}:${peer.port}`);
+  const peers = connections.map(({ peer }) => joinHostAndPort(peer.address, peer.port));
   const { isTo, isFrom } = await classifyHostsList(host, peers.join(","), meta);
   if (isTo || isFrom) return { hostsList: isFrom ? meta.left : meta.servers, isCertain: true, recover };
   return { hostsList: file?.hostsList ?? "unknown", isCertain: recover !== undefined, recover };

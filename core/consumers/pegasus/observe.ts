@@ -7,6 +7,7 @@ import { listHostNames } from "../../arguments/hosts";
 import { ifReachable, MigrationError, type Problem } from "../../engine/errors";
 import type { Route } from "../../engine/route";
 import type { Host } from "../../host/contract";
+import { joinHostAndPort } from "../../host/host-and-port";
 import { defineScript } from "../../host/script";
 import { isAcceptingConnections } from "../../host/sockets";
 import { checkReplaceable } from "../../journal/replaceable";
@@ -201,7 +202,7 @@ async function findDeclaredReplicaServers(
 
 async function listSilentServers(host: Host, servers: readonly ReplicaServer[]): Promise<string[]> {
   const silent = listAliveEndpoints(servers).map(async ({ address, port }) =>
-    (await isAcceptingConnections({ host, address, port }, 3000)) ? [] : [`${address}:${port}`],
+    (await isAcceptingConnections({ host, address, port }, 3000)) ? [] : [joinHostAndPort(address, port)],
   );
   return (await Promise.all(silent)).flat();
 }
@@ -230,8 +231,8 @@ async function observeMeta(runtime: RuntimeContext, consumer: PegasusArgs, name:
       host.query(readHostNames, {}),
     ]);
     const port = config ? readMetaPort(config) : DEFAULT_META_PORT;
-    const names = [name, address, config && readExplicitHostAddress(config), ...hostNames].filter(
-      (hostName) => hostName,
+    const names = [name, address, config && readExplicitHostAddress(config), ...hostNames].flatMap(
+      (hostName) => hostName || [],
     );
     const obstacles = [...fileProblems, ...toolProblems];
     const isComingBack = await hasPendingRestart({ runtime, host, args: { port } });
@@ -242,12 +243,12 @@ async function observeMeta(runtime: RuntimeContext, consumer: PegasusArgs, name:
       obstacles,
       port,
       isComingBack,
-      names: names.map((hostName) => `${hostName}:${port}`),
+      names: names.map((hostName) => joinHostAndPort(hostName, port)),
     };
   } catch (error) {
     if (!(error instanceof MigrationError)) throw error;
     const port = DEFAULT_META_PORT;
-    const names = [name, address].map((hostName) => `${hostName}:${port}`);
+    const names = [name, address].map((hostName) => joinHostAndPort(hostName, port));
     return { name, address, unreachable: error.message, port, names };
   }
 }

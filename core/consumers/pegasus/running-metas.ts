@@ -3,8 +3,8 @@
  * a timeout.
  */
 import { HostUnreachable, ifDeclared, UnknownHost } from "../../engine/errors";
-import { splitHostAndPort } from "../../host/addresses";
 import type { Host } from "../../host/contract";
+import { splitHostAndPort } from "../../host/host-and-port";
 import { isAcceptingConnections } from "../../host/sockets";
 import { observePortFree } from "../../zookeeper/server/stop-server";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";

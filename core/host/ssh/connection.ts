@@ -10,6 +10,7 @@
  */
 import { HostUnreachable } from "../../engine/errors";
 import type { Connection } from "../contract";
+import { joinHostAndPort } from "../host-and-port";
 import { returnToPool, takeFromPool } from "./connection-pool";
 import { dialRecordedHost, dialSsh, type RecordedHost } from "./dial";
 import { SshLink } from "./link";
@@ -90,7 +91,7 @@ export class HostConnection {
     const { name } = this;
     const { host, port = 22 } = this.connection;
     const { recorded } = this.options;
-    const address = `${recorded?.address ?? host}:${port}`;
+    const address = joinHostAndPort(recorded?.address ?? host, port);
     const logIn = (login: Connection, context: DialContext) =>
       recorded === undefined ? dialSsh(login, context) : dialRecordedHost(login, recorded, context);
     const connection = unreachableAddresses.has(address)

@@ -17,6 +17,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { HostUnreachable } from "../../engine/errors";
 import { DialFailed, type DialFailure } from "../contract";
 import { formatMs, type Deadline } from "../deadline";
+import { joinHostAndPort } from "../host-and-port";
 import { ChannelRefused, type SshChannel, type SshTransport, type StartedProgram } from "./transport";
 
 const MAX_CONCURRENT_PROGRAMS = 8;
@@ -103,7 +104,7 @@ export class SshLink {
 
   /** A TCP connection made by the host. Rejects with {@link DialFailed}, or with the reason of {@link lost}. */
   async openForwardedConnection(address: string, port: number, deadline: Deadline): Promise<SshChannel> {
-    const target = `${address}:${port}`;
+    const target = joinHostAndPort(address, port);
     this.lost.throwIfAborted();
     const opening = this.transport.forward(address, port);
     const createTimeoutError = () =>

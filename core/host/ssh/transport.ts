@@ -2,6 +2,7 @@
 import type { Duplex, Readable } from "node:stream";
 import { HostUnreachable } from "../../engine/errors";
 import type { Connection } from "../contract";
+import { joinHostAndPort } from "../host-and-port";
 
 /**
  * A program's standard input and output, or a forwarded connection. It emits `exit` when the exit code arrives, and
@@ -76,5 +77,5 @@ export function createLoginRefusedError(
 }
 
 export function formatAddress(connection: Connection): string {
-  return `${connection.host}:${connection.port ?? 22}`;
+  return joinHostAndPort(connection.host, connection.port ?? 22);
 }

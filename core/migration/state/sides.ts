@@ -5,6 +5,7 @@ import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
 import { launchSchema, sourceTraitsSchema } from "../../engine/read-entry";
 import type { SourceTraits } from "../../engine/step";
+import { joinHostAndPort } from "../../host/host-and-port";
 import { DEFAULT_CLIENT_PORT, getHostAddress, type WrittenExisting } from "../../zookeeper/config/args";
 import { parseMembers } from "../../zookeeper/config/members";
 import { isEnabled, readInitLimitMs, readInteger } from "../../zookeeper/config/setting-values";
@@ -88,7 +89,7 @@ export function listEndpoints({
   hosts,
   clientPort = DEFAULT_CLIENT_PORT,
 }: Pick<WrittenExisting, "hosts" | "clientPort">): string[] {
-  return Object.keys(hosts).map((name) => `${getHostAddress(hosts, name)}:${clientPort}`);
+  return Object.keys(hosts).map((name) => joinHostAndPort(getHostAddress(hosts, name), clientPort));
 }
 
 /** Returns the traits of the latest move, even if that move is unfinished or was undone. */

@@ -11,6 +11,7 @@ import { advise, UP } from "../../engine/remedy";
 import { DialFailed, type Host } from "../../host/contract";
 import type { ProxiedConnection } from "../../host/firewall/forwarding";
 import { findReachedLimits, type ReachedLimit } from "../../host/firewall/forwarding/limits";
+import { joinHostAndPort } from "../../host/host-and-port";
 import { findReachable } from "../../host/reachable";
 import { createFinding, toFinding, type Finding } from "../../zookeeper/observation/verify-serving";
 import { probePort } from "../../zookeeper/protocol/try-port";
@@ -136,7 +137,7 @@ async function verifyDeclaredAddress(
   if (tried.length === 0 && isAnsweredLocally !== false) return [];
   const cause = isAnsweredLocally
     ? `It does from ${name} itself, so check that its firewall admits the clients`
-    : `Check that ${name} may connect to ${destination.address}:${move.to.clientPort}`;
+    : `Check that ${name} may connect to ${joinHostAndPort(destination.address, move.to.clientPort)}`;
   return [
     `${name}: the ${move.to.side} does not answer at ${address} from ${tried.join(", ") || name}. ${cause}.`,
   ];

@@ -17,6 +17,7 @@ import { defineProblem, Refusal, type Problem } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import type { Route } from "../../engine/route";
 import { listSteps, type Plan } from "../../engine/step";
+import { joinHostAndPort } from "../../host/host-and-port";
 import { checkConsumersReadyForOlderData } from "../../migration/preflight/clients/older-data";
 import { listHostFaults } from "../../migration/preflight/hosts/host-faults";
 import { planConsumerHolds, planConsumerRebuilds } from "../../migration/prepare/older-data";
@@ -211,7 +212,9 @@ async function checkUsesEnsemble(
   { args }: Roster,
   { files = [], from, to }: ConsumerMove,
 ): Promise<Problem[]> {
-  const addresses = toEnsemble("target", args).servers.map(({ address }) => `${address}:${to.clientPort}`);
+  const addresses = toEnsemble("target", args).servers.map(({ address }) =>
+    joinHostAndPort(address, to.clientPort),
+  );
   const checks = files.map(async ({ content, ...file }) => {
     const lists = [...((content && ignoreEditError(() => readServerLists(file, content)))?.values() ?? [])];
     const classify = await createServerClassifier(

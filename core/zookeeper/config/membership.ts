@@ -2,6 +2,7 @@
  * The members of an ensemble, as its servers store them: in zoo.cfg and, from 3.5 on, in the znode /zookeeper/config.
  * Clients may watch that znode (Curator does).
  */
+import { joinHostAndPort } from "../../host/host-and-port";
 import { assignServerIds, getHostAddress, type EnsembleArgs } from "./args";
 
 type Members = Pick<EnsembleArgs, "hosts" | "myIds" | "installedIds" | "peerPort" | "electionPort">;
@@ -13,8 +14,7 @@ export function buildServerEntries(args: Members): Record<string, string> {
   return Object.fromEntries(
     ids.map(([name, id]) => {
       const address = getHostAddress(args.hosts, name);
-      const bracketed = address.includes(":") ? `[${address}]` : address;
-      return [`server.${id}`, `${bracketed}:${args.peerPort}:${args.electionPort}`];
+      return [`server.${id}`, `${joinHostAndPort(address, args.peerPort)}:${args.electionPort}`];
     }),
   );
 }

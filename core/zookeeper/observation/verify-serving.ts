@@ -4,6 +4,7 @@ import type { ActiveSide } from "../../engine/operation";
 import { advise, repair, UP_WITH_REFRESH, type Advice, type Remedy } from "../../engine/remedy";
 import { waitFor } from "../../engine/wait";
 import type { Host } from "../../host/contract";
+import { joinHostAndPort } from "../../host/host-and-port";
 import { formatAnswer, hasLeader, isLeaderMode, isProcessUp } from "../protocol/srvr";
 import { formatServers, getQuorumSize, type Ensemble, type ServerStatus } from "../server/ensemble";
 import { observeClientAccess, type ClientAccess } from "./client-access";
@@ -140,7 +141,7 @@ function checkAcceptsWrites(ensemble: Ensemble, servers: readonly ClientAccess[]
 function describeClosedServer(access: ClientAccess): Finding {
   if (access.blockedFrom.length === 0) return describeUnexpectedMode(access, "it should serve");
   const { name, server, blockedFrom } = access;
-  const address = `${server.address}:${server.ensemble.clientPort}`;
+  const address = joinHostAndPort(server.address, server.ensemble.clientPort);
   return {
     level: "warning",
     text: `${name}: ${formatMode(access)}, but closed to clients: no answer at ${address} from ${blockedFrom.join(", ")}`,

@@ -9,6 +9,7 @@ import { ifReachable, UnknownHost } from "../../engine/errors";
 import type { ActiveSide } from "../../engine/operation";
 import type { Observation, ServerLaunch } from "../../engine/step";
 import type { Host, HostsByName } from "../../host/contract";
+import { joinHostAndPort } from "../../host/host-and-port";
 import type { ClientPorts } from "../config/client-ports";
 import { hasReleaseTrait } from "../config/releases";
 import type { Commands } from "../config/supervisor-schema";
@@ -235,7 +236,7 @@ export class Ensemble implements EnsembleTraits, ClientPorts {
       this.#settings.view || this.lost.length === 0
         ? this.servers
         : [...this.servers, ...this.lost].sort((a, b) => compareHostNames(a.name, b.name));
-    return members.map(({ address }) => `${address}:${this.clientPort}`);
+    return members.map(({ address }) => joinHostAndPort(address, this.clientPort));
   }
 
   get connectString(): string {

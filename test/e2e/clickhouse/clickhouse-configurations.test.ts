@@ -6,6 +6,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import type { ClickHouseArgs } from "../../../core/consumers/clickhouse/args";
 import { formatProblem } from "../../../core/engine/errors";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { formatStatusRows, observeStatus } from "../../../core/operations/migration/migration-status";
@@ -98,6 +99,17 @@ test("the preview derives the impact on writers from the settings and the query 
   expect(busy).toMatch(
     /shows since yesterday: quorum inserts \(default\), ON CLUSTER.*, ALTER of replicated tables \(default\), changes of users \(default\)\. Stop them with writers\.pause/,
   );
+});
+
+test("a replica that is declared by its IPv6 address, but listens on 0.0.0.0, is queried all the same", async () => {
+  const address = "fd00::31";
+  await scene.runOnHost(ck1.name, 'ip address add "$1/64" dev eth0 nodad', address);
+  const { hosts } = buildClickHouseMigrationArgs().consumers[0] as ClickHouseArgs;
+  const args = buildClickHouseMigrationArgs({ hosts: { ...hosts, ck1: { ...hosts["ck1"], address } } });
+  const preview = await previewMigrationAsText(args);
+  await scene.runOnHost(ck1.name, 'ip address del "$1/64" dev eth0', address);
+  expect(preview).not.toContain("REFUSED");
+  expect(preview).toContain(ZOOKEEPER_XML);
 });
 
 test("a user who may not reload is refused", async () => {

@@ -11,6 +11,7 @@ import {
   buildConfigXml,
   type FakeServer,
 } from "./fake-server";
+import { DialFailed } from "../../../core/host/contract";
 import type { FakeHost } from "../fake-host";
 
 const FILE = "/etc/clickhouse-server/config.d/zookeeper.xml";
@@ -97,6 +98,26 @@ test.each<[string, Case, string[]]>([
   ],
 ])("accepted: %s", async (_, given, edited) => {
   expect(await runPreview(given)).toMatchObject({ refused: [], edited });
+});
+
+describe("a server that does not listen at its host's address", () => {
+  const listenOnlyAt = (listening: string) => (runtime: FakeRuntime) => {
+    const host = runtime.host("ck1");
+    const dial = host.dial.bind(host);
+    const refusal = new DialFailed("ck1", "refused", { reason: "nobody listens", fix: "Start it." });
+    host.dial = (port, address) => (address === listening ? dial(port, address) : Promise.reject(refusal));
+  };
+
+  test.each(["127.0.0.1", "::1"])("is queried at %s", async (address) => {
+    expect(await runPreview({ prepare: listenOnlyAt(address) })).toMatchObject({ refused: [] });
+  });
+
+  test("is otherwise refused with the address that was dialled", async () => {
+    const { refused } = await runPreview({ prepare: listenOnlyAt("10.9.9.9") });
+    expect(refused).toEqual([
+      expect.stringMatching(/nothing listens at \S+:8123.* set the host's address to its listen_host/),
+    ]);
+  });
 });
 
 const FROM_ENV = '<zookeeper><node><host from_env="ZK"/></node></zookeeper>';

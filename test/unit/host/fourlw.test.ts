@@ -130,7 +130,7 @@ describe("cons", () => {
         lastOperation: "GETD",
         lastZxid: 0x100000007n,
       },
-      { address: "0:0:0:0:0:0:0:1", port: 40000 },
+      { address: "::1", port: 40000 },
       { address: "10.0.0.2", port: 1, sessionId: undefined },
       // The session id is negative, as are those issued by servers before 3.4.6 and by servers whose myid is above 127.
       { address: "10.0.0.3", port: 2, sessionId: -0x5d670ad596ffffn },

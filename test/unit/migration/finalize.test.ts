@@ -13,6 +13,7 @@ import { buildFakeRun } from "../engine/fake-execution";
 import { planFinalize } from "../../../core/migration/plan/finalize";
 import { readExpiryScript } from "../../../core/zookeeper/server/expiry";
 import { markFinalized } from "../../../core/zookeeper/steps/finalize/mark-finalized";
+import { IF_INET6 } from "../sockets";
 import { findMigrationRoute } from "../../../core/migration/state/route";
 
 const PARTIAL = { strategy: { kind: "tree", roots: ["/pegasus"] } };
@@ -85,7 +86,11 @@ test("cleanUpSource is refused where the source has taken writes", async () => {
 
 describe("with forwardClientPort", () => {
   /** @param requestSecondsAgo the time since the client's last request through zk-old2 */
-  function checkFinalizeWithForwardedClient(requestSecondsAgo: number, repointedSecondsAgo?: number) {
+  function checkFinalizeWithForwardedClient(
+    requestSecondsAgo: number,
+    repointedSecondsAgo?: number,
+    address = "192.0.2.7",
+  ) {
     const consumer = { ...CLICKHOUSE, hosts: { ck1: { connection: { host: "192.0.2.7" } } } };
     const args = buildMigrationArgs({ finalized: true, consumers: [consumer] });
     const buildRepointing = (secondsAgo: number) =>
@@ -111,7 +116,7 @@ describe("with forwardClientPort", () => {
     fake.runtime.host("zk-old2").on(listForwardedClientsScript, () =>
       listForwardedClientsScript.parse({
         code: 0,
-        stdout: `address=${requestSecondsAgo} 192.0.2.7\n`,
+        stdout: `address=${requestSecondsAgo} ${address}\n`,
         stderr: "",
       }),
     );
@@ -121,6 +126,12 @@ describe("with forwardClientPort", () => {
   test("a repointed consumer's host delays finalizing only with a request after the repointing", async () => {
     expect(await checkFinalizeWithForwardedClient(30, 10)).toEqual([]);
     expect(await checkFinalizeWithForwardedClient(5, 30)).toHaveLength(1);
+  });
+
+  test("a repointed consumer's host is recognized by its IPv6 address too", async () => {
+    expect(await checkFinalizeWithForwardedClient(30, 10, "fd00::31")).toHaveLength(1);
+    fake.runtime.host("ck1").files.set("/proc/net/if_inet6", IF_INET6);
+    expect(await checkFinalizeWithForwardedClient(30, 10, "fd00::31")).toEqual([]);
   });
 
   test("finalizing is refused while a client still uses an old address", async () => {

@@ -1,12 +1,12 @@
 /** The fake clients, and the routing of their connections through the hosts' firewalls. */
 import { OpCode } from "../../../core/zookeeper/protocol/files/txn-types";
-import { splitHostAndPort } from "../../../core/host/addresses";
 import { RESERVED_ADDRESS } from "../../../core/zookeeper/protocol/srvr";
 import type { Cluster, EnsembleName, Machine, ServerMachine } from "./cluster";
 import { areConnected, isPinned, isServer, isServing, LAYOUTS } from "./cluster";
 import { encodeInt, encodeSetCounterTxn } from "./data-files";
 import { resolveName } from "./names";
 import { commitTxn } from "./zookeeper";
+import { splitHostAndPort } from "../../../core/host/host-and-port";
 
 export const CONSUMER_CONFIG = "/etc/app.properties";
 export const CLIENT_TIMEOUT_MS = 30_000;

@@ -161,6 +161,8 @@ export class ModelHost implements Host {
   }
 
   async readFile(path: string): Promise<Buffer | undefined> {
+    // The model has no IPv6. This file is read in the same round trip as fib_trie.
+    if (path.endsWith("/if_inet6")) return undefined;
     await this.simulateRoundTrip({ lock: "claimed" });
     if (path.endsWith("/fib_trie")) return formatFibTrie(this.machine.address);
     const { claim, disk } = this.machine;

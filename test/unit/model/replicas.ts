@@ -4,13 +4,13 @@
  */
 import type { Duplex } from "node:stream";
 import { DEFAULT_META_PORT } from "../../../core/consumers/pegasus/config";
-import { splitHostAndPort } from "../../../core/host/addresses";
 import { createSqlHttpStream } from "../clickhouse/fake-server";
 import { closeSession, reconnectConsumer, stopConsumer } from "./clients";
 import type { Cluster, Machine, ReplicaMachine } from "./cluster";
 import { getClientAddresses, getMembers } from "./cluster";
 import { Disk } from "./disk";
 import { NotModelled } from "./not-modelled";
+import { splitHostAndPort } from "../../../core/host/host-and-port";
 
 export const REPLICA_PROGRAMS = ["ClickHouse 25.8", "ClickHouse 18.16", "Kafka", "Pegasus"] as const;
 export type ReplicaProgram = (typeof REPLICA_PROGRAMS)[number];

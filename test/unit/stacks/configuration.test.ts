@@ -1,7 +1,7 @@
 /** Tests reading a stack's configuration as Pulumi passes it. OpenSSH's host lookups are faked with a map. */
 import { generateKeyPairSync } from "node:crypto";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir, userInfo } from "node:os";
+import { copyFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import os, { tmpdir, userInfo } from "node:os";
 import { join } from "node:path";
 import { formatProblem } from "../../../core/engine/errors";
 import { readConfiguration } from "../../../core/configuration/configuration";
@@ -60,6 +60,23 @@ test("a host name is enough if OpenSSH knows the other settings", () => {
     privateKeyFile,
     hostKey: KEY,
   });
+});
+
+test.each([
+  ["id_work", "~/.ssh/id_work"],
+  ["id_ed25519_prod", "~/.ssh/id_ed25519_prod"],
+  ["id_ed25519", undefined],
+  ["id_ed25519_sk", undefined],
+])("with the IdentityFile %s, the key file is %s", (name, expected) => {
+  mkdirSync(join(directory, ".ssh"), { recursive: true });
+  copyFileSync(privateKeyFile, join(directory, ".ssh", name));
+  const home = jest.spyOn(os, "homedir").mockReturnValue(directory);
+  try {
+    const connection = resolveConnection({ zk1: { keyFiles: [`~/.ssh/${name}`] } }, { ssh: {} });
+    expect(connection).toEqual({ host: "zk1", hostKey: KEY, privateKeyFile: expected });
+  } finally {
+    home.mockRestore();
+  }
 });
 
 test("a host's argument overrides the stack's ssh, which overrides OpenSSH", () => {

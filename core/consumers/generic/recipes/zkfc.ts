@@ -6,7 +6,8 @@
  * failover.
  */
 import { posix } from "node:path";
-import { readOwnAddresses, resolveNames, splitHostAndPort } from "../../../host/addresses";
+import { readOwnAddresses, resolveNames } from "../../../host/addresses";
+import { splitHostAndPort } from "../../../host/host-and-port";
 import { quoteCommand } from "../../../host/quote";
 import {
   buildCurlCommand,

@@ -4,7 +4,7 @@
  * The status is compared as a whole cell, since a search for `ALIVE` also finds `UNALIVE`. A recovery that is given a
  * dead node ends with ERR_TRY_AGAIN.
  */
-import { splitHostAndPort } from "../../../host/addresses";
+import { splitHostAndPort } from "../../../host/host-and-port";
 import { UnreadableAnswer } from "./answer";
 import { readCount, readOptionalCount, readText } from "./fields";
 import { getSectionPairs, getSectionRows, readSections, type Row } from "./sections";

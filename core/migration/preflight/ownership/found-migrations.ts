@@ -8,6 +8,7 @@ import { findOwningResource, getStackName, reconstructRuns } from "../../../engi
 import type { ActiveSide } from "../../../engine/operation";
 import type { Plan } from "../../../engine/step";
 import type { Hosts } from "../../../host/contract";
+import { joinHostAndPort, splitHostAndPort } from "../../../host/host-and-port";
 import { defineScript } from "../../../host/script";
 import { parseJournals } from "../../../journal/remote-journal";
 import { STATE_DIRECTORY } from "../../../journal/state-directory";
@@ -98,10 +99,10 @@ export function listRecordedEndpoints(migration: FoundMigration, hosts: Hosts): 
   const recorded = Object.values(endpoints ?? {}).flat();
   const aliases = migration.hosts
     .flatMap((name) => (name in hosts ? getHostAddress(hosts, name) : []))
-    .filter((address) => !recorded.some((endpoint) => endpoint.startsWith(`${address}:`)));
+    .filter((address) => !recorded.some((endpoint) => splitHostAndPort(endpoint)[0] === address));
   const listSide = (side: ActiveSide) => [
     ...(endpoints?.[side] ?? []),
-    ...aliases.map((address) => `${address}:${places?.[`${side}.clientPort`]}`),
+    ...aliases.map((address) => joinHostAndPort(address, places?.[`${side}.clientPort`] ?? "")),
   ];
   return { source: listSide("source"), target: listSide("target") };
 }

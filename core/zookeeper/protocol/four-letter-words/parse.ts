@@ -4,6 +4,7 @@
  *
  * Unknown lines are ignored. A missing value is undefined and never 0, so that callers notice it.
  */
+import { normalizeAddress } from "../../../host/host-and-port";
 
 export type Mode = "leader" | "follower" | "observer" | "standalone" | "read-only";
 
@@ -118,7 +119,7 @@ export function parseCons(text: string): Client[] {
     const sid = parseHex(pairs.get("sid"));
     return [
       {
-        address: address.replace(/^.*\//, "").replace(/^\[|\]$/g, ""),
+        address: normalizeAddress(address.replace(/^.*\/|[[\]]/g, "")),
         port: Number(port),
         sessionId: sid && BigInt.asIntN(64, sid),
         timeout: parseCount(pairs.get("to")),

@@ -7,6 +7,7 @@ import { toRecordedAddress } from "../../../host/addresses";
 import { findBridgedPeersScript, hasSystemdScript } from "../../../host/firewall/forwarding";
 import { chooseMark, findMarkSensitiveRule } from "../../../host/firewall/marks";
 import { listRulesScript } from "../../../host/firewall/port-filter";
+import { joinHostAndPort } from "../../../host/host-and-port";
 import { openTemporaryListeners } from "../../../host/listen";
 import { splitFirstWord } from "../../../host/script";
 import { findFreePort } from "../../../host/sockets";
@@ -125,7 +126,7 @@ async function testForwardedPort(
         code: "forwarding-blocked",
         where: name,
         message:
-          `there is no connection to ${forwarding.toAddress}:${toPort}: ${reason}. ` +
+          `there is no connection to ${joinHostAndPort(forwarding.toAddress, toPort)}: ${reason}. ` +
           "With forwardClientPort, a proxy connects there as the user nobody.",
         fix: `Let the firewall of ${forwarding.toAddress} admit ${name} to port ${toPort}, and allow that connection in the outgoing rules of ${name}.`,
       },

@@ -10,6 +10,7 @@ import { z } from "zod";
 import { listHostNames } from "../../../arguments/hosts";
 import { Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
+import { joinHostAndPort } from "../../../host/host-and-port";
 import { defineScript } from "../../../host/script";
 import { findFreePort } from "../../../host/sockets";
 import { getReleaseDirectory, type EnsembleArgs } from "../../config/args";
@@ -81,7 +82,7 @@ export const tryLogin = defineInstallStep({
       user: installed.runAs,
       service: installed.service,
       javaHome: installed.jvm.javaHome,
-      endpoint: `${host.address}:${port}`,
+      endpoint: joinHostAndPort(host.address, port),
       args: flags,
     };
     const { schemes, errors } = await host.query(tryLoginScript, params, {

@@ -20,12 +20,12 @@ import {
   stopForwardingScript,
   tryForwardingScript,
 } from "../../../../core/host/firewall/forwarding";
-import { splitHostAndPort } from "../../../../core/host/addresses";
 import { listRulesScript } from "../../../../core/host/firewall/port-filter";
 import { findMachineByAddress, reconnectConsumer } from "../clients";
 import { areConnected, isServer } from "../cluster";
 import { resolveName } from "../names";
 import { modelHeldScript, modelScript } from "../script-models";
+import { splitHostAndPort } from "../../../../core/host/host-and-port";
 
 const NO_FIREWALL = "neither nft nor iptables is installed";
 
