@@ -18,13 +18,13 @@ export const connectString = ensemble.connectString;
 export const activeSide = orNull(migration?.activeSide);
 /** The preview of `pulumi destroy` calls no provider, but it shows the stack's outputs. */
 export const onDestroy =
-  destroyEffect ?? "STOPS and uninstalls the ensemble, unless a migration to it was finalized";
+  destroyEffect ??
+  "pulumi destroy would STOP and uninstall the ensemble, unless a migration to it was finalized";
 /** The length of each consumer's write pause. The longest is the one that `up` and the report state. */
 export const writePauseSeconds = output(
   Object.fromEntries(Object.entries(repoints).map(([name, repoint]) => [name, repoint.writePauseSeconds])),
 );
-/** The paths of the plan page and the report, on the machines that ran the preview and `up`. */
-export const planPage = orNull(migration?.planPage);
+/** The path of the report, on the machine that ran `up`. */
 export const report = orNull(reportPath);
 
 /** Pulumi warns about undefined outputs, and a page's path is undefined until the page has been written. */

@@ -10,6 +10,7 @@ import { readPackageVersion } from "../core/report/package-version";
 import { formatTime } from "../core/report/page/parts";
 import type { PlanReview } from "../core/report/page/plan-page";
 import { formatPlanReview } from "../core/report/plan-text";
+import { wrapLines } from "../providers/process/wrap";
 import type { BackupCommandOptions } from "./backup";
 import type { InitOptions } from "./init/init";
 import type { StatusFlags } from "./print-status";
@@ -95,9 +96,10 @@ program
   });
 program
   .command("plan")
-  .description("print the plan of the last preview: every step, and every diff")
+  .description("print the plan of the last preview: its summary, its steps and the edits of existing files")
+  .option("--all", "also print the details, each step's undo, the new files and the rollback's steps")
   .option("--reports <directory>", "the directory of plan pages, as in the stack's configuration", "reports")
-  .action(({ reports }: { reports: string }) => {
+  .action(({ reports, all }: { reports: string; all?: boolean }) => {
     const directory = resolveReportsDirectory(reports);
     const newest = findNewestPlan(directory);
     if (newest === undefined) {
@@ -106,7 +108,8 @@ program
       );
     }
     try {
-      console.log(formatPlanReview(JSON.parse(readFileSync(newest, "utf8")) as PlanReview));
+      const review = JSON.parse(readFileSync(newest, "utf8")) as PlanReview;
+      console.log(formatPlanReview(review, { listsAll: all, wrap: wrapToTerminal }));
     } catch {
       program.error(
         `${newest}: found a file that cannot be read as a plan, expected one of a preview. Run pulumi preview again, or name the directory with --reports.`,
@@ -179,6 +182,13 @@ program.parseAsync().catch((error: unknown) => {
   if (error instanceof MigrationError) program.error(error.message);
   throw error;
 });
+
+const MIN_TEXT_COLUMNS = 30;
+
+function wrapToTerminal(text: string, column: number): string {
+  const { columns } = process.stdout;
+  return columns ? wrapLines(text, Math.max(MIN_TEXT_COLUMNS, columns - column)) : text;
+}
 
 function findNewestPlan(directory: string): string | undefined {
   if (!existsSync(directory) || !statSync(directory).isDirectory()) return undefined;

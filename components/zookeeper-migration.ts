@@ -1,6 +1,6 @@
 /** `ZooKeeperMigration` is the whole migration as one component: the new ensemble, the data, and every consumer. */
 import { COMPONENT_TYPE } from "../core/migration/session/component-type";
-import { ON_DESTROY } from "../providers/lifecycle/on-destroy";
+import { ON_DESTROY_FINALIZED } from "../providers/lifecycle/on-destroy";
 import type { Migration } from "./arguments";
 import { ConsumerRepoint } from "./consumer-repoint";
 import type { ConsumerArgument, DeepInput } from "./wiring/inputs";
@@ -60,8 +60,6 @@ export class ZooKeeperMigration extends pulumi.ComponentResource {
   readonly activeSide: ZkDataMigration["activeSide"];
   /** What destroy would do, step by step. */
   readonly rollbackPlan: ZkDataMigration["rollbackPlan"];
-  /** The path of the most recently reviewed plan page, on the machine that ran the preview. */
-  readonly planPage: ZkDataMigration["planPage"];
   /** The path of the HTML report of the last `up`, on the machine that ran the command. */
   readonly report: pulumi.Output<string | undefined>;
   /**
@@ -100,14 +98,13 @@ export class ZooKeeperMigration extends pulumi.ComponentResource {
           .at(-1),
       );
     this.onDestroy = this.migration.onDestroy.apply((effect) =>
-      effect === ON_DESTROY ? `${effect}; then uninstalls it` : effect,
+      effect === ON_DESTROY_FINALIZED ? effect : `${effect}; then it would uninstall the target`,
     );
     this.connectString = this.ensemble.connectString;
     this.activeSide = this.migration.activeSide;
     this.rollbackPlan = this.migration.rollbackPlan;
-    this.planPage = this.migration.planPage;
-    const { onDestroy, connectString, activeSide, rollbackPlan, report, planPage } = this;
-    this.registerOutputs({ onDestroy, connectString, activeSide, rollbackPlan, report, planPage });
+    const { onDestroy, connectString, activeSide, rollbackPlan, report } = this;
+    this.registerOutputs({ onDestroy, connectString, activeSide, rollbackPlan, report });
   }
 
   /**

@@ -17,6 +17,7 @@ import { createEngineLog, getEngineAddress } from "./process/engine-log";
 import { watchForEngineExit } from "./process/engine-watchdog";
 import { logToEngineAndExit, logToTerminalAndExit } from "./process/exit-message";
 import { createErrorDeduplicator, filterEchoedErrors } from "./process/report-once";
+import { ReviewBlock } from "./process/review-block";
 import { StatusLine } from "./process/status-line";
 import { getEngineTerminalColumns, wrapLines } from "./process/wrap";
 import { migrationLifecycle } from "./zk-data-migration";
@@ -33,8 +34,9 @@ const columns = engine === undefined ? undefined : getEngineTerminalColumns();
 const deduplicateError = createErrorDeduplicator();
 const suppressEcho = filterEchoedErrors(console);
 const statusLine = columns === undefined ? undefined : StatusLine.open(columns);
+const reviews = new ReviewBlock();
 const showLine = ({ isPaused, ...line }: ProgressLine) => {
-  log.write(line.passing ? line : { ...line, text: wrapToTerminal(line.text) });
+  log.write(line.passing ? line : reviews.place({ ...line, text: wrapToTerminal(line.text) }));
   if (isPaused !== undefined) statusLine?.update(line.urn, { isPaused });
 };
 setProgressSink(showLine, {
@@ -91,16 +93,23 @@ function withLogFlush(lifecycle: Lifecycle): Lifecycle {
   const { check, diff, create, update, read, delete: remove } = lifecycle;
   return {
     check: withFlushAndFormattedErrors(async (olds: Properties, news: Properties) => {
-      const { inputs, failures } = await check(olds, news);
+      const { inputs, failures } = await review(news, () => check(olds, news));
       const reasons = new Set(failures.map(({ reason }) => formatError(reason, news)));
       return { inputs, failures: [...reasons].map((reason) => ({ property: "", reason })) };
     }),
-    diff: withFlushAndFormattedErrors(diff),
+    diff: withFlushAndFormattedErrors((id: string, olds: Properties, news: Properties) =>
+      review(news, () => diff(id, olds, news)),
+    ),
     create: withFlushAndFormattedErrors(create),
     update: withFlushAndFormattedErrors(update),
     read: withFlushAndFormattedErrors(read),
     delete: withFlushAndFormattedErrors(remove),
   };
+}
+
+/** Without a terminal nothing scrolls away, so the lines stay with their resource. */
+function review<Answer>(properties: Properties, method: () => Promise<Answer>): Promise<Answer> {
+  return columns === undefined ? method() : reviews.collectDuring(getSelfUrn(properties), method);
 }
 
 /** Wraps to five columns less than the terminal's width, because Pulumi indents its diagnostics by four. */

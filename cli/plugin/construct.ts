@@ -33,10 +33,10 @@ export async function construct(
   );
   const { ensemble, migration, report, onDestroy, urn } = component;
   await migration.wiring.finished;
-  const { activeSide, rollbackPlan, planPage } = migration;
+  const { activeSide, rollbackPlan } = migration;
   return {
     urn,
-    state: { connectString: ensemble.connectString, activeSide, rollbackPlan, planPage, report, onDestroy },
+    state: { connectString: ensemble.connectString, activeSide, rollbackPlan, report, onDestroy },
   };
 }
 

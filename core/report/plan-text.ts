@@ -5,13 +5,34 @@ import type { Row } from "./model";
 import { formatTime } from "./page/parts";
 import { INSTALLATION_TITLE, numberChapterRows, type PlanReview } from "./page/plan-page";
 
-export function formatPlanReview(review: PlanReview): string {
+export interface PlanTextOptions {
+  /** Adds the details, each step's undo, the files of the new servers and the rollback's steps. @default false */
+  readonly listsAll?: boolean;
+  /** Breaks a text that begins in the given column into lines. Diffs stay as they are. @default no line is broken */
+  readonly wrap?: (text: string, column: number) => string;
+}
+
+const INDENT = "  ";
+
+export function formatPlanReview(
+  review: PlanReview,
+  { listsAll = false, wrap = (text) => text }: PlanTextOptions = {},
+): string {
+  const formatProse = (title: string, lines: readonly string[]) =>
+    formatSection(
+      title,
+      lines.map((line) => wrap(line, INDENT.length)),
+    );
+  const formatAfter = (head: string, text: string) =>
+    head + wrap(text, INDENT.length + head.length).replaceAll("\n", `\n${" ".repeat(head.length)}`);
   const formatChapter = (title: string, rows: readonly PlanRow[], numbers: readonly number[]) => {
     const width = Math.max(...rows.map(({ hosts }) => hosts.length));
     const lines = rows.map(({ hosts, description, undo, pointOfNoReturn }, index) => {
-      const end = undo === undefined ? "" : `   undo: ${undo}`;
-      const mark = pointOfNoReturn ? "!" : " ";
-      return `${String(numbers[index] ?? "").padStart(4)}${mark} ${hosts.padEnd(width)}  ${description}${end}`;
+      const head = `${String(numbers[index] ?? "").padStart(4)}${pointOfNoReturn ? "!" : " "} ${hosts.padEnd(width)}  `;
+      return formatAfter(
+        head,
+        undo === undefined || !listsAll ? description : `${description}\nundo: ${undo}`,
+      );
     });
     return formatSection(title, lines);
   };
@@ -26,26 +47,33 @@ export function formatPlanReview(review: PlanReview): string {
     ...(pause ? [`writes are paused from step ${pause.from} to step ${pause.to}`] : []),
     ...(review.chapters.length > 0 ? ["! after this step, rolling back means copying the data back"] : []),
   ];
+  const diffs = review.diffs.filter(({ lines }) => listsAll || !isNewFile(lines));
   return [
-    formatSection(
-      review.title,
-      formatFacts([...review.summary, ["Planned", formatTime(review.written)]]).split("\n"),
-    ),
-    formatSection("Refused", formatProblems(review.refused, { listsAll: true })),
-    formatSection("Accepted", review.accepted),
-    formatSection("Details", formatFacts(review.facts).split("\n")),
+    formatProse(wrap(review.title, 0), [
+      formatFacts([...review.summary, ["Planned", formatTime(review.written)]]),
+    ]),
+    formatProse("Refused", formatProblems(review.refused, { listsAll: true })),
+    formatProse("Accepted", review.accepted),
+    listsAll && review.facts.length > 0 ? formatProse("Details", [formatFacts(review.facts)]) : "",
     ...chapters,
-    formatSection("About these steps", notes),
-    ...review.diffs.map(({ where, lines }) => formatSection(where, lines)),
-    formatSection("The rollback", [review.rollbackUntil, ...review.rollback]),
+    formatProse("About these steps", notes),
+    ...diffs.map(({ where, lines }) => formatSection(where, lines)),
+    listsAll ? formatProse("The rollback", [review.rollbackUntil, ...review.rollback]) : wrap(MORE_HINT, 0),
   ]
     .filter((text) => text !== "")
     .join("\n");
 }
 
+const MORE_HINT =
+  "With --all, this also prints the details, each step's undo, the new files and the rollback's steps.";
+
+function isNewFile(diff: readonly string[]): boolean {
+  return diff.some((line) => /^@@ -\d+,0 /.test(line)) && !diff.some((line) => line.startsWith(" "));
+}
+
 /** Returns an empty string if there are no lines. */
 function formatSection(title: string, lines: readonly string[]): string {
-  return lines.length === 0 ? "" : `${title}\n${lines.map((line) => `  ${line}\n`).join("")}`;
+  return lines.length === 0 ? "" : `${title}\n${lines.join("\n").replace(/^/gm, INDENT)}\n`;
 }
 
 /** Formats the rows as two aligned columns, name and value. */

@@ -33,7 +33,6 @@ func main() {
 		ctx.Export("connectString", migration.ConnectString)
 		ctx.Export("activeSide", migration.ActiveSide)
 		ctx.Export("onDestroy", migration.OnDestroy)
-		ctx.Export("planPage", migration.PlanPage)
 		ctx.Export("report", migration.Report)
 		return nil
 	})

@@ -21,5 +21,4 @@ migration = zookeeper.ZooKeeperMigration(
 pulumi.export("connectString", migration.connect_string)
 pulumi.export("activeSide", migration.active_side)
 pulumi.export("onDestroy", migration.on_destroy)
-pulumi.export("planPage", migration.plan_page)
 pulumi.export("report", migration.report)

@@ -32,5 +32,4 @@ outputs:
   connectString: ${zookeeper.connectString}
   activeSide: ${zookeeper.activeSide}
   onDestroy: ${zookeeper.onDestroy}
-  planPage: ${zookeeper.planPage}
   report: ${zookeeper.report}

@@ -10,6 +10,7 @@ import { observeOnce, type Facts } from "../../core/engine/observation";
 import { findEngineProcess } from "../process/engine-process";
 import type { ResourceKind } from "./current-settings";
 import { DeclaredMigrations, DeclaredResources } from "./declared";
+import { omitContributions, unpackContributions } from "./from-migration";
 import {
   extractArguments,
   mapResultProperties,
@@ -47,7 +48,10 @@ export function createCommandContext(): CommandContext {
 }
 
 export function serveLifecycle(kind: ResourceKind, resource: Lifecycle, command: CommandContext): Lifecycle {
-  const { facts, addLogins, pinConnections, applySettings, readEngineCommand } = command;
+  const { facts, pinConnections, readEngineCommand } = command;
+  const complete = (properties: Properties, current: Properties) =>
+    command.addLogins(unpackContributions(properties), current);
+  const completeStored = (stored: Properties) => command.applySettings(kind, unpackContributions(stored));
   const declared = new DeclaredResources();
   const migrations = new DeclaredMigrations();
 
@@ -62,7 +66,7 @@ export function serveLifecycle(kind: ResourceKind, resource: Lifecycle, command:
     async check(olds, written) {
       const news = pinConnections(written);
       const result = await observeOnce(
-        () => checkResource(addLogins(olds, news), addLogins(news, news)),
+        () => checkResource(complete(olds, news), complete(news, news)),
         facts,
       );
       const inputs = restoreArguments(result.inputs, news);
@@ -72,35 +76,35 @@ export function serveLifecycle(kind: ResourceKind, resource: Lifecycle, command:
 
     async diff(id, olds, news) {
       requireSupportedState(olds);
-      const wanted = { ...addLogins(news, news), instance: olds["instance"] };
-      return observeOnce(() => resource.diff(id, addLogins(olds, news), wanted), facts);
+      const wanted = { ...complete(news, news), instance: olds["instance"] };
+      return observeOnce(() => resource.diff(id, complete(olds, news), wanted), facts);
     },
 
     async create(inputs) {
       declared.delete(inputs);
       if (kind === "migration") requireRepointingsIncluded(inputs, readEngineCommand);
       // The outputs keep this token for life (`session/owner.ts`). A random input would invalidate saved plans.
-      const wanted = { ...addLogins(inputs, inputs), instance: randomUUID() };
+      const wanted = { ...complete(inputs, inputs), instance: randomUUID() };
       return restoreOutputs(resource.create(wanted), inputs);
     },
 
     async update(id, olds, news) {
       requireSupportedState(olds);
       if (kind === "migration") requireRepointingsIncluded(news, readEngineCommand);
-      const wanted = { ...addLogins(news, news), instance: olds["instance"] };
-      return restoreOutputs(resource.update(id, addLogins(olds, news), wanted), news);
+      const wanted = { ...complete(news, news), instance: olds["instance"] };
+      return restoreOutputs(resource.update(id, complete(olds, news), wanted), news);
     },
 
     async read(id, stored) {
       requireSupportedState(stored);
-      const { props } = await resource.read(id, await applySettings(kind, stored));
+      const { props } = await resource.read(id, await completeStored(stored));
       return { id, props: restoreArguments(props, stored) };
     },
 
     async delete(id, stored) {
       if (declared.has(stored)) return toCaller(stored).log(STILL_DECLARED_MESSAGE);
       requireSupportedState(stored);
-      await resource.delete(id, await applySettings(kind, stored));
+      await resource.delete(id, await completeStored(stored));
     },
   };
 }
@@ -109,7 +113,7 @@ const STILL_DECLARED_MESSAGE =
   "no host is touched: the program still has this resource, and its replacement takes over";
 
 function restoreArguments(properties: Properties, received: Properties): Properties {
-  return { ...properties, ...extractArguments(received) };
+  return { ...omitContributions(properties, received), ...extractArguments(received) };
 }
 
 function restoreOutputs<Result extends { readonly outs: Properties }>(

@@ -102,7 +102,7 @@ async function runPulumi(stack: PulumiStack, command: "preview" | Move["command"
     );
   }
   if (command === "preview")
-    console.log(/^ *PREVIEW +checks passed[^]*?(?=\n *Next )/m.exec(output)?.[0] ?? output);
+    console.log(/^ *PREVIEW +checks passed[^]*?(?=\n\n)/m.exec(output)?.[0] ?? output);
   else log(/(?<=DONE +)\S.*/.exec(output)?.[0] ?? output);
 }
 

@@ -81,9 +81,14 @@ export class TerminalRun {
     );
   }
 
+  /** Types the keys. */
+  type(keys: string): void {
+    this.child.stdin?.write(keys);
+  }
+
   /** Types ^C. */
   interrupt(): void {
-    this.child.stdin?.write("\x03");
+    this.type("\x03");
   }
 
   end(): void {

@@ -29,7 +29,7 @@ import type { ReviewedChoices } from "../state/route";
 import type { EnsembleReview } from "./ensemble-review";
 import { describeRollback, formatMigrationFacts, formatOnCallRows, listAcceptedRisks } from "./report-facts";
 import { writePage } from "./report-files";
-import type { Review, ReviewBrief } from "./review";
+import type { ClientsBrief, Review, ReviewBrief } from "./review";
 import { buildSummary, findPauseStepRange, splitSummary } from "./summary";
 
 export interface PlanToShow {
@@ -46,6 +46,8 @@ export interface PlanToShow {
   readonly brief?: ReviewBrief;
   /** For a rollback, which has no `brief`. */
   readonly expectedPause?: ExpectedPause;
+  /** For a rollback. */
+  readonly clients?: ClientsBrief;
   readonly problems?: readonly Problem[];
   readonly consumers: readonly ConsumerState[];
   /** The commands that replace `args.verify` in the repointings. */

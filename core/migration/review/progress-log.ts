@@ -4,7 +4,6 @@
  */
 import { appendFileSync, mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { toPortablePath } from "../../host/local-path";
 import { formatPhase, formatTimeOfDay, markPause, type Caller } from "../session/progress";
 import { resolveReportsDirectory } from "./report-files";
 
@@ -13,7 +12,7 @@ import { resolveReportsDirectory } from "./report-files";
  * @param reports the `reports` argument of the migration
  */
 export function addProgressLog(caller: Caller, reports: string): Caller {
-  const path = getProgressLogPath(reports);
+  const path = join(resolveReportsDirectory(reports), "progress.log");
   ignoreWriteErrors(() => mkdirSync(dirname(path), { recursive: true }));
   const appendLine = (text: string) =>
     ignoreWriteErrors(() => appendFileSync(path, `${formatTimeOfDay()}  ${text}\n`, { mode: 0o600 }));
@@ -32,17 +31,6 @@ export function addProgressLog(caller: Caller, reports: string): Caller {
       caller.begin?.(event);
     },
   };
-}
-
-/** Returns the log's path for a shell in the project's directory. */
-export function formatProgressLogPath(reports: string): string {
-  const path = getProgressLogPath(reports);
-  const portable = toPortablePath(path);
-  return portable.startsWith("~") ? path : portable;
-}
-
-function getProgressLogPath(reports: string): string {
-  return join(resolveReportsDirectory(reports), "progress.log");
 }
 
 /** Ignores write errors, because Pulumi shows the lines too and a full disk must not abort a move. */

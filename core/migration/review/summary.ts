@@ -1,6 +1,7 @@
 /**
- * What a reviewer reads first, in the terminal and on the plan's page, in the order in which a reviewer asks: what
- * moves, how long writes pause, who is affected, what is changed, and how to roll back. Pure.
+ * What a reviewer reads first, in the terminal and on the plan's page: what moves, how long writes pause, who is
+ * affected, what is changed, and how to roll back. The page begins with the most important rows, and the terminal ends
+ * with them. Pure.
  */
 import { findLastEdits, type ConsumerState } from "../../consumers/driver";
 import { userCommand } from "../../consumers/steps/command";
@@ -11,7 +12,6 @@ import { numberRows, toPlanRows, type PlanRow } from "../../engine/plan-text";
 import { applySetting } from "../../engine/remedy";
 import type { Route } from "../../engine/route";
 import { listSteps, type Plan, type Stage, type Step } from "../../engine/step";
-import { quoteCommand } from "../../host/quote";
 import type { Report, Row } from "../../report/model";
 import type { PlanReview } from "../../report/page/plan-page";
 import { formatPauses } from "../../report/pauses";
@@ -24,7 +24,7 @@ import { findForwardingSide } from "../state/forwarding";
 import type { History } from "../state/history";
 import type { ReviewedChoices } from "../state/route";
 import { formatExpectedPauses } from "./expected-pause";
-import type { Review, ReviewBrief } from "./review";
+import type { ClientsBrief, Review, ReviewBrief } from "./review";
 import {
   formatRollbackTime,
   formatSlowRollbackRows,
@@ -43,6 +43,8 @@ export interface SummaryInput {
   readonly brief?: ReviewBrief;
   /** For a rollback, which has no `brief`. */
   readonly expectedPause?: ExpectedPause;
+  /** For a rollback. */
+  readonly clients?: ClientsBrief;
   readonly leftToUp?: readonly string[];
 }
 
@@ -58,7 +60,7 @@ export interface Chapter {
 }
 
 export function buildSummary(reviewed: SummaryInput): Row[] {
-  const { args, route, plan, consumers, review, brief } = reviewed;
+  const { args, route, plan, consumers, review, brief, clients = brief } = reviewed;
   const { active } = args;
   const repointings = consumers.map((state) => ({ state, stages: planRepointStages(args, state, route) }));
   const descriptions = consumers.map((state) => ({
@@ -81,7 +83,7 @@ export function buildSummary(reviewed: SummaryInput): Row[] {
     review ? ["Move", review.moves] : [route.to === "source" ? "Roll back" : "Plan", plan.title],
     ["Data", review?.size ?? ""],
     ["WRITES PAUSE", formatExpectedPauses(reviewed, brief?.pause ?? reviewed.expectedPause)],
-    ["Clients", brief ? formatClients(brief) : ""],
+    ["Clients", clients ? formatClients(clients) : ""],
     ...descriptions.map(({ name, impact }): Row => [name, impact.join("; ")]),
     ["Forwarding", route.forwards ? describeForwarding(route.to) : ""],
     ["Rehearsal", brief?.rehearsal ?? ""],
@@ -151,7 +153,7 @@ function formatNotInherited(settings: readonly string[]): string {
   return shown.length > 0 ? `${shown.join(", ")}. To keep one, set it in target.zooCfg or target.jvm` : "";
 }
 
-function formatClients({ consumerHosts, otherClients }: ReviewBrief): string {
+function formatClients({ consumerHosts, otherClients }: ClientsBrief): string {
   const shown = otherClients
     .slice(0, 2)
     .concat(otherClients.length > 2 ? [`${otherClients.length - 2} more on the page`] : []);
@@ -251,25 +253,41 @@ export function splitSummary(
   return { overview, details: rows.filter(([label]) => !OVERVIEW_LABELS.includes(label)) };
 }
 
-const UP_HINT = "pulumi up [--plan=FILE]";
+/**
+ * The rows that end a preview, in their order. Pulumi's outputs and its question leave only the last eight lines on a
+ * terminal of 24, so those have who is affected, the action and its pause.
+ */
+const CLOSING_LABELS = [
+  "Deletes",
+  "Older data",
+  "Accepted loss",
+  "Clients",
+  "Resumes",
+  "Undoes",
+  "Then",
+  "Move",
+  "Roll back",
+  "Plan",
+  "Finalize",
+  "WRITES PAUSE",
+];
 
 /**
  * Returns the rows of the preview in the terminal.
- * @param page the plan page's absolute path. Without a page, the details are shown too
- * @param progressLog the path of the file that `up` appends its progress to
+ * @param page the plan page's path. Without a page, the details are shown too
  */
 export function formatPreviewRows(
   summary: readonly Row[],
+  { consumers }: Pick<MigrationArgs, "consumers">,
   page: string | undefined,
-  progressLog: string,
 ): Row[] {
-  return [
+  const closing = [...consumers.map(({ name }) => name), ...CLOSING_LABELS];
+  const rows: Row[] = [
     ["PREVIEW", "checks passed; no changes were made"],
     ...summary.filter(([label]) => page === undefined || !DETAIL_LABELS.includes(label)),
-    ...(page === undefined ? [] : [["Page", page] as const]),
-    ["Next", `${page === undefined ? "" : "pulumi-zookeeper plan lists the details; then "}${UP_HINT}`],
-    ["Follow", quoteCommand(["tail", "-F", progressLog])],
+    ...(page === undefined ? [] : [["Page", `${page}\nor as text: pulumi-zookeeper plan`] as const]),
   ];
+  return rows.toSorted(([first], [second]) => closing.indexOf(first) - closing.indexOf(second));
 }
 
 /**

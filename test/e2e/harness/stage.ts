@@ -105,9 +105,9 @@ export class Stage {
     };
   }
 
-  /** Returns the full plan of the last preview, as `pulumi-zookeeper plan` prints it. */
+  /** Returns the full plan of the last preview, as `pulumi-zookeeper plan --all` prints it. */
   readPlan(): Promise<string> {
-    return runOrThrow([...CLI, "plan", "--reports", this.pulumi.reports]);
+    return runOrThrow([...CLI, "plan", "--all", "--reports", this.pulumi.reports]);
   }
 
   /** Runs `pulumi-zookeeper` for the lab's stack. */

@@ -73,7 +73,7 @@ test("a preview says what will be done, and changes nothing on any host", async 
   expect(review).toMatch(/under 2 000 znodes/);
   expect(review).toContain(`${BRIDGE_ADDRESS}: is forwarded, and keeps its session`);
   expect(review).not.toMatch(/Inherited|Checked later|step \d/);
-  expect(review).toMatch(/WRITES PAUSE +about [\d.]+ m?s.*, aborted after 3 s/);
+  expect(review).toMatch(/WRITES PAUSE +about [\d.]+ m?s.*, gives up after 3 s/);
 
   const plan = await stage.readPlan();
   expect(plan).toMatch(new RegExp(`\\d  zk-new1 +replicate from ${leader} until caught up`));

@@ -18,6 +18,7 @@ import { readCommandLine, listSessionPids, readProcessStartTime } from "../../la
 import { TerminalRun } from "../../lab/terminal";
 import { pollUntil } from "../../lab/wait";
 import { parseMigration } from "../../unit/inputs";
+import { declineConfirmation } from "../harness/confirmation";
 import { expectSuccess } from "../harness/expect";
 import { createMigrationHold, WAIT_WHILE_HELD, type Hold } from "../harness/hold";
 import { useStage } from "../harness/stage";
@@ -100,9 +101,8 @@ test("the review fits on a screen, and its lines break between words", async () 
     [preview],
     [
       /PREVIEW +checks passed; no changes were made/,
-      /WRITES PAUSE +about \d+ s in ZooKeeper, aborted after \d+ s/,
-      /Follow +tail -F \S+progress\.log/,
-      /Next +pulumi-zookeeper plan lists the details; then pulumi up/,
+      /WRITES PAUSE +about \d+ s in ZooKeeper, gives up after \d+ s/,
+      /Page +\S+\.html or as text: pulumi-zookeeper plan/,
     ],
   );
   const { fullOutput } = preview;
@@ -184,6 +184,15 @@ test("the same command continues, and ends with a status summary", async () => {
   expect(up.fullOutput).not.toMatch(/^ (\d+:\d\d|WRITES PAUSED for) /m);
   const [, shown] = /writes were paused for (?:at most )?([\d.]+) s/.exec(up.fullOutput) ?? [];
   expect((await stage.pulumi.outputs())["writePauseSeconds"]).toEqual({ clickhouse: Number(shown) });
+});
+
+test("the confirmation of finalizing says what it closes, and its diff has only finalized", async () => {
+  configureStack((config) => (config["finalized"] = true));
+  const { text, changes } = await declineConfirmation(stage.pulumi, "up", "finalize");
+  expect(text).toMatch(
+    /Warning +clients that connect only occasionally.*\n +Finalize +closes the rollback for good, and pauses no writes/,
+  );
+  expect(changes).toEqual(["~ finalized: false => true", "~ migration: {", "~ finalized: false => true"]);
 });
 
 test("finalizing can delete the source's data, and destroy then leaves the target serving", async () => {

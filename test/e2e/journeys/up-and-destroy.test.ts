@@ -1,18 +1,35 @@
 /**
  * The real Pulumi CLI migrates an ensemble and ClickHouse under load with the default settings. The CLI is killed while
- * writes are paused, the next `up` resumes, and `destroy` rolls back.
+ * writes are paused, the next `up` resumes, and `destroy` rolls back. On the way, `status` and Pulumi's confirmations must
+ * tell the operator what matters.
  * Each test continues from the state that the previous test left.
  */
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { findForwardingLeftovers } from "../harness/forwarding-leftovers";
 import { BRIDGE_ADDRESS } from "../../lab/layout";
 import { withZooKeeperSession } from "../direct/tree";
+import { STACK_NAME } from "../../lab/stack-config";
+import { pollUntil } from "../../lab/wait";
+import { declineConfirmation } from "../harness/confirmation";
 import { expectSuccess } from "../harness/expect";
 import { createMigrationHold, WAIT_WHILE_HELD } from "../harness/hold";
 import { useStage } from "../harness/stage";
 
 const stage = useStage();
+
+const PAUSE_ROW = /WRITES PAUSE +about [\d.]+ m?s.*, gives up after 3 s/;
+
+test("the confirmation of the migration shows it, its pause and its clients, and status that the source serves", async () => {
+  const { text } = await declineConfirmation(stage.pulumi, "up", "migration");
+  for (const row of [/Clients +ck1, ck2: consumers/, /Move +3\.4\.14 zk-old1 .* zk-new3/, PAUSE_ROW])
+    expect(text).toMatch(row);
+  expect(text).not.toMatch(/ROLL BACK/);
+  expect(await stage.runCli("status")).toMatchObject({
+    code: 0,
+    stdout: expect.stringMatching(/^OK +the source serves\n/),
+  });
+});
 
 test("if up is killed while writes are paused, the next up resumes and loses no acknowledged write", async () => {
   stage.configure(
@@ -26,7 +43,9 @@ test("if up is killed while writes are paused, the next up resumes and loses no 
   const hold = await createMigrationHold(stage.lab, [{ name: "ck1" }]);
 
   const killed = stage.pulumi.start(["up", "--yes", "--skip-preview"]);
-  await hold.waitUntilReached().finally(() => killed.end());
+  await expectRunningBeforeLock(killed.pid)
+    .then(() => hold.waitUntilReached())
+    .finally(() => killed.end());
   await killed.done;
   const progress = readFileSync(join(stage.pulumi.reports, "progress.log"), "utf8");
   expect(progress).toMatch(/zk-old\d has rejoined[^]*WRITES PAUSED/);
@@ -51,6 +70,23 @@ test("a client writes to the target through the old addresses, and status lists 
   });
 });
 
+test("the confirmations of a rollback and of destroy show the rollback, its pause and its clients", async () => {
+  const setActive = async (side: string) =>
+    expectSuccess(await stage.pulumi.run(["config", "set", "active", side]));
+  await setActive("source");
+  const rollback = await withZooKeeperSession(stage.lab.inventory.new, () =>
+    declineConfirmation(stage.pulumi, "up", "rollback"),
+  );
+  await setActive("target");
+  for (const row of [/Clients +ck1, ck2: consumers/, /Roll back +move zk-new1.* to zk-old1/, PAUSE_ROW])
+    expect(rollback.text).toMatch(row);
+
+  const destroy = await declineConfirmation(stage.pulumi, "destroy", "destroy");
+  expect(destroy.text).toMatch(
+    /pulumi destroy would ROLL BACK .* PAUSE WRITES of clickhouse and any other client/,
+  );
+});
+
 test("destroy rolls back live, with everything that was written since, and leaves no forwarding", async () => {
   const destroy = expectSuccess(await stage.pulumi.destroy());
   expect(destroy).toMatch(/replicate from zk-new\d until caught up/);
@@ -60,3 +96,13 @@ test("destroy rolls back live, with everything that was written since, and leave
   await withZooKeeperSession(stage.lab.inventory.old, (client) => client.get("/written-while-forwarded"));
   expect(await findForwardingLeftovers(stage.lab)).toEqual([]);
 });
+
+/** Suspends the CLI as soon as it runs the program, which is seconds before the first lock on a host. */
+async function expectRunningBeforeLock(cliPid: number): Promise<void> {
+  const mark = join(stage.pulumi.reports, `.updating-${STACK_NAME}`);
+  await pollUntil("the program runs", async () => (existsSync(mark) ? undefined : `no ${mark}`));
+  process.kill(cliPid, "SIGSTOP");
+  const { stdout } = await stage.runCli("status");
+  process.kill(cliPid, "SIGCONT");
+  expect(stdout).toMatch(/^RUNNING +the source serves\nRun by .*\nStep +checking the hosts/);
+}

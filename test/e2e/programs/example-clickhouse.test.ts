@@ -88,8 +88,10 @@ test("the README's program passes its preview with the archive that it names", a
 test("the preview passes, says how long a rollback takes, and the target inherits the source's settings", async () => {
   const preview = await example.preview();
   expect(preview).toMatch(/Rollback .*\n +takes about \d+ min/);
-  expect(preview).toMatch(/Follow +tail -F reports\/progress\.log/);
-  expect(await example.shell.runOrThrow("pulumi-zookeeper plan")).toMatch(/Inherited .*maxClientCnxns=1000/s);
+  expect(preview).toMatch(/Page +reports\/plan-\S+\.html/);
+  expect(await example.shell.runOrThrow("pulumi-zookeeper plan --all")).toMatch(
+    /Inherited .*maxClientCnxns=1000/s,
+  );
 });
 
 test("the procedure migrates", async () => {
@@ -116,7 +118,7 @@ test("deleteBeforeReplace that a transform forces does not roll back", async () 
 test("removing the migration from the program warns, and rolls back", async () => {
   example.program = original.slice(0, original.indexOf("const JOBS"));
   const output = await example.succeed("up --yes");
-  expect(output).toMatch(/no longer has the migration .* ROLLS BACK.*DONE +the source is active/s);
+  expect(output).toMatch(/no longer has the migration .* ROLL BACK.*DONE +the source is active/s);
   await expectCheckedOn("old");
 });
 
@@ -126,7 +128,7 @@ test("destroy announces the rollback, asks for the package if that was removed, 
   await expectCheckedOn("new");
   const preview = await example.succeed("destroy --preview-only --diff");
   // The warning is among the migration's inputs, and among the stack's outputs.
-  expect(preview.match(/onDestroy *: "ROLLS BACK/g)?.length).toBeGreaterThanOrEqual(2);
+  expect(preview.match(/onDestroy *: "pulumi destroy would ROLL BACK/g)?.length).toBeGreaterThanOrEqual(2);
 
   await example.shell.runOrThrow("mv node_modules/pulumi-zookeeper removed");
   const refusal = expectRefusal(await example.run(DESTROY));

@@ -2,6 +2,7 @@
  * The three resources in a user's own program. Pulumi's mocks replace its engine, so this shows what is requested, and what
  * is refused before that. test/e2e/programs/example-clickhouse.test.ts forces `deleteBeforeReplace` in the engine.
  */
+import { unpackContributions } from "../../../providers/lifecycle/from-migration";
 import * as pulumi from "@pulumi/pulumi";
 import { ConsumerRepoint, ZkDataMigration, ZooKeeperEnsemble, ZooKeeperMigration } from "../../../components";
 import type { ZkDataMigrationArgs, ZooKeeperEnsembleArgs } from "../../../components";
@@ -64,14 +65,30 @@ test.each([{}, { strategy: "live", active: "source" }, { finalized: true }] as c
 test("the ensemble inherits from its migration's source, and knows the active side", async () => {
   await construct("own", { strategy: "live" }).wiring.finished;
   const needs = { inheritFrom: { hosts: OLD_HOSTS }, startsWithData: true };
-  expect(registered.get("own-ensemble")).toMatchObject({ ...needs, activeSide: "target" });
+  expect(unpackContributions(registered.get("own-ensemble")!)).toMatchObject({
+    ...needs,
+    activeSide: "target",
+  });
   expect(registered.get("own-data")).toMatchObject({ target: needs });
 });
 
 test("the ensemble of a finalized migration takes over the consumers, and forgets the source", async () => {
   await construct("own", { finalized: pulumi.output(true) }).wiring.finished;
-  expect(registered.get("own-ensemble")).toMatchObject({ consumers: { events: EVENTS } });
-  expect(registered.get("own-ensemble")).not.toHaveProperty("inheritFrom");
+  const inputs = unpackContributions(registered.get("own-ensemble")!);
+  expect(inputs).toMatchObject({ consumers: { events: EVENTS }, finalizes: true });
+  expect(inputs).not.toHaveProperty("inheritFrom");
+});
+
+test("of the inputs that Pulumi shows, finalizing changes only finalized", async () => {
+  await Promise.all(
+    [false, true].map((finalized) => construct(`${finalized}`, { finalized }).wiring.finished),
+  );
+  const listShown = (prefix: string) =>
+    JSON.stringify(
+      ["ensemble", "data", "events"].map((part) => registered.get(`${prefix}-${part}`)),
+      (key, value: unknown) => (key.startsWith("__") ? undefined : value),
+    );
+  expect(listShown("true")).toBe(listShown("false").replaceAll('"finalized":false', '"finalized":true'));
 });
 
 test("repointings follow their consumers' after, and a second migration follows them", async () => {

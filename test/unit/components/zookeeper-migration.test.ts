@@ -47,8 +47,8 @@ test("two ClickHouse consumers: each is repointed by its name in the map, and th
 });
 
 test.each([
-  [undefined, /^ROLLS BACK and PAUSES WRITES/],
-  [true, /^touches no host/],
+  [undefined, /^pulumi destroy would ROLL BACK .* PAUSE WRITES .* uninstall the target$/],
+  [true, /^pulumi destroy would touch no host/],
 ])("with finalized: %s, onDestroy says what destroy would do", async (finalized, expected) => {
   const args = { source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), finalized };
   const { onDestroy } = new ZooKeeperMigration(

@@ -51,5 +51,6 @@ test("the preview says how long a rollback takes, and stores the warning for des
   const news = { source: EXISTING_ENSEMBLE, target, reports: fake.folder, reviewing: true };
   const { inputs } = await migrationLifecycle.check({}, news);
   expect(lines.join("\n")).toMatch(/^Rollback .*\n +takes about 2 min$/m);
-  expect(inputs["onDestroy"]).toContain("ROLLS BACK");
+  expect(lines.join("\n")).toMatch(/^Clients .*\nMove .*\nWRITES PAUSE .*gives up after.*(?![^]*^\S)/m);
+  expect(inputs["onDestroy"]).toContain("ROLL BACK");
 });

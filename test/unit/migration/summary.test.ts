@@ -32,7 +32,7 @@ const consumers = {
   stats: { kind: "clickhouse", hosts: buildHostArgs(["ck3"], "10.0.0.33"), restart: "ck restart" },
 };
 
-test("a preview of two consumers fits on a screen", () => {
+test("a preview of two consumers fits on a screen, and ends with the action and its pause", () => {
   const args = parseMigration({
     source: EXISTING_ENSEMBLE,
     target: buildEnsembleInput(),
@@ -44,22 +44,21 @@ test("a preview of two consumers fits on a screen", () => {
   const text = formatFacts(
     formatPreviewRows(
       buildSummary({ args, route: getRequestedRoute(args, "target"), plan, consumers: unobserved }),
-      "/reports/plan.html",
-      "reports/progress.log",
+      args,
+      "reports/plan.html",
     ),
   );
   expect(text).toMatchInlineSnapshot(`
     "PREVIEW       checks passed; no changes were made
-    Plan          move zk-old1, zk-old2, zk-old3 to zk-new1, zk-new2, zk-new3
-    WRITES PAUSE  aborted after 3 s (3 attempts)
-    clickhouse    restarted one replica at a time; a replica answers no query while it restarts
-    stats         restarted one replica at a time; a replica answers no query while it restarts
     Forwarding    the old hosts forward their client port until finalized or a rollback
     Edits         ck1, ck2 the ZooKeeper configuration; ck3 the ZooKeeper configuration
     Rollback      pulumi config set active source && pulumi up
-    Page          /reports/plan.html
-    Next          pulumi-zookeeper plan lists the details; then pulumi up [--plan=FILE]
-    Follow        tail -F reports/progress.log"
+    Page          reports/plan.html
+                  or as text: pulumi-zookeeper plan
+    clickhouse    restarted one replica at a time; a replica answers no query while it restarts
+    stats         restarted one replica at a time; a replica answers no query while it restarts
+    Plan          move zk-old1, zk-old2, zk-old3 to zk-new1, zk-new2, zk-new3
+    WRITES PAUSE  gives up after 3 s (up to 3 attempts)"
   `);
   expect(text.split("\n").length).toBeLessThanOrEqual(12);
 });

@@ -165,7 +165,7 @@ describe("the target's members are fixed until the migration is finalized", () =
         await stack.perform(parseCommand(first));
         const { preview, outcome } = await stack.perform(parseCommand("up finalized=true"));
         expect(preview!.output["data"]).toMatch(
-          /Closes +the rollback, for good.*Missing +zk-new1: not serving/s,
+          /Missing +zk-new1: not serving.*Finalize +closes the rollback for good/s,
         );
         expect([outcome?.error, stack.state]).toEqual(["", "finalized"]);
         await expectSuccess(stack, REPLACE);

@@ -128,7 +128,6 @@ export const SUBSTITUTES: Readonly<Record<string, (loadActual: () => never) => o
   }),
   "core/migration/review/progress-log.ts": () => ({
     addProgressLog: (caller: unknown) => caller,
-    formatProgressLogPath: () => "progress.log",
   }),
   "core/report/page/plan-page.tsx": () => ({ renderPlanPage: () => "" }),
 

@@ -1,11 +1,17 @@
 /** Tests that the plan printed in the terminal has the same content as the HTML plan page. */
+import { formatUnifiedDiff } from "../../../core/editors/edit";
+import { findLineSecrets } from "../../../core/editors/secrets";
 import { formatPlanReview } from "../../../core/report/plan-text";
+import { wrapLines } from "../../../providers/process/wrap";
 import { refusal, review } from "./sample";
 
 const listSectionTitles = (text: string) => text.split("\n").filter((line) => /^\S/.test(line));
 
 test("the summary and its date come first, followed by the steps, the diffs and the rollback", () => {
-  const text = formatPlanReview({ ...review, accepted: ["acceptForeignClients: clients are cut off"] });
+  const text = formatPlanReview(
+    { ...review, accepted: ["acceptForeignClients: clients are cut off"] },
+    { listsAll: true },
+  );
   const [move, repointing] = review.chapters;
   expect(listSectionTitles(text)).toEqual([
     review.title,
@@ -24,7 +30,7 @@ test("the summary and its date come first, followed by the steps, the diffs and 
 
 test("a refused plan shows its problems first and has no step sections", () => {
   const text = formatPlanReview({ ...review, refused: [refusal], chapters: [], diffs: [], pause: undefined });
-  expect(listSectionTitles(text)).toEqual([review.title, "Refused", "Details", "The rollback"]);
+  expect(listSectionTitles(text)).toEqual([review.title, "Refused", expect.stringContaining("--all")]);
   expect(text).toContain(`${refusal.where}: found ${refusal.found}; expected ${refusal.expected}.`);
 });
 
@@ -39,4 +45,26 @@ test("the installation's steps have no numbers, so that the move's are those of 
   expect(formatPlanReview({ ...review, installation: [fetch] })).toMatch(
     /Install the new ensemble\n +zk-new1 {2}fetch\n\n.+\n +1 /,
   );
+});
+
+test("new files are printed only on request", () => {
+  const lines = formatUnifiedDiff(
+    "zk-new1:zoo.cfg",
+    { before: "", after: "tickTime=2000\n" },
+    findLineSecrets,
+  );
+  const installing = { ...review, diffs: [...review.diffs, { where: "zk-new1:zoo.cfg", lines }] };
+  expect(formatPlanReview(installing)).toBe(formatPlanReview(review));
+  expect(formatPlanReview(installing)).toContain(review.diffs[0]!.where);
+  expect(formatPlanReview(installing, { listsAll: true })).toContain("+tickTime=2000");
+});
+
+test("in a terminal, lines break only between words", () => {
+  const prose = { ...review, diffs: [] };
+  const wrapped = formatPlanReview(prose, {
+    listsAll: true,
+    wrap: (text, column) => wrapLines(text, 80 - column),
+  });
+  expect(wrapped.split("\n").filter((line) => line.length > 80)).toEqual([]);
+  expect(wrapped.split(/\s+/)).toEqual(formatPlanReview(prose, { listsAll: true }).split(/\s+/));
 });

@@ -259,7 +259,7 @@ export const review: PlanReview = {
     ["By hand", "- give app1 the new addresses\n- finalize once you no longer need the rollback"],
     ["Warning", "3.7.1 is past its end of life, and has CVE-2024-23944: fixed in 3.8.6 and 3.9.5"],
     ["Move", migrated.plan.title],
-    ["WRITES PAUSE", "about 14 s, aborted after 60 s"],
+    ["WRITES PAUSE", "about 14 s, gives up after 60 s"],
     ["Rollback", "pulumi config set active source && pulumi up; or pulumi destroy"],
   ],
   installation: [],

@@ -96,7 +96,7 @@ test.each([
   setProgressSink(({ text }) => lines.push(text));
   const inputs = buildEnsembleInputsForOperator("alice", { activeSide: after, reviewing: true });
   const { failures } = await ensembleLifecycle.check({ ...STATE, activeSide: before }, inputs);
-  expect([failures, lines.join().includes("ROLLS BACK")]).toEqual([[], warns]);
+  expect([failures, lines.join().includes("ROLL BACK")]).toEqual([[], warns]);
 });
 
 test("a new ensemble leaves its problems to its migration only if the program allows that", async () => {

@@ -6,13 +6,13 @@ const roundTripThroughProtobuf = (properties: Readonly<Record<string, unknown>>)
   Struct.fromJavaScript(properties as Parameters<typeof Struct.fromJavaScript>[0]).toJavaScript();
 
 test("the engine has no value for undefined", () => {
-  expect(() => roundTripThroughProtobuf({ planPage: undefined })).toThrow("Unexpected struct type");
+  expect(() => roundTripThroughProtobuf({ report: undefined })).toThrow("Unexpected struct type");
 });
 
 test("undefined values are omitted from the checked inputs at any depth", () => {
   const { inputs, failures } = acceptInputs(
-    { active: "target", planPage: "old" },
-    { plan: { closes: "the rollback", steps: ["01"], undo: undefined }, planPage: undefined },
+    { active: "target", report: "old" },
+    { plan: { closes: "the rollback", steps: ["01"], undo: undefined }, report: undefined },
   );
   expect(roundTripThroughProtobuf(inputs)).toEqual({
     active: "target",
