@@ -168,7 +168,7 @@ async function applyRepoint(id: string, inputs: Properties, olds: Properties = {
       writePauseSeconds,
       drift: [],
       report: report && toPortablePath(report),
-      rollbackPlan: "the migration's rollback fences the consumer, restores its configuration and resumes it",
+      rollbackPlan: "the migration's rollback pauses the consumer, restores its configuration and resumes it",
     });
   } catch (error) {
     // The consumer may be partly changed, so record the resource as incomplete, which lets destroy undo the changes.

@@ -124,7 +124,7 @@ function describeUnfinishedPause(
   if (isCommitting || !arm.isIn(move.plan))
     return { headline: `WRITES ARE PAUSED: everything that uses ZooKeeper cannot write, ${cause}`, to };
   const headline =
-    `WRITES MAY BE PAUSED, ${cause}. Frozen servers thaw by themselves, unless they were already pinned: ` +
+    `WRITES MAY BE PAUSED, ${cause}. Frozen servers thaw by themselves, unless the cutover was about to commit: ` +
     "pulumi-zookeeper recover resumes writes in either case";
   return { headline, to, isUncertain: true };
 }

@@ -101,7 +101,7 @@ export const PHASE_DESCRIPTIONS: Readonly<Record<PhaseEvent["phase"], string>> =
   prepare: "prepare (writes continue)",
   seed: "copy the data as one snapshot (writes continue)",
   replicate: "replicate transactions (writes continue)",
-  fence: "fence",
+  fence: "stop the writes",
   copy: "copy the last transactions",
   cutover: "cut over",
   start: "start and verify the servers",

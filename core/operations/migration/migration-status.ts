@@ -331,7 +331,7 @@ export async function observeWritePause(context: MigrationContext): Promise<Find
   const pause = findWritePauseInJournal(history, declared, args.abandonedConsumers);
   if (!pause || (pause.isUncertain && !(await isQuorumPinned(context)))) return undefined;
   const headline = pause.isUncertain
-    ? `WRITES ARE PAUSED: an unfinished cutover has pinned the ${history.active}`
+    ? `WRITES ARE PAUSED: an unfinished cutover has frozen the ${history.active}`
     : pause.headline;
   const undeclared = listFencedConsumers(history, args.abandonedConsumers).find(
     (name) => !declared.includes(name),

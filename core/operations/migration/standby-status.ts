@@ -61,7 +61,7 @@ export function formatStandbyRow({ to, isRunning, isReady, lagTransactions }: St
   const lag = `${lagTransactions ?? "an unknown number of"} transaction${lagTransactions === 1 ? "" : "s"} behind`;
   return [
     "Standby",
-    `${isRunning ? "running" : "not running"}; the ${to} is ${isReady ? lag : "not seeded yet"}`,
+    `${isRunning ? "running" : "not running"}; the ${to} is ${isReady ? lag : "waiting for its copy of the data"}`,
   ];
 }
 
@@ -82,7 +82,7 @@ interface Lag extends Pick<StandbyStatus, "lagTransactions" | "hasDiverged"> {
 async function observeLag({ runtime }: MigrationContext, run: OperationRun<Move>): Promise<Lag> {
   const { to } = run.plan.operation;
   const seedZxid = seed.findResult(run)?.lastZxid;
-  if (seedZxid === undefined) return { failure: `the ${to} is being seeded again` };
+  if (seedZxid === undefined) return { failure: `the ${to} is getting a new copy of the data` };
   try {
     const move = { from: runtime.ensemble(getOppositeSide(to)), to: runtime.ensemble(to) };
     return { lagTransactions: await measureLag(move, BigInt(seedZxid)) };

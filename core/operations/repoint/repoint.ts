@@ -214,7 +214,7 @@ class StaysFenced extends RepointFailed {
     const isOpen = !requiresDecision(cause);
     const lost = isOpen && to === "target" ? "; nothing is lost" : "";
     super("consumer-stays-fenced", {
-      facts: `${cause.message}\n${consumer} stays fenced${lost}.`,
+      facts: `${cause.message}\n${consumer} stays paused${lost}.`,
       advice: isOpen ? advise`${first}${RECOVERY_ADVICE[to]}` : undefined,
       cause,
     });

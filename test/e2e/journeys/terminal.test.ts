@@ -128,7 +128,7 @@ test("^C in the pause reports that writes are paused, and how to continue", asyn
   );
   expect(status).not.toMatch(/pulumi up|recover|half done/);
   expect(readFileSync(join(stage.pulumi.reports, "progress.log"), "utf8")).toMatch(
-    /WRITES PAUSED {2}source → target {2}fence: ck1.*zk-old1/,
+    /WRITES PAUSED {2}source → target {2}stop the writes: ck1.*zk-old1/,
   );
   up.interrupt();
   await up.waitForScreen(/press \^C again/);

@@ -163,7 +163,7 @@ test("a repointing accepts the loss that its token names, but the automatic roll
 test("a step that needs a decision is the only one to give advice", async () => {
   failing = { target: new DecisionRequiredError("fake-failure", "Only rolling back keeps it.") };
   expect(await simulatePulumiUp("target")).toMatch(
-    /keeps it. \[fake-failure\]\ntoy stays fenced. \[consumer-stays-fenced\]\nWRITES ARE PAUSED: [^\n]*$/,
+    /keeps it. \[fake-failure\]\ntoy stays paused. \[consumer-stays-fenced\]\nWRITES ARE PAUSED: [^\n]*$/,
   );
   await clearFailuresAndExpectUpToSucceed("source");
 });
@@ -199,7 +199,7 @@ describe.each(SIDES)("up with active: %s", (side) => {
     failing = { source: BROKEN };
     await simulatePulumiUp("source");
     failing = { pause: BROKEN };
-    expect(await simulatePulumiUp("target")).toContain("toy fenced by a rollback that did not end");
+    expect(await simulatePulumiUp("target")).toContain("toy paused by a rollback that did not end");
     await clearFailuresAndExpectUpToSucceed(side);
   });
 
@@ -207,7 +207,7 @@ describe.each(SIDES)("up with active: %s", (side) => {
     failing = { target: BROKEN };
     await simulatePulumiUp("target");
     failing = { pause: createRefusal() };
-    expect(await simulatePulumiUp("source")).toContain("Still fenced since the move forward: toy");
+    expect(await simulatePulumiUp("source")).toContain("Still paused since the move forward: toy");
     await clearFailuresAndExpectUpToSucceed(side);
   });
 

@@ -75,7 +75,7 @@ test("every line begins with the pause, from the first stage that blocks writes 
   expect(lines).toEqual([
     "start and verify the servers",
     "prepare the cutover (writes continue)",
-    "WRITES PAUSED  fence",
+    "WRITES PAUSED  stop the writes",
     "WRITES PAUSED  start and verify the servers",
     "WRITES PAUSED  cut over: zk1",
     "WRITES PAUSED  zk1  pin",

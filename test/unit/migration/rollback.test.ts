@@ -33,7 +33,7 @@ test.each(["serving", "stopped"] as const)(
     await planRollbackWithArgs(SNAPSHOT);
     fake.writtenSince = ["create /others"];
     await expect(planRollbackWithArgs(SNAPSHOT)).rejects.toThrow(
-      "create /others in the source's logs since the fence",
+      "create /others in the source's logs since the cutover",
     );
     const accepted = { ...SNAPSHOT, acceptLoss: await readRefusedTokens(planRollbackWithArgs(SNAPSHOT)) };
     await planRollbackWithArgs(accepted);

@@ -429,7 +429,9 @@ describe("after the operator's process has died", () => {
     const cluster = await killBeforeEntry(LIVE, '"intent","step":"commit"');
     const status = await runStatus(cluster, { ...LIVE, active: "target" });
     expect(status.level).toBe("critical");
-    expect(status.findings.map(({ text }) => text)).toContainEqual(expect.stringMatching(/^zk-old1: pinned/));
+    expect(status.findings.map(({ text }) => text)).toContainEqual(
+      expect.stringMatching(/^zk-old1: frozen by an interrupted/),
+    );
     createPowerOffFault("zk-old1", "zk-old2").begin(cluster, "source");
     endAllFaults(cluster);
     getMembers(cluster, "source").forEach(startServer);

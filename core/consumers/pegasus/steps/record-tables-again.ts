@@ -46,7 +46,7 @@ export const recordTablesAgain = definePegasusStep({
     /** Includes dropped tables. Absent if the first record is still current. */
     tables: z.array(tableLayoutSchema).optional(),
   }),
-  describe: () => ({ action: "record the tables again, if a meta has run since the fence" }),
+  describe: () => ({ action: "record the tables again, if a meta has run since the metas were stopped" }),
   async observe(context) {
     if (context.applied) return { done: true, found: "recorded" };
     return hasMetaRunSinceFence(context)

@@ -148,7 +148,7 @@ export async function checkAbandonedSide(
       message:
         "the old ensemble is serving " +
         `again${writes?.state === "known" ? `, and there are ${formatStrayWrites(writes, "source")}` : ""}. ` +
-        (history.standby ? CLOSED_REPLICA : "It should have stayed stopped since the fence."),
+        (history.standby ? CLOSED_REPLICA : "It should have stayed stopped since the cutover."),
       fix: `${stopIt} ${written}`,
       remedies,
     },

@@ -167,6 +167,6 @@ export function toDisableRemedy(servers: readonly Server[]): Remedy {
 /** @param writes must be in the state `known` or `unknown` */
 export function formatStrayWrites(writes: Writes, side: ActiveSide): string {
   return writes.state === "known"
-    ? `${formatWriteList(writes.value)} in the ${side}'s logs since the fence: clients have written there`
-    : `too few readable logs to tell whether clients have written on the ${side} since the fence`;
+    ? `${formatWriteList(writes.value)} in the ${side}'s logs since the cutover: clients have written there`
+    : `too few readable logs to tell whether clients have written on the ${side} since the cutover`;
 }
