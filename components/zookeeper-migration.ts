@@ -1,6 +1,6 @@
 /** `ZooKeeperMigration` is the whole migration as one component: the new ensemble, the data, and every consumer. */
 import { COMPONENT_TYPE } from "../core/migration/session/component-type";
-import { ON_DESTROY_FINALIZED } from "../providers/lifecycle/on-destroy";
+import { describeDestroy, ON_DESTROY_FINALIZED } from "../providers/lifecycle/on-destroy";
 import type { Migration } from "./arguments";
 import { ConsumerRepoint } from "./consumer-repoint";
 import type { ConsumerArgument, DeepInput } from "./wiring/inputs";
@@ -98,7 +98,7 @@ export class ZooKeeperMigration extends pulumi.ComponentResource {
           .at(-1),
       );
     this.onDestroy = this.migration.onDestroy.apply((effect) =>
-      effect === ON_DESTROY_FINALIZED ? effect : `${effect}; then it would uninstall the target`,
+      effect === ON_DESTROY_FINALIZED ? effect : describeDestroy(Object.keys(consumers), true),
     );
     this.connectString = this.ensemble.connectString;
     this.activeSide = this.migration.activeSide;

@@ -5,8 +5,13 @@
 export const ROLLS_BACK = "would ROLL BACK if the target is active, and PAUSE WRITES";
 export const ON_DESTROY_FINALIZED = "pulumi destroy would touch no host: it is finalized";
 
-/** @param consumers their names */
-export function describeDestroy(consumers: readonly string[]): string {
-  const affected = consumers.length > 0 ? `${consumers.join(", ")} and any other client` : "its clients";
-  return `pulumi destroy ${ROLLS_BACK} of ${affected}, as the migration did`;
+/**
+ * Pulumi cuts an output off after 150 characters, so the consumers come last.
+ * @param consumers their names
+ * @param uninstalls whether the target is deleted with the migration
+ */
+export function describeDestroy(consumers: readonly string[], uninstalls = false): string {
+  const affected = consumers.length > 0 ? `${consumers.join(", ")} and any other client` : "all clients";
+  const rollback = `pulumi destroy would ROLL BACK if the target is active${uninstalls ? ", and uninstall it" : ""}`;
+  return `${rollback}. Rolling back PAUSES WRITES of ${affected}`;
 }

@@ -23,8 +23,7 @@ export function computeSnapshotLeaseSeconds(
 
 /** Returns the summary's words about the limit, or nothing for a move that freezes no server. */
 export function describePauseLimit({ maxPauseSeconds }: MigrationArgs, plan: Plan): string[] {
-  if (cutover.isIn(plan))
-    return [`gives up after ${maxPauseSeconds} s (up to ${MAX_CUTOVER_ATTEMPTS} attempts)`];
+  if (cutover.isIn(plan)) return [`gives up after ${maxPauseSeconds} s (${MAX_CUTOVER_ATTEMPTS} attempts)`];
   const leaseSeconds = freeze.findParams(plan)?.leaseSeconds;
   return leaseSeconds === undefined ? [] : [`gives up after ${leaseSeconds} s`];
 }

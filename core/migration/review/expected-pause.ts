@@ -20,7 +20,7 @@ interface PlannedMove {
  * Returns one line for ZooKeeper, with the time limit, which applies only to it, and one for each consumer that waits
  * longer:
  * ```
- * about 200 ms in ZooKeeper, gives up after 3 s (up to 3 attempts)
+ * about 200 ms in ZooKeeper, gives up after 3 s (3 attempts)
  * 0.1 to 8 s in clickhouse, and again as each replica is repointed
  * in app, kafka until repointed
  * ```

@@ -74,16 +74,14 @@ test("the confirmations of a rollback and of destroy show the rollback, its paus
   const setActive = async (side: string) =>
     expectSuccess(await stage.pulumi.run(["config", "set", "active", side]));
   await setActive("source");
-  const rollback = await withZooKeeperSession(stage.lab.inventory.new, () =>
-    declineConfirmation(stage.pulumi, "up", "rollback"),
-  );
+  const rollback = await declineConfirmation(stage.pulumi, "up", "rollback");
   await setActive("target");
   for (const row of [/Clients +ck1, ck2: consumers/, /Roll back +move zk-new1.* to zk-old1/, PAUSE_ROW])
     expect(rollback.text).toMatch(row);
 
   const destroy = await declineConfirmation(stage.pulumi, "destroy", "destroy");
   expect(destroy.text).toMatch(
-    /pulumi destroy would ROLL BACK .* PAUSE WRITES of clickhouse and any other client/,
+    /pulumi destroy would ROLL BACK .* PAUSES WRITES of clickhouse and any other client"/,
   );
 });
 

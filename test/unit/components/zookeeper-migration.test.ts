@@ -47,7 +47,7 @@ test("two ClickHouse consumers: each is repointed by its name in the map, and th
 });
 
 test.each([
-  [undefined, /^pulumi destroy would ROLL BACK .* PAUSE WRITES .* uninstall the target$/],
+  [undefined, /^pulumi destroy would ROLL BACK .* uninstall it.* PAUSES WRITES/],
   [true, /^pulumi destroy would touch no host/],
 ])("with finalized: %s, onDestroy says what destroy would do", async (finalized, expected) => {
   const args = { source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), finalized };

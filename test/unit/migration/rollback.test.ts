@@ -6,6 +6,8 @@ import { toStepArguments } from "../../../core/migration/state/args";
 import { isTargetUnused } from "../../../core/migration/state/unused";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { planRollback } from "../../../core/migration/prepare/rollback";
+import { reviewRollbackClients } from "../../../core/migration/review/review";
+import { buildSummary } from "../../../core/migration/review/summary";
 import { readRefusedTokens } from "../../loss-tokens";
 
 const SNAPSHOT = { strategy: "snapshot" };
@@ -41,6 +43,23 @@ test.each(["serving", "stopped"] as const)(
     await expect(planRollbackWithArgs(accepted)).rejects.toThrow("[writes-would-be-replaced]");
   },
 );
+
+test("the review of a rollback names a client that uses the new addresses", async () => {
+  setServerState(OLD, "stopped");
+  setServerState(NEW, "serving", { client: true });
+  const args = buildMigrationArgs({ ...SNAPSHOT, active: "source", acceptForeignClients: true });
+  const { clients, ...planned } = await planRollback({
+    runtime: fake.runtime,
+    args,
+    history: buildHistoryAfterMove(args),
+  });
+  const summary = buildSummary({
+    ...planned,
+    args,
+    clients: reviewRollbackClients(clients!, args, planned.route),
+  });
+  expect(summary).toContainEqual(["Clients", "10.0.0.99: NOT a consumer: will be cut off, as accepted"]);
+});
 
 test("accepting other clients of the target does not stop a restarted source that has clients", async () => {
   setServerState(OLD, "serving", { client: true });

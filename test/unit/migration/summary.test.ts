@@ -58,7 +58,7 @@ test("a preview of two consumers fits on a screen, and ends with the action and 
     clickhouse    restarted one replica at a time; a replica answers no query while it restarts
     stats         restarted one replica at a time; a replica answers no query while it restarts
     Plan          move zk-old1, zk-old2, zk-old3 to zk-new1, zk-new2, zk-new3
-    WRITES PAUSE  gives up after 3 s (up to 3 attempts)"
+    WRITES PAUSE  gives up after 3 s (3 attempts)"
   `);
   expect(text.split("\n").length).toBeLessThanOrEqual(12);
 });
