@@ -281,7 +281,7 @@ export function formatPreviewRows(
   { consumers }: Pick<MigrationArgs, "consumers">,
   page: string | undefined,
 ): Row[] {
-  const closing = [...consumers.map(({ name }) => name), ...CLOSING_LABELS];
+  const closing = ["Warning", ...consumers.map(({ name }) => name), ...CLOSING_LABELS];
   const rows: Row[] = [
     ["PREVIEW", "checks passed; no changes were made"],
     ...summary.filter(([label]) => page === undefined || !DETAIL_LABELS.includes(label)),

@@ -38,7 +38,10 @@ export async function declineConfirmation(
     run.type("\r");
     await run.done;
     const changes = details.split("\n").filter((line) => /^ +[-+~] (?!pulumi|zookeeper:)/.test(line));
-    return { text: text.replace(/ *\n {8,}(?![-+~ ])/g, " "), changes: changes.map((line) => line.trim()) };
+    return {
+      text: text.replace(/ +$/gm, "").replace(/\n {8,}(?![-+~ ])/g, " "),
+      changes: changes.map((line) => line.trim()),
+    };
   } finally {
     run.end();
   }

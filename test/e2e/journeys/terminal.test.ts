@@ -102,7 +102,7 @@ test("the review fits on a screen, and its lines break between words", async () 
     [
       /PREVIEW +checks passed; no changes were made/,
       /WRITES PAUSE +about \d+ s in ZooKeeper, gives up after \d+ s/,
-      /Page +\S+\.html or as text: pulumi-zookeeper plan/,
+      /Page +\S+\.html +or as text: pulumi-zookeeper plan/,
     ],
   );
   const { fullOutput } = preview;
