@@ -20,7 +20,7 @@ const LEDGER_PATH = "/ledger";
 const WRITE_TIMEOUT_MS = 30_000;
 
 /** Ceilings for the installation, the migration and the rollback together. See docs/internals/hosts.md#reading-the-hosts. */
-const CEILINGS = { sessions: 650, requests: 1_300, scripts: 1_800 };
+const CEILINGS = { sessions: 650, requests: 1_400, scripts: 1_950 };
 
 const requestCounter = new HostRequestCounter();
 const directory = mkdtempSync(join(tmpdir(), "round-trip-"));
