@@ -40,7 +40,7 @@ export async function declineConfirmation(
     const changes = details.split("\n").filter((line) => /^ +[-+~] (?!pulumi|zookeeper:)/.test(line));
     return {
       text: text.replace(/ +$/gm, "").replace(/\n {8,}(?![-+~ ])/g, " "),
-      changes: changes.map((line) => line.trim()),
+      changes: changes.map((line) => line.trim().replace(/ +:/, ":")),
     };
   } finally {
     run.end();
