@@ -199,7 +199,9 @@ function notServersError(key: string, line: number): EditError {
 function unquotedUrlError(key: string): EditError {
   return new EditError("setting-needs-quotes", {
     message: `the URL in ${key} needs a ; or an & for several servers, at which a shell would end the command.`,
-    fix: "Put the value in quotes. If no shell reads this file, set its format to properties in the consumer's files.",
+    fix:
+      "Put the value in quotes, unless it is part of a longer value in quotes. If no shell reads this file, set its format to properties in the consumer's files. " +
+      "Otherwise leave this client undeclared and let it be forwarded.",
   });
 }
 

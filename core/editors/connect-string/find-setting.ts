@@ -95,19 +95,25 @@ function findXmlSetting(text: string, keyAndAttribute: string): Setting[] {
   return elements.map((element) => ({
     value: listChildren(element).length === 0 ? readElementText(text, element) : undefined,
     ...trimRange(text, { start: element.contentStart, end: element.contentEnd }),
-    whole: { start: element.start, end: element.end },
+    // The element's other attributes are other settings.
+    whole: element.attributes.some(({ name }) => name !== "name")
+      ? { start: element.contentStart, end: element.contentEnd }
+      : { start: element.start, end: element.end },
   }));
 }
 
 /** `key` is the path from the top, joined by dots. A key may have dots of its own, as in Spring and Flink. */
 function findYamlSetting(text: string, key: string): Setting[] {
   const lineCounter = new LineCounter();
-  return parseAllDocuments(text, { lineCounter, prettyErrors: false }).flatMap((document, index) => {
-    const [error] = document.errors;
-    // Report only the error's code, because the library's message may quote a secret from the file.
-    if (error) throw malformedYamlError(lineCounter.linePos(error.pos[0]).line, error.code);
-    return findInYamlDocument(text, document, key).map((setting) => ({ ...setting, document: index + 1 }));
-  });
+  // Patroni's and Storm's parsers accept a key that occurs twice.
+  return parseAllDocuments(text, { lineCounter, prettyErrors: false, uniqueKeys: false }).flatMap(
+    (document, index) => {
+      const [error] = document.errors;
+      // Report only the error's code, because the library's message may quote a secret from the file.
+      if (error) throw malformedYamlError(lineCounter.linePos(error.pos[0]).line, error.code);
+      return findInYamlDocument(text, document, key).map((setting) => ({ ...setting, document: index + 1 }));
+    },
+  );
 }
 
 function findInYamlDocument(text: string, document: Document, key: string): Setting[] {
@@ -122,7 +128,7 @@ function findInYamlDocument(text: string, document: Document, key: string): Sett
       const isInFlow = above.some((node) => isCollection(node) && node.flow);
       const list = toYamlList(text, value);
       found.push({
-        value: isScalar(value) ? String(value.value) : undefined,
+        value: isScalar(value) && value.value !== null ? value.source : undefined,
         start: start + quote,
         end: end - quote,
         whole: {

@@ -9,7 +9,7 @@
  * zookeeper://a:2181?backup=b:2181,c:2181      Dubbo (`URL.getBackupAddress`)
  * ```
  *
- * The patterns also match the escapes `\:`, `\=` and `&amp;`, so they apply both to a value and to its text in a file.
+ * The patterns also match the escapes `\:`, `\=`, `\&` and `&amp;`, so they apply both to a value and to its text in a file.
  */
 import { replaceRange, type Edit } from "../edit";
 import type { TextRange } from "../xml/tree";
@@ -41,6 +41,8 @@ export function readServerString(value: string): string[] | undefined {
   const rest = value.slice(servers.end);
   // Dubbo separates several registries with `|` or `;`, and they may be different ensembles.
   if (rest.startsWith("//") || (isDubbo && /[|;]/.test(rest))) return undefined;
+  // The start of a login such as `user:12/34@` would be taken for a server, and its end for a chroot.
+  if (scheme !== "" && /^[^=]*@/.test(rest)) return undefined;
   const all = [
     ...value.slice(servers.start, servers.end).split(scheme === "" || isDubbo ? "," : /[,;]/),
     ...(backup ? value.slice(backup.valueStart, backup.end).split(",") : []),
@@ -87,7 +89,7 @@ function splitServerString(text: string): ServerString {
   const servers = { start: prefix.length, end: prefix.length + list.length };
   // Dubbo takes the scheme from a separate setting if the address has none.
   const isDubbo = scheme.startsWith("zookeeper") || (scheme === "" && text[servers.end] === "?");
-  const found = isDubbo ? /([?&](?:amp;)?backup\\?=)[^&]*/.exec(text) : null;
+  const found = isDubbo ? /((?:\?|\\?&(?:amp;)?)backup\\?=)[^&]*/.exec(text) : null;
   if (!found) return { scheme, servers, isDubbo };
   const { index: start, 0: parameter, 1: name = "" } = found;
   const backup = { start, valueStart: start + name.length, end: start + parameter.length };

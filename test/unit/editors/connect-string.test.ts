@@ -29,6 +29,7 @@ const FILES: readonly (readonly [Format, string, string])[] = [
   ["xml", "zkHost", '<solr><str name="host">h</str><str name="zkHost">@/solr</str></solr>'],
   ["yaml", "spring.zookeeper.connect", "connect: x\nspring:\n  zookeeper:\n    connect: @/app # note\n"],
   ["yaml", "high-availability.zookeeper.quorum", 'high-availability.zookeeper.quorum: "@"\n'],
+  ["yaml", "zk", "\ufeffport: 1\r\nport: 2\r\nzk: @\r\n"],
   ["yaml", "a.b.c", "a: { b.c: '@/x', d: 1 }\n"],
   ["yaml", "spring.zk", "server.port: 8080\n---\nspring.zk: @\n---\n"],
   ["properties", "metadataStoreUrl", "metadataStoreUrl=zk:@/pulsar\n"],
@@ -97,6 +98,11 @@ test.each([
   expect(edit(before, { format: "yaml", key: "zk" }, servers)).toBe(after);
 });
 
+test("a shell's escaped & is removed with its backslash, which would otherwise continue the line", () => {
+  const text = "ZK=zookeeper://a:1?t=3\\&backup=b:1\nexport ZK\n";
+  expect(edit(text, { format: "env", key: "ZK" }, ["x:2"])).toBe("ZK=zookeeper://x:2?t=3\nexport ZK\n");
+});
+
 test("Storm's servers have the default port, until the file has the setting for another", () => {
   const place = { format: "yaml", key: "storm.zookeeper.servers" } as const;
   const text = "storm.zookeeper.servers: [a]\n";
@@ -117,7 +123,7 @@ test.each([
     "zk: zookeeper://u:hunter2@a:1?password=hunter2&backup=b:1&key=hunter2",
     "zk: zookeeper://******a:1?******&backup=b:1******",
   ],
-  ["zk: zookeeper://a:1?password=hunter2", "zk: zookeeper://a:1?******"],
+  ["zk: zookeeper://a:1?password=p@hunter2", "zk: zookeeper://a:1?******"],
   ["zk:\n- a:1 # hunter2\n- b:1 # hunter2\nkey: hunter2", "zk:\n- a:1 ******\n- b:1 ******\n******"],
 ])("%j is shown as %j", (text, shown) => {
   const masked = maskSecrets(text, (all) => findSpansOutsideSettings(all, [{ format: "yaml", key: "zk" }]));
@@ -135,9 +141,14 @@ test.each<readonly [Format, string, string]>([
   ["env", "zk=zk+hierarchical://a:1;b:1/hunter2\n", "set its format to properties"],
   ["env", "zk=zk+hierarchical://a:1/hunter2\n", "Put the value in quotes"],
   ["env", "zk=zookeeper://a:1?password=hunter2\n", "Put the value in quotes"],
+  ["env", 'OPTS="-Dzk=zookeeper://a:1?password=hunter2"\n', "leave this client undeclared"],
   ["xml", "<a><zk><host>a</host></zk></a>", "not a connect string"],
   ["xml", "<a><zk>a:1<!-- hunter2 --></zk></a>", "not a connect string"],
   ["xml", "<a><zk>hunter2</a>", "well-formed XML"],
+  ["yaml", "zk:\nb: c\n", "not a connect string"],
+  ["yaml", "zk: a:1\nzk: b:1\n", "zk is set more than once, on lines 1 and 2"],
+  ["yaml", "zk: zookeeper://u:12/hunter2@a:1\n", "not a connect string"],
+  ["yaml", "zk: zookeeper://u:12?hunter2@a:1\n", "not a connect string"],
   ["yaml", "zk: []\n", "not a connect string"],
   ["yaml", "zk: [{ host: hunter2 }]\n", "not a connect string"],
   ["yaml", "zk:\n- &first a:1\n- b:1\nother: *first\n", "not a connect string"],
@@ -162,4 +173,12 @@ test("all but the setting is masked, also on its own line", () => {
   const text = 'DB=hunter2\nOPTS="-Dauth=hunter2 -Dzk=a:1/x -Dkey=hunter2"\n';
   const masked = maskSecrets(text, (all) => findSpansOutsideSettings(all, [{ format: "env", key: "zk" }]));
   expect(masked).toEqual(["******", "****** -Dzk=a:1/x ******", ""]);
+});
+
+test.each([
+  ['<zk password="hunter2">a:1</zk>', "******a:1******"],
+  ['<str name="zk">a:1</str>', '<str name="zk">a:1</str>'],
+])("the element %s is shown as %s", (text, shown) => {
+  const masked = maskSecrets(text, (all) => findSpansOutsideSettings(all, [{ format: "xml", key: "zk" }]));
+  expect(masked).toEqual([shown]);
 });
