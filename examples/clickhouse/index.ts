@@ -16,7 +16,7 @@ const JVMFLAGS =
   "-Xms4096m -Xmx5120m -XX:+PrintGCDetails -XX:+PrintGCDateStamps -Xloggc:/alidata1/log/zookeeper/out/gc.log " +
   "-XX:+UseGCLogFileRotation -XX:NumberOfGCLogFiles=5 -XX:GCLogFileSize=20M";
 
-// The procedure's version, ports, data directories and metrics are the defaults.
+// The procedure's ports, data directories and metrics are the defaults.
 const ensemble = new ZooKeeperEnsemble("new", {
   hosts: hosts("zk-new1", "zk-new2", "zk-new3"),
   distribution: { path: "apache-zookeeper-3.7.1-bin.tar.gz", sha512 },

@@ -20,7 +20,7 @@ export function checkTargetVersion(
       code: "target-version-older",
       where: "target.version",
       message: `${args.target.version} is older than the source's ${version}.`,
-      fix: "An older server may not read a newer one's files. Choose a newer target version.",
+      fix: "An older server may not read a newer one's files. Set target.distribution to a newer release.",
     },
   ];
 }

@@ -74,6 +74,14 @@ describe("after a failed change", () => {
     expect(outs).toMatchObject({ incomplete: true, connectString: "zk:2181" });
   });
 
+  test.each([
+    { version: "3.9.5" },
+    { distribution: { ...STATE.distribution, path: "/home/alice/zookeeper-3.9.5.tar.gz" } },
+  ])("a rollback does not postpone a change of the release by %j", async (edit) => {
+    const news = buildEnsembleInputsForOperator("alice", { ...edit, activeSide: "source" });
+    expect((await ensembleLifecycle.check(STATE, news)).failures).not.toEqual([]);
+  });
+
   test("the preview fails if the change cannot be completed", async () => {
     const { inputs } = await ensembleLifecycle.check(STATE, buildEnsembleInputsForOperator("alice"));
     await expect(ensembleLifecycle.diff("id", FAILED, inputs)).rejects.toThrow("[install-host-unreachable]");

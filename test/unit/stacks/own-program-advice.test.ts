@@ -42,3 +42,10 @@ test("the refusals of a user's own program name arguments, with the same remedie
   expect(JSON.stringify(own)).not.toMatch(/pulumi config|under options/);
   expect(own.map(({ remedies }) => remedies)).toEqual(packaged.map(({ remedies }) => remedies));
 });
+
+test("a refused upgrade names distribution, since the stack may have no version", () => {
+  const cell = listTableCells().find(
+    ({ operation, state }) => operation === "change the version" && state === "migrated",
+  );
+  expect(cell?.refusals.target?.fix).toContain("Undo your change to distribution");
+});
