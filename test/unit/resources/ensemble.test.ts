@@ -2,15 +2,17 @@
 import { ensembleLifecycle } from "../../../providers/zookeeper-ensemble";
 import type { HostArgs } from "../../../core/host/contract";
 import { setProgressSink } from "../../../core/migration/session/progress";
-import { buildEnsembleInput, NEW_HOSTS } from "../zookeeper/samples";
+import { buildEnsembleInput, NEW_HOSTS, OLD_HOSTS } from "../zookeeper/samples";
 import { FakeHost } from "../fake-host";
 
 const keysUsed = new Set<string | undefined>();
+const hostsOpened = new Set<string>();
 
 /** Every host is down, so the ensemble can be neither reviewed nor repaired. */
 jest.mock("../../../core/host/ssh", () => ({
   async openHost(name: string, { connection }: HostArgs) {
     keysUsed.add(connection.privateKeyFile);
+    hostsOpened.add(name);
     return Object.assign(new FakeHost(name), { down: "no route" });
   },
 }));
@@ -85,6 +87,32 @@ describe("after a failed change", () => {
   test("the preview fails if the change cannot be completed", async () => {
     const { inputs } = await ensembleLifecycle.check(STATE, buildEnsembleInputsForOperator("alice"));
     await expect(ensembleLifecycle.diff("id", FAILED, inputs)).rejects.toThrow("[install-host-unreachable]");
+  });
+});
+
+describe("finalizing a target with DNS names and no consumers", () => {
+  const hosts = { "zk-new1": { connection: { host: "zk-new1.example.com" } } };
+  const inheritFrom = { hosts: OLD_HOSTS };
+  const open = { ...STATE, hosts, inheritFrom, activeSide: "target" };
+
+  test.each([
+    ["the migration has set inheritFrom", {}],
+    ["the program sets inheritFrom", { inheritFrom }],
+  ])("keeps refresh and destroy away from the old hosts if %s", async (_, own) => {
+    const news = buildEnsembleInputsForOperator("alice", {
+      hosts,
+      activeSide: "target",
+      finalizes: true,
+      ...own,
+    });
+    hostsOpened.clear();
+    const { inputs } = await ensembleLifecycle.check(open, news);
+    const { changes } = await ensembleLifecycle.diff("id", open, inputs);
+    const stored = changes ? (await ensembleLifecycle.update("id", open, inputs)).outs : open;
+    await ensembleLifecycle.read("id", stored).catch(() => undefined);
+    await ensembleLifecycle.delete("id", stored).catch(() => undefined);
+    expect([...hostsOpened]).toEqual(["zk-new1"]);
+    expect(await ensembleLifecycle.diff("id", stored, inputs)).toEqual({ changes: false });
   });
 });
 
