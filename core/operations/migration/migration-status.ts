@@ -38,6 +38,7 @@ import { concealSecrets } from "../../report/conceal";
 import type { Row } from "../../report/model";
 import { formatPauses, listPauses } from "../../report/pauses";
 import { findMoveRun, groupRunsByReport } from "../../report/run-groups";
+import { observeServer } from "../../zookeeper/observation/client-access";
 import { formatForwardedClients, type ForwardedClient } from "../../zookeeper/observation/forwarded-clients";
 import {
   combineServing,
@@ -137,17 +138,25 @@ export function observeStatus(args: MigrationArgs, options: StatusOptions = {}):
   });
 }
 
-/** Asks the servers alone, for when the journal cannot be read. An ensemble without znodes does not count as serving. */
+/**
+ * Asks the servers alone, for when the journal cannot be read. An ensemble without znodes does not count as serving. Either
+ * side may forward its addresses to the other, so a server must also be seen to serve on its own host.
+ */
 export function observeWithoutJournal(
   args: MigrationArgs,
 ): Promise<Pick<MigrationStatus, "serving" | "servers">> {
   return withMigrationRuntime(withShortConnectTimeouts(args), async (runtime) => {
+    if (!args.finalized) runtime.expectForwarding();
     const observeSide = async (side: ActiveSide) => {
-      const { serving, servers } = await verifyServing(runtime.ensemble(side));
-      const hasData = servers.some(
-        ({ answer }) => answer?.kind === "serving" && answer.nodeCount > BUILT_IN_ZNODE_COUNT,
-      );
-      return { side, servers, serving: serving === side && !hasData ? "neither" : serving };
+      const ensemble = runtime.ensemble(side);
+      const [{ serving }, servers] = await Promise.all([
+        verifyServing(ensemble),
+        Promise.all(ensemble.servers.map(observeServer)),
+      ]);
+      const counts = servers.flatMap(({ answer }) => (answer?.kind === "serving" ? answer.nodeCount : []));
+      const isConfirmed = serving !== side || counts.some((count) => count > BUILT_IN_ZNODE_COUNT);
+      const otherwise: Serving = counts.length > 0 ? "neither" : "unknown";
+      return { side, servers, serving: isConfirmed ? serving : otherwise };
     };
     const sides = await Promise.all(listStatusSides(args).map(observeSide));
     return {
@@ -201,7 +210,7 @@ async function observeRunning(
   lock: LockState,
   options: RunningOptions,
 ): Promise<MigrationStatus> {
-  const { active, finalized } = history;
+  const { finalized } = history;
   const consumers = args.consumers.map(({ name }) => name);
   const measurePause = (current: History) =>
     measureCurrentPause(current, consumers, { abandoned: args.abandonedConsumers });
@@ -225,7 +234,8 @@ async function observeRunning(
     writesPausedSeconds: ownPause ?? ofTarget?.writesPausedSeconds,
     serving: ofTarget?.serving ?? (finalized ? undefined : await observeServing(findServingEnsemble, hosts)),
   };
-  return { active, finalized, ...toRunningStatus(running) };
+  // `history.active` changes only when the move ends, which may be long after its commit.
+  return { active: findServingSide(history), finalized, ...toRunningStatus(running) };
 }
 
 /** A run that keeps writes paused for longer than this may be stuck, so monitoring must not take it for routine work. */

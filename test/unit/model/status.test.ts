@@ -54,6 +54,7 @@ describe("the first line says which ensemble serves", () => {
   const MIGRATED = "default; up active=target";
   const UNDONE = "default; up active=target @ intent seed#1 @ break zk-new1 zk-new2";
   const OLD = "zk-old1 zk-old2 zk-old3";
+  const NO_JOURNAL = "cut-ssh zk-old1 zk-old2 zk-new1 zk-new2";
 
   test.each([
     ["default; up", "OK the source serves"],
@@ -64,6 +65,8 @@ describe("the first line says which ensemble serves", () => {
     [`${MIGRATED}; power-off ${OLD} zk-new1 zk-new2`, "UNKNOWN it is unknown which ensemble serves"],
     [`${MIGRATED}; power-off ${OLD}; cut-ssh zk-new1 zk-new2`, "UNKNOWN the target serves"],
     [`${MIGRATED}; enable ${OLD}`, "CRITICAL BOTH ensembles serve"],
+    [`${MIGRATED}; ${NO_JOURNAL}`, "UNKNOWN the target serves"],
+    [`${MIGRATED}; up active=source; ${NO_JOURNAL}`, "UNKNOWN the source serves"],
     [`${MIGRATED}; up active=source`, "OK the source serves"],
     [`${MIGRATED}; up finalized=true`, "OK the target serves; the migration is finalized"],
     [`${MIGRATED}; up finalized=true; up source=false`, "OK the ensemble serves"],
@@ -197,6 +200,11 @@ describe("beside a run that holds the lock", () => {
     }, 20_000);
     expect(await observeBeside(simulation)).toMatchObject({ level: "warning", serving: "target" });
     expect(cluster.isElectionHeld).toBe(false);
+  });
+
+  test("after the commit, the target has the data although a consumer is still paused", async () => {
+    const { headline } = await observeBeside(await reach(COMMITTED.replace("default", "consumer=true")));
+    expect(headline).toBe("RUNNING the target has the data; writes are paused");
   });
 
   test("the frozen servers of a cutover are not asked", async () => {
