@@ -69,7 +69,13 @@ export function formatPauses(pauses: readonly Pause[]): string {
 /** Returns the longest pause of each party, the longest first. */
 export function listLongestPauses(pauses: readonly Pause[]): Pause[] {
   return [...new Set(pauses.map(({ name }) => name))]
-    .flatMap((party) => findLongestPause(pauses.filter(({ name }) => name === party)) ?? [])
+    .flatMap((party): Pause | [] => {
+      const own = pauses.filter(({ name }) => name === party);
+      // A pause whose end was not observed may be the longest, so there is no upper bound then.
+      const isOpenEnded = own.some(({ bound }) => bound === "at least");
+      const longest = findLongestPause(own.filter(({ bound }) => !isOpenEnded || bound !== "at most"));
+      return longest && isOpenEnded ? { ...longest, bound: "at least" } : (longest ?? []);
+    })
     .sort((first, second) => second.seconds - first.seconds);
 }
 

@@ -126,6 +126,29 @@ describe("a forwarded consumer whose driver observes its writes", () => {
     expect(findWritePause(readHistory([move]), "ck", repointing)?.seconds).toBe(writePause?.seconds);
   });
 
+  test.each([1, 8])(
+    "is not said to write again while a reloaded server is read-only, after a move's %d s",
+    (seconds) => {
+      const step = { phase: "repoint" as const, host: "ck0", description: "" };
+      const repointing = buildSampleRun(
+        { title: "repoint", operation: { kind: "repoint", consumer: "ck", to: "target" } },
+        [
+          { ...step, role: "edit", takes: 1, result: { loadedAt: toTime(11) } },
+          { ...step, takes: 5, result: toResult([16]) },
+          { ...step, takes: 120 },
+        ],
+        toTime(10),
+        "failed",
+      );
+      const { pauses } = buildReport(
+        [buildObservedMove([[seconds - 0.2, seconds]]), repointing],
+        [],
+        context,
+      );
+      expect(formatPauses(pauses)).toBe(`at least ${Math.max(seconds, 5)}.0 s in ck, 0.5 s in ZooKeeper`);
+    },
+  );
+
   test("is paused for at least as long as ZooKeeper if nothing has observed it", () => {
     const { pauses } = buildReport([buildObservedMove([]), buildRepointRun("app")], [], context);
     expect(formatPauses(pauses)).toBe("0.5 s in ZooKeeper, at least 0.5 s in app");
