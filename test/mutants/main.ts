@@ -87,7 +87,7 @@ function applyMutantAndCheckCaught(copy: string, mutant: Mutant, args: readonly 
   }
   writeFileSync(path, pieces.join(mutant.instead));
   try {
-    const needsTypeCheck = !args.includes(QUICK_OPTION) && !mutant.file.endsWith(".sh");
+    const needsTypeCheck = !args.includes(QUICK_OPTION) && !/\.(sh|py)$/.test(mutant.file);
     return (!needsTypeCheck || passesTypeCheck(copy)) && failsTestAssertion(copy, mutant);
   } finally {
     writeFileSync(path, original);

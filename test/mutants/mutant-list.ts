@@ -459,6 +459,7 @@ const CUTOVER_MUTANTS: readonly Mutant[] = [
     text: "fence.pin([...drained.keys()])",
     instead: "fence.pin(fence.names)",
     caughtBy: RULE_TESTS,
+    title: "rule 2:",
   },
   {
     name: "rule 3: a pin is accepted after the lease has expired",
@@ -490,6 +491,7 @@ const CUTOVER_MUTANTS: readonly Mutant[] = [
     text: "members.flatMap(({ ports }) => ports)",
     instead: "[endpoint.port + 1]",
     caughtBy: FENCE_TESTS,
+    title: "rule 4:",
   },
   {
     name: "rule 4: a pin does not survive a reboot",
@@ -505,6 +507,7 @@ const CUTOVER_MUTANTS: readonly Mutant[] = [
     text: 'this.requireEnough("pinned", await this.run(drained, pinServer))',
     instead: "(await this.run(drained, pinServer)).results",
     caughtBy: RULE_TESTS,
+    title: "rule 5:",
   },
   {
     name: "rule 6: a message of any attempt is accepted",
@@ -528,6 +531,7 @@ const CUTOVER_MUTANTS: readonly Mutant[] = [
     text: "pointOfNoReturn: true,",
     instead: "",
     caughtBy: RULE_TESTS,
+    title: "rule 7:",
   },
   {
     name: "rule 8: sessions are ended on the target before the commit",
@@ -535,6 +539,7 @@ const CUTOVER_MUTANTS: readonly Mutant[] = [
     text: "  const pinnedAt = ",
     instead: "  await relay.endSessions(() => false);\n  const pinnedAt = ",
     caughtBy: RULE_TESTS,
+    title: "rule 8:",
   },
   {
     name: "rule 9: a voter in a later epoch is drained",
@@ -542,6 +547,7 @@ const CUTOVER_MUTANTS: readonly Mutant[] = [
     text: "files.epoch !== epoch",
     instead: "files.epoch === undefined",
     caughtBy: RULE_TESTS,
+    title: "rule 9:",
   },
   {
     name: "rule 10: the target keeps a tail that an election has dropped",
@@ -549,6 +555,7 @@ const CUTOVER_MUTANTS: readonly Mutant[] = [
     text: "getEpoch(next) > getEpoch(lastSubmitted)",
     instead: "getEpoch(next) < 0n",
     caughtBy: RULE_TESTS,
+    title: "rule 10:",
   },
   {
     name: "rule 11: a majority is a fence in spite of weights",
@@ -556,6 +563,7 @@ const CUTOVER_MUTANTS: readonly Mutant[] = [
     text: "/^(group|weight)",
     instead: "/^(none)",
     caughtBy: RULE_TESTS,
+    title: "rule 11:",
   },
   {
     name: "rule 11: a majority is a fence in spite of an oracle",
@@ -563,6 +571,7 @@ const CUTOVER_MUTANTS: readonly Mutant[] = [
     text: 'entries.has("oraclePath")',
     instead: 'entries.has("none")',
     caughtBy: RULE_TESTS,
+    title: "rule 11:",
   },
   {
     name: "rule 11: a majority is a fence in spite of read-only mode",
@@ -570,6 +579,7 @@ const CUTOVER_MUTANTS: readonly Mutant[] = [
     text: "isEnabled(flags,",
     instead: "flags.size < 0 && isEnabled(flags,",
     caughtBy: FENCE_TESTS,
+    title: "rule 11:",
   },
 ];
 
