@@ -5,13 +5,8 @@ import { OPEN_ACL, type ZooKeeperClient } from "../../core/zookeeper/protocol/cl
 import { connectZooKeeper, createConnector } from "../../core/zookeeper/protocol/client/connect";
 import { checkNoExpiringZnodes } from "../../core/zookeeper/steps/tree/expiring-znodes";
 import { copyAndVerify } from "../../core/zookeeper/steps/tree/verify-copy";
-import {
-  copyTree,
-  createNamespace,
-  listAclObstacles,
-  surveyTree,
-  toAclSubject,
-} from "../../core/zookeeper/tree";
+import { createNamespace, listAclObstacles, surveyTree, toAclSubject } from "../../core/zookeeper/tree";
+import { copyTree } from "../../core/zookeeper/tree/copy";
 import { pollUntil } from "../lab/wait";
 import { fakeEnsemble } from "../unit/runtime";
 import { setUpSshFixture } from "./ssh-fixture";

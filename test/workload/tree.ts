@@ -1,11 +1,6 @@
 /** A `tree` move: the bulk copy under the workload, and the final copy once the tree has settled. */
-import {
-  copyTree,
-  createNamespace,
-  listAclObstacles,
-  surveyTree,
-  toAclSubject,
-} from "../../core/zookeeper/tree";
+import { createNamespace, listAclObstacles, surveyTree, toAclSubject } from "../../core/zookeeper/tree";
+import { copyTree } from "../../core/zookeeper/tree/copy";
 import { TreeAclError, TreeStoppedError } from "../../core/zookeeper/tree/errors";
 import { checkNoExpiringZnodes } from "../../core/zookeeper/steps/tree/expiring-znodes";
 import { copyAndVerify } from "../../core/zookeeper/steps/tree/verify-copy";

@@ -1,6 +1,4 @@
-/** Copies, compares, dumps and removes subtrees over the wire. */
-export { compareTrees } from "./compare";
-export { copyTree } from "./copy";
+/** Surveys, dumps, loads and removes subtrees over the wire. */
 export { dumpTree } from "./dump";
 export { createNamespace, type Namespace } from "./namespace";
 export { loadTree } from "./load";
