@@ -163,7 +163,7 @@ test.each([0, 65536, 1.5, NaN])("port %p is refused", (port) => {
 test("the recorded config.xml is refused with the name of the element that holds its nodes", () => {
   const text = readFileSync(join(__dirname, "recorded/clickhouse-config-18.16.xml"), "utf8");
   expect(() => readZooKeeperNodes(text, "zookeeper")).toThrow("[nodes-elsewhere]");
-  expect(() => readZooKeeperNodes(text, "zookeeper")).toThrow(/element to "zookeeper-servers"/);
+  expect(() => readZooKeeperNodes(text, "zookeeper")).toThrow(/either here or in <zookeeper-servers>/);
   const filled = text.replace(
     '<zookeeper incl="zookeeper-servers" optional="true" />',
     "<zookeeper><node><host>a</host></node></zookeeper>",

@@ -26,14 +26,18 @@ test("a server is not stopped while its process listens, even if it never answer
   expect(await observeZk1Stopped()).toEqual({ done: false, found: "pid 7 listens on 2181" });
 });
 
-test.each(["zk1", "127.0.0.1", "::1"])(
+test.each([
+  ["zk1", "zk1:2181"],
+  ["127.0.0.1", "127.0.0.1:2181"],
+  ["::1", "[::1]:2181"],
+])(
   "a server is not stopped if it answers at %s, although no process listens",
-  async (answeringAddress) => {
+  async (answeringAddress, endpoint) => {
     runtime.host("zk1").dial = async (_, address) =>
       createFakeServerSocket(address === answeringAddress ? "no quorum" : "stopped");
     expect(await observeZk1Stopped()).toEqual({
       done: false,
-      found: expect.stringContaining(`an answer at ${answeringAddress}:2181`),
+      found: expect.stringContaining(`an answer at ${endpoint}`),
     });
   },
 );
