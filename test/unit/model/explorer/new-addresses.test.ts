@@ -64,6 +64,7 @@ test("the status of the ensemble alone does not take the source's answers for th
   const { driver } = await simulate(parseSequence(ROLLED_BACK));
   const resources = driver.stack.resources.filter(({ name }) => name === "ensemble");
   driver.stack = { ...driver.stack, resources };
-  const { ensemble } = await driver.status();
-  expect([ensemble?.quorum.serving, ensemble?.leader]).toEqual([0, undefined]);
+  const { serving, servers } = await driver.status();
+  expect(serving).toBe("source");
+  expect(Object.values(servers.target ?? {})).toEqual(Array(3).fill("stopped"));
 });
