@@ -85,6 +85,21 @@ describe("the wait for the tables", () => {
     ]);
   });
 
+  test("counts the time for which the query through ZooKeeper hangs", async () => {
+    const runtime = fakeConsumerRuntime(MIGRATION, ["ck1"]);
+    let answeredAt = Infinity;
+    fakeClickHouse(runtime.host("ck1"), {
+      answer: () => {
+        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
+        answeredAt = Date.now();
+        return WRITABLE;
+      },
+    });
+    const context = createTestContext(observeResumedStep(MIGRATION, { name: "ck1" }, 10_000), runtime);
+    const { writableAt = "" } = writableSchema.parse(await observeResumed.handler.apply(context));
+    expect(Date.parse(writableAt)).toBeGreaterThanOrEqual(answeredAt);
+  });
+
   test("ends at its time limit without an error, and claims no end of the pause", async () => {
     expect((await waitForTables([READ_ONLY], 300)).writableAt).toBeUndefined();
   });

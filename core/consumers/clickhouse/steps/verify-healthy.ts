@@ -112,13 +112,14 @@ export async function observeHealth(context: HealthContext): Promise<Health> {
     const blocked = tables.filter(hasProblem);
     // Every table has yet to pass the second query, so it counts as remaining.
     if (blocked.length > 0) return toUnhealthy(findReplicaProblems(blocked), blocked.length + tables.length);
-    const writableAt = new Date().toISOString();
     const unhealthy = (await readReplicas(server, staying))
       .map((replica) =>
         ignoresInactive && replica.active > 0 ? { ...replica, total: replica.active } : replica,
       )
       .filter(hasProblem);
     if (unhealthy.length > 0) return toUnhealthy(findReplicaProblems(unhealthy), unhealthy.length);
+    // Only the second query goes through ZooKeeper, and it may hang while the tables already look writable.
+    const writableAt = new Date().toISOString();
     return { done: true, found: "every replicated table works", result: { writableAt } };
   } catch (error) {
     if (!(error instanceof MigrationError)) throw error;
