@@ -8,7 +8,7 @@ import { EditError } from "../../editors/errors";
 import { isRemovedHostError, Refusal } from "../../engine/errors";
 import { editResultSchema, type EditResult } from "../../engine/file-edit";
 import type { Observation } from "../../engine/step";
-import { loadedSchema } from "../../engine/timeline";
+import { configLoadedSchema } from "../../engine/timeline";
 import { lookUpServers } from "../../host/addresses";
 import { readInterruptedWriteContent, type EditedFile } from "../../journal/in-place";
 import {
@@ -62,7 +62,7 @@ export function defineEditStep<Args extends ConsumerArgs>(kind: string, files: F
     kind,
     role: "edit",
     params: z.object({ loads: z.enum(["atStart", "atOnce", "unknown"]) }),
-    result: editResultSchema.extend(loadedSchema.shape),
+    result: editResultSchema.extend(configLoadedSchema.shape),
     describe({ consumer, to, shown = files.formatFiles(consumer), params: { loads } }) {
       const restores = isRollback({ to });
       const edit = `${restores ? "restore" : "edit"} ${shown}`;

@@ -7,7 +7,7 @@ import { EditError, editNotVerifiedError } from "../errors";
 import { getLineNumber } from "../text";
 import type { TextRange } from "../xml/tree";
 import { findSetting, type Format, type Setting } from "./find-setting";
-import { editServerString, findPrivateParts, isServer, readServerString } from "./server-string";
+import { editServerString, findPrivateParts, isServer, parseServerList } from "./server-string";
 import { editYamlList, type YamlList } from "./yaml-list";
 
 export interface SettingLocation {
@@ -83,7 +83,7 @@ function findOnlySetting(text: string, { format, key, document }: SettingLocatio
 function toStringSetting(text: string, setting: Setting, place: SettingLocation): ServerSetting | undefined {
   const { value, start, end, whole } = setting;
   const written = text.slice(start, end);
-  const servers = value === undefined ? undefined : readServerString(value);
+  const servers = value === undefined ? undefined : parseServerList(value);
   // XML's comments and CDATA, or the header of a YAML block scalar, would be overwritten together with the servers.
   if (value === undefined || !servers || /^[>|]|</.test(written)) return undefined;
   // In `KEY=zk://a:2181;b:2181/ledgers`, the program may read more servers than a shell would.

@@ -36,7 +36,7 @@ export function isServer(text: string): boolean {
 }
 
 /** @returns the servers as written, or undefined if the value is in none of the notations */
-export function readServerString(value: string): string[] | undefined {
+export function parseServerList(value: string): string[] | undefined {
   const { scheme, servers, backup, isDubbo } = splitServerString(value);
   const rest = value.slice(servers.end);
   // Dubbo separates several registries with `|` or `;`, and they may be different ensembles.

@@ -185,7 +185,7 @@ export async function openHost(name: string, host: HostArgs, options: OpenHostOp
       isWarmedUp = true;
       await Promise.all([...appenders.values(), ranges, shell].map((coprocess) => coprocess.renew()));
       await shell.run({ name: "true", argv: ["true"], hostLock: writer.hostLock });
-      // An old process would be replaced during the pause.
+      // Resident processes are restarted now, so that none reaches its maximum age during the write pause.
       if (upcoming.length > 0) await residents.end();
       for (const request of upcoming) {
         const preparing = sendToResident(writer, { name: PREPARATION, ...request }, true);

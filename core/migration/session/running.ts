@@ -30,7 +30,7 @@ export interface RunningOperation {
   readonly step?: RunningStep;
   /** Absent unless writes are paused. The beginning is by the operator's clock, and the end by this machine's. */
   readonly writesPausedSeconds?: number;
-  /** Absent if the servers were not asked, because they need not serve now. */
+  /** Which ensemble serves. Absent if the servers were not queried, because this part of the run may stop them. */
   readonly serving?: Serving;
 }
 

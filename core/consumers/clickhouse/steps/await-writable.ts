@@ -7,7 +7,7 @@ import { z } from "zod";
 import { listHostNames } from "../../../arguments/hosts";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { findLatestTimes, writableSchema, type Writable } from "../../../engine/timeline";
+import { mergeObservations, writableSchema, type Writable } from "../../../engine/timeline";
 import { Deadline } from "../../../host/deadline";
 import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import type { ReplicaServerFacts } from "../observe";
@@ -68,7 +68,7 @@ export const awaitWritable = defineClickHouseStep({
     const isActivating = !first.done && first.remaining !== undefined;
     const health = isActivating ? await waitForHealth(own, { stallMs: OWN_STALL_TIMEOUT_MS }) : first;
     if (!health.done) return {};
-    return findLatestTimes([first.result, health.result, ...(await awaitWritablePeers(context))]);
+    return mergeObservations([first.result, health.result, ...(await awaitWritablePeers(context))]);
   },
 });
 

@@ -154,7 +154,7 @@ async function redirectClients(context: Context, fences: ArmedFences) {
     awaitConfirmedWrite(servers, CONFIRM_TIMEOUT_MS),
   ]);
 
-  // The hosts have yet to kill the old servers, and to let the new ones start at boot.
+  // The agents have deferred killing the old servers and enabling the new ones at boot, so that clients reconnect first.
   await sleep(RECONNECT_GRACE_MS);
   await Promise.all([
     fence.run(committed, ({ host }) => finishDeferredWork(host)),
