@@ -10,6 +10,7 @@ import { z } from "zod";
 import { HostUnreachable, MigrationError } from "../../engine/errors";
 import { replaceControlCharacters } from "../../engine/stored-plan";
 import type { ZooKeeperClient } from "../../zookeeper/protocol/client";
+import { isAtOrBelow } from "../../zookeeper/protocol/znode-path";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { envsSchema, parseJson } from "./read/envs";
 import type { TableSettings } from "./table-settings";
@@ -158,9 +159,7 @@ async function readMetadata(
   if (children.includes(RECOVERY_MARKER)) return { holdsTables, isRecovering: true, tables: [], lost: [] };
   const below = await Promise.all(znodes.map((znode) => inspectTableZnode(client, znode)));
   const known = ["apps", "backup", "bulk_load", "ranger_policy_meta_root", "dsn.meta.server.leader"];
-  const unknown = children.filter(
-    (name) => !known.includes(name) && !`${lock}/`.startsWith(`${root}/${name}/`),
-  );
+  const unknown = children.filter((name) => !known.includes(name) && !isAtOrBelow(lock, `${root}/${name}`));
   const lost = [
     ...formatFindings(
       "duplications",

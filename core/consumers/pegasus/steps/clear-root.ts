@@ -5,6 +5,7 @@
 import { MigrationError, Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
+import { isAtOrBelow } from "../../../zookeeper/protocol/znode-path";
 import { listServerNames } from "../../../zookeeper/server/ensemble";
 import { saveDump } from "../../../zookeeper/steps/tree/save-dump";
 import { createDigestCredentialsReader } from "../../../zookeeper/steps/tree/tree-args";
@@ -113,7 +114,7 @@ async function resolveRootsToClear(context: Recorded): Promise<{ namespace: Name
     chroot: parseChroot(readZooKeeperSettings(config).hostsList),
     digest: createDigestCredentialsReader(runtime),
   });
-  return { namespace, roots: lock === root || lock.startsWith(`${root}/`) ? [root] : [root, lock] };
+  return { namespace, roots: isAtOrBelow(lock, root) ? [root] : [root, lock] };
 }
 
 function rootInUseError(where: string, found: string): Refusal {
