@@ -154,6 +154,8 @@ test("status and the rollback's preview refuse while the old hosts' JDK is remov
 });
 
 test("it keeps the rollback ready, which is then only the cutover", async () => {
+  // After a failure above, the first standby may still run, and would keep Jest from exiting.
+  await standby.kill();
   standby = new StandbyProcess(stage.pulumi);
   await standby.waitUntilReady();
 
