@@ -1,6 +1,6 @@
 /** Tests how a plan is printed for review, how fingerprints are computed, and the timeline of a run. */
 import fc from "fast-check";
-import type { Run } from "../../../core/engine/journal";
+import type { JournalEvent, Run } from "../../../core/engine/journal";
 import { JOURNAL_FORMAT } from "../../../core/engine/stored-plan";
 import { reconstructRuns } from "../../../core/engine/journal";
 import { describeSteps, computeFingerprint } from "../../../core/engine/plan-text";
@@ -68,8 +68,6 @@ test("phases span from their first entry to their last, in the order in which th
       { phase: "fence", steps: [fakeStep("c")] },
     ],
   };
-  const toTimestamp = (seconds: number) =>
-    new Date(Date.UTC(2026, 0, 2, 3, 4, 0) + seconds * 1000).toISOString();
   const events = [
     { event: "begin", format: JOURNAL_FORMAT, owner: "ana", plan },
     { event: "intent", step: "a" },
@@ -80,16 +78,26 @@ test("phases span from their first entry to their last, in the order in which th
     { event: "done", step: "c", found: "" },
     { event: "intent", step: "not in the plan" },
   ] as const;
-  const run = reconstructRuns(
-    events.map((event, seq) => ({ ...event, run: "x", seq, at: toTimestamp(seq) })),
-  )[0] as Run;
-  const spans = buildTimeline(run);
+  const spans = buildTimeline(buildRun(events));
   expect(spans.map(({ phase, seconds }) => [phase, seconds])).toEqual([
     ["fence", 5],
     ["copy", 1],
   ]);
   expect(spans[0]).toMatchObject({ from: toTimestamp(1), to: toTimestamp(6) });
   expect(formatTimeline(spans)).toBe("fence 5.0 s, copy 1.0 s");
+});
+
+test("a late preparation counts towards the phase before it, so that prepare does not include that phase", () => {
+  const phases = ["prepare", "seed", "prepare", "start"] as const;
+  const stages = phases.map((phase, index) => ({ phase, steps: [fakeStep(`step ${index}`)] }));
+  const run = buildRun([
+    { event: "begin", format: JOURNAL_FORMAT, owner: "ana", plan: { ...buildTestPlan(), stages } },
+    ...phases.flatMap((_, index): JournalEvent[] => [
+      { event: "intent", step: `step ${index}` },
+      { event: "done", step: `step ${index}`, found: "" },
+    ]),
+  ]);
+  expect(formatTimeline(buildTimeline(run))).toBe("prepare 1.0 s, seed 3.0 s, start 1.0 s");
 });
 
 test("steps of one kind in a stage share their number, even if their descriptions differ by host", () => {
@@ -101,3 +109,13 @@ test("steps of one kind in a stage share their number, even if their description
     "02 ck1  set check",
   ]);
 });
+
+function toTimestamp(seconds: number): string {
+  return new Date(Date.UTC(2026, 0, 2, 3, 4, 0) + seconds * 1000).toISOString();
+}
+
+/** Builds a run whose entries are one second apart. */
+function buildRun(events: readonly JournalEvent[]): Run {
+  const entries = events.map((event, seq) => ({ ...event, run: "x", seq, at: toTimestamp(seq) }));
+  return reconstructRuns(entries)[0] as Run;
+}
