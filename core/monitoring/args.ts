@@ -10,7 +10,7 @@ import { Refusal, type Problem } from "../engine/errors";
 /**
  * - `serving`: clients use it, and everything is watched.
  * - `idle`: it runs and must be healthy, but must have no clients (the new side before the cutover).
- * - `stopped`: it must not run (the source after a move of the whole ensemble).
+ * - `stopped`: it must not run (the side that a move of the whole ensemble has left).
  */
 export type Role = "serving" | "idle" | "stopped";
 

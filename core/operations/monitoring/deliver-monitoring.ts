@@ -13,13 +13,20 @@ import type { Progress } from "../../engine/progress";
 import { discoverMigration } from "../../migration/session/discover";
 import {
   readMigrationEntries,
+  readMigrationHistory,
   withMigrationRuntime,
   withMigrationSession,
 } from "../../migration/session/open";
+import { isLeftByRollback } from "../../migration/session/other-migrations";
 import { findOtherOwner, formatPreviousOwnerMessage } from "../../migration/session/owner";
 import type { Caller } from "../../migration/session/progress";
 import { withRuntime } from "../../migration/session/runtime";
-import { getMigrationId, isManaged, type WrittenMigration } from "../../migration/state/args";
+import {
+  getMigrationId,
+  isManaged,
+  type MigrationArgs,
+  type WrittenMigration,
+} from "../../migration/state/args";
 import { requestsWholeEnsemble } from "../../migration/state/route";
 import {
   listMonitoringGaps,
@@ -33,6 +40,11 @@ import { buildMonitoringFiles, type MonitoringFile } from "../../monitoring/file
 import { DEFAULT_CLIENT_PORT, getHostAddress } from "../../zookeeper/config/args";
 import type { MonitoringArguments } from "./monitoring-args";
 
+type Roles = Readonly<Record<ActiveSide, Role>>;
+
+/** A rollback stops the target for good, so the alerts must not ask anybody to start it. */
+const ROLES_AFTER_ROLLBACK: Roles = { source: "serving", target: "stopped" };
+
 export function getMonitoringId({ migration }: MonitoringArguments): string {
   return `${getMigrationId(migration)}-monitoring`;
 }
@@ -45,7 +57,7 @@ export function reviewMonitoring(args: MonitoringArguments): {
   readonly files: readonly MonitoringFile[];
   readonly unwatched: readonly string[];
 } {
-  const watched = toMonitoringArgs(args, args.migration.active);
+  const watched = toMonitoringArgs(args, getRequestedRoles(args));
   return { files: buildMonitoringFiles(watched), unwatched: listMonitoringGaps(watched) };
 }
 
@@ -58,11 +70,8 @@ export async function ensureMonitoring(
   const migration = args.migration.finalized
     ? undefined
     : await discoverMigration(args.migration).catch(ignoreUserError);
-  const delivery = await publishMonitoringFiles(
-    { ...args, ...(migration && { migration }) },
-    args.migration.active,
-    caller,
-  );
+  const roles = migration && (await isRolledBack(migration)) ? ROLES_AFTER_ROLLBACK : getRequestedRoles(args);
+  const delivery = await publishMonitoringFiles({ ...args, ...(migration && { migration }) }, roles, caller);
   if (migration)
     await withMigrationSession(migration, caller, (session) => session.own("monitoring")).catch(
       ignoreUserError,
@@ -71,8 +80,8 @@ export async function ensureMonitoring(
 }
 
 /**
- * Rewrites the files as if the source were active. Deleting them would break Prometheus' main configuration, which
- * names them.
+ * Rewrites the files for the rollback that `pulumi destroy` runs next. Deleting them would break Prometheus' main
+ * configuration, which names them.
  */
 export async function resetMonitoringToSource(args: MonitoringArguments, caller: Caller): Promise<void> {
   if (args.migration.finalized)
@@ -82,8 +91,17 @@ export async function resetMonitoringToSource(args: MonitoringArguments, caller:
     migration && withMigrationRuntime(migration, (runtime) => readMigrationEntries(runtime, migration));
   const owner = findOtherOwner((await entries?.catch(ignoreUserError)) ?? [], "monitoring", caller);
   if (owner === undefined)
-    await publishMonitoringFiles({ ...args, ...(migration && { migration }) }, "source", caller);
+    await publishMonitoringFiles({ ...args, ...(migration && { migration }) }, ROLES_AFTER_ROLLBACK, caller);
   else caller.log(formatPreviousOwnerMessage("monitoring", owner));
+}
+
+/** False if the journal cannot be read, which keeps the target's availability alerts on. */
+async function isRolledBack(migration: MigrationArgs): Promise<boolean> {
+  if (migration.active === "target") return false;
+  const history = await withMigrationRuntime(migration, (runtime) =>
+    readMigrationHistory(runtime, migration),
+  ).catch(ignoreUserError);
+  return history !== undefined && isLeftByRollback(migration.target, history);
 }
 
 function ignoreUserError(error: unknown): undefined {
@@ -91,15 +109,15 @@ function ignoreUserError(error: unknown): undefined {
 }
 
 /**
- * Writes and delivers the files for the time in which `active` serves.
+ * Writes and delivers the files.
  * @throws Refusal when promtool refuses them. The previous files are then restored.
  */
 async function publishMonitoringFiles(
   args: MonitoringArguments,
-  active: ActiveSide,
+  roles: Roles,
   progress: Progress,
 ): Promise<{ readonly changed: readonly string[] }> {
-  const files = buildMonitoringFiles(toMonitoringArgs(args, active));
+  const files = buildMonitoringFiles(toMonitoringArgs(args, roles));
   await writeLocalFiles(args, files);
   const { host: hosts, directory, config, promtool, reload } = args;
   const [name] = hosts ? listHostNames(hosts) : [];
@@ -131,10 +149,9 @@ async function writeLocalFiles(
   }
 }
 
-function toMonitoringArgs(args: MonitoringArguments, active: ActiveSide): MonitoringArgs {
+function toMonitoringArgs(args: MonitoringArguments, roles: Roles): MonitoringArgs {
   const { migration, source, target, host: _host, config: _config, promtool: _promtool, ...rest } = args;
   const { reload: _reload, files: _files, ...chosen } = rest;
-  const roles = getMonitoringRoles(args, active);
   return {
     ...chosen,
     onCall: migration.onCall,
@@ -145,11 +162,8 @@ function toMonitoringArgs(args: MonitoringArguments, active: ActiveSide): Monito
 }
 
 /** After the move, the source still serves if other clients use it. */
-function getMonitoringRoles(
-  { migration }: MonitoringArguments,
-  active: ActiveSide,
-): Record<ActiveSide, Role> {
-  if (active === "source") return { source: "serving", target: "idle" };
+function getRequestedRoles({ migration }: MonitoringArguments): Roles {
+  if (migration.active === "source") return { source: "serving", target: "idle" };
   return {
     source: requestsWholeEnsemble(migration) ? "stopped" : "serving",
     target: "serving",

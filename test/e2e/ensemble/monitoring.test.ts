@@ -6,12 +6,13 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { RECORDING_RULES } from "../../../core/monitoring/recording";
+import { waitForLabQuorum } from "../../lab/old-zookeeper";
 import { pollUntil } from "../../lab/wait";
 import { BOTH_SIDES } from "../../unit/monitoring/args";
 import { listAllQueries, parseMetricNames, findQueryMetricNames } from "../../unit/monitoring/metric-names";
 import { Prometheus, PROMETHEUS_HOST } from "../direct/prometheus";
 import { Scene } from "../direct/scene";
-import { createZnodes } from "../direct/tree";
+import { createZnodes, withZooKeeperSession } from "../direct/tree";
 
 let scene: Scene;
 let prometheus: Prometheus;
@@ -46,7 +47,11 @@ async function waitForSeriesCounts(wanted: Readonly<Record<string, number>>): Pr
 }
 
 test("every metric in the rules and the dashboard is exported by the servers", async () => {
-  await createZnodes(scene.lab.inventory.new, "/written", 50);
+  const written = await createZnodes(scene.lab.inventory.new, "/written", 50);
+  // The last test migrates, which needs an empty target.
+  await withZooKeeperSession(scene.lab.inventory.new, async (session) => {
+    for (const path of [...written, "/written"]) await session.remove(path);
+  });
   const ports = [
     ...scene.newEnsemble.map(({ address }) => `http://${address}:7000/metrics`),
     ...[...scene.newEnsemble, ...scene.lab.oldEnsemble].map(
@@ -87,6 +92,24 @@ test("with the target active, alerts fire for the old servers that run, and for 
   expect(alerts.get("HostNotAnswering")).toEqual([killed]);
   expect(alerts.get("ZooKeeperFollowersOutOfSync")).toEqual([leader]);
   expect(alerts.has("ZooKeeperQuorumLost")).toBe(false);
+});
+
+test("after a rollback, no alert asks for the stopped target to be started", async () => {
+  await Promise.all(scene.newEnsemble.map(({ name }) => scene.lab.host(name).start()));
+  await scene.installTarget(scene.buildTargetArgs());
+  await waitForLabQuorum(scene.newEnsemble);
+  await prometheus.deployMonitoring("source");
+  await waitForSeriesCounts({ 'up{job="zookeeper",role="idle"} == 1': 3 });
+
+  const args = scene.buildArgs();
+  expect(await scene.migrate(args)).toMatchObject({ failed: "" });
+  expect(await scene.moveBack(args)).toMatchObject({ failed: "" });
+  await prometheus.deployMonitoring("source");
+
+  await waitForSeriesCounts({
+    'up{job="zookeeper",role="stopped"} == 0': 3,
+    'ALERTS{alertname=~"ZooKeeper(ServerDown|QuorumLost|NoLeader)",side="new"}': 0,
+  });
 });
 
 /**

@@ -25,6 +25,10 @@ afterEach(() => rmSync(files, { recursive: true }));
 
 async function createAndReadRoles(change: Record<string, unknown>, more: Record<string, unknown> = {}) {
   await monitoringLifecycle.create({ migration: { ...migration, ...change }, files, ...more });
+  return readRoles();
+}
+
+function readRoles() {
   const groups = parse(readFileSync(join(files, "targets/zookeeper-hosts.yml"), "utf8")) as {
     labels: { host: string; role: string };
   }[];
@@ -38,6 +42,11 @@ test.each([
   [{ active: "target", finalized: true }, ["new1 serving"]],
 ])("each host's monitoring role follows from the active side: %j", async (change, roles) => {
   expect(await createAndReadRoles(change)).toEqual(roles);
+});
+
+test("after destroy, the target is not expected to run", async () => {
+  await monitoringLifecycle.delete("id", { migration, files });
+  expect(readRoles()).toEqual(["old1 serving", "new1 stopped"]);
 });
 
 test("the on-call person appears in the labels of every alert", async () => {
