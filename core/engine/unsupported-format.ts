@@ -22,10 +22,11 @@ export const unsupportedFormatProblem = defineProblem(
     found: `${found}, written by another release of pulumi-zookeeper`,
     expected,
     fix:
-      "Nothing was changed. Install the release that wrote it. To change releases, first use that release to finalize or " +
+      "Nothing was changed. If nobody on your team has used another release here, the entry is forged: keep this release, " +
+      "and see SECURITY.md. Otherwise install the release that wrote it. To change releases, first use that release to finalize or " +
       "roll back the migration, and then to run pulumi destroy. (A stack with an ensemble but no migration must stay on its " +
       `release, because destroy would remove the ensemble.) Afterwards, move ${journalDirectory} out of ` +
-      "/var/lib/pulumi-zookeeper on every host. If nobody has used another release here, the entry is forged: see SECURITY.md.",
+      "/var/lib/pulumi-zookeeper on every host.",
   }),
 );
 

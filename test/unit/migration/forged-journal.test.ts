@@ -89,7 +89,7 @@ describe.each([JOURNAL_FORMAT - 1, JOURNAL_FORMAT + 1])("a journal in format %d"
       const refusal = {
         code: "stored-format-unsupported",
         message: expect.stringMatching(
-          `journal format ${format},.*move ${getMigrationDirectory(getMigrationId(args))} out of`,
+          `journal format ${format},.*forged: keep this release.*Otherwise install.*move ${getMigrationDirectory(getMigrationId(args))} out of`,
         ),
       };
       await expect(previewMigration(args, caller)).rejects.toMatchObject(refusal);

@@ -36,7 +36,7 @@ describe.each(
       const refusal = {
         code: "stored-format-unsupported",
         message: expect.stringMatching(
-          `found schema version ${schemaVersion}.*Install the release that wrote it`,
+          `found schema version ${schemaVersion}.*install the release that wrote it`,
         ),
       };
       await expect(resource.diff("id", state, {})).rejects.toMatchObject(refusal);
