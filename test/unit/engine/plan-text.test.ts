@@ -87,7 +87,7 @@ test("phases span from their first entry to their last, in the order in which th
   expect(formatTimeline(spans)).toBe("fence 5.0 s, copy 1.0 s");
 });
 
-test("a late preparation counts towards the phase before it, so that prepare does not include that phase", () => {
+test("a prepare stage that follows another phase counts towards that phase", () => {
   const phases = ["prepare", "seed", "prepare", "start"] as const;
   const stages = phases.map((phase, index) => ({ phase, steps: [fakeStep(`step ${index}`)] }));
   const run = buildRun([
