@@ -18,6 +18,8 @@ import {
 import { ZooKeeperSession } from "../../../core/zookeeper/protocol/client/session";
 import { FakeServer } from "./fake-server";
 
+afterEach(() => jest.useRealTimers());
+
 describe("jute", () => {
   test("reads what it wrote, at any size", () => {
     const values = fc.record({
@@ -210,11 +212,15 @@ describe("session", () => {
   });
 
   test("sends a ping, and drops the connection after two thirds of the session timeout in silence", async () => {
+    // On the real clock, a busy machine can skip the whole interval in which the ping is due.
+    jest.useFakeTimers({ doNotFake: ["nextTick"] });
     const { server, client } = await openSession({}, 900);
-    expect(await catchError(client.sync("/"))).toMatchObject({
-      reason: expect.stringContaining("nothing was heard"),
-    });
-    expect(server.requests.some((item) => item.readInt32BE(0) === -2)).toBe(true);
+    const failure = catchError(client.sync("/"));
+    await jest.advanceTimersByTimeAsync(600);
+    expect(server.requests.some((request) => request.readInt32BE(0) === -2)).toBe(true);
+    expect(server.destroyed).toBe(false);
+    await jest.advanceTimersByTimeAsync(150);
+    expect(await failure).toMatchObject({ reason: expect.stringContaining("nothing was heard") });
   });
 
   test("close overtakes queued requests, which are rejected", async () => {

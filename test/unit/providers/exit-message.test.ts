@@ -4,6 +4,8 @@ import { SessionState } from "../../../core/zookeeper/steps/definition/runtime";
 import { logToEngineAndExit, logToTerminalAndExit } from "../../../providers/process/exit-message";
 
 jest.mock("node:fs", () => ({ ...jest.requireActual<object>("node:fs"), appendFileSync: () => undefined }));
+// The process does not really exit here, so the log's flush timeout would outlive the tests on the real clock.
+jest.useFakeTimers({ doNotFake: ["nextTick", "performance"] });
 afterEach(() => jest.restoreAllMocks());
 
 const FAKE_LOG = { write: () => undefined, flushed: async () => undefined };
