@@ -5,7 +5,7 @@
  * @property {string} name
  * @property {string} command a shell command, run in the checkout
  * @property {number} minutes timeout, generous enough that only a hanging part reaches it
- * @property {"set-up" | "quick" | "alone" | "long" | "beside" | "idle"} runs see schedule.mjs
+ * @property {"set-up" | "quick" | "alone" | "long" | "idle"} runs see schedule.mjs
  * @property {boolean} [usesLab]
  * @property {boolean} [usesPulumi]
  */
@@ -34,14 +34,9 @@ const TIERS = {
 const SET_UP = { name: "set-up", command: "nice npm run setup", minutes: 40, runs: "set-up" };
 const UNIT = toQuickPart("unit", "test:unit -- --testPathIgnorePatterns=test/unit/model/");
 const TYPES = toQuickPart("types");
-const SEQUENCES = { ...toQuickPart("sequences", "explore -- --seed 1 --sequences 40"), runs: "beside" };
+const SEQUENCES = toIdlePart("sequences", "npm run explore -- --seed 1 --sequences 40");
 const WORKLOAD = toLabPart("workload", "npm run workload -- --seed 1 --transactions 6000");
-const GRIDS = {
-  name: "grids",
-  command: "npm run explore -- --grids --no-shrink",
-  minutes: 120,
-  runs: "idle",
-};
+const GRIDS = toIdlePart("grids", "npm run explore -- --grids --no-shrink");
 const DEMO = { ...toLabPart("demo", "npm run demo"), usesPulumi: true };
 
 /** The slowest come first, so that no slow check starts last. */
@@ -92,19 +87,20 @@ function toLabPart(name, command) {
   return { name, command, minutes: 35, runs: "long", usesLab: true };
 }
 
+/** An idle part may have to wait for all the other parts, so its timeout is longer than the largest tier. */
+function toIdlePart(name, command) {
+  return { name, command, minutes: 180, runs: "idle" };
+}
+
 function toContractPart(omitted) {
   const filter =
     omitted.length > 0 ? ` -- --testPathIgnorePatterns='contract/(${omitted.join("|")}).test'` : "";
   return { name: "contract", command: `npm run test:contract${filter}`, minutes: 30, runs: "alone" };
 }
 
-/**
- * The model tests get one worker, because they share the cores with the labs.
- * @param {number} scale multiplies the number of sampled cases
- */
+/** @param {number} scale multiplies the number of sampled cases */
 function toModelPart(scale) {
-  const command = `PULUMI_ZOOKEEPER_MODEL_CASES=${scale} npm run test:model -- --maxWorkers=1`;
-  return { name: "model", command, minutes: 90, runs: "beside" };
+  return toIdlePart("model", `PULUMI_ZOOKEEPER_MODEL_CASES=${scale} npm run test:model`);
 }
 
 /** @param {Part[]} otherParts parts that share the labs, and are ordered together with the files */

@@ -5,7 +5,6 @@
  * - `quick` parts come first, one for each core. If one fails, nothing else begins.
  * - `alone` parts follow, with no lab beside them: some of their tests have short deadlines.
  * - `long` parts run in the given order, as many at once as there can be labs. A failure does not stop the others.
- * - `beside` parts need no lab, and run next to the `long` ones, which spend much of their time waiting.
  * - `idle` parts have no deadlines. They begin after the `quick` ones, and use the CPU time that the others leave.
  */
 import { availableParallelism } from "node:os";
@@ -45,8 +44,7 @@ export async function runParts(parts, { keepLogs, minutes, labObstacle }) {
       if (part) await runner.run(part, lab);
     }
   };
-  const beside = runSequentially(selectParts("beside"));
-  await Promise.all([...listUsableLabNumbers().map(runLabQueue), beside, idle, setUp]);
+  await Promise.all([...listUsableLabNumbers().map(runLabQueue), idle, setUp]);
   return report.end({ stoppedBecause: runner.stoppedBecause, omitted, labObstacle });
 }
 

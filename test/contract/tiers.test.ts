@@ -63,7 +63,7 @@ test("a failed lab part keeps its log and does not stop other parts", async () =
     { name: "types", runs: "quick", command: "true" },
     { name: "move", runs: "long", command: "echo lost; false" },
     { name: "faults", runs: "long", command: "true" },
-    { name: "model", runs: "beside", command: "true" },
+    { name: "model", runs: "idle", command: "true" },
   ]);
   expect(readdirSync(logs)).toEqual(["move.log"]);
   expect([code, lines.at(-1)]).toEqual([1, "3 passed, 1 failed"]);

@@ -1,6 +1,8 @@
 /** Gives Jest the substitutes and the virtual clock. Import this before any module in core/. */
-import { TIME_LIMIT_MS } from "./sample";
 import { SUBSTITUTES } from "./substitutes";
+
+/** Generous, because `.ci/run` gives the model only idle CPU time. Stuck commands are detected in virtual time. */
+const TIME_LIMIT_MS = 3_600_000;
 
 for (const [name, substitute] of Object.entries(SUBSTITUTES)) {
   const path = name.startsWith("node:") ? name : `../../../${name}`;

@@ -6,12 +6,6 @@
 
 const FACTOR = parseFactor(process.env["PULUMI_ZOOKEEPER_MODEL_CASES"] ?? "1");
 
-/**
- * The Jest timeout of a model test. It can be generous, for busy machines, because stuck commands are detected in
- * virtual time.
- */
-export const TIME_LIMIT_MS = FACTOR <= 1 ? 300_000 : 3_600_000;
-
 const GOLDEN_RATIO = (Math.sqrt(5) - 1) / 2;
 
 /**
