@@ -12,6 +12,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Connection } from "../../core/host/contract";
 import { findAssets } from "../lab/assets";
+import { SSHD_KEY_EXCHANGES } from "../lab/disk";
 import { HAS_SINGLE_ID } from "../lab/user-namespace";
 import { allocatePort } from "./free-port";
 
@@ -124,6 +125,7 @@ function renderSshdConfig(directory: string, port: number, settings: readonly st
     ...settings,
     `ListenAddress 127.0.0.1:${port}`,
     `HostKey ${directory}/host`,
+    SSHD_KEY_EXCHANGES,
     `PidFile none`,
     `AuthorizedKeysFile ${directory}/user.pub`,
     "StrictModes no",

@@ -34,7 +34,11 @@ const ACCOUNTS: readonly Account[] = [
 ];
 export const CLICKHOUSE_UID = 902;
 
+/** Debian's OpenSSH client spends about 0.3 s of CPU on each sntrup761 key exchange. ssh2 does not offer it. */
+export const SSHD_KEY_EXCHANGES = "KexAlgorithms -sntrup761*";
+
 const SSHD_CONFIG = `Port 22
+${SSHD_KEY_EXCHANGES}
 HostKey /etc/ssh/ssh_host_ed25519_key
 PermitRootLogin prohibit-password
 PasswordAuthentication no
