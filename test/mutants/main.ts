@@ -96,7 +96,8 @@ function applyMutantAndCheckCaught(copy: string, mutant: Mutant, args: readonly 
 
 /** Type-checks the mutated copy, because a mutant that uses a stale name would fail any test merely by crashing. */
 function passesTypeCheck(copy: string): boolean {
-  const { status } = spawnSync("npm", ["run", "--silent", "types"], { cwd: copy, stdio: "inherit" });
+  const args = ["run", "--silent", "types", "--", "--incremental"];
+  const { status } = spawnSync("npm", args, { cwd: copy, stdio: "inherit" });
   if (status !== 0) console.log("This mutant does not compile. Correct it in test/mutants/mutant-list.ts.");
   return status === 0;
 }
