@@ -4,11 +4,16 @@
 import { HostUnreachable, MigrationError } from "./errors";
 
 export type Fact<T> =
-  | { readonly state: "known"; readonly value: T }
+  | KnownFact<T>
   /** The query succeeded and showed that the value does not exist. */
   | { readonly state: "absent" }
   /** `reason` completes a sentence after "found", as in `a configuration file that cannot be read`. */
   | { readonly state: "unknown"; readonly reason: string };
+
+export interface KnownFact<T> {
+  readonly state: "known";
+  readonly value: T;
+}
 
 export const ABSENT: Fact<never> = { state: "absent" };
 

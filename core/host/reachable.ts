@@ -1,5 +1,5 @@
 /** Finds out which hosts accept commands right now. */
-import { ifReachable } from "../engine/errors";
+import { askEach, RETHROW_FAILED, selectConfirmed } from "../engine/ask";
 import type { Host } from "./contract";
 import { defineScript } from "./script";
 
@@ -9,6 +9,6 @@ export const pingScript = defineScript(__dirname, "scripts/ping.sh").returning((
 export async function findReachable(hosts: readonly Host[]): Promise<ReadonlySet<string>> {
   // With a time limit, the script gets a new login shell, as every command does.
   const ping = (host: Host) => host.query(pingScript, {}, { timeoutMs: 30_000 });
-  const answers = await Promise.all(hosts.map((host) => ifReachable(ping(host))));
-  return new Set(hosts.filter((_, index) => answers[index]).map(({ name }) => name));
+  const answers = await askEach(hosts, ping, RETHROW_FAILED);
+  return new Set(selectConfirmed(answers).map(({ name }) => name));
 }

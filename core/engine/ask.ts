@@ -1,0 +1,134 @@
+/**
+ * The one way to ask hosts that may fail. A failure becomes an unknown fact that keeps its cause, so that the caller has to
+ * decide what it means. A caller that cannot go on without the answer awaits the request itself, and lets it throw.
+ */
+import { getFailureReason, HostUnreachable, LoginFailed, MigrationError, type Problem } from "./errors";
+import type { Fact, KnownFact } from "./fact";
+import { advise, repair, SAME_COMMAND } from "./remedy";
+
+/** Each cause as a clause that stays the same between a preview and `up`, unlike the text of an error. */
+const CAUSES = {
+  unreachable: "the host is unreachable",
+  login: "the login fails",
+  timeout: "the host answers too slowly",
+  failed: "a command fails",
+} as const;
+
+export interface FailedRequest {
+  readonly state: "unknown";
+  readonly cause: keyof typeof CAUSES;
+  /** The error's text, without the host's name and without advice. */
+  readonly reason: string;
+  readonly error: MigrationError;
+}
+
+/** The {@link Fact} that a request yields. A request that finds nothing has the known value undefined. */
+export type Answer<T> = KnownFact<T> | FailedRequest;
+
+/** Each host or server with its answer, in the order in which they were given. */
+export type Answers<Asked, T> = readonly (readonly [Asked, Answer<T>])[];
+
+/** For work that goes on without a host that is down, but not past a command that fails on a host that is up. */
+export const RETHROW_FAILED = { rethrowsFailed: true };
+
+/** @throws any error that is not a {@link MigrationError}, because that is a bug */
+export async function ask<T>(request: Promise<T>, { rethrowsFailed = false } = {}): Promise<Answer<T>> {
+  try {
+    return { state: "known", value: await request };
+  } catch (error) {
+    if (!(error instanceof MigrationError)) throw error;
+    const cause = classifyFailure(error);
+    if (rethrowsFailed && cause === "failed") throw error;
+    return { state: "unknown", cause, reason: getFailureReason(error).replace(/^[\w.-]+: |\.$/g, ""), error };
+  }
+}
+
+/** Asks all hosts or servers concurrently, as {@link ask} does. */
+export function askEach<Asked, T>(
+  hosts: readonly Asked[],
+  request: (host: Asked) => Promise<T>,
+  options?: typeof RETHROW_FAILED,
+): Promise<Answers<Asked, T>> {
+  return Promise.all(hosts.map(async (host) => [host, await ask(request(host), options)] as const));
+}
+
+/** Whether the value was observed and passes the test, which by default is that it is truthy. */
+export function isConfirmed<T>(fact: Fact<T>, test: (value: T) => boolean = Boolean): boolean {
+  return fact.state === "known" && test(fact.value);
+}
+
+/** The hosts whose answer {@link isConfirmed}. */
+export function selectConfirmed<Asked, T>(answers: Answers<Asked, T>, test?: (value: T) => boolean): Asked[] {
+  return answers.filter(([, fact]) => isConfirmed(fact, test)).map(([host]) => host);
+}
+
+/** The hosts whose answer is unknown, or fails the test. */
+export function selectUnconfirmed<Asked, T>(
+  answers: Answers<Asked, T>,
+  test?: (value: T) => boolean,
+): Asked[] {
+  return answers.filter(([, fact]) => !isConfirmed(fact, test)).map(([host]) => host);
+}
+
+/** The values that were observed. They can prove that something exists, but never that it does not. */
+export function listEvidence<T>(answers: Answers<unknown, T>): T[] {
+  return answers.flatMap(([, fact]) => (fact.state === "known" ? [fact.value] : []));
+}
+
+/** Runs a check on each host. A host on which it cannot run gets an {@link unobservedProblem}. */
+export async function checkEach<Asked extends { readonly name: string }>(
+  hosts: readonly Asked[],
+  subject: string,
+  check: (host: Asked) => Promise<readonly Problem[]>,
+): Promise<Problem[]> {
+  return (await askEach(hosts, check)).flatMap(([{ name }, fact]) =>
+    fact.state === "known" ? fact.value : unobservedProblem(name, subject, fact),
+  );
+}
+
+/**
+ * Refuses because of a failed request, with the advice that fits its cause.
+ * @param subject a noun phrase, such as `its firewall rules`
+ */
+export function unobservedProblem(host: string, subject: string, { reason, error }: FailedRequest): Problem {
+  const fix =
+    error instanceof HostUnreachable ? error.fix : (error.advice[0]?.fix.trim() ?? "Fix that on the host.");
+  return (
+    error.problems[0] ?? {
+      code: "host-not-observed",
+      where: host,
+      message: `${subject} could not be checked: ${reason}.`,
+      ...advise`${repair([host], fix)} Then run ${SAME_COMMAND} again.`,
+    }
+  );
+}
+
+/** One warning for each host whose answer is unknown. @param subject as for {@link unobservedProblem} */
+export function warnOfUnknown(
+  answers: Answers<{ readonly name: string }, unknown>,
+  subject: string,
+): string[] {
+  return answers.flatMap(([{ name }, fact]) =>
+    fact.state === "known" ? [] : `${name}: ${subject} could not be checked, because ${CAUSES[fact.cause]}.`,
+  );
+}
+
+/**
+ * Awaits work that nothing depends on, or that a later run repeats. If it fails, logs that it was skipped, and why.
+ * @param description a gerund phrase, such as `removing the forwarding on zk1`
+ */
+export async function runOrSkip(
+  description: string,
+  work: Promise<unknown>,
+  log: (line: string) => void,
+): Promise<void> {
+  const outcome = await ask(work);
+  if (outcome.state === "unknown") log(`Skipped ${description}: ${outcome.reason}.`);
+}
+
+function classifyFailure(error: MigrationError): FailedRequest["cause"] {
+  if (!(error instanceof HostUnreachable)) return "failed";
+  if (error instanceof LoginFailed || /login-refused|agent-failed|no-common-algorithm/.test(error.code))
+    return "login";
+  return /timeout|timed-out|too-late|not-answering/.test(error.code) ? "timeout" : "unreachable";
+}
