@@ -1,5 +1,5 @@
 /** Repeated appends to a file, through a real sshd. */
-import { readFileSync, statSync } from "node:fs";
+import { readFileSync, statSync, truncateSync } from "node:fs";
 import { CommandFailed, HostUnreachable } from "../../core/engine/errors";
 import { execInlineScript } from "./inline-script";
 import { captureRejection } from "./rejection";
@@ -26,6 +26,13 @@ test("a full disk fails with the host and the reason, and the next call tries ag
     expect(error).toBeInstanceOf(CommandFailed);
     expect(error.message).toMatch(/zk1.*No space left on device/s);
   }
+});
+
+test("an append does not count if the file lacks the expected size afterwards", async () => {
+  const file = scene.path("truncated.jsonl");
+  await scene.zk1.append(file, "first\n");
+  truncateSync(file);
+  await expect(scene.zk1.append(file, "second\n")).rejects.toMatchObject({ code: "append-not-stored" });
 });
 
 test("after a lost connection, the next append reconnects", async () => {

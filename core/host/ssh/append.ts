@@ -3,26 +3,39 @@
  * are paused.
  */
 import { join } from "node:path";
+import { MigrationError } from "../../engine/errors";
 import { readShellText } from "../script";
 import { Coprocess } from "./coprocess";
 import type { ExecContext } from "./program";
 
 /** Appends to one file on one host. */
 export class Appender extends Coprocess {
+  private readonly location: string;
+
   /** The coprocess does not hold the host lock, which would keep the next run waiting. That run's claim ends it. */
   constructor({ hostLock, ...host }: ExecContext, path: string) {
     const input = [path, ...(hostLock?.args ?? ["", ""])];
     super(host, readShellText(join(__dirname, "scripts/append.sh")), input.join("\n"));
+    this.location = `${host.connection.name}:${path}`;
   }
 
-  /** Resolves when the host has synced all bytes. After a failure it is not known how much was written. */
+  /**
+   * Resolves when the host has synced all bytes, and the file has grown by as many. It grows by more if two hosts are the
+   * same machine. After a failure it is not known how much was written.
+   */
   async append(content: string): Promise<void> {
     const bytes = Buffer.from(content);
     let stdout = "";
-    await this.sendRequest(bytes, (chunk) => {
+    const growth = await this.sendRequest(bytes, (chunk) => {
       stdout += chunk.toString();
-      const counts = stdout.matchAll(/^(\d+) bytes? .*copied/gm);
-      return [...counts].reduce((sum, [, count]) => sum + Number(count), 0) >= bytes.length || undefined;
+      const reports = [...stdout.matchAll(/^(\d+) bytes? .*copied.*\nsize=(\d+) (\d+)\n/gm)];
+      if (reports.reduce((sum, [, count]) => sum + Number(count), 0) < bytes.length) return undefined;
+      return reports.reduce((sum, [, , before, after]) => sum + Number(after) - Number(before), 0);
     });
+    if (growth >= bytes.length) return;
+    throw new MigrationError(
+      "append-not-stored",
+      `${this.location}: ${bytes.length} bytes were appended, but the file's size changed by ${growth}. Check the host's dd, and whether another program truncates the file.`,
+    );
   }
 }

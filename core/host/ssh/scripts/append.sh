@@ -1,7 +1,7 @@
 #!/bin/sh
 # Reads three lines from standard input: the path of a file, whose directory it creates, and the arguments of `require_turn`,
 # which are empty without a host lock. Then appends everything that follows, syncs it, and prints dd's count of the bytes
-# written. Ends when its input ends.
+# written, followed by `size=BEFORE AFTER` with the file's size in bytes. Ends when its input ends.
 #
 # The host lock is checked only once, because writes may be paused during an append. A later run's claim kills every process
 # that has the file `.appenders` open instead (take-turn.sh).
@@ -21,9 +21,13 @@ file=${PWD%/}/$file_name
 [ -e "$file" ] || { true >>"$file" && flush_paths .; } || exit
 cd /
 export LC_ALL=C
-while dd_report=$(dd bs=64k count=1 conv=fsync 2>&1 >> "$file"); do
+size=$(stat -L -c %s "$file") || exit
+# Without notrunc, the dd of uutils empties the file when its input ends.
+while dd_report=$(dd bs=64k count=1 conv=fsync,notrunc 2>&1 >> "$file"); do
   case $dd_report in 0+0*) exit ;; esac
-  echo "$dd_report"
+  previous_size=$size
+  size=$(stat -L -c %s "$file") || exit
+  printf '%s\nsize=%s %s\n' "$dd_report" "$previous_size" "$size"
 done
 echo "$dd_report" >&2
 exit 1
