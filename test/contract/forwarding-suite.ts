@@ -302,6 +302,41 @@ export function testForwarding(getToolset: () => Toolset | Promise<Toolset>): vo
     expect(run(old, `echo ${PROXY_PID}`)).toBe(proxy);
   }, 120_000);
 
+  test("while a port of the destination is silent, its clients are reset without being passed on, until it answers again", async () => {
+    const session = await connect("");
+    const silence = (verb: string) => run(destination, `ip rule ${verb} ipproto tcp sport 2182 blackhole`);
+    const countAccepted = () => run(destination, "awk '/^Tcp: [0-9]/ { print $7 }' /proc/net/snmp");
+    const countHeld = async () => (await readForwardedClients(forwarding)).connections.length - 1;
+    // One client waits until it is reset. Meanwhile others keep arriving, and five more come afterwards.
+    const program = `
+      const dial = () => require("node:net").connect(2181, "${OLD}").on("error", () => {});
+      const arrive = () => new Promise((resolve) => dial().on("connect", resolve).on("close", resolve));
+      const timer = setInterval(dial, 200);
+      dial().on("close", async () => {
+        clearInterval(timer);
+        for (let count = 0; count < 5; count++) await arrive();
+        console.log("ready");
+      });
+      process.stdin.resume().on("end", process.exit)`;
+    silence("add");
+    const waiting = client.start(`${process.execPath} -e '${program}'`);
+    let accepted: string;
+    try {
+      await once(waiting.stdout!, "data");
+      expect([await countHeld(), readGreeting(client, OLD, STOPPED_PORT)]).toEqual([0, FORWARDED]);
+    } finally {
+      waiting.stdin!.end();
+      await once(waiting, "exit");
+      accepted = countAccepted();
+      silence("delete");
+    }
+    await pollUntil("the proxy has connected by itself", async () =>
+      countAccepted() === accepted ? "no new connection" : undefined,
+    );
+    expect([readGreeting(client, OLD), await session.isOpen()]).toEqual([FORWARDED, true]);
+    await session.close();
+  });
+
   test("the host's own server can start while connections to its port are forwarded", async () => {
     const session = await connect("", STOPPED_PORT);
     const listen = `require("node:net").createServer().listen(${STOPPED_PORT}, () => process.exit())`;

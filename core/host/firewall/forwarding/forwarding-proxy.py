@@ -28,6 +28,10 @@ HISTORY_SECONDS = 7 * 86400
 MAX_HISTORY_ADDRESSES = 65536
 # During a commit, two hosts may forward to each other for a moment. This limit ends the resulting chain of connections.
 MAX_UNANSWERED_FROM_DESTINATION = 512
+# In heartbeats, which are a second apart, since the first connection that the server has not answered.
+BEATS_UNTIL_PROBE, BEATS_UNTIL_UNREACHABLE = 2, 3
+# A refusal holds no client up, and a server that refuses may open at any moment.
+ANSWERS_TO_PROBE = (0, errno.EISCONN, errno.ECONNREFUSED, errno.ECONNRESET, errno.EPIPE)
 WOULD_BLOCK = (errno.EAGAIN, errno.EINTR)
 # A request begins with a zero byte, or with 22 in TLS, and a four-letter word does not.
 FIRST_BYTES_OF_REQUEST = (b"\x00", b"\x16")
@@ -35,10 +39,20 @@ FIRST_BYTES_OF_REQUEST = (b"\x00", b"\x16")
 
 # One of the two sockets of a proxied connection. `unsent` is the data that waits to be written to it.
 class End(object):
-    __slots__ = ("client", "events", "has_ended", "has_requests", "last_read", "peer", "socket", "unsent")
+    __slots__ = (
+        "client",
+        "events",
+        "has_ended",
+        "has_requests",
+        "last_read",
+        "peer",
+        "server",
+        "socket",
+        "unsent",
+    )
 
-    def __init__(self, connection, client=None):
-        self.socket, self.client = connection, client
+    def __init__(self, connection, client=None, server=None):
+        self.socket, self.client, self.server = connection, client, server
         self.unsent, self.has_ended, self.events = b"", False, 0
         self.last_read, self.has_requests = None, False
         connection.setblocking(False)
@@ -46,9 +60,39 @@ class End(object):
         connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
 
 
+# One port of the destination. While it is unreachable, clients are reset, so that they try their next address at once.
+# A single slow connection proves nothing, because a server's listen queue overflows when thousands of clients reconnect.
+class Server(object):
+    def __init__(self, address, port):
+        self.endpoint = (address, port)
+        self.is_awaited, self.silent_beats, self.probe = False, 0, None
+
+    def record_answer(self):
+        if self.probe:
+            self.probe.close()
+        self.is_awaited, self.silent_beats, self.probe = False, 0, None
+
+    def is_unreachable(self):
+        if self.probe and self.probe.connect_ex(self.endpoint) in ANSWERS_TO_PROBE:
+            self.record_answer()
+        return self.silent_beats >= BEATS_UNTIL_UNREACHABLE
+
+    # Each probe is a new socket, because the kernel would retransmit at growing intervals.
+    def renew_probe(self):
+        if self.probe:
+            self.probe.close()
+        try:
+            self.probe = create_upstream_socket(self.endpoint[0])
+        except EnvironmentError:
+            return self.record_answer()  # Without a probe, only clients can find out.
+        self.probe.setblocking(False)
+        self.probe.connect_ex(self.endpoint)
+
+
 class Proxy(object):
     def __init__(self, address, ports, listeners, files):
-        self.address, self.ports = address, ports
+        self.address = address
+        self.servers = {dialled: Server(address, port) for dialled, port in ports.items()}
         self.control, self.heartbeat, self.limits_file = files
         self.listeners = {listener.fileno(): listener for listener in listeners}
         self.ends, self.history, self.unanswered = {}, {}, set()
@@ -68,7 +112,8 @@ class Proxy(object):
                 for end in [end for end in self.ends.values() if end.client]:
                     self.close(end, reset)
             try:
-                ready = self.poller.poll(1)
+                # Waking up at the next heartbeat gives each probe a whole second.
+                ready = self.poller.poll(1.01 - time.time() % 1)
             except EnvironmentError as error:
                 if error.errno != errno.EINTR:
                     raise
@@ -78,7 +123,18 @@ class Proxy(object):
                 self.last_beat = int(self.now)
                 write_heartbeat(self.heartbeat, self.last_beat)
                 self.limits = read_limits(self.limits_file) or self.limits
+                for server in self.servers.values():
+                    self.check_server(server)
             self.handle_events(ready)
+
+    def check_server(self, server):
+        if server.is_awaited:
+            server.silent_beats += 1
+        if server.is_unreachable():
+            for end in [end for end in self.ends.values() if end.server is server and end.last_read is None]:
+                self.close(end, reset)
+        if server.silent_beats >= BEATS_UNTIL_PROBE:
+            server.renew_probe()
 
     # Accepting comes last, because a new socket may reuse a descriptor that has an event in this batch.
     def handle_events(self, ready):
@@ -124,13 +180,14 @@ class Proxy(object):
         is_from_destination = client[0] == self.address
         try:
             # A diverted connection keeps the port that was dialled. Any other has bypassed the host's rules for it.
-            port = self.ports.get(connection.getsockname()[1])
+            server = self.servers.get(connection.getsockname()[1])
             is_looping = is_from_destination and len(self.unanswered) >= MAX_UNANSWERED_FROM_DESTINATION
-            if not port or is_looping or not self.admits(client[0]):
+            if not server or is_looping or not self.admits(client[0]) or server.is_unreachable():
                 return reset(connection)
+            server.is_awaited = True
             upstream = create_upstream_socket(self.address)
-            near, far = End(connection, client), End(upstream)
-            if upstream.connect_ex((self.address, port)) not in (0, errno.EINPROGRESS):
+            near, far = End(connection, client), End(upstream, server=server)
+            if upstream.connect_ex(server.endpoint) not in (0, errno.EINPROGRESS):
                 raise socket.error()
         except EnvironmentError:
             if upstream:
@@ -179,6 +236,8 @@ class Proxy(object):
             if end.last_read is None:
                 end.has_requests = bool(end.client) and data[:1] in FIRST_BYTES_OF_REQUEST
                 self.unanswered.discard(end)
+                if end.server:
+                    end.server.record_answer()
             end.last_read = self.now
             data = data[peer.socket.send(data) :]
         except EnvironmentError as error:
