@@ -26,6 +26,20 @@ export function queryPulumi(command: readonly string[], stack: string | undefine
   );
 }
 
+/**
+ * Returns the stack's state with its secrets encrypted, which needs no passphrase.
+ * @returns undefined if the backend has no such stack
+ * @throws MigrationError as {@link queryPulumi}
+ */
+export function exportStackIfExists(stack: string): string | undefined {
+  try {
+    return queryPulumi(["stack", "export", "--non-interactive"], stack);
+  } catch (error) {
+    if (error instanceof MigrationError && error.message.includes("no stack named")) return undefined;
+    throw error;
+  }
+}
+
 /** The way out of each of Pulumi's common failures, by the text that its CLI prints. */
 const FIXES: readonly (readonly [RegExp, string])[] = [
   [/incorrect passphrase/, "Export the stack's own passphrase as PULUMI_CONFIG_PASSPHRASE in this terminal."],

@@ -10,6 +10,7 @@ import { mergeEqualCommands } from "../../core/zookeeper/discovery/complete";
 import { formatSupervisor } from "../../core/zookeeper/discovery/supervisor";
 import { requirePulumiLogin } from "../query-pulumi";
 import { findForwardingObstacle, proposeStrategyWithoutForwarding } from "./choose-strategy";
+import { requireUnusedStack } from "./existing-stack";
 import { groupConsumers, nameConsumerGroups } from "./group-consumers";
 import { MachineRegistry, requireTcpForwarding, withListenableAddress, type Machine } from "./machines";
 import { OperatorPrompt } from "./operator";
@@ -55,6 +56,7 @@ async function discoverAndWriteStackFile(
   const file = openStackFile(project, options.stack);
   // What can be refused without the hosts' keys is refused before the operator has compared any.
   requirePulumiLogin();
+  requireUnusedStack(options.stack, file, (line) => operator.log(line));
   const release = await findRelease({ ...options, release: await chooseVersion(options, operator) });
   if (options.distribution !== undefined)
     operator.log(verifyLocalArchive(options.distribution, release.distribution.sha512));

@@ -3,7 +3,6 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Document, isMap, isScalar, visit } from "yaml";
 import type { PlainObject } from "../../core/configuration/connections";
-import { defineProblem, Refusal } from "../../core/engine/errors";
 import { readYamlMap, type Project } from "./project";
 
 export interface StackFile {
@@ -11,6 +10,7 @@ export interface StackFile {
   readonly project: Project;
   /** The keys to preserve from `pulumi stack init`: the encryption salt or the secrets provider. */
   readonly kept: PlainObject;
+  readonly isConfigured: boolean;
 }
 
 /**
@@ -19,12 +19,10 @@ export interface StackFile {
  */
 const UNICODE_LINE_BREAKS = /[\u0085\u2028\u2029]/g;
 
-/** @throws Refusal for a stack that is configured already */
 export function openStackFile(project: Project, stack: string): StackFile {
   const path = `Pulumi.${stack.split("/").at(-1)}.yaml`;
   const { config, ...kept } = readYamlMap(path);
-  if (Object.keys(config ?? {}).length > 0) throw new Refusal([stackConfiguredProblem(path)]);
-  return { path, project, kept };
+  return { path, project, kept, isConfigured: Object.keys(config ?? {}).length > 0 };
 }
 
 /** @param comments the YAML comment lines to write above each key of `values` */
@@ -59,9 +57,3 @@ export function writeStackFile(
 function escapeCharacter(character: string): string {
   return `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
 }
-
-const stackConfiguredProblem = defineProblem("init-stack-configured", (where: string) => ({
-  where,
-  message: "this stack has settings already, and init overwrites nothing.",
-  fix: "If an interrupted init wrote it, create its stack with `pulumi stack select --create NAME`, and go on with the preview. Otherwise, choose another name with --stack.",
-}));

@@ -16,6 +16,7 @@ test.each(["0085", "2028", "2029"])("a discovered path with U+%s cannot add a se
     path: join(directory, "Pulumi.yaml"),
     project: { name: "zk", packageDirectory: "." },
     kept: {},
+    isConfigured: false,
   };
   const consumers = { kafka: { path, start: `cd ${path}\nrun` } };
   writeStackFile(file, { consumers }, { consumers: [path] });
