@@ -8,6 +8,11 @@ export class Cancelled extends MigrationError {
   }
 }
 
+/** Whether the operator has cancelled the run, between two stages or within a step. */
+export function isCancellation(error: Error): boolean {
+  return error instanceof Cancelled || error.cause instanceof Cancelled;
+}
+
 /** @throws Cancelled */
 export function throwIfCancelled(cancelled: AbortSignal | undefined): void {
   if (cancelled?.aborted) throw new Cancelled();

@@ -1,10 +1,10 @@
 /** Undoes a run: first its guards, then every other step that it has begun. */
 import { getFailureReason, HostUnreachable, MigrationError } from "./errors";
 import { createHandlerContext, getHandler, getSecondsSince, toError, type Execution } from "./execution";
-import type { JournalEvent, Run } from "./journal";
+import { findContinuation, type JournalEvent, type Run } from "./journal";
 import { announceSteps, emitStepEvent } from "./progress";
 import { advise, OR, repair, SAME_COMMAND } from "./remedy";
-import type { Stage, Step } from "./step";
+import { listSteps, type Stage, type Step } from "./step";
 
 /**
  * Thrown by the undo of a guard ({@link Step.guardsUndo}) that objects. The guard must first revert its own changes.
@@ -25,6 +25,36 @@ export async function undoRun<Runtime>(
   run: Run,
   execution: Omit<Execution<Runtime>, "plan" | "earlier">,
 ): Promise<void> {
+  const fatalFailures = await dropSkippableFailures(run, execution, await undoBegunSteps(run, execution));
+  if (fatalFailures.length > 0) throw new UndoFailed(fatalFailures);
+  await execution.journal.write([{ event: "end", outcome: "undone" }]);
+}
+
+/**
+ * Undoes only the steps that were appended to a standby, which makes the run a standby again.
+ * @returns false if one of them could not be undone. A standby has no deferred work, so the whole run must then be undone.
+ * @throws the error of a guard, as {@link undoRun}
+ */
+export async function revertToStandby<Runtime>(
+  run: Run,
+  execution: Omit<Execution<Runtime>, "plan" | "earlier">,
+): Promise<boolean> {
+  const begunSteps = run.begunSteps.filter((step) => isAppendedStep(run, step));
+  if ((await undoBegunSteps({ ...run, begunSteps }, execution)).length > 0) return false;
+  await execution.journal.write([{ event: "reverted" }]);
+  return true;
+}
+
+/** Whether the step belongs to the rest of a move that was appended to a standby. */
+export function isAppendedStep(run: Run, step: Pick<Step, "id">): boolean {
+  const rest = findContinuation(run)?.plan;
+  return rest !== undefined && listSteps(rest).some(({ id }) => id === step.id);
+}
+
+async function undoBegunSteps<Runtime>(
+  run: Run,
+  execution: Omit<Execution<Runtime>, "plan" | "earlier">,
+): Promise<UndoFailure[]> {
   await runUndoGuards(run, execution);
   const failures: UndoFailure[] = [];
   const hasUndo = (step: Step) =>
@@ -54,9 +84,7 @@ export async function undoRun<Runtime>(
     };
     await Promise.all(stepsToUndo.map(undoStep));
   }
-  const fatalFailures = await dropSkippableFailures(run, execution, failures);
-  if (fatalFailures.length > 0) throw new UndoFailed(fatalFailures);
-  await execution.journal.write([{ event: "end", outcome: "undone" }]);
+  return failures;
 }
 
 /** Runs the undo of every guard step ({@link Step.guardsUndo}), and throws if one objects. */

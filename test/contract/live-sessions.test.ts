@@ -139,6 +139,21 @@ test("a cutover that is killed keeps the sessions whose timeouts were restored b
   await waitForLockZnodes(to, []);
 });
 
+test("sessions whose timeouts were extended again after an abandoned cutover outlast an election without a relay", async () => {
+  const { to, options, relay, seeded, relayed } = await startReplication("3.7.1", "3.7.1");
+  expect(await relay.restoreTimeouts(() => true, 60_000)).toBe(true);
+  await relay.stop();
+  const next = await startRelay(options);
+  await next.extendTimeouts();
+  await next.stop();
+  await killLeader(to);
+  await pause(PAST_TIMEOUT_MS);
+
+  const last = await startRelay(options);
+  await last.verify();
+  for (const { session } of [seeded, relayed]) expect(last.openSessions).toContain(session.sessionId);
+});
+
 test("3.4 keeps a dead client's session until it is closed, or until an election", async () => {
   const { from, to, relay, seeded } = await startReplication("3.7.1", "3.4.14");
   await cutOver(relay, from);

@@ -4,7 +4,9 @@
  */
 import type { Plan, Stage } from "../../engine/step";
 import { replicate } from "../../zookeeper/steps/cutover/replicate";
+import { restoreTimeouts } from "../../zookeeper/steps/cutover/timeout-steps";
 import { prepareForwardingDefinition } from "../../zookeeper/steps/forwarding/steps";
+import { restartFollower, selectFollower } from "../../zookeeper/steps/rehearsal/restart-follower";
 
 /**
  * Returns the stages that seed the destination and replicate to it. The other stages of the replicate phase concern
@@ -30,7 +32,21 @@ export function omitSeeding(plan: Plan): Plan {
   return { ...plan, stages };
 }
 
-/** This changes the routing of the hosts that serve, so it is left to the cutover. */
+/**
+ * Returns the stages of the rest of a move that a standby can try: those before the fence, except for the steps that a
+ * standby has run itself, or that cannot be taken back.
+ */
+export function selectTrialStages({ stages }: Plan): Stage[] {
+  const omitted = [selectFollower, restartFollower, replicate, restoreTimeouts];
+  return stages
+    .slice(
+      0,
+      stages.findIndex(({ phase }) => phase === "fence"),
+    )
+    .filter((stage) => !omitted.some((kind) => kind.isIn({ stages: [stage] })));
+}
+
+/** This changes the firewalls of the hosts that serve, so it does not stay in place during a standby. */
 function preparesForwarding(stage: Stage): boolean {
   return prepareForwardingDefinition.isIn({ stages: [stage] });
 }

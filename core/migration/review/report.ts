@@ -38,7 +38,9 @@ export async function writeReport(
   failure?: { readonly error: string; readonly since: string },
 ): Promise<string | undefined> {
   try {
-    const { runs } = await withMigrationRuntime(args, (runtime) => readMigrationHistory(runtime, args));
+    const history = await withMigrationRuntime(args, (runtime) => readMigrationHistory(runtime, args));
+    // A standby that has outlived a failed move is not what this command has done.
+    const runs = history.runs.filter((run) => !failure || run !== history.standby);
     const last = runs[runs.length - 1];
     // The operation was refused before it did anything, so there is nothing to report.
     if (!last || (failure && getLastEntryTime(last) < failure.since)) return undefined;

@@ -1,13 +1,13 @@
 /** Decides whether a move that has failed and was undone can be planned again in the same command. */
 import { RunFailedError } from "../../engine/advice";
 import { StepFailed } from "../../engine/execute";
-import { isDivergence } from "../../zookeeper/relay/diverged";
 import { keepSessions } from "../../zookeeper/steps/cutover/keep-sessions";
 import { replicate } from "../../zookeeper/steps/cutover/replicate";
 import { restoreTimeouts } from "../../zookeeper/steps/cutover/timeout-steps";
 import { closePort } from "../../zookeeper/steps/fence/close-port";
 import { start } from "../../zookeeper/steps/service/start";
 import { isRefusal, RollbackRefused } from "./move-recovery";
+import { isCopyOutdated } from "./standby-copy";
 
 /**
  * Whether the rollback failed only because live replication was refused, before any client was affected. A lost host or
@@ -21,20 +21,15 @@ export function isReplicationRefusal(error: unknown): boolean {
   );
 }
 
-/**
- * Whether the move failed only because its copy no longer fits: the replicas have diverged, a server has lost the copy,
- * the donor no longer leads, or its logs no longer reach back to the copy.
- */
+/** Whether the move was undone only because its copy no longer fits. */
 export function isUndoneAsOutdated(error: unknown): error is RunFailedError {
   return (
     error instanceof RunFailedError &&
     (error.code === "move-undone" || error instanceof RollbackRefused) &&
     error.cause instanceof StepFailed &&
-    (isDivergence(error.cause) || error.cause.problems.some(({ code }) => OUTDATED_COPY_CODES.test(code)))
+    isCopyOutdated(error.cause)
   );
 }
-
-const OUTDATED_COPY_CODES = /^(leader-changed|live-log-gap|loaded-tree-differs|destination-digest-differs)$/;
 
 /**
  * The kinds of steps that set up live replication. `start` is included because it is refused if the server would delete

@@ -9,16 +9,17 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { formatActivateCommand, getOppositeSide } from "../../engine/advice";
 import { defineProblem, HostUnreachable, MigrationError, Refusal } from "../../engine/errors";
-import type { ActiveSide, Move } from "../../engine/operation";
+import { isStandbyOperation, type ActiveSide, type Move } from "../../engine/operation";
+import { computeFingerprint } from "../../engine/plan-text";
 import { showProgress, type Progress } from "../../engine/progress";
-import { activate, advise, SAME_COMMAND, UP } from "../../engine/remedy";
+import { advise, SAME_COMMAND, UP } from "../../engine/remedy";
 import type { Plan } from "../../engine/step";
-import { LockLost } from "../../journal/lock";
+import { replaceControlCharacters } from "../../engine/stored-plan";
+import { LockHeld, LockLost, type LockState } from "../../journal/lock";
 import { attachArgumentFingerprint } from "../../migration/plan/choices";
 import { selectStandbyStages } from "../../migration/plan/standby";
 import { planDeferred } from "../../migration/prepare/deferred";
 import { prepareMigration } from "../../migration/prepare/migration";
-import { planRollback } from "../../migration/prepare/rollback";
 import { dropCachedDiscovery, saveMigrationDiscovery } from "../../migration/session/discover";
 import { toGoal } from "../../migration/session/goal";
 import {
@@ -28,6 +29,7 @@ import {
   type MigrationSession,
 } from "../../migration/session/open";
 import type { Caller } from "../../migration/session/progress";
+import { createLockObserver } from "../../migration/session/running";
 import { readSituation, requireAllowed } from "../../migration/state/allowed-operations";
 import { getMigrationId, type MigrationArgs } from "../../migration/state/args";
 import type { MigrationContext } from "../../migration/state/context";
@@ -48,6 +50,7 @@ import { checkBeforeActions, checkMigration, requireOwnEnsembles } from "./check
 import { runPlanIfDue } from "./move";
 import { undoToleratingDestinationFailures, withMoveRecovery } from "./move-recovery";
 import { previewMigration } from "./preview";
+import { notLiveProblem, planLiveRollback, runCutoverTrial } from "./trial";
 
 const LOG_INTERVAL_MS = 60_000;
 /** The time between two attempts. It is well below the two minutes for which a 3.4 replica keeps its sessions. */
@@ -60,18 +63,21 @@ export interface StandbyOptions {
 
 interface StandbyState {
   /** How far the current attempt has come, which decides whether its failure is worth another attempt. */
-  phase: "connecting" | "copying" | "replicating";
+  phase: "connecting" | "copying" | "replicating" | "failed";
   /** Whether this process has left a standby in the journal. If that is gone, another run has ended it. */
   hasRun: boolean;
+  /** The fingerprint of the arguments with which the trial has last passed. */
+  provenArguments?: string;
 }
 
 /**
- * Resolves when there is nothing left to prepare: the data is on that side, the migration is finalized, or another run
- * has taken over or discarded the standby. Until then, it outlasts other runs and network outages, and copies the data
+ * Resolves when there is nothing left to prepare: the data is on that side, the migration is finalized, or somebody
+ * has discarded the standby. Until then, it outlasts other runs and network outages, and copies the data
  * again if replication cannot continue.
  *
  * @param loadArgs is called again after each interruption, because another run may have changed the arguments
- * @throws MigrationError if a new copy cannot be made, or if the first attempt cannot take the lock
+ * @throws MigrationError if a new copy cannot be made, if the first attempt cannot take the lock, if the first trial fails, or
+ *   if a failed cutover has discarded the copy. A supervisor should restart the standby in all these cases, and in no other.
  */
 export async function runStandby(
   loadArgs: () => Promise<MigrationArgs>,
@@ -82,21 +88,35 @@ export async function runStandby(
   if (args.finalized) return caller.log(FINALIZED_MESSAGE);
   const to = options.to ?? getOppositeSide((await readHistoryWithoutLock(args)).active);
   const state: StandbyState = { phase: "connecting", hasRun: false };
-  let lastMessage: string | undefined;
+  let lastReason: string | undefined;
+  const wait = (reason: string) => {
+    if (reason !== lastReason) caller.log(`waiting: ${reason}`);
+    caller.announce?.("waiting to replicate again");
+    lastReason = reason;
+  };
   for (let isFirst = true; ; isFirst = false) {
     try {
       // Look before taking the lock, which a cutover needs again for each consumer that it has paused.
-      const reason = findReasonToEnd(await readHistoryWithoutLock(args), to, state);
-      if (reason) return caller.log(reason);
-      if (!isFirst) args = await loadArgs();
-      if ((await attemptStandby({ ...args, active: to }, caller, state)) === "ended") return;
-      caller.log("paused: another run has asked for the lock, or the hosts are unreachable");
-      lastMessage = undefined;
+      const holder = isFirst ? undefined : await findOtherHolder(args);
+      if (holder) wait(formatTakeover(holder.owner));
+      else if (hasEnded(await readHistoryWithoutLock(args), { to, state, caller })) return;
+      else {
+        if (!isFirst) args = await loadArgs();
+        return await attemptStandby({ ...args, active: to }, caller, state);
+      }
     } catch (error) {
-      const isFinal = state.phase === "copying" || (state.phase === "connecting" && isFirst);
-      if (!(error instanceof MigrationError) || isFinal) throw error;
-      if (error.message !== lastMessage) caller.log(`${error.message}\nstandby will try again`);
-      lastMessage = error.message;
+      if (!(error instanceof MigrationError)) throw error;
+      const isFinal = state.phase === "connecting" ? isFirst : state.phase !== "replicating";
+      if (error instanceof LockLost) {
+        lastReason = undefined;
+        wait(
+          error.wasYielded
+            ? "another command has asked to take over"
+            : "the connection to the hosts was lost",
+        );
+      } else if (isFinal) throw error;
+      else if (error instanceof LockHeld) wait(formatTakeover(error.owner));
+      else wait(`${error.message}\nstandby will try again`);
     }
     state.phase = "connecting";
     dropCachedDiscovery(getMigrationId(args));
@@ -123,31 +143,67 @@ function readHistoryWithoutLock(args: MigrationArgs): Promise<History> {
   return withMigrationRuntime(args, (runtime) => readMigrationHistory(runtime, args));
 }
 
-function findReasonToEnd(history: History, to: ActiveSide, { hasRun }: StandbyState): string | undefined {
-  if (readSituation(history).state === "finalized") return FINALIZED_MESSAGE;
-  if (history.active === to) return `the data is on the ${to}: there is nothing to prepare`;
-  return hasRun && !findStandbyRun(history)
-    ? "another run has taken over or discarded the standby"
-    : undefined;
+function findOtherHolder(args: MigrationArgs): Promise<LockState | undefined> {
+  return withMigrationRuntime(args, async (runtime) => {
+    const ensembles = [runtime.ensemble("source"), runtime.ensemble("target")];
+    const lock = await createLockObserver(
+      ensembles.map(({ servers }) => servers.map(({ host }) => host)),
+      {},
+    )();
+    // After an outage, the hosts may still hold this process's own lock.
+    return lock?.yields ? undefined : lock;
+  });
 }
 
-/** @param args `active` is the side that replicates */
-async function attemptStandby(
-  args: MigrationArgs,
-  caller: Caller,
-  state: StandbyState,
-): Promise<"ended" | "lock lost"> {
-  try {
-    await withMigrationSession(args, { ...caller, yields: true }, async (session) => {
-      const reason = findReasonToEnd(await session.readHistory(), args.active, state);
-      if (reason) return caller.log(reason);
+function formatTakeover(owner: string): string {
+  return `a command of ${replaceControlCharacters(owner).replace(/, since .*/, "")} has taken over. Leave both running.`;
+}
+
+/**
+ * Logs the standby's last line, if there is nothing left to prepare.
+ * @throws MigrationError if another command has left a cutover unfinished, or has lost the copy in a failed one
+ */
+function hasEnded(
+  history: History,
+  { to, state, caller }: { readonly to: ActiveSide; readonly state: StandbyState; readonly caller: Caller },
+): boolean {
+  const end = (lastLine: string) => {
+    caller.log(lastLine);
+    return true;
+  };
+  if (readSituation(history).state === "finalized") return end(FINALIZED_MESSAGE);
+  if (history.active === to)
+    return end(
+      state.hasRun
+        ? `the cutover is done: the data is on the ${to}`
+        : `the data is on the ${to}: there is nothing to prepare`,
+    );
+  if (!state.hasRun || findStandbyRun(history)) return false;
+  if (!history.isSettledOn(history.active)) throw createCutoverInterruptedError();
+  const move = history.runs.findLast(({ plan }) => plan.operation.kind === "move");
+  if (move?.outcome === "done")
+    return end(`the cutover was done and rolled back: the data is on the ${history.active}`);
+  if (move && isStandbyOperation(move.plan.operation))
+    return end("another command has discarded the copy. There was no cutover");
+  state.phase = "failed";
+  throw new MigrationError("standby-copy-lost", "a cutover has failed, and the copy was discarded.", {
+    advice: advise`To copy the data again, run ${SAME_COMMAND} again.`,
+  });
+}
+
+function createCutoverInterruptedError(): MigrationError {
+  return new MigrationError(
+    "standby-cutover-interrupted",
+    "the command that took over has ended without finishing its move. To see whether writes are paused, run pulumi-zookeeper status.",
+  );
+}
+
+/** Resolves only if there is nothing to prepare. @param args `active` is the side that replicates */
+function attemptStandby(args: MigrationArgs, caller: Caller, state: StandbyState): Promise<void> {
+  return withMigrationSession(args, { ...caller, yields: true }, async (session) => {
+    if (!hasEnded(await session.readHistory(), { to: args.active, state, caller }))
       await prepareAndReplicate(session, state);
-    });
-    return "ended";
-  } catch (error) {
-    if (error instanceof LockLost) return "lock lost";
-    throw error;
-  }
+  });
 }
 
 async function prepareAndReplicate(session: MigrationSession, state: StandbyState): Promise<never> {
@@ -158,17 +214,33 @@ async function prepareAndReplicate(session: MigrationSession, state: StandbyStat
   if (standby && toGoal(args).isStillWanted(standby)) await resumeStandby(session, state);
   else await beginStandby(session, state);
   state.phase = "replicating";
-  const to = args.active;
-  session.progress.log(
-    `ready: the ${to} replicates the ${getOppositeSide(to)}. To cut over: ${formatActivateCommand(to)}`,
-  );
+  const relay = requireRelay(session);
   try {
-    return await keepReplicating(session, session.runtime.ensemble(to));
+    await relay.extendTimeouts();
+    await reportReadiness(session, relay, state);
+    return await keepReplicating(session, relay);
   } catch (error) {
     // The repeated replicate step fails with this error, which journals it and undoes the standby.
     if (isDivergence(error)) await resumeStandby(session, state);
     throw error;
   }
+}
+
+/** Runs the trial once for each set of arguments. A standby that has been ready keeps replicating if a later trial fails. */
+async function reportReadiness(session: MigrationSession, relay: Relay, state: StandbyState): Promise<void> {
+  const { args, progress } = session;
+  const fingerprint = computeFingerprint(args);
+  const failure = fingerprint === state.provenArguments ? undefined : await runCutoverTrial(session, relay);
+  if (failure && state.provenArguments === undefined) {
+    state.phase = "failed";
+    throw failure;
+  }
+  if (failure) return progress.log(failure.message);
+  state.provenArguments = fingerprint;
+  const to = args.active;
+  progress.log(
+    `ready: the ${to} replicates the ${getOppositeSide(to)}, and the checks have passed. To cut over: ${formatActivateCommand(to)}`,
+  );
 }
 
 async function resumeStandby(session: MigrationSession, state: StandbyState): Promise<void> {
@@ -227,26 +299,25 @@ async function planLiveMigration(context: MigrationContext, progress: Progress):
   return plan;
 }
 
-async function planLiveRollback(context: MigrationContext): Promise<Plan> {
-  const { plan, route } = await planRollback(context);
-  if (route.strategy !== "live") throw new Refusal([notLiveProblem("source")]);
-  return plan;
+function requireRelay({ runtime, args }: MigrationSession): Relay {
+  const relay = getRunningRelay(runtime);
+  if (relay) return relay;
+  throw new MigrationError(
+    "standby-stopped",
+    `the standby has ended: new writes are no longer replicated to the ${args.active}. To resume the standby, run the same command again.`,
+  );
 }
 
 /** @throws MigrationError when replication fails or the lock is lost */
-async function keepReplicating(session: MigrationSession, replica: Ensemble): Promise<never> {
-  const { runtime, progress } = session;
-  const relay = getRunningRelay(runtime);
-  if (!relay)
-    throw new MigrationError(
-      "standby-stopped",
-      `the standby has ended: new writes are no longer replicated to the ${replica.side}. To resume the standby, run the same command again.`,
-    );
+async function keepReplicating(session: MigrationSession, relay: Relay): Promise<never> {
+  const { runtime, progress, args } = session;
+  const replica = runtime.ensemble(args.active);
   const ended = relay.waitUntilEnded();
   ended.catch(() => undefined);
   for (;;) {
     const before = sampleProgress(relay);
     for (let waitedMs = 0; waitedMs < LOG_INTERVAL_MS; waitedMs += VERIFY_INTERVAL_MS) {
+      progress.announce?.(`replicating, ${relay.progress().behind} transactions behind`);
       const interval = pause(VERIFY_INTERVAL_MS, undefined, { signal: runtime.ending }).catch(
         () => undefined,
       );
@@ -292,14 +363,4 @@ const changeUnfinishedProblem = defineProblem("standby-during-change", () => ({
   message:
     "an earlier pulumi up that changed the target ensemble has failed or was interrupted. A standby would keep it from being finished.",
   ...advise`Finish the change with ${UP}, and run ${SAME_COMMAND} again. A rollback needs neither the change nor a standby.`,
-}));
-
-const notLiveProblem = defineProblem("standby-not-possible", (to: ActiveSide) => ({
-  where: "standby",
-  message:
-    to === "target"
-      ? "a standby (continuous replication to the target before the cutover) needs the migration's strategy argument to be auto or live."
-      : "a standby needs a live rollback. That is impossible after a migration by snapshot, if the target has no leader, " +
-        "if a host cannot be reached, or if the source is standalone or has lost members.",
-  ...advise`The move also works without a standby, and then copies the data first: ${activate(to)}`,
 }));

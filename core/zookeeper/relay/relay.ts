@@ -201,6 +201,11 @@ export class Relay {
     return waitWithTimeout(timeoutMs, this.applier.restoreTimeouts(isKept));
   }
 
+  /** Extends the timeouts again after an abandoned cutover, so that the sessions outlast an election on the destination. */
+  extendTimeouts(): Promise<void> {
+    return this.applier.extendTimeouts();
+  }
+
   /**
    * Ends replication, and the sessions that are not kept. Otherwise their clients, which open new sessions on the destination, would
    * wait for their own old ephemerals. Kept sessions stay alive until {@link releaseSessions} or {@link stop}.

@@ -40,6 +40,13 @@ export class SessionTable {
       : decodeOriginalTimeout(storedMs);
   }
 
+  /** The extended timeout in milliseconds. Undefined unless the session is open and has its client's own, shorter timeout. */
+  findTimeoutToExtend(id: bigint): number | undefined {
+    const storedMs = this.open.get(id);
+    if (storedMs === undefined || storedMs >= RELAYED_SESSION_EXTENSION_MS) return undefined;
+    return extendSessionTimeout(storedMs, RELAYED_SESSION_EXTENSION_MS);
+  }
+
   /** Updates the table with a transaction that the destination has committed. */
   update({ type, clientId, body }: Txn): void {
     if (type === OpCode.createSession) this.add(clientId, body.readInt32BE());

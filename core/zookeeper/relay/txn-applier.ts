@@ -227,9 +227,16 @@ export class TxnApplier {
    * touches determine their deadlines again.
    */
   async restoreTimeouts(isKept: (session: bigint) => boolean): Promise<void> {
-    if ((await this.writeOriginalTimeouts([...this.sessions.open.keys()].filter(isKept), 0)) === 0) return;
+    if ((await this.writeTimeouts([...this.sessions.open.keys()].filter(isKept), 0)) === 0) return;
     const targetPings = this.counts.pings + PINGS_TO_OUTLAST_FOLLOWERS;
     while (this.counts.pings < targetPings) await this.waitForEvent();
+  }
+
+  /** Takes {@link restoreTimeouts} back, also that of an earlier relay. */
+  async extendTimeouts(): Promise<void> {
+    await this.writeTimeouts([...this.sessions.open.keys()], 0, (id) =>
+      this.sessions.findTimeoutToExtend(id),
+    );
   }
 
   /**
@@ -251,7 +258,7 @@ export class TxnApplier {
       closing.map((clientId) => encodeCloseSession({ clientId, zxid: this.lastSubmitted, time })),
       () => true,
     );
-    await this.writeOriginalTimeouts([...open.keys()].filter(isKept), RESTORED_AT_CUTOVER_CXID);
+    await this.writeTimeouts([...open.keys()].filter(isKept), RESTORED_AT_CUTOVER_CXID);
     // No client depends on the end of the relay's own session, so that alone is not worth a round trip in the pause.
     if (sessions.length > 0) await this.waitUntilCommitted();
     open.delete(RELAY_SESSION_ID);
@@ -346,11 +353,15 @@ export class TxnApplier {
   }
 
   /**
-   * Reopens each session that has an extended timeout, with the client's own timeout.
-   * @returns the number of sessions that had an extended timeout
+   * Reopens each session for which `findTimeout` returns a new timeout, by default the client's own.
+   * @returns the number of those sessions
    */
-  private async writeOriginalTimeouts(ids: readonly bigint[], cxid: number): Promise<number> {
-    const buildTimeoutRestorePackets = () => {
+  private async writeTimeouts(
+    ids: readonly bigint[],
+    cxid: number,
+    findTimeout = (id: bigint) => this.sessions.findTimeoutToRestore(id),
+  ): Promise<number> {
+    const buildPackets = () => {
       // Skip sessions that are about to end, because a createSession after the closeSession would revive them.
       const pending = [...this.pending.values()].map(({ txn }) => txn);
       const ending = new Set(
@@ -359,13 +370,13 @@ export class TxnApplier {
         ),
       );
       return ids.flatMap((id) => {
-        const timeoutMs = ending.has(id) ? undefined : this.sessions.findTimeoutToRestore(id);
+        const timeoutMs = ending.has(id) ? undefined : findTimeout(id);
         return timeoutMs === undefined ? [] : encodeCreateSessionPacket(id, timeoutMs, cxid);
       });
     };
-    const { length } = buildTimeoutRestorePackets();
+    const { length } = buildPackets();
     let sentOver: Observer | undefined;
-    for (let due = buildTimeoutRestorePackets(); due.length > 0; due = buildTimeoutRestorePackets()) {
+    for (let due = buildPackets(); due.length > 0; due = buildPackets()) {
       if (this.connection !== sentOver) this.connection?.send(Buffer.concat(due));
       sentOver = this.connection;
       await this.waitForEvent();

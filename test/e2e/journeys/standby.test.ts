@@ -57,10 +57,7 @@ test("a reviewed up is only the cutover, and ends the standby", async () => {
   expect(up).toMatch(/continuing the standby[^]*DONE +the target is active/);
   expect(up).not.toMatch(SEEDED);
   expect(up).not.toMatch(REHEARSED);
-  expect([await standby.done, standby.output]).toEqual([
-    0,
-    expect.stringMatching(/taken over|nothing to prepare/),
-  ]);
+  expect([await standby.done, standby.output]).toEqual([0, expect.stringMatching(/the cutover is done/)]);
   await stage.expectNoWritesLost("new");
 });
 

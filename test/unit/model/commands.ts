@@ -24,6 +24,9 @@ const CONSUMER_COMMANDS: Readonly<Record<string, (context: ScriptContext) => unk
       throw createCommandFailedError(machine, "no connection to ZooKeeper");
   },
   [RESTART_COMMAND]: ({ cluster, machine }) => isReplica(machine) && restartReplica(cluster, machine),
+  false({ machine }) {
+    throw createCommandFailedError(machine, "");
+  },
   "app pause": ({ cluster }) => (cluster.consumer.areWritersPaused = true),
   "app resume": ({ cluster }) => (cluster.consumer.areWritersPaused = false),
 };

@@ -4,6 +4,8 @@ import { buildCommandArgs, runPulumiUp, runStandbyUntilReady, runStatus, type Co
 import { getOppositeSide } from "../../../core/engine/advice";
 import { withMigrationSession } from "../../../core/migration/session/open";
 import type { MigrationArgs } from "../../../core/migration/state/args";
+import { moveData } from "../../../core/operations/migration/move";
+import { discardStandby, runStandby } from "../../../core/operations/migration/standby";
 import { writeAsUndeclaredClient } from "./clients";
 import {
   copyCluster,
@@ -18,7 +20,7 @@ import {
 import { createPowerOffFault, endAllFaults } from "./faults";
 import { listViolationsAfterFinish, settleCluster } from "./invariants";
 import { applyEvent } from "./explorer/events";
-import { runInVirtualTime } from "./operator-process";
+import { OperatorProcess, runInVirtualTime } from "./operator-process";
 import { sampleCases } from "./sample";
 
 const LIVE_SCENARIOS = SCENARIOS.filter(({ strategy }) => strategy === "live");
@@ -130,6 +132,32 @@ describe.each(LIVE_SCENARIOS)("the standby of a $title", (scenario) => {
     expect(output).toMatch(/continuing the standby[^]*succeeded$/);
     expect(output).not.toMatch(SEEDED);
     expect(/try the forwarding/.test(output)).toBe(scenario.forwards);
+    expect(listViolationsAfterFinish(cluster, command, before)).toEqual([]);
+  });
+
+  test("keeps its copy through a Ctrl-C at any point before the pause, however often that happens", async () => {
+    const { before, cluster } = await prepareStandby();
+    for (const trigger of [
+      /continuing the standby/,
+      /restore the original timeouts|until caught up/,
+      /record the last acknowledged/,
+    ]) {
+      const cancellation = new AbortController();
+      const log = (line: string) => trigger.test(line) && cancellation.abort();
+      expect(await runPulumiUp(cluster, { ...command, log, cancelled: cancellation.signal })).toMatch(
+        /The standby keeps its copy.*cancelled-move-undone/,
+      );
+      expect(cluster.consumer.areWritersPaused).toBeFalsy();
+      const { standby, findings } = await runStatus(cluster, { ...command, active: from });
+      expect([standby?.isReady, findings.map(({ text }) => text)]).toEqual([
+        true,
+        [expect.stringContaining("standby is not running")],
+      ]);
+    }
+    const output =
+      (await capture(runStandbyUntilReady, cluster, command)) +
+      (await capture(runPulumiUp, cluster, command));
+    expect(output).not.toMatch(/FAILED|copy the data of/);
     expect(listViolationsAfterFinish(cluster, command, before)).toEqual([]);
   });
 
@@ -245,4 +273,82 @@ test("a standby runs the checks itself, even after its preview has passed", asyn
   const output = await capture(runStandbyUntilReady, cluster, { ...MIGRATION, active: "target", configure });
   expect(output).toContain("[live-quotas-differ]");
   expect(output).not.toMatch(SEEDED);
+});
+
+describe("with a consumer", () => {
+  const scenario = LIVE_SCENARIOS.find(
+    ({ to, hasConsumer, forwards }) => to === "target" && hasConsumer && forwards,
+  )!;
+  const command = { ...scenario, active: "target" } as const;
+  const configure = (args: MigrationArgs) => ({
+    ...args,
+    verify: { app: [{ run: "false", on: "app1", timeoutSeconds: 10 }] },
+  });
+
+  test("a failing verify command fails the trial and the cutover, and neither discards the copy", async () => {
+    const before = await prepareCluster(scenario);
+    const cluster = copyCluster(before);
+    expect(await runStandbyUntilReady(cluster, { ...command, configure })).toMatch(
+      /verify app before the move: false[^]*NOT READY.*trial-failed/,
+    );
+    expect(await runPulumiUp(cluster, { ...command, configure })).toContain("The standby keeps its copy");
+    const trial = await capture(runStandbyUntilReady, cluster, command);
+    expect(trial).toMatch(/app health[^]*try the forwarding[^]*succeeded$/);
+    expect(trial).not.toContain("app pause");
+    expect(trial + (await capture(runPulumiUp, cluster, command))).not.toMatch(
+      /FAILED|copy the data of|has rejoined/,
+    );
+    expect(listViolationsAfterFinish(cluster, command, before)).toEqual([]);
+  });
+
+  test("a standby that is killed during its trial can be cut over to", async () => {
+    const before = await prepareCluster(scenario);
+    const cluster = copyCluster(before);
+    let killed: Cluster | undefined;
+    const log = (line: string) => /try the forwarding/.test(line) && (killed = copyCluster(cluster));
+    await runStandbyUntilReady(cluster, { ...command, log });
+    expect(await capture(runPulumiUp, killed!, command)).not.toMatch(/FAILED|copy the data of/);
+    expect(listViolationsAfterFinish(killed!, command, before)).toEqual([]);
+  });
+});
+
+describe("the last lines of a standby", () => {
+  const args = buildCommandArgs({ ...MIGRATION, active: "target" });
+  const silent = { log: () => undefined };
+
+  /** Runs another command once the standby is ready, and returns what the standby prints from then on. */
+  async function runBesideStandby(takeOver: (cluster: Cluster) => Promise<unknown>): Promise<string> {
+    const cluster = await prepareCluster(MIGRATION);
+    const operator = new OperatorProcess(cluster, {});
+    const lines: string[] = [];
+    const log = (line: string) => {
+      if (operator.takeover) lines.push(line);
+      else if (line.startsWith("ready: ")) operator.suspend(0, async () => void (await takeOver(cluster)));
+    };
+    await operator
+      .run(() => runStandby(async () => args, { log }))
+      .catch((error: Error) => lines.push(`FAILED: ${error.message}`));
+    return lines.join("\n");
+  }
+
+  test("a standby reports an ordinary cutover without an error", async () => {
+    const output = await runBesideStandby(() => moveData(args, "target", silent));
+    expect(output).toMatch(/the cutover is done: the data is on the target$/);
+    expect(output).not.toContain("[");
+  });
+
+  test("a standby succeeds if it is discarded on purpose, so that no supervisor starts it again", async () => {
+    expect(await runBesideStandby(() => discardStandby(args, silent))).toMatch(
+      /\nanother command has discarded the copy. There was no cutover$/,
+    );
+  });
+
+  test("a standby fails if a failed cutover has lost its copy, so that a supervisor starts it again", async () => {
+    const output = await runBesideStandby(async (cluster) => {
+      applyEvent(cluster, { name: "wipe", args: ["zk-new1", "zk-new2", "zk-new3"] });
+      const moving = moveData(args, "target", { ...silent, cancelled: AbortSignal.abort() });
+      await expect(moving).rejects.toThrow("The standby's copy was discarded");
+    });
+    expect(output).toMatch(/FAILED: .*standby-copy-lost/);
+  });
 });

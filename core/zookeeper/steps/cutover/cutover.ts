@@ -20,15 +20,15 @@ import type { Checkpoint } from "../../relay/log-tailer";
 import type { Relay } from "../../relay/relay";
 import { requireDigestsAgree } from "../../server/digest-agreement";
 import { formatServers, type Ensemble, type Server } from "../../server/ensemble";
-import { prepareCutover, type FrozenFiles } from "../../server/fence/fence";
+import { prepareCutover, releaseFence, type FrozenFiles } from "../../server/fence/fence";
 import { prepareAdmission } from "../../server/fence/open";
 import { buildForwardingSpec } from "../../server/forwarding-pairs";
 import { awaitConfirmedWrite } from "../../server/probe";
 import { createAlwaysApplyObserver, defineMoveStep } from "../definition/define-step";
 import type { MoveArgs, MoveFacts } from "../definition/move";
 import type { SessionState } from "../definition/runtime";
-import { getArmedFence } from "../fence/arm";
-import { STRAGGLER_TIMEOUT_MS, type EnsembleFence } from "../fence/ensemble-fence";
+import { getArmedFence, replaceFence } from "../fence/arm";
+import { EnsembleFence, STRAGGLER_TIMEOUT_MS } from "../fence/ensemble-fence";
 import { estimatePause } from "../fence/estimate-pause";
 import { tail, tailResultSchema } from "../tail/tail";
 import { pinResultSchema } from "./pin";
@@ -127,6 +127,24 @@ interface AttemptOptions extends Pick<PreparedAttempt, "fence" | "relay"> {
   /** The pauses of the earlier attempts. */
   readonly abortedMs: readonly number[];
   readonly log: (line: string) => void;
+}
+
+/** Prepares an attempt as the cutover does, and stops short of the freeze. @throws MigrationError if the cutover would not begin */
+export async function tryCutover(
+  from: Ensemble,
+  options: Omit<AttemptOptions, "fence" | "abortedMs">,
+): Promise<void> {
+  const graceMs = STRAGGLER_TIMEOUT_MS.serving;
+  const { results } = await runUntilEnough(from.servers, replaceFence, { isEnough: () => false, graceMs });
+  const fence = new EnsembleFence(
+    from,
+    Object.fromEntries([...results].map(([{ name }, armed]) => [name, armed])),
+  );
+  try {
+    await prepareAttempt({ ...options, fence, abortedMs: [] });
+  } finally {
+    await fence.run(fence.names, ({ endpoint }, attempt) => releaseFence(endpoint, attempt), { graceMs });
+  }
 }
 
 /** Does everything that can be done while `from` serves, and makes sure that the destination commits and agrees on its tree. */

@@ -23,6 +23,7 @@ test.each([
   [`${MIGRATED}; power-off zk-new1; recover roll-back`, "rolled back"],
   [`${MIGRATED}; up finalized=true cleanUpSource=true; up source=false replace=zk-new1:zk-new4`, "finalized"],
   ["consumer=true; up; standby; up active=target @ intent commit#1 @ kill; up", "migrated"],
+  ["consumer=true; up; standby --keep; up active=target @ intent tail#1 @ cancel; up", "migrated"],
   ["default; up; standby; power-off zk-new1; destroy; repair zk-new1; up active=target", "migrated"],
   [
     "default; up; standby @ intent seed#2 @ kill; power-off zk-new1; destroy; repair zk-new1; up",
@@ -38,7 +39,10 @@ test.each([
   expect(simulation.failures).toEqual([]);
   expect([formatSequence(simulation), simulation.state]).toEqual([text, state]);
   expect(simulation.visits.map(({ end }) => end)).toEqual(
-    simulation.visits.map(({ command }) => (command.interruption ? "killed" : "succeeded")),
+    simulation.visits.map(({ command: { interruption } }) => {
+      if (!interruption) return "succeeded";
+      return interruption.event.name === "cancel" ? "failed" : "killed";
+    }),
   );
 });
 

@@ -121,7 +121,7 @@ export class ModelDriver implements Driver {
       const log = (line: string) => {
         caller.log(line);
         this.runningStandby ??= /^ready: the (\w+)/.exec(line)?.[1] as ActiveSide | undefined;
-        if (this.runningStandby || /^paused: |will try again$/.test(line)) operator.kill();
+        if (this.runningStandby || line.startsWith("waiting: ")) operator.kill();
       };
       return runStandby(() => loadStackMigration({}), { ...caller, log }, { to });
     }, interrupt);

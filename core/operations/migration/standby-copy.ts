@@ -1,0 +1,46 @@
+/** Decides whether the copy that a failed move has worked on can still be used. Pure. */
+import { isCancellation } from "../../engine/cancellation";
+import type { MigrationError } from "../../engine/errors";
+import { StepFailed } from "../../engine/execute";
+import { findContinuation } from "../../engine/journal";
+import type { Move } from "../../engine/operation";
+import { isAppendedStep } from "../../engine/undo";
+import type { OperationRun } from "../../migration/state/history";
+import { isDivergence } from "../../zookeeper/relay/diverged";
+import { cutover } from "../../zookeeper/steps/cutover/cutover";
+import { replicate } from "../../zookeeper/steps/cutover/replicate";
+
+/**
+ * Whether a failed move that has continued a standby undoes only its own steps. A wrong answer cannot lose data, because the
+ * next cutover compares the logs of both ensembles again.
+ */
+export function canKeepStandby(run: OperationRun<Move>, error: MigrationError): boolean {
+  if (!isStandbyUntouched(run) || cutover.findResult(run)) return false;
+  if (isCancellation(error)) return true;
+  if (!(error instanceof StepFailed) || isCopyOutdated(error)) return false;
+  const { kind, role } = error.failed;
+  // A rollback may be urgent, and only without its standby can the next attempt leave out a broken host.
+  if (run.plan.operation.to === "source") return role === "check" || role === "verify";
+  return kind !== replicate.kind;
+}
+
+/** False without a standby, and if the move had to complete or repeat the standby's steps. */
+function isStandbyUntouched(run: OperationRun<Move>): boolean {
+  const begin = findContinuation(run);
+  if (!begin) return false;
+  return run.entries
+    .slice(run.entries.indexOf(begin))
+    .every((entry) =>
+      "step" in entry ? isAppendedStep(run, { id: entry.step }) : entry.event !== "restarted",
+    );
+}
+
+/**
+ * Whether the step has failed because the copy no longer fits: the replicas have diverged, a server has lost the copy, the
+ * donor no longer leads, or its logs no longer reach back to the copy.
+ */
+export function isCopyOutdated(error: MigrationError): boolean {
+  return isDivergence(error) || error.problems.some(({ code }) => OUTDATED_COPY_CODES.test(code));
+}
+
+const OUTDATED_COPY_CODES = /^(leader-changed|live-log-gap|loaded-tree-differs|destination-digest-differs)$/;

@@ -1,0 +1,125 @@
+/**
+ * The trial with which a standby proves that it is ready: it plans the cutover as `pulumi up` would, runs that plan up to the
+ * write pause, and undoes it.
+ *
+ * The trial is journaled only in memory, so that neither a failure nor a kill affects the standby's run. All that a killed
+ * trial can leave is found on the hosts themselves: a prepared forwarding, a consumer's test table, and unused fences.
+ */
+import { getOppositeSide } from "../../engine/advice";
+import { defineProblem, MigrationError, Refusal } from "../../engine/errors";
+import { execute } from "../../engine/execute";
+import { Journal, reconstructRuns, type Entry, type JournalStore } from "../../engine/journal";
+import { observeOnce } from "../../engine/observation";
+import type { ActiveSide } from "../../engine/operation";
+import { showProgress } from "../../engine/progress";
+import { activate, advise, SAME_COMMAND } from "../../engine/remedy";
+import type { Plan } from "../../engine/step";
+import { undoRun } from "../../engine/undo";
+import { selectTrialStages } from "../../migration/plan/standby";
+import { prepareMigration } from "../../migration/prepare/migration";
+import { planRollback } from "../../migration/prepare/rollback";
+import { createStepDescriber } from "../../migration/session/check-run";
+import { crashHereIfRequested } from "../../migration/session/crash-point";
+import { getOperationHandlers } from "../../migration/session/handlers";
+import type { MigrationSession } from "../../migration/session/open";
+import type { MigrationContext } from "../../migration/state/context";
+import { getRecordedEnsemble } from "../../migration/state/sides";
+import { isDivergence } from "../../zookeeper/relay/diverged";
+import type { Relay } from "../../zookeeper/relay/relay";
+import { tryCutover } from "../../zookeeper/steps/cutover/cutover";
+
+/**
+ * @param session its argument `active` is the side that replicates
+ * @returns the error `trial-failed` if the cutover would not reach its pause
+ * @throws MigrationError if the ensembles have diverged, or the lock is lost
+ */
+export async function runCutoverTrial(
+  session: MigrationSession,
+  relay: Relay,
+): Promise<MigrationError | undefined> {
+  try {
+    session.progress.log("trying the cutover up to its pause (writes continue)");
+    const context = await session.readContext();
+    const move = await observeOnce(() => planCutover(context));
+    await executeAndUndo(session, { ...move, stages: selectTrialStages(move) }, () => {
+      const { runtime, args, history } = context;
+      return tryCutover(getRecordedEnsemble(runtime, history.runs, history.active), {
+        relay,
+        to: getRecordedEnsemble(runtime, history.runs, args.active),
+        forwards: move.route?.forwards === true,
+        limitMs: args.maxPauseSeconds * 1000,
+        log: (line) => showProgress(session.progress, line),
+      });
+    });
+    return undefined;
+  } catch (error) {
+    if (!(error instanceof MigrationError) || isDivergence(error) || session.lost.aborted) throw error;
+    return new MigrationError(
+      "trial-failed",
+      `${error.message}\nNOT READY: the cutover would fail at this check. The copy is kept.`,
+      {
+        cause: error,
+        advice: advise`Fix the cause, and run ${SAME_COMMAND} again. If you change a setting, first apply it with pulumi up,
+        while active is still ${getOppositeSide(session.args.active)}.`,
+      },
+    );
+  }
+}
+
+async function planCutover(context: MigrationContext): Promise<Plan> {
+  if (context.args.active === "source") return planLiveRollback(context);
+  const { plan, problems } = await prepareMigration(context, "move");
+  if (!plan) throw new Refusal(problems);
+  return plan;
+}
+
+/** @throws Refusal */
+export async function planLiveRollback(context: MigrationContext): Promise<Plan> {
+  const { plan, route } = await planRollback(context);
+  if (route.strategy !== "live") throw new Refusal([notLiveProblem("source")]);
+  return plan;
+}
+
+async function executeAndUndo(
+  { args, runtime, progress, lost }: MigrationSession,
+  plan: Plan,
+  beforeUndo: () => Promise<void>,
+): Promise<void> {
+  const entries: Entry[] = [];
+  const store: JournalStore = {
+    read: async () => entries,
+    async append(added) {
+      lost.throwIfAborted();
+      crashHereIfRequested();
+      entries.push(...added);
+    },
+  };
+  const journal = await Journal.begin(
+    store,
+    { run: `trial-${new Date().getTime()}`, owner: "standby", plan },
+    () => new Date(),
+  );
+  // The phases of a move, and above all "undo", would alarm somebody who has asked for a standby.
+  const execution = {
+    journal,
+    runtime,
+    handlers: getOperationHandlers(plan.operation),
+    progress: { ...progress, begin: undefined },
+  };
+  try {
+    await execute({ ...execution, plan });
+    await beforeUndo();
+  } finally {
+    for (const run of reconstructRuns(entries, createStepDescriber(args))) await undoRun(run, execution);
+  }
+}
+
+export const notLiveProblem = defineProblem("standby-not-possible", (to: ActiveSide) => ({
+  where: "standby",
+  message:
+    to === "target"
+      ? "a standby (continuous replication to the target before the cutover) needs the migration's strategy argument to be auto or live."
+      : "a standby needs a live rollback. That is impossible after a migration by snapshot, if the target has no leader, " +
+        "if a host cannot be reached, or if the source is standalone or has lost members.",
+  ...advise`The move also works without a standby, and then copies the data first: ${activate(to)}`,
+}));
