@@ -37,17 +37,24 @@ export async function printStatus({ json, ...flags }: StatusFlags): Promise<numb
   return EXIT_CODES[status.level];
 }
 
-export function formatStatus(status: StatusResult): string {
+export function formatStatus(
+  status: StatusResult,
+  { columns, rows }: Pick<NodeJS.WriteStream, "columns" | "rows"> = process.stdout,
+): string {
   const { level, running } = status;
-  const text = formatFacts([
-    [running ? "RUNNING" : level.toUpperCase(), formatHeadline(status)],
+  const verdict: Row = [running ? "RUNNING" : level.toUpperCase(), formatHeadline(status)];
+  const facts = [
+    verdict,
     ...(running ? formatRunningRows(running) : []),
     ...formatStatusRows(status),
     ...(running
       ? []
       : [...(status.isRecorded === false ? [UNRECORDED_NOTE] : []), ...formatStackFileMismatch(status)]),
-  ]);
-  return process.stdout.columns ? wrapLines(text, process.stdout.columns) : text;
+  ];
+  if (!columns) return formatFacts(facts);
+  const text = wrapLines(formatFacts(facts), columns);
+  // Monitoring reads the first line, which a terminal may have scrolled off.
+  return text.split("\n").length < rows - 1 ? text : wrapLines(formatFacts([...facts, verdict]), columns);
 }
 
 type StatusResult = Omit<MigrationStatus, "active" | "finalized"> &
@@ -85,12 +92,12 @@ function formatHeadline({ serving, active, finalized, standsAlone, running }: St
 }
 
 /** Warns if the stack file names the inactive side. The exit code is unaffected, because the hosts may be healthy. */
-function formatStackFileMismatch({
-  active,
-  configured,
-  finalized,
-}: Pick<StatusResult, "active" | "configured" | "finalized">): Row[] {
+function formatStackFileMismatch({ active, configured, finalized, pauses, isRecorded }: StatusResult): Row[] {
   if (!active || !configured || finalized || active === configured) return [];
+  if (active === "source" && !pauses) {
+    const alternative = isRecorded ? "" : "; to install only, set active to source";
+    return [["Next", `not migrated yet. pulumi up would migrate${alternative}`]];
+  }
   const move = configured === "target" ? "migrate" : "roll back";
   return [
     ["Caution", `your stack file means active: ${configured}, so pulumi up would ${move}. Is it up to date?`],

@@ -11,6 +11,7 @@ import { formatTime } from "../core/report/page/parts";
 import type { PlanReview } from "../core/report/page/plan-page";
 import { formatPlanReview } from "../core/report/plan-text";
 import { wrapLines } from "../providers/process/wrap";
+import { showActivity } from "./activity";
 import type { BackupCommandOptions } from "./backup";
 import type { InitOptions } from "./init/init";
 import type { StatusFlags } from "./print-status";
@@ -24,6 +25,9 @@ Pulumi itself moves the data:
   finalize   pulumi config set finalized true && pulumi up
 In a program of your own, set active and finalized in its code instead.`;
 
+/** Monitoring and scripts read the output of these. */
+const PARSED_COMMANDS = ["status", "plan", "host-keys"];
+
 const program = new Command("pulumi-zookeeper")
   .version(readPackageVersion())
   .addHelpText("after", PULUMI_COMMANDS)
@@ -32,6 +36,7 @@ const program = new Command("pulumi-zookeeper")
       write(/^error: unknown command/.test(text) ? `${text}${PULUMI_COMMANDS}\n` : text),
   });
 program.hook("preAction", async (_, command) => {
+  showActivity(process, { isLogged: !PARSED_COMMANDS.includes(command.name()) });
   const { runsPackagedProgram } = await import("../core/configuration/project");
   adviseForOwnProgram(command.name() !== "init" && !runsPackagedProgram());
 });

@@ -1,19 +1,13 @@
 /** Implements `pulumi-zookeeper recover`, which ends the write pause of an interrupted cutover. */
-import { STATUS_INTERVAL_MS } from "../core/engine/progress";
-import { createCaller, formatTimeOfDay, type Caller } from "../core/migration/session/progress";
+import type { Caller } from "../core/migration/session/progress";
 import { closeConnectionPool } from "../core/migration/session/runtime";
 import { recoverWrites } from "../core/operations/migration/recover";
+import { createConsoleCaller } from "./console-caller";
 import { loadInterruptedMigration, type StackSelection } from "./stack-state";
 
 export async function runRecoverCommand(selection: StackSelection): Promise<void> {
-  const log = (line: string) => console.log(`${formatTimeOfDay()}  ${line}`);
   try {
-    await recoverStack(selection, {
-      ...createCaller(undefined),
-      log,
-      show: log,
-      statusIntervalMs: STATUS_INTERVAL_MS,
-    });
+    await recoverStack(selection, createConsoleCaller());
   } finally {
     await closeConnectionPool();
   }

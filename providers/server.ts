@@ -18,6 +18,7 @@ import { watchForEngineExit } from "./process/engine-watchdog";
 import { logToEngineAndExit, logToTerminalAndExit } from "./process/exit-message";
 import { createErrorDeduplicator, filterEchoedErrors } from "./process/report-once";
 import { ReviewBlock } from "./process/review-block";
+import { adviseWithoutSavedPlan } from "./process/saved-plan";
 import { StatusLine } from "./process/status-line";
 import { getEngineTerminalColumns, wrapLines } from "./process/wrap";
 import { migrationLifecycle } from "./zk-data-migration";
@@ -119,7 +120,7 @@ function wrapToTerminal(text: string): string {
 
 /** In a terminal, the text starts on a new line, because Pulumi prints its own prefix before a problem or an error. */
 function formatError(text: string, properties: Properties): string {
-  const once = deduplicateError(text, getSelfUrn(properties));
+  const once = deduplicateError(adviseWithoutSavedPlan(text), getSelfUrn(properties));
   return columns === undefined ? once : `\n${wrapToTerminal(once)}`;
 }
 

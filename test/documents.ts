@@ -37,3 +37,7 @@ export function readDocumentedProgram(document: string): string {
   if (program === undefined) throw new Error(`${document} has no TypeScript program`);
   return program;
 }
+
+/** The words of the internals, which an operator should not need. Error codes and file names may contain them. */
+export const INTERNAL_TERMS =
+  /(?<![\w-])(watchdogs?|pin(s|ned)?|seed(s|ed)?|fence[sd]?|origin|destination)(?![\w-])/i;

@@ -35,6 +35,15 @@ export function createHandlerContext<Runtime>(
     has: (stepId) => results.has(stepId),
     log: (line) => showProgress(execution.progress, prefixHosts([step.host], line)),
     warn: (warning) => execution.progress.log(`warning: ${warning}`),
+    reportWrites(state, at) {
+      // Clients are waiting, so the entry is written with the next one.
+      execution.journal.buffer([{ event: "writes", state, since: at.toISOString() }]);
+      const isOnlyAtDestination = step.pointOfNoReturn && !execution.plan.route?.forwards;
+      const subject = isOnlyAtDestination
+        ? `ZooKeeper, at the addresses of the ${execution.plan.route?.to}`
+        : "ZooKeeper";
+      execution.progress.writes?.({ state, subject, at });
+    },
   };
 }
 

@@ -23,6 +23,15 @@ export interface PhaseEvent {
   readonly blocksWrites?: boolean;
 }
 
+/** Emitted at the moment at which writes stop, or are seen to work. */
+export interface WritesEvent {
+  /** `verified` ends an operation, and with it any pause whose end no step has seen. */
+  readonly state: "paused" | "resumed" | "verified";
+  /** Whose writes these are, such as `ZooKeeper` or the name of a consumer. */
+  readonly subject: string;
+  readonly at: Date;
+}
+
 /** Reports progress to the user. Each line is either a sentence or `host  action  1.2 s`. */
 export interface Progress {
   /** Logs a permanent line, which is shown again at the end of the run. */
@@ -32,6 +41,7 @@ export interface Progress {
   /** How often to show that a step is still running. @default never */
   readonly statusIntervalMs?: number;
   begin?(event: PhaseEvent): void;
+  writes?(event: WritesEvent): void;
   /** Names the steps that are about to run or to be undone, for a display that is redrawn. No log needs this line. */
   announce?(line: string): void;
   /** Called after the step's line is shown, and before its "done" entry is journaled. */
@@ -42,8 +52,8 @@ export function showProgress(progress: Progress, line: string): void {
   (progress.show ?? progress.log)(line);
 }
 
-/** For a person who is watching. */
-export const STATUS_INTERVAL_MS = 10_000;
+/** A person who is watching must see a sign of life within five seconds, even on a busy machine. */
+export const STATUS_INTERVAL_MS = 4_000;
 
 /**
  * Shows `host  action  running for 20 s` at intervals, because servers load and sync millions of znodes in silence.

@@ -29,6 +29,11 @@ export const PHASE_NAMES = [
   "clean up",
 ] as const;
 
+/** Returns the name that an operator reads. The journal and the JSON outputs keep the phase's own. */
+export function formatPhaseName(phase: string): string {
+  return { seed: "first copy", fence: "pre-cutover" }[phase] ?? phase;
+}
+
 /** Whether the phase comes after all the work has been verified, when writers are resuming or have resumed. */
 export function isClosingPhase(phase: Phase): boolean {
   return PHASE_NAMES.indexOf(phase) >= PHASE_NAMES.indexOf("release");
@@ -220,6 +225,8 @@ export interface HandlerContext<Runtime> {
   log(line: string): void;
   /** Shows a warning that stays in the output. */
   warn(warning: string): void;
+  /** Tells the terminal, the log and the journal that ZooKeeper's writes have stopped or resumed. Absent outside a run. */
+  reportWrites?(state: "paused" | "resumed", at: Date): void;
   /** Aborted once the operator has asked to stop. A step that begins the write pause checks it last. @default never */
   readonly cancelled?: AbortSignal;
 }

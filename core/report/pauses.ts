@@ -2,6 +2,7 @@
 import { createInterval, toEnclosingInterval } from "../engine/interval";
 import type { Run } from "../engine/journal";
 import { movesWholeEnsemble } from "../engine/route";
+import { blocksWrites } from "../engine/step";
 import {
   findClientPause,
   findLongestPause,
@@ -30,7 +31,7 @@ export function listPauses(runGroup: readonly Run[]): Pause[] {
     ...toEnclosingInterval([from, entries.at(-1)?.at ?? from]),
     ...(outcome === undefined && { bound: "at least" }),
   });
-  if (move.outcome !== "done") return [untilLastEntry("the move", pausedAt, move)];
+  if (move.outcome !== "done") return listAbortedPauses(move) ?? [untilLastEntry("the move", pausedAt, move)];
   const ofConsumers = [...findRepointings(runGroup)].flatMap(([consumer, run]) =>
     run.outcome === "done" || isConsumerForwarded(move, consumer)
       ? listConsumerPauses(move, consumer, run)
@@ -40,6 +41,22 @@ export function listPauses(runGroup: readonly Run[]): Pause[] {
   const isPartial = move.plan.route !== undefined && !movesWholeEnsemble(move.plan.route);
   if (isPartial && ofConsumers.length > 0) return ofConsumers;
   return [measureZooKeeperPause(move, pausedAt), ...ofConsumers];
+}
+
+/**
+ * Lists the pauses of a live cutover that has failed, which are none if it never froze a server.
+ * @returns undefined if those do not tell everything: a consumer was fenced, the run was killed, or a pause was not seen to end
+ */
+function listAbortedPauses({ plan, entries }: Run): Pause[] | undefined {
+  const stage = plan.stages.find(blocksWrites);
+  const hasFailed = entries.some((entry) => entry.event === "failed" && entry.step === stage?.steps[0]?.id);
+  const events = entries.filter((entry) => entry.event === "writes");
+  if (stage?.phase !== "cutover" || !hasFailed || events.at(-1)?.state === "paused") return undefined;
+  return events.flatMap(({ state, since }, index) =>
+    state === "resumed"
+      ? { name: "ZooKeeper", ...createInterval(events[index - 1]?.since ?? since, since) }
+      : [],
+  );
 }
 
 function measureZooKeeperPause(move: Run, pausedAt: string): Pause {

@@ -30,7 +30,7 @@ function maySkipDependents(command: EngineCommand): boolean {
 }
 
 /** A flag may also be set as `PULUMI_OPTION_NAME`, and its letter may follow those of other switches, as in `-yf`. */
-function hasFlag({ argv, env }: EngineCommand, name: string, letter?: string): boolean {
+export function hasFlag({ argv, env }: EngineCommand, name: string, letter?: string): boolean {
   const pattern = new RegExp(`^(?:--${name}(?:=|$)${letter ? `|-[dfjry]*${letter}=?` : ""})(.*)`, "s");
   const variable = env[`PULUMI_OPTION_${name.toUpperCase().replaceAll("-", "_")}`] || undefined;
   const value = argv.flatMap((word) => pattern.exec(word)?.[1] ?? []).at(-1) ?? variable;

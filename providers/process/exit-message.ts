@@ -10,6 +10,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { formatStatus, WRITES_NOT_PAUSED } from "../../core/migration/session/last-line";
 import { getProcessState } from "../../core/migration/session/process-state";
 import type { EngineLog } from "./engine-log";
+import { adviseWithoutSavedPlan } from "./saved-plan";
 
 /** How long to wait for the last log line. Must be below the five seconds after which the engine kills this process. */
 const LOG_FLUSH_TIMEOUT_MS = 2_000;
@@ -21,7 +22,7 @@ const COMMIT_POLL_MS = 10;
 export async function logToEngineAndExit(log: EngineLog, code: number): Promise<never> {
   const message = formatExitMessage();
   if (message !== undefined) {
-    log.write({ text: message });
+    log.write({ text: adviseWithoutSavedPlan(message) });
     await Promise.race([log.flushed(), new Promise((resolve) => setTimeout(resolve, LOG_FLUSH_TIMEOUT_MS))]);
   }
   await waitForCommit();
@@ -32,7 +33,7 @@ export async function logToEngineAndExit(log: EngineLog, code: number): Promise<
 export async function logToTerminalAndExit(code: number): Promise<never> {
   await waitForCommit();
   const message = formatExitMessage();
-  if (message !== undefined) writeToTerminal(`\n${message}\n`);
+  if (message !== undefined) writeToTerminal(`\n${adviseWithoutSavedPlan(message)}\n`);
   process.exit(code);
 }
 

@@ -205,7 +205,7 @@ describe.each(PYTHONS)("on $name", (python) => {
     const { attempt } = await armFence(server);
     run(`kill -9 $(cat ${FENCE}/watchdogs)`);
     await waitForWatchdogsToExit();
-    await expect(freezeServer(server, attempt, LONG_LEASE)).rejects.toThrow("no watchdog is running");
+    await expect(freezeServer(server, attempt, LONG_LEASE)).rejects.toThrow("no pause timer is running");
     expect(isStopped()).toBe(false);
   });
 

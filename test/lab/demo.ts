@@ -87,11 +87,11 @@ async function runPulumi(stack: PulumiStack, command: "preview" | Move["command"
   printHeading(`$ pulumi ${command}`);
   appendFileSync(STEPS_LOG, `\n$ pulumi ${command}\n`);
   // Pulumi prints each line twice, live and in its final summary, so track which phases have been shown.
-  const unseen = new Set(Object.values(PHASE_DESCRIPTIONS));
+  const unseen = new Set([...Object.values(PHASE_DESCRIPTIONS), "WRITES PAUSED", "WRITES RESUMED"]);
   const onLine = (line: string) => {
     appendFileSync(STEPS_LOG, `${line}\n`);
     const phase = /\d\d:\d\d:\d\d {2}(?:\w+ → \w+ {2})?([^:]+)/.exec(line)?.[1]?.trim() ?? "";
-    if (unseen.delete(phase)) log(line.includes("WRITES PAUSED") ? `${phase} (WRITES PAUSED)` : phase);
+    if (unseen.delete(phase)) log(line.includes("WRITES PAUSED  ") ? `${phase} (WRITES PAUSED)` : phase);
   };
   const { code, output } = await stack[command]([], { onLine });
   if (code !== 0) {

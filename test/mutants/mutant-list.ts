@@ -504,7 +504,7 @@ const CUTOVER_MUTANTS: readonly Mutant[] = [
   {
     name: "rule 5: the target opens after a minority is pinned",
     file: "core/zookeeper/steps/fence/ensemble-fence.ts",
-    text: 'this.requireEnough("pinned", await this.run(drained, pinServer))',
+    text: 'this.requireEnough("stopped for good", await this.run(drained, pinServer))',
     instead: "(await this.run(drained, pinServer)).results",
     caughtBy: RULE_TESTS,
     title: "rule 5:",

@@ -27,7 +27,13 @@ import {
 } from "../state/consumers";
 import type { ReviewedChoices } from "../state/route";
 import type { EnsembleReview } from "./ensemble-review";
-import { describeRollback, formatMigrationFacts, formatOnCallRows, listAcceptedRisks } from "./report-facts";
+import {
+  describeRollback,
+  formatMigrationFacts,
+  formatOnCallRows,
+  listAcceptedRisks,
+  predictSourceState,
+} from "./report-facts";
 import { writePage } from "./report-files";
 import type { ClientsBrief, Review, ReviewBrief } from "./review";
 import { buildSummary, findPauseStepRange, splitSummary } from "./summary";
@@ -35,8 +41,6 @@ import { buildSummary, findPauseStepRange, splitSummary } from "./summary";
 export interface PlanToShow {
   readonly args: MigrationArgs;
   readonly route: Route;
-  /** For a rollback, the route of the migration that it reverses. */
-  readonly migrationRoute?: Route;
   readonly chosen?: ReviewedChoices;
   /** Absent when the plan is refused. */
   readonly plan?: Plan;
@@ -95,7 +99,7 @@ export async function writePlanPage(shown: PlanToShow, progress: Progress): Prom
 }
 
 function buildPlanReview(shown: PlanToShow): { summary: Row[]; review: PlanReview } {
-  const { install, args, route, migrationRoute, plan, review, problems, consumers, ownVerify } = shown;
+  const { install, args, route, plan, review, problems, consumers, ownVerify } = shown;
   const repointArgs = { ...args, verify: { ...args.verify, ...ownVerify } };
   const moves = consumers.map((state) => buildConsumerMove(args, state, route));
   const chapters = [
@@ -121,7 +125,7 @@ function buildPlanReview(shown: PlanToShow): { summary: Row[]; review: PlanRevie
     summary: overview,
     facts: [
       ...details,
-      ...formatMigrationFacts(args, route, migrationRoute),
+      ...formatMigrationFacts(args, route, predictSourceState(route)),
       ...formatReviewDetails(review),
       ...moves.flatMap(formatConsumerFindings),
     ],

@@ -4,7 +4,7 @@
  */
 import { appendFileSync, mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { formatPhase, formatTimeOfDay, markPause, type Caller } from "../session/progress";
+import { createTimedProgress, type Caller } from "../session/progress";
 import { resolveReportsDirectory } from "./report-files";
 
 /**
@@ -14,21 +14,26 @@ import { resolveReportsDirectory } from "./report-files";
 export function addProgressLog(caller: Caller, reports: string): Caller {
   const path = join(resolveReportsDirectory(reports), "progress.log");
   ignoreWriteErrors(() => mkdirSync(dirname(path), { recursive: true }));
-  const appendLine = (text: string) =>
-    ignoreWriteErrors(() => appendFileSync(path, `${formatTimeOfDay()}  ${text}\n`, { mode: 0o600 }));
+  const file = createTimedProgress((line) =>
+    ignoreWriteErrors(() => appendFileSync(path, `${line}\n`, { mode: 0o600 })),
+  );
   return {
     ...caller,
     log(line) {
-      appendLine(line);
+      file.log(line);
       caller.log(line);
     },
     show(line) {
-      appendLine(line);
+      file.show(line);
       (caller.show ?? caller.log)(line);
     },
     begin(event) {
-      appendLine(markPause(formatPhase(event), event.blocksWrites === true));
+      file.begin(event);
       caller.begin?.(event);
+    },
+    writes(event) {
+      file.writes(event);
+      caller.writes?.(event);
     },
   };
 }

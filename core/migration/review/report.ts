@@ -18,7 +18,13 @@ import { getMigrationId, type MigrationArgs } from "../state/args";
 import { listOfflineConsumers } from "../state/consumers";
 import { readHistory } from "../state/history";
 import { findMigrationRoute, getRequestedRoute } from "../state/route";
-import { describeRollback, formatMigrationFacts, formatOnCallRows, listAcceptedRisks } from "./report-facts";
+import {
+  describeRollback,
+  describeSourceState,
+  formatMigrationFacts,
+  formatOnCallRows,
+  listAcceptedRisks,
+} from "./report-facts";
 import { writePage } from "./report-files";
 import { formatOutcomeRows, formatOutlookRows } from "./summary";
 
@@ -71,7 +77,7 @@ function buildLatestMoveReport(args: MigrationArgs, runs: readonly Run[], error:
   const report = buildReport(moveRuns, runs.slice(0, runs.length - moveRuns.length), {
     migration: getMigrationId(args),
     facts: [
-      ...formatMigrationFacts(args, route, migrationRoute),
+      ...formatMigrationFacts(args, route, describeSourceState(history)),
       ["versions", formatProviderAndNodeVersions()],
     ],
     accepted: listAcceptedRisks(args, route),

@@ -292,6 +292,7 @@ export function formatPreviewRows(
 
 /**
  * Returns the rows of a preview that has nothing to do.
+ * @param found the status, which is empty before the first run
  * @param takesOver describes the resource that owned the migration before
  */
 export function formatUpToDateRows(
@@ -299,6 +300,11 @@ export function formatUpToDateRows(
   found: readonly Row[],
   takesOver?: string,
 ): Row[] {
+  if (active === "source" && found.length === 0 && takesOver === undefined)
+    return [
+      ["PREVIEW", "installs or updates the target only. No data moves, and no writes pause"],
+      ["Next", `try it with pulumi-zookeeper standby, or migrate: ${formatActivateCommand("target")}`],
+    ];
   return [
     ["PREVIEW", `the migration has nothing to do: the ${active} is active`],
     ...found,
@@ -321,15 +327,15 @@ export function formatOutcomeRows(
   const repointed = moveRuns.filter(({ plan }) => plan.operation.kind === "repoint").length;
   if (moveRuns.some(({ plan }) => plan.operation.kind === "finalize"))
     return [
-      ["DONE", "the migration is finalized"],
       ["Report", page],
+      ["DONE", "the migration is finalized"],
     ];
   if (repointed < consumers.length) return [["Report", page]];
   return [
-    ["DONE", `the ${active} is active${formatMeasuredPause(report)}`],
     ...(finalized || destroys ? [] : formatRollbackRows(active, measureRollbackTime(moveRuns))),
     ["Report", page],
     ...(active === "target" && !finalized ? [["Next", formatFinalizeHint()] as const] : []),
+    ["DONE", `the ${active} is active${formatMeasuredPause(report)}`],
   ];
 }
 

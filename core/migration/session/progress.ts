@@ -2,9 +2,8 @@
 import { compareHostNames } from "../../arguments/hosts";
 import { getOppositeSide } from "../../engine/advice";
 import { formatTruncatedList } from "../../engine/errors";
-import type { PhaseEvent, Progress, StepEvent } from "../../engine/progress";
+import type { PhaseEvent, Progress } from "../../engine/progress";
 import { LOCAL_HOST } from "../../engine/step";
-import { clientPauseSchema } from "../../engine/timeline";
 import type { LockOptions } from "../../journal/lock";
 
 /** The resource that requests an operation. */
@@ -42,44 +41,61 @@ export function setProgressSink(next: (line: ProgressLine) => void, options: Sin
 
 export function createCaller(urn: string | undefined, earlier?: string): Caller {
   const urns = [urn, earlier].filter((candidate) => candidate !== undefined);
-  let isPaused = false;
+  const progress = formatEventsAsLines(({ text, at, isMarked, ...line }) => {
+    // The mark goes first, because Pulumi cuts a resource's row off at the width of the terminal.
+    sink({ ...line, urn, text: markPause(at ? `${formatTimeOfDay(at)}  ${text}` : text, isMarked) });
+    if (line.passing) sinkOptions.onActivity?.(urn, text);
+  });
   return {
+    ...progress,
     urns: [...new Set(urns)],
     statusIntervalMs: sinkOptions.statusIntervalMs,
-    log: (text) => sink({ text, urn }),
-    show(text) {
-      sink({ text: markPause(text, isPaused), urn, passing: true });
-      sinkOptions.onActivity?.(urn, text);
-    },
     announce: (activity) => sinkOptions.onActivity?.(urn, activity),
+  };
+}
+
+/** For output that scrolls, such as a file: every line stays, and begins with its time. */
+export function createTimedProgress(write: (line: string) => void): LineProgress {
+  return formatEventsAsLines(({ text, at, isMarked }) =>
+    write(`${formatTimeOfDay(at)}  ${markPause(text, isMarked)}`),
+  );
+}
+
+type LineProgress = Required<Pick<Progress, "log" | "show" | "begin" | "writes">>;
+
+interface EventLine extends Omit<ProgressLine, "urn"> {
+  /** Set for an event whose time every display shows. */
+  readonly at?: Date;
+  /** Whether the line is about work for which writers are waiting. */
+  readonly isMarked?: boolean;
+}
+
+/** The one place that puts events into words, so that no display can lack a line that another has. */
+function formatEventsAsLines(write: (line: EventLine) => void): LineProgress {
+  let isFenced = false;
+  let isFrozen = false;
+  let isResumeDue = false;
+  return {
+    log: (text) => write({ text }),
+    show: (text) => write({ text, passing: true, isMarked: isFenced || isFrozen }),
     begin(event) {
-      isPaused = event.blocksWrites === true;
-      sink({ text: markPause(`${formatTimeOfDay()}  ${formatPhase(event)}`, isPaused), urn, isPaused });
+      isFenced = event.blocksWrites === true;
+      // After a finished move, each fenced consumer reports the end of its own pause.
+      isResumeDue = isFenced || isFrozen || (isResumeDue && event.phase !== "clean up");
+      isFrozen = false;
+      write({ text: formatPhase(event), at: new Date(), isMarked: isFenced, isPaused: isFenced });
     },
-    step(event) {
-      const text = formatForwardedResume(event);
-      if (text === undefined) return;
-      isPaused = false;
-      sink({ text, urn, isPaused });
+    writes({ state, subject, at }) {
+      if (state === "verified" && !isResumeDue) return;
+      isFrozen = state === "paused";
+      isResumeDue = isFenced || isFrozen;
+      write({ text: `WRITES ${isFrozen ? "PAUSED" : "RESUMED"}: ${subject}`, at, isPaused: isResumeDue });
     },
   };
 }
 
-/** The mark goes first, because Pulumi cuts a resource's row off at the width of the terminal. */
-export function markPause(line: string, isPaused: boolean): string {
+function markPause(line: string, isPaused = false): string {
   return isPaused ? `WRITES PAUSED  ${line}` : line;
-}
-
-/** Formats as `01:10:22  WRITES RESUMED: clickhouse`. The length of the pause is stated once, when the run has ended. */
-export function formatWritesResumed(writers: string, time: Date): string {
-  return `${formatTimeOfDay(time)}  WRITES RESUMED: ${writers}`;
-}
-
-/** With forwarding, the commit ends ZooKeeper's pause. Consumers that were fenced announce their own, once they are repointed. */
-function formatForwardedResume({ plan, result }: StepEvent): string | undefined {
-  const pause = clientPauseSchema.safeParse(result?.["clientPause"]).data;
-  if (!pause || pause.isUnconfirmed || !plan.route?.forwards) return undefined;
-  return formatWritesResumed("ZooKeeper", new Date(pause.to));
 }
 
 const MAX_LISTED_HOSTS = 8;

@@ -49,6 +49,7 @@ import {
   type Level,
   type Serving,
 } from "../../zookeeper/observation/verify-serving";
+import { BACKUP_PREFIX } from "../../zookeeper/protocol/files/file-name";
 import { readFence } from "../../zookeeper/server/fence/fence";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import {
@@ -88,8 +89,10 @@ export interface MigrationStatus {
   readonly rollback?: RollbackStatus;
   /** The state of the target in detail. Present once the migration is finalized. */
   readonly ensemble?: EnsembleHealth;
-  /** What undone moves have left on the reachable hosts. After finalizing, only on the target's. */
+  /** The older data that moves and restores have set aside on the reachable hosts. After finalizing, only on the target's. */
   readonly keptCopies?: readonly KeptCopyOnHost[];
+  /** Set unless the last move has succeeded. A standby's undo restores one of those copies. */
+  readonly mayNeedKeptCopies?: boolean;
   /** Who could not write during the last finished move, and for how long. Absent once the migration is finalized. */
   readonly pauses?: readonly Pause[];
   readonly findings: readonly Finding[];
@@ -105,6 +108,7 @@ type ServersStatus = Pick<
   | "rollback"
   | "ensemble"
   | "keptCopies"
+  | "mayNeedKeptCopies"
   | "pauses"
   | "findings"
 >;
@@ -183,6 +187,7 @@ async function observeAtRest(
   ]);
   // The rollback's trials come last, because the other checks would mistake them for the state of the hosts.
   const ofRollback = ofOldHosts ?? (await observeRollback(context));
+  const lastMove = history.runs.findLast(({ plan }) => plan.operation.kind === "move");
   const findings = [...ofConsumers, ...ofServers.findings, ...ofRollback.findings];
   return {
     level: findWorstLevel(findings),
@@ -191,6 +196,7 @@ async function observeAtRest(
     ...ofServers,
     ...ofRollback,
     keptCopies,
+    mayNeedKeptCopies: !history.finalized && lastMove?.outcome !== "done",
     pauses: listLastPauses(history),
     findings,
   };
@@ -426,12 +432,15 @@ export function formatStatusRows(status: Omit<ServersStatus, "serving">): Row[] 
     ...(ensemble ? formatEnsembleRows(ensemble) : []),
     ...(standby ? [formatStandbyRow(standby)] : []),
     ...(rollback ? [formatRollbackRow(rollback)] : []),
-    ...(keptCopies.length > 0 ? [formatKeptCopiesRow(keptCopies)] : []),
+    ...(keptCopies.length > 0
+      ? [formatKeptCopiesRow(keptCopies, status.mayNeedKeptCopies === true || findings.length > 0)]
+      : []),
     ...findings.map(({ level, text }): Row => [capitalize(level), text]),
   ];
 }
 
-function formatKeptCopiesRow(copies: readonly KeptCopyOnHost[]): Row {
-  const lines = copies.map(({ host, path, bytes }) => `${host}:${path}, ${formatMegabytes(bytes)} MB`);
-  return ["Kept copies", [...lines, "Delete these only after a later move has succeeded."].join("\n")];
+function formatKeptCopiesRow(copies: readonly KeptCopyOnHost[], mayBeNeeded: boolean): Row {
+  const size = formatMegabytes(copies.reduce((sum, { bytes }) => sum + bytes, 0));
+  const advice = mayBeNeeded ? "keep them for now" : "no command needs them";
+  return ["Kept copies", `${copies.length} × ${BACKUP_PREFIX}…, ${size} MB; ${advice}`];
 }

@@ -39,10 +39,12 @@ export async function runCutoverTrial(
 ): Promise<MigrationError | undefined> {
   try {
     session.progress.log("trying the cutover up to its pause (writes continue)");
+    session.progress.announce?.("checking the hosts");
     const context = await session.readContext();
     const move = await observeOnce(() => planCutover(context));
     await executeAndUndo(session, { ...move, stages: selectTrialStages(move) }, () => {
       const { runtime, args, history } = context;
+      session.progress.announce?.("check that the pause would keep its time limit");
       return tryCutover(getRecordedEnsemble(runtime, history.runs, history.active), {
         relay,
         to: getRecordedEnsemble(runtime, history.runs, args.active),

@@ -26,7 +26,6 @@ import { matchesArgumentFingerprint } from "../../migration/plan/choices";
 import { findForwardingOutage } from "../../migration/preflight/forwarding/forwarding";
 import { planRepoint, type RepointRequest } from "../../migration/prepare/repoint";
 import { readMigrationHistory, withMigrationRuntime } from "../../migration/session/open";
-import { formatWritesResumed } from "../../migration/session/progress";
 import type { Session } from "../../migration/session/session";
 import type { MigrationArgs, RepointArgs } from "../../migration/state/args";
 import { readHistory, type History } from "../../migration/state/history";
@@ -142,7 +141,8 @@ export async function repointConsumer(session: Session, request: RepointRequest)
     showProgress(progress, formatTimeline(timeline));
     if (pause?.summary !== undefined)
       progress.log(`${consumer.name}: ${replaceControlCharacters(pause.summary)}`);
-    else if (pause && !pause.isForwarded) progress.log(formatWritesResumed(consumer.name, pause.until));
+    else if (pause && !pause.isForwarded)
+      progress.writes?.({ state: "resumed", subject: consumer.name, at: pause.until });
     for (const warning of listWarnings(run)) progress.log(`warning: ${consumer.name}: ${warning}`);
     return { timeline, writePauseSeconds: pause?.seconds };
   } catch (error) {

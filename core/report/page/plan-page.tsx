@@ -1,6 +1,7 @@
 /** Renders a plan as an HTML page for reviewers: first any problems that block it, then its steps. */
 import { formatDiagnosis, type Problem } from "../../engine/errors";
 import { numberRows, type PlanRow } from "../../engine/plan-text";
+import { formatPhaseName } from "../../engine/step";
 import type { Diff, Row } from "../model";
 import { renderDocument } from "./document";
 import { Diffs, Facts, formatTime, Lines, OnCall, Section } from "./parts";
@@ -143,7 +144,7 @@ function Steps({ rows, numbers = [], pause }: StepsProps) {
           {rows.map((row, index) => (
             <tr class={getRowClass(index)}>
               <td class="soft step">{numbers[index]}</td>
-              <td class="phase">{row.phase}</td>
+              <td class="phase">{formatPhaseName(row.phase)}</td>
               <td class="hosts">{renderHostNames(row)}</td>
               <td>{row.description}</td>
               <td class="soft undo">{row.undo ?? ""}</td>

@@ -1,4 +1,5 @@
 /** The report as an HTML page: one screen with the outcome and the next step, and the details folded below it. */
+import { formatPhaseName } from "../../engine/step";
 import type { Pause } from "../../engine/timeline";
 import type { Report, ReportedRun, Row, StepState } from "../model";
 import { formatPauseLength, listLongestPauses } from "../pauses";
@@ -34,7 +35,7 @@ export function renderReportPage(report: Report): string {
       )}
       <Facts facts={report.outlook} />
       <OnCall people={report.onCall} />
-      <CollapsibleSection title="What was moved">
+      <CollapsibleSection title={report.outcome === "done" ? "What was moved" : "What was to be moved"}>
         <Facts
           facts={[...report.facts, ["by", formatOperators(report)], ["ended", formatTime(report.whole.to)]]}
         />
@@ -105,7 +106,7 @@ function listFigures(report: Report): Row[] {
       `writes paused in ${pause.name}`,
       formatPauseLength(pause),
     ]),
-    ["znodes verified", findCompared("znodes")],
+    ["znodes verified in the first copy", findCompared("znodes")],
     ["later transactions verified", findCompared("transactions")],
     ["from the first step to the last", formatDuration(whole.seconds)],
     ["steps done", formatStepCount(report)],
@@ -144,6 +145,7 @@ function Verifications({ report }: { report: Report }) {
             <dt>found</dt>
             <dd>{verification.found}</dd>
             {Object.entries(verification.compared)
+              .filter(([key, value]) => value !== "" && !INTERNAL_FIELDS.includes(key))
               .map(formatComparedField)
               .map(([name, value]) => (
                 <>
@@ -158,10 +160,22 @@ function Verifications({ report }: { report: Report }) {
   );
 }
 
+/** What a step records for later steps, and not for a reader. The report's JSON has these too. */
+const INTERNAL_FIELDS = [
+  "fences",
+  "pinned",
+  "pinnedAt",
+  "frozenAt",
+  "abortedMs",
+  "hasHigherChildVersions",
+  "drained",
+  "end",
+];
+
 /** Formats a compared value for display: the key as words (`aclDigest` becomes "acl digest"), and a zxid in hex. */
 function formatComparedField([key, value]: readonly [string, string]): readonly [string, string] {
   const name = key.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
-  return [name, name === "zxid" && /^\d+$/.test(value) ? `0x${BigInt(value).toString(16)}` : value];
+  return [name, name.endsWith("zxid") && /^\d+$/.test(value) ? `0x${BigInt(value).toString(16)}` : value];
 }
 
 function Run({ run }: { run: ReportedRun }) {
@@ -189,7 +203,7 @@ function Run({ run }: { run: ReportedRun }) {
             {run.steps.map((step) => (
               <tr>
                 <td class="soft step">{step.number}</td>
-                <td class="phase">{step.phase}</td>
+                <td class="phase">{formatPhaseName(step.phase)}</td>
                 <td class="host">{step.host}</td>
                 <td>{step.description}</td>
                 <td class={STATE_CSS_CLASSES[step.state]}>

@@ -4,6 +4,7 @@
  * Horizontal sizes are in percent, so that the text is not scaled on a small screen. Vertical sizes are in pixels.
  */
 import type { Interval } from "../../engine/interval";
+import { formatPhaseName } from "../../engine/step";
 import type { NamedInterval, Report } from "../model";
 import { formatPauseLength } from "../pauses";
 import { formatDuration } from "./parts";
@@ -13,7 +14,9 @@ const ROW_HEIGHT_PX = 38;
 const AXIS_HEIGHT_PX = 26;
 
 export function Timeline({ report }: { report: Report }) {
-  const rows = report.runs.flatMap((run) => run.phases);
+  const rows = report.runs
+    .flatMap((run) => run.phases)
+    .map((row) => ({ ...row, name: formatPhaseName(row.name) }));
   const scale = createTimeScale(report.whole);
   const height = TOP_MARGIN_PX + rows.length * ROW_HEIGHT_PX + AXIS_HEIGHT_PX;
   return (

@@ -180,7 +180,7 @@ export class CheckpointReader {
   }
 
   private addRelayed(txn: Txn, mark: number): void {
-    const code = findTxnErrorCode("the destination's log", txn);
+    const code = findTxnErrorCode("the copy's log", txn);
     if (code !== undefined && !isLateRequestCode(code)) this.failed ??= txn;
     if (code === undefined && this.position !== undefined)
       this.position = decodeZxidFromCxid(mark, this.position);

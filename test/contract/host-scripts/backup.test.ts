@@ -129,7 +129,7 @@ describe.each(["data", "data/", "logs"])("with the logs in %s", (logs) => {
     ]);
   });
 
-  test("lists a kept copy with its size, but not the backup of the server's own files", async () => {
+  test("lists a kept copy and the backup of the server's own files, with their sizes", async () => {
     createFiles("snapshot.1", "log.1");
     await backUpVersionDirs(host, buildBackupParams());
     await disableServer(host, { ...buildBackupParams(), alone: true });
@@ -137,7 +137,9 @@ describe.each(["data", "data/", "logs"])("with the logs in %s", (logs) => {
       writeFileSync(join(root, "data/version-2", name), "12345");
     await backUpVersionDirs(host, buildBackupParams());
     expect(await listKeptCopies(host, buildBackupParams())).toEqual([
+      { path: join(root, "data/version-2.aside-r"), bytes: expect.any(Number) },
       { path: join(root, "data/version-2.aside-r.1"), bytes: 10 },
+      { path: join(root, "log/version-2.aside-r"), bytes: expect.any(Number) },
     ]);
   });
 });

@@ -104,7 +104,7 @@ test("a check that fails before the fence stops the migration, and the report sa
 
   expect(failed).toContain("ck2: echo 0 rows; exit 3 ended with exit code 3: 0 rows");
   expect(failed).toContain("[move-undone]");
-  expect(output).not.toMatch(/pause writers|stop \(|freeze the/);
+  expect(output).not.toMatch(/pause writers|stop \(|(freeze|pause) the source/);
   expect(await readCommandLog()).toBe("");
   expect(await isSourceServing()).toBe(true);
   expect(readReports()).toMatchObject([{ outcome: "undone", error: expect.stringContaining("0 rows") }]);
@@ -167,7 +167,7 @@ test("the rollback pauses the writers in order and resumes them in reverse, and 
   const { failed, output } = await rollBackByDeletingResources(args);
 
   expect(failed).toBe("");
-  expect(output).toMatch(/stop ClickHouse[^]*freeze the/);
+  expect(output).toMatch(/stop ClickHouse[^]*(freeze|pause) the (source|target)/);
   expect((await readCommandLog()).split("\n").join(" ")).toBe(
     "pause-offline pause-real-time checked resume-real-time resume-offline",
   );

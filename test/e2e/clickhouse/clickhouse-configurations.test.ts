@@ -26,7 +26,7 @@ import { Scene, captureRun } from "../direct/scene";
 
 const ZOOKEEPER_XML = ENSEMBLE_FILES["config.d"];
 const CONFIG_D = "/etc/clickhouse-server/config.d";
-const FENCED = /freeze the source|stop ClickHouse/;
+const FENCED = /(freeze|pause) the source|stop ClickHouse/;
 
 let scene: Scene;
 let ck1: HostSpec, ck2: HostSpec;

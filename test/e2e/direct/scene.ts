@@ -3,6 +3,7 @@
  * takes seconds instead of the CLI's half a minute, so every edge case can have its own test.
  */
 import type { EnsembleArgs } from "../../../core/zookeeper/config/args";
+import { createTimedProgress } from "../../../core/migration/session/progress";
 import { ensembleSchema } from "../../../core/zookeeper/config/args";
 import { formatEnableCommand } from "../../../core/zookeeper/server/disable";
 import { formatServiceCommand } from "../../../core/zookeeper/server/build-ensemble";
@@ -143,7 +144,7 @@ export class Scene {
       for (const consumer of input.consumers)
         await repointOrRollBack(
           { consumer, migration: input, verify: input.verify[consumer.name] ?? [] },
-          { log, step: onStep },
+          { log, step: onStep, writes: createTimedProgress(log).writes },
         );
     });
   }

@@ -156,9 +156,9 @@ describe.each([...Object.entries(FAULTS), ...AGENT_FAULTS])("%s", (title, fault)
     await ledger.waitForWrite(LIMIT_MS + ELECTION_MS);
     await run.exited;
     const { longestGapMs } = ledger;
-    const pinnedFor = /pinned for (.*?) of them/.exec(run.output)?.[1];
+    const pinnedFor = /During (.*?) of that/.exec(run.output)?.[1];
 
-    if (fault.mustCommit) expect(run.output).toContain("pinned for");
+    if (fault.mustCommit) expect(run.output).toContain("could no longer time out");
     // A suspended agent now reads the requests that it has missed, which must do no harm.
     if (fault.mustCommit) await runOnHosts([from, to].flatMap(listNames), `pkill -CONT -f ${AGENT} || :`);
 

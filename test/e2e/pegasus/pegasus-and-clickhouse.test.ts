@@ -30,7 +30,7 @@ test("one up moves both, and no secret is left or shown", async () => {
   const text = expectSuccess(await stage.pulumi.up(["--diff"]));
 
   const progress = readFileSync(join(stage.pulumi.reports, "progress.log"), "utf8");
-  expect(progress.match(/fence [\d.]+ s, cutover/g)).toHaveLength(1);
+  expect(progress.match(/pre-cutover [\d.]+ s, cutover/g)).toHaveLength(1);
   expect(text).toMatch(/WRITES RESUMED: clickhouse/);
   // Pegasus has no writers to pause, so its pause ends at the cutover.
   expect(text).toMatch(/WRITES RESUMED: ZooKeeper/);

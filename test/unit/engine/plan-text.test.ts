@@ -84,7 +84,7 @@ test("phases span from their first entry to their last, in the order in which th
     ["copy", 1],
   ]);
   expect(spans[0]).toMatchObject({ from: toTimestamp(1), to: toTimestamp(6) });
-  expect(formatTimeline(spans)).toBe("fence 5.0 s, copy 1.0 s");
+  expect(formatTimeline(spans)).toBe("pre-cutover 5.0 s, copy 1.0 s");
 });
 
 test("a prepare stage that follows another phase counts towards that phase", () => {
@@ -97,7 +97,7 @@ test("a prepare stage that follows another phase counts towards that phase", () 
       { event: "done", step: `step ${index}`, found: "" },
     ]),
   ]);
-  expect(formatTimeline(buildTimeline(run))).toBe("prepare 1.0 s, seed 3.0 s, start 1.0 s");
+  expect(formatTimeline(buildTimeline(run))).toBe("prepare 1.0 s, first copy 3.0 s, start 1.0 s");
 });
 
 test("steps of one kind in a stage share their number, even if their descriptions differ by host", () => {

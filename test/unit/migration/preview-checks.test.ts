@@ -61,7 +61,7 @@ test("checks that write something are not run, but listed", async () => {
     summary: expect.arrayContaining([
       [
         "Checked later",
-        "a trial write of the consumers' files; your verify commands; file permissions; whether watchdogs can be started; loading the copied data",
+        "a trial write of the consumers' files; your verify commands; file permissions; whether the servers can be paused; loading the copied data",
       ],
     ]),
   });

@@ -1,10 +1,19 @@
 /** Tests the lines that announce the phases of a run. */
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { addProgressLog } from "../../../core/migration/review/progress-log";
 import { showWhileRunning } from "../../../core/engine/progress";
 import { execute } from "../../../core/engine/execute";
 import type { PhaseEvent } from "../../../core/engine/progress";
 import type { Plan } from "../../../core/engine/step";
 import { undoRun } from "../../../core/engine/undo";
-import { createCaller, formatPhase, setProgressSink } from "../../../core/migration/session/progress";
+import {
+  createCaller,
+  formatPhase,
+  setProgressSink,
+  type ProgressLine,
+} from "../../../core/migration/session/progress";
 import { beginExecution, buildTestPlan, FakeRuntime, fakeStep, MemoryStore } from "../engine/fake-execution";
 
 test("each phase and the undo name the direction and the hosts", async () => {
@@ -106,19 +115,19 @@ test("a step that takes long is shown until it ends", () => {
   expect(lines).toEqual(["zk1  start  running for 10 s", "zk1  start  running for 20 s"]);
 });
 
-test("the commit announces that writes have resumed only if the old addresses are forwarded", () => {
-  const lines: string[] = [];
-  setProgressSink(({ text }) => void lines.push(text));
-  const clientPause = { from: "2026-01-31T01:10:22.000Z", to: "2026-01-31T01:10:22.700Z", abortedMs: [] };
-  for (const route of [{ forwards: true }, {}]) {
-    const plan = { ...buildTestPlan(), route } as Plan;
-    createCaller(undefined).step?.({
-      step: fakeStep("commit"),
-      state: "done",
-      plan,
-      seconds: 0,
-      result: { clientPause },
-    });
-  }
-  expect(lines).toEqual([expect.stringMatching(/^[\d:]{8} {2}WRITES RESUMED: ZooKeeper$/)]);
+test("the terminal and progress.log show a live pause from its freeze until a confirmed write", () => {
+  const directory = mkdtempSync(join(tmpdir(), "progress-"));
+  const shown: ProgressLine[] = [];
+  setProgressSink((line) => void shown.push(line));
+  const caller = addProgressLog(createCaller(undefined), directory);
+  caller.begin?.({ phase: "cutover", operation: { kind: "move", to: "target" }, hosts: [] });
+  for (const state of ["paused", "resumed", "verified", "paused", "verified"] as const)
+    caller.writes?.({ state, subject: "ZooKeeper", at: new Date(2030, 0, 1, 1, 10, 22) });
+  const logged = readFileSync(join(directory, "progress.log"), "utf8").trim().split("\n");
+  rmSync(directory, { recursive: true });
+
+  const pause = ["01:10:22  WRITES PAUSED: ZooKeeper", "01:10:22  WRITES RESUMED: ZooKeeper"];
+  const expected = [expect.stringMatching(/^[\d:]+ {2}source → target {2}cut over$/), ...pause, ...pause];
+  expect([shown.map(({ text }) => text), logged]).toEqual([expected, expected]);
+  expect(shown.map(({ isPaused }) => isPaused)).toEqual([false, true, false, true, false]);
 });

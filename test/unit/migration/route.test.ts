@@ -20,7 +20,7 @@ import {
 } from "../../../core/migration/state/route";
 import { parseMigration } from "../inputs";
 import type { Route } from "../../../core/engine/route";
-import { formatMigrationFacts } from "../../../core/migration/review/report-facts";
+import { predictSourceState } from "../../../core/migration/review/report-facts";
 
 const buildArgs = (strategy: unknown, more = {}) =>
   parseMigration({ source: EXISTING_ENSEMBLE, target: buildEnsembleInput(), strategy, ...more });
@@ -196,15 +196,8 @@ test.each([
   [buildTreeStrategy("/a"), false],
   [NONE, false],
 ])(
-  "whether the pages of a migration by %j and of its rollback show the source as stopped: %s",
+  "whether the plan of a migration by %j says that the source will be stopped: %s",
   (strategy, isStopped) => {
-    const showsStopped = (route: Route, migrationRoute?: Route) =>
-      new Map(formatMigrationFacts(buildArgs("auto"), route, migrationRoute))
-        .get("old ensemble")
-        ?.includes("stopped");
-    const route = getMigrationRoute(strategy);
-    expect(showsStopped(route)).toBe(isStopped);
-    expect(showsStopped(route, getMigrationRoute("live"))).toBe(isStopped);
-    expect(showsStopped({ to: "source", strategy: "none" }, route)).toBe(isStopped);
+    expect(predictSourceState(getMigrationRoute(strategy)).includes("stopped")).toBe(isStopped);
   },
 );

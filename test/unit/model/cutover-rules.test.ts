@@ -329,7 +329,7 @@ test("rule 2: a server whose log was not read does not count as pinned", async (
     if (script === measureLogScript && host === "zk-old1") loseMessage(host);
     if (script === pinScript && host === "zk-old2") loseMessage(host);
   });
-  expect(failure).toContain("found zk-old3 pinned; expected a majority");
+  expect(failure).toContain("found zk-old3 stopped for good; expected a majority");
   expect(listViolations("source")).toEqual([]);
 });
 

@@ -104,6 +104,16 @@ describe("the first line says which ensemble serves", () => {
   });
 });
 
+test("status counts the copies on both sides once a move has succeeded, and repeats its verdict on a short screen", async () => {
+  const { driver } = await reach("default; up active=target; up active=source");
+  const status = await driver.status();
+  expect(status.keptCopies).toContainEqual(expect.objectContaining({ host: "zk-old1" }));
+  expect(formatStatus(status, { columns: 80, rows: 24 })).toMatch(
+    /^OK [^]*\nKept copies .*no command needs them$/,
+  );
+  expect(formatStatus(status, { columns: 80, rows: 4 })).toMatch(/^OK [^]*\nOK +the source serves$/);
+});
+
 test("an undo keeps the copy on each target host, and status lists them", async () => {
   const { driver } = await reach("default; up; up active=target @ intent tail#1 @ kill; up revert=1");
   const status = await driver.status();
@@ -116,7 +126,10 @@ test("an undo keeps the copy on each target host, and status lists them", async 
       })),
     ),
   );
-  expect(formatStatusRows(status)).toContainEqual(["Kept copies", expect.stringMatching(/^zk-new1:.* MB\n/)]);
+  expect(formatStatusRows(status)).toContainEqual([
+    "Kept copies",
+    expect.stringMatching(/^6 × .* MB; keep them for now$/),
+  ]);
   driver.stack = {
     ...driver.stack,
     resources: driver.stack.resources.filter(({ name }) => name === "ensemble"),

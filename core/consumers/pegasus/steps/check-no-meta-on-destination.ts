@@ -24,7 +24,7 @@ export function checkNoMetaOnDestinationSteps(pegasus: PegasusMove): Step[] {
 export const checkNoMetaOnDestination = definePegasusStep({
   kind: "pg.checkNoMetaJoined",
   role: "check",
-  preview: { name: "whether a meta server uses the destination", runs: "always" },
+  preview: { name: "whether a meta server already uses the other ensemble", runs: "always" },
   params: clusterParams.extend(overwritingParams.shape),
   describe: ({ to }) => ({
     action: `make sure that no meta works on ${to.connectString}, which is copied over`,

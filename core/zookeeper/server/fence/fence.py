@@ -100,7 +100,7 @@ class Fence(object):
             if state not in ("armed", "frozen"):
                 raise RefusalError("the server is " + state)
             if not self.count_watchdogs():
-                raise RefusalError("no watchdog is running")
+                raise RefusalError("no pause timer is running")
             if not self.is_same_server():
                 raise RefusalError("the server has exited or restarted")
             # The lease begins before the signal, because a thread may never stop.
@@ -292,7 +292,7 @@ class Fence(object):
         deadline = system.read_uptime() + WATCHDOG_START_SECONDS * 100
         while self.count_watchdogs() < 2:
             if system.read_uptime() > deadline:
-                raise RefusalError("the watchdogs did not start within %d s" % WATCHDOG_START_SECONDS)
+                raise RefusalError("the timers did not start within %d s" % WATCHDOG_START_SECONDS)
             time.sleep(0.01)
 
     def count_watchdogs(self):

@@ -119,7 +119,9 @@ export const commit = defineMoveStep({
     };
     const paused = formatMs(Date.parse(clientPause.to) - Date.parse(frozenAt));
     const length = confirmedAt ? paused : `more than ${paused}, and its return is not confirmed`;
-    log(`ZooKeeper was unavailable for ${length}, and pinned for ${formatMs(pinnedMs)} of them`);
+    log(
+      `ZooKeeper was unavailable for ${length}. During ${formatMs(pinnedMs)} of that, the cutover could no longer time out`,
+    );
     return { zxid, clientPause, pinnedMs };
   },
 });
@@ -154,6 +156,12 @@ async function redirectClients(context: Context, fences: ArmedFences) {
     awaitConfirmedWrite(servers, CONFIRM_TIMEOUT_MS),
   ]);
 
+  // The test write comes from the destination's own hosts, so it says nothing about clients that are still held by `from`.
+  const areClientsHeld = params.isLive && !fence.isEnough(committed);
+  const confirmedAt =
+    writtenAt && !areClientsHeld ? new Date(Math.max(writtenAt.getTime(), sentOnAt.getTime())) : undefined;
+  if (confirmedAt) context.reportWrites?.("resumed", confirmedAt);
+
   // The agents have deferred killing the old servers and enabling the new ones at boot, so that clients reconnect first.
   await sleep(RECONNECT_GRACE_MS);
   await Promise.all([
@@ -161,9 +169,7 @@ async function redirectClients(context: Context, fences: ArmedFences) {
     params.isClosed &&
       runUntilEnough([...opened.results.keys()], ({ host }) => finishDeferredWork(host), patience),
   ]);
-  // The test write comes from the destination's own hosts, so it says nothing about clients that are still held by `from`.
-  if (params.isLive && !fence.isEnough(committed)) return { sentOnAt };
-  return { sentOnAt, confirmedAt: writtenAt && (writtenAt > sentOnAt ? writtenAt : sentOnAt) };
+  return { sentOnAt, confirmedAt };
 }
 
 /**

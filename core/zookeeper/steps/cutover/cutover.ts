@@ -66,9 +66,9 @@ export const cutover = defineMoveStep({
     hasHigherChildVersions: z.literal(true).optional(),
   }),
   describe: ({ from }) => ({
-    action: `freeze the ${from.side}, replay its last transactions and pin it; abort if that takes too long`,
+    action: `pause the ${from.side} and copy its last writes; give up if that takes too long`,
     verifies:
-      "the logs of both ensembles have the same transactions since the seed, in order and with the same effect",
+      "the logs of both ensembles have the same transactions since the first copy, in order and with the same effect",
   }),
   observe: createAlwaysApplyObserver("nothing is missing", "no cutover yet"),
   async apply(context) {
@@ -89,11 +89,13 @@ export const cutover = defineMoveStep({
       });
       throwIfCancelled(context.cancelled);
       const [frozenAt, deadline] = [new Date(), new Deadline(limitMs)];
+      context.reportWrites?.("paused", frozenAt);
       try {
         const pinned = await freezeDrainAndPin(prepared, deadline, runtime.state);
         return { ...pinned, frozenAt: frozenAt.toISOString(), abortedMs };
       } catch (error) {
         const resumedAt = await abortAttempt(prepared, runtime.state);
+        if (resumedAt) context.reportWrites?.("resumed", resumedAt);
         const pausedMs = (resumedAt ?? new Date()).getTime() - frozenAt.getTime();
         abortedMs.push(pausedMs);
         // A refusal means that the ensembles have diverged, which another attempt cannot repair.
@@ -258,7 +260,7 @@ async function freezeDrainAndPin(attempt: PreparedAttempt, deadline: Deadline, s
   const pinnedAt = new Date().toISOString();
   state.isInPinWindow = true;
   const [pinned, compared] = await withinLimit(
-    "the servers were being pinned",
+    "the servers were being stopped for good",
     Promise.all([fence.pin([...drained.keys()]), relay.verifyTail(transactions), relay.confirmCommitted()]),
   );
   const [lastZxid, zxid] = [relay.lastSubmitted.toString(), relay.destinationZxid.toString()];

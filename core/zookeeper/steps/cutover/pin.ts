@@ -35,8 +35,8 @@ export const pin = defineMoveStep({
   /** With `acceptsLoss`, whatever is left of a broken ensemble is pinned, even if that is a minority. */
   params: z.object({ acceptsLoss: z.boolean() }),
   result: pinResultSchema,
-  describe: ({ from }) => ({ action: `pin the ${from.side}: disable its servers, so that they stay frozen` }),
-  observe: createAlwaysApplyObserver("pinned", "not pinned yet"),
+  describe: ({ from }) => ({ action: `disable the servers of the ${from.side}, so that they stay frozen` }),
+  observe: createAlwaysApplyObserver("disabled", "not disabled yet"),
   async apply(context) {
     const { from, params, result } = context;
     const fence = getArmedFence(from, context);

@@ -32,7 +32,7 @@ export const arm = defineServerStep({
      */
     isDownButEnabled: z.boolean().optional(),
   }),
-  describe: () => ({ action: "start the watchdogs that limit the pause", undo: "thaw or start" }),
+  describe: () => ({ action: "start the timers that limit the pause", undo: "thaw or start" }),
   observe: createAlwaysApplyObserver("armed", "not armed yet"),
   async apply({ server, log }) {
     try {

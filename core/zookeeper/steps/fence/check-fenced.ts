@@ -45,7 +45,7 @@ export const checkFenced = defineEnsembleStep({
     const supervisors = await formatSupervisorStopHints(ensemble);
     throw new DecisionRequiredError(
       "fenced-ensemble-serves",
-      `${formatServers(ensemble)}: the ensemble is serving, although it was fenced (stopped and disabled) for the move: somebody has enabled its ` +
+      `${formatServers(ensemble)}: the ensemble is serving, although it was stopped and disabled for the move: somebody has enabled its ` +
         `servers again. ${supervisors}${formatStopInstructions(ensemble)} What clients have written there since is not on the ` +
         `${to}. It stays in the files on those hosts.`,
     );

@@ -91,7 +91,7 @@ export class EnsembleFence {
    * @throws MigrationError if too few servers were pinned
    */
   async pin(drained: readonly string[]): Promise<string[]> {
-    return [...this.requireEnough("pinned", await this.run(drained, pinServer)).keys()];
+    return [...this.requireEnough("stopped for good", await this.run(drained, pinServer)).keys()];
   }
 
   /** Like {@link pin}, for an ensemble that is broken and whose lost writes the user has accepted. */
@@ -135,7 +135,7 @@ export class EnsembleFence {
     );
   }
 
-  /** @param state what happened to the servers that succeeded, such as `pinned` */
+  /** @param state what happened to the servers that succeeded, such as `readable` */
   requireEnough<Result>(
     state: string,
     { results, failures }: Outcomes<string, Result>,

@@ -46,7 +46,7 @@ export const freeze = defineMoveStep({
     expiresAt: z.iso.datetime(),
   }),
   describe: ({ from, params }) => ({
-    action: `freeze the ${from.side}; it thaws by itself after ${params.leaseSeconds} s unless it is pinned`,
+    action: `freeze the ${from.side}; it thaws by itself after ${params.leaseSeconds} s unless the move is ready to commit`,
   }),
   observe: createAlwaysApplyObserver("frozen", "not frozen yet"),
   async apply(context) {

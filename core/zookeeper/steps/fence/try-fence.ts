@@ -30,10 +30,10 @@ export const tryFence = defineEnsembleStep({
   id: "try fence",
   role: "check",
   // A preview holds no lock, and would replace the watchdogs of a cutover that another operator is running.
-  preview: { name: "whether watchdogs can be started", runs: "never" },
+  preview: { name: "whether the servers can be paused", runs: "never" },
   params: z.object({ servers: namesParam, acceptsLoss: z.boolean() }),
   describe: ({ params }) => ({
-    action: `check that watchdogs can be started on ${params.servers.join(", ")}`,
+    action: `check that the pause can be timed and ended on ${params.servers.join(", ")}`,
   }),
   observe: createAlwaysApplyObserver("they can", "not tried yet"),
   async apply({ ensemble, params }) {
@@ -64,7 +64,7 @@ export const tryFence = defineEnsembleStep({
 const cannotFenceProblem = defineProblem("fence-trial-failed", (where: string, reason: string) => ({
   where,
   message:
-    `a trial of the watchdog process, which stops ZooKeeper on this host at the cutover, has failed: ${reason}. ` +
+    `a trial of the process that pauses ZooKeeper on this host at the cutover has failed: ${reason}. ` +
     "The login must be able to start a detached process, and to send signals to ZooKeeper.",
   fix: "Log in as root or set sudo: true for this host, check that /run has free space, and run the same command again.",
 }));

@@ -129,7 +129,8 @@ function checkPreview({ driver, command, preview, outcome, hadFault, hadHostFaul
   if (outcome.output["ensemble"]?.includes("Older data") && !shown.includes("Older data"))
     return { summary: "up restarts on older data after a preview that did not say so", details: shown };
   const unannounced = driver.restarters.find(
-    (name) => !preview.changed.includes(name) || preview.output[name]?.includes("nothing to do"),
+    (name) =>
+      !preview.changed.includes(name) || /nothing to do|No data moves/.test(preview.output[name] ?? ""),
   );
   if (unannounced)
     return {

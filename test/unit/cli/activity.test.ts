@@ -1,0 +1,32 @@
+/** Tests what a command shows while it has nothing to print. The streams are fakes. */
+import { setActivity, showActivity } from "../../../cli/activity";
+
+beforeEach(() => jest.useFakeTimers());
+afterEach(() => jest.useRealTimers());
+
+function startCommand(isTTY: boolean, isLogged = true) {
+  const written: string[] = [];
+  const createStream = () => ({
+    isTTY,
+    columns: 80,
+    write: (text: unknown) => written.push(String(text)) > 0,
+  });
+  const stdout = createStream();
+  showActivity({ stdout, stderr: createStream() }, { isLogged });
+  setActivity("copying");
+  return { written, stdout };
+}
+
+test("a log gets a line within five seconds of silence, unless a program reads it", () => {
+  const commands = [startCommand(false), startCommand(false, false)];
+  jest.advanceTimersByTime(4_900);
+  expect(commands.map(({ written }) => written)).toEqual([["… copying\n"], []]);
+});
+
+test("a terminal's line is erased before other output, and never overwrites a question", () => {
+  const { written, stdout } = startCommand(true);
+  jest.advanceTimersByTime(500);
+  stdout.write("Accept it? ");
+  jest.advanceTimersByTime(60_000);
+  expect(written).toEqual([expect.stringContaining("copying"), "\r\x1b[K", "Accept it? "]);
+});

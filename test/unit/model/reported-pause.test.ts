@@ -1,0 +1,59 @@
+/** Compares what the log and the report say of a move with what has happened on the fake hosts. */
+import { prepareCluster, SCENARIOS } from "./scenarios";
+import { buildCommandArgs } from "./operator";
+import { ask } from "../../../core/engine/ask";
+import { describeSourceState } from "../../../core/migration/review/report-facts";
+import { readMigrationHistory, withMigrationRuntime } from "../../../core/migration/session/open";
+import { createTimedProgress } from "../../../core/migration/session/progress";
+import { moveData } from "../../../core/operations/migration/move";
+import { listPauses } from "../../../core/report/pauses";
+import { INTERNAL_TERMS } from "../../documents";
+import { runInVirtualTime } from "./operator-process";
+
+async function migrate(title: string, cancelsAt?: RegExp) {
+  const scenario = SCENARIOS.find((candidate) => candidate.title === `migration (${title})`)!;
+  const args = buildCommandArgs({ ...scenario, active: "target" });
+  const cancellation = new AbortController();
+  const lines: string[] = [];
+  const progress = createTimedProgress((line) => {
+    lines.push(line.slice("01:10:22  ".length));
+    if (cancelsAt?.test(line)) cancellation.abort();
+  });
+  const history = await runInVirtualTime(await prepareCluster(scenario), undefined, async () => {
+    await ask(moveData(args, "target", { ...progress, cancelled: cancellation.signal }));
+    return withMigrationRuntime(args, (runtime) => readMigrationHistory(runtime, args));
+  });
+  return { history, lines, aboutWrites: lines.filter((line) => line.startsWith("WRITES")) };
+}
+
+test("a live move logs its pause from the freeze, and then its end", async () => {
+  const { history, aboutWrites } = await migrate("live");
+  expect([aboutWrites[0], aboutWrites.at(-1)]).toEqual([
+    "WRITES PAUSED: ZooKeeper",
+    "WRITES RESUMED: ZooKeeper",
+  ]);
+  expect(describeSourceState(history)).toBe("stopped by the migration");
+});
+
+test("a move that is cancelled during its last checks reports no pause, and that the source has the data", async () => {
+  const { history, aboutWrites } = await migrate("live", /cut over/);
+  expect([aboutWrites, listPauses(history.runs), describeSourceState(history)]).toEqual([
+    [],
+    [],
+    "has the data",
+  ]);
+});
+
+test("an undone move that had paused a consumer logs the end of that pause", async () => {
+  const { aboutWrites } = await migrate("live, with a consumer and no forwarding", /cut over/);
+  expect(aboutWrites.at(-1)).toBe("WRITES RESUMED: the source accepts writes");
+});
+
+test.each(["live", "snapshot"])(
+  "the log of a move by %s resumes writes once, and has no internal terms",
+  async (title) => {
+    const { lines } = await migrate(title);
+    expect(lines.filter((line) => line.includes("RESUMED"))).toHaveLength(1);
+    expect(lines.filter((line) => INTERNAL_TERMS.test(line))).toEqual([]);
+  },
+);
