@@ -63,9 +63,11 @@ export async function chooseTargetSettings(
       inspectHosts(runtime, args),
     );
   const defaults = toArgs();
-  const others = await withHosts(machines, (host) =>
+  const { others, failures } = await withHosts(machines, (host) =>
     findOtherInstallations(machines.map(({ name }) => host(name))),
   );
+  const [failure] = failures.values();
+  if (failure) throw failure.error;
   const ports = choosePorts(source, defaults, await findTakenPorts(source, machines, { defaults, others }));
   const otherDirectories = chooseOtherDirectories(others);
   const atDefaults = await inspect(toArgs(ports));

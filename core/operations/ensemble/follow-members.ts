@@ -24,7 +24,7 @@ import { planConsumerHolds, planConsumerRebuilds } from "../../migration/prepare
 import { withMigrationRuntime } from "../../migration/session/open";
 import type { Caller } from "../../migration/session/progress";
 import { collectMigrationSecrets } from "../../migration/session/secrets";
-import { withSession, type Session } from "../../migration/session/session";
+import { type Session } from "../../migration/session/session";
 import { commonSchema, type MigrationArgs } from "../../migration/state/args";
 import {
   buildConsumerMove,
@@ -38,6 +38,7 @@ import { toEnsemble } from "../../zookeeper/server/build-ensemble";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { selectMembers, type Roster } from "../../zookeeper/steps/install/roster";
 import { selectReachable } from "./members";
+import { withEnsembleSession } from "./session";
 
 export interface MemberChange {
   readonly roster: Roster;
@@ -156,7 +157,7 @@ function withConsumerSession(
   const args = toMigrationArgs(change);
   const options = { journalHosts: change.members, caller, concealed: collectMigrationSecrets(args) };
   return withMigrationRuntime(args, (opened) =>
-    withSession({ opened, ...options }, (session) => act(session, args)),
+    withEnsembleSession({ args: change.roster.args, opened, ...options }, (session) => act(session, args)),
   );
 }
 

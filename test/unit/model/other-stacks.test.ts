@@ -1,6 +1,9 @@
 /** Two stacks name the same hosts. */
 import "./operator";
-import type { Properties } from "../../../providers/lifecycle/lifecycle";
+import { parseResourceArgs, type Properties } from "../../../providers/lifecycle/lifecycle";
+import { discoverEnsemble } from "../../../core/migration/session/discover";
+import { ensureEnsemble, reclaimEnsemble } from "../../../core/operations/ensemble/ensure";
+import { ensembleSchema } from "../../../core/zookeeper/config/args";
 import { setProgressSink } from "../../../core/migration/session/progress";
 import { EMPTY_STATE, FakeEngine } from "../../fake-engine";
 import { copyCluster, createEmptyCluster, getMembers, type Cluster } from "./cluster";
@@ -55,8 +58,8 @@ const readOwner = (refusal: string) => ({ takeOverFrom: /takeOverFrom: (\S+)/.ex
 const findOwner = async () => readOwner(await openStack("asking").preview());
 const listProcesses = () => getMembers(cluster, "target").map(({ process }) => process?.identity);
 
-function editJournals(edit: (text: string) => string): void {
-  for (const { disk } of cluster.servers)
+function editJournals(edit: (text: string) => string, except?: string): void {
+  for (const { disk } of cluster.servers.filter(({ name }) => name !== except))
     for (const path of disk.listByAge(/journal\.jsonl$/)) {
       const text = edit(String(disk.read(path)));
       disk.remove(path);
@@ -179,8 +182,52 @@ test("a renamed stack keeps its ensemble, and its old name no longer has it afte
   expect(await openStack("first").up()).toMatch(/the stack zk\/renamed@/);
 });
 
-test("an ensemble without a recorded owner belongs to the stack that asks", async () => {
-  editJournals((text) => text.replace(/^.*"event":"owned".*$/gm, ""));
-  expect(await openStack("first", firstState).up()).toBe("succeeded");
-  expect(await openStack("second").up()).toBe("succeeded");
+const UNKNOWN = /takeOverFrom: owner@unknown.*\[ensemble-owner-unknown\]/;
+const dropOwners = (text: string) => text.replace(/^.*"event":"owned".*$/gm, "");
+
+test.each([
+  ["missing", dropOwners],
+  ["damaged", (text: string) => text.replaceAll('"event":"owned"', '"event":"owned"\0')],
+])(
+  "an ensemble whose ownership entries are %s is changed or removed only after the advised takeover",
+  async (_, edit) => {
+    editJournals(edit);
+    const before = listProcesses();
+    const first = openStack("first", firstState);
+    expect(await openStack("second").up(SMALLER_HEAP)).toMatch(UNKNOWN);
+    expect(await openStack("second").up(OTHER_PORTS)).toMatch(UNKNOWN);
+    expect(await first.preview(SMALLER_HEAP)).toMatch(UNKNOWN);
+    const refusal = await first.destroy();
+    expect(refusal).toMatch(UNKNOWN);
+    expect([await first.up(readOwner(refusal)), listProcesses()]).toEqual(["succeeded", before]);
+    expect(await openStack("second").up(readOwner(refusal))).toMatch(REFUSAL);
+    expect([await first.destroy(), listProcesses().filter(Boolean)]).toEqual(["succeeded", []]);
+  },
+);
+
+test("one member's journal is enough to tell the owner, but not while that member is down", async () => {
+  editJournals(dropOwners, "zk-new3");
+  const keeper = cluster.servers.find(({ name }) => name === "zk-new3")!;
+  const first = openStack("first", firstState);
+  keeper.outage = "powered off";
+  // A rollback gets past this resource.
+  expect(await first.up()).toBe("succeeded");
+  expect(await first.destroy()).toMatch(UNKNOWN);
+  keeper.outage = undefined;
+  expect(await openStack("second").up({ takeOverFrom: "owner@unknown" })).toMatch(REFUSAL);
+  expect(await first.up(SMALLER_HEAP)).toBe("succeeded");
 });
+
+test.each([ensureEnsemble, reclaimEnsemble])(
+  "%p refuses another stack under the lock, whatever was seen before",
+  async (operation) => {
+    const before = listProcesses();
+    const inputs = { ...firstState.resources[0]!.inputs, ...SMALLER_HEAP };
+    const caller = { log: () => undefined, urns: ["second"], instance: "second" };
+    const run = new OperatorProcess(cluster, {}).run(async () => {
+      await operation(await discoverEnsemble(parseResourceArgs(ensembleSchema, inputs)), caller);
+    });
+    await expect(run).rejects.toThrow(REFUSAL);
+    expect([await openStack("first", firstState).up(), listProcesses()]).toEqual(["succeeded", before]);
+  },
+);

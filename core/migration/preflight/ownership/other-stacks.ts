@@ -6,14 +6,20 @@
  * it is stopped.
  */
 import { isDeepStrictEqual } from "node:util";
+import { askEach, listEvidence, type FailedRequest } from "../../../engine/ask";
 import { defineProblem, type Problem } from "../../../engine/errors";
 import { findOwningResource, getStackName, type Entry, type Owner } from "../../../engine/journal";
-import { advise, chooseWording, OR, SAME_COMMAND, setting } from "../../../engine/remedy";
+import { advise, chooseWording, OR, SAME_COMMAND, setting, UP } from "../../../engine/remedy";
 import type { Host } from "../../../host/contract";
 import { defineScript, splitFirstWord } from "../../../host/script";
 import { parseJournals } from "../../../journal/remote-journal";
 import { getMigrationDirectory, STATE_DIRECTORY } from "../../../journal/state-directory";
-import { getEnsembleId, type WrittenEnsemble } from "../../../zookeeper/config/args";
+import {
+  getEnsembleId,
+  getReleaseDirectory,
+  getVersion,
+  type WrittenEnsemble,
+} from "../../../zookeeper/config/args";
 import { parseMembers } from "../../../zookeeper/config/members";
 
 export const readOwnersScript = defineScript<{ stateDir: string }>(__dirname, "scripts/read-owners.sh", {
@@ -37,8 +43,7 @@ export interface OtherInstallation {
   readonly host: string;
   /** See `getEnsembleId`. */
   readonly id: string;
-  readonly owner: Owner;
-  /** The owner as `takeOverFrom` names it: `project/stack@TOKEN`. */
+  /** The owner as `takeOverFrom` names it: `project/stack@TOKEN`, or {@link UNKNOWN_OWNER}. */
   readonly stack: string;
   readonly directories: readonly string[];
   readonly ports: readonly number[];
@@ -50,31 +55,74 @@ type FixedArguments = Partial<
   Pick<WrittenEnsemble, "installDir" | "dataDir" | "dataLogDir" | "clientPort" | "peerPort" | "electionPort">
 >;
 
-interface SearchOptions {
-  /** Selects the owners whose installations are left out. @default none */
-  readonly isOwn?: (owner: Owner) => boolean;
-  /** Decides which failures of a host are tolerated, by returning undefined for them. @default none */
-  readonly tolerate?: <Result>(query: Promise<Result>, host: string) => Promise<Result | undefined>;
+/** The resource for which the search is made. */
+interface Claimant {
+  readonly args: WrittenEnsemble;
+  readonly caller: { readonly urns?: readonly string[]; readonly instance?: string };
+  /** Set in the `check` of an existing resource, which can only presume from its URN what it owns. */
+  readonly lacksToken?: boolean;
 }
 
 /** Enough of an instance token to tell the owners of one ensemble apart. */
 const SHOWN_TOKEN_LENGTH = 8;
 
-export async function findOtherInstallations(
-  hosts: readonly Host[],
-  { isOwn, tolerate = (query) => query }: SearchOptions = {},
-): Promise<OtherInstallation[]> {
-  const copies = await Promise.all(
-    hosts.map(async (host) => (await tolerate(readJournalCopies(host), host.name)) ?? []),
-  ).then((lists) => lists.flat());
-  const found = copies.map(async (copy) => {
+/** The `takeOverFrom` for an installation whose owner none of its hosts can tell. */
+export const UNKNOWN_OWNER = "owner@unknown";
+
+/**
+ * @param claimant its own installations are left out, and ownerless ones that it would reconfigure are included
+ * @returns the installations, and by name the hosts that may have more
+ */
+export async function findOtherInstallations(hosts: readonly Host[], claimant?: Claimant) {
+  const journals = await askEach(hosts, readJournalCopies);
+  const copies = listEvidence(journals).flat();
+  const reached = journals.filter(([, fact]) => fact.state === "known" || fact.cause === "failed");
+  const installations = await askEach(
+    reached.map(([host]) => host),
+    async (host) => [
+      ...(await findOwnedByOthers(host, copies, claimant)),
+      ...(claimant ? await findOwnerless(host, copies, claimant.args) : []),
+    ],
+  );
+  const failures = new Map<string, FailedRequest>();
+  for (const [{ name }, fact] of [...installations, ...journals])
+    if (fact.state === "unknown") failures.set(name, fact);
+  return { others: listEvidence(installations).flat(), failures };
+}
+
+async function findOwnedByOthers(host: Host, copies: readonly JournalCopy[], claimant?: Claimant) {
+  const others: OtherInstallation[] = [];
+  for (const copy of copies.filter((candidate) => candidate.host === host)) {
     const owner = findLatestOwner(copy, copies);
-    if (!owner?.installDir || isOwn?.(owner)) return [];
+    if (!owner?.installDir || (claimant && isClaimant(owner, claimant))) continue;
     const stack = `${getStackName(owner.by[0] ?? "")}@${owner.instance?.slice(0, SHOWN_TOKEN_LENGTH) ?? ""}`;
-    const needs = await tolerate(readNeeds(copy, owner.installDir), copy.host.name);
-    return needs ? [{ host: copy.host.name, id: copy.id, owner, stack, ...needs }] : [];
-  });
-  return (await Promise.all(found)).flat();
+    const release = (await readReleases(host, owner.installDir)).find(({ id }) => id === copy.id);
+    if (release) others.push({ ...release, stack });
+  }
+  return others;
+}
+
+function isClaimant(
+  owner: Owner,
+  { caller: { urns = [], instance }, lacksToken = false }: Claimant,
+): boolean {
+  if (instance !== undefined && owner.instance === instance) return true;
+  // A first installation that was killed has taken its token with it, and must be resumable by the same command.
+  return (owner.isInstalling ?? lacksToken) && urns.some((urn) => owner.by.includes(urn));
+}
+
+/** A host that has lost its journal still has an owner if another member in its zoo.cfg records one. */
+async function findOwnerless(host: Host, copies: readonly JournalCopy[], args: WrittenEnsemble) {
+  const recordedOn = copies
+    .filter(({ entries }) => findOwningResource(entries, "ensemble")?.installDir === args.installDir)
+    .map((copy) => copy.host.address);
+  if (recordedOn.includes(host.address)) return [];
+  const home = getReleaseDirectory({ ...args, version: getVersion(args) });
+  const releases = await readReleases(host, args.installDir);
+  const release =
+    releases.find(({ id }) => id === getEnsembleId(args)) ?? releases.find((other) => other.home === home);
+  if (!release || release.members.some((address) => recordedOn.includes(address))) return [];
+  return [{ ...release, stack: UNKNOWN_OWNER }];
 }
 
 /** The ownership entries of one ensemble on one host. */
@@ -107,24 +155,26 @@ function findLatestOwner(copy: JournalCopy, copies: readonly JournalCopy[]): Own
   );
 }
 
-/** @returns undefined if the ensemble is not installed in that directory, for example because it was removed */
-async function readNeeds({ host, id }: JournalCopy, installDir: string) {
-  for (const settings of await host.query(readReleaseSettingsScript, { installDir })) {
+/** Returns each configured release once for each of its client ports, because the id may derive from either. */
+async function readReleases(host: Host, installDir: string) {
+  return (await host.query(readReleaseSettingsScript, { installDir })).flatMap((settings) => {
     const readPorts = (...keys: string[]) => keys.flatMap((key) => Number(settings.get(key)) || []);
     const dataDir = settings.get("dataDir") ?? "";
     const clientPorts = readPorts("clientPort", "secureClientPort");
-    const clientPort = clientPorts.find((port) => getEnsembleId({ clientPort: port, dataDir }) === id);
-    if (clientPort === undefined) continue;
     const dataLogDir = settings.get("dataLogDir") ?? dataDir;
-    const quorumPorts = parseMembers(settings).flatMap(({ ports }) => ports);
+    const members = parseMembers(settings);
+    const quorumPorts = members.flatMap(({ ports }) => ports);
     const [peerPort, electionPort] = quorumPorts;
-    return {
+    return clientPorts.map((clientPort) => ({
+      host: host.name,
+      id: getEnsembleId({ clientPort, dataDir }),
+      home: settings.get("home"),
+      members: members.flatMap(({ hosts }) => hosts),
       installed: { installDir, dataDir, dataLogDir, clientPort, peerPort, electionPort },
       directories: [installDir, dataDir, dataLogDir],
       ports: [...clientPorts, ...readPorts("metricsProvider.httpPort"), ...quorumPorts],
-    };
-  }
-  return undefined;
+    }));
+  });
 }
 
 /** Lists the arguments whose values the other installation needs too, such as `clientPort 2181`. Pure. */
@@ -154,7 +204,8 @@ export function checkOtherInstallations(
     const shared = listSharedArguments(args, other);
     const conflicts = installed.includes(other.host) ? other.id === getEnsembleId(args) : shared.length > 0;
     if (!conflicts) return [];
-    if (other.stack !== args.takeOverFrom) return otherStackProblem(other, shared);
+    if (other.stack !== args.takeOverFrom)
+      return (other.stack === UNKNOWN_OWNER ? unknownOwnerProblem : otherStackProblem)(other, shared);
     // With other values, this stack would install another ensemble over that one, which would also keep its owner.
     const differing = Object.entries(other.installed).filter(
       ([name, value]) => value !== undefined && value !== args[name as keyof FixedArguments],
@@ -167,10 +218,21 @@ const takeoverDiffersProblem = defineProblem(
   "takeover-arguments-differ",
   ({ host, stack }: OtherInstallation, differing: readonly (readonly [string, string | number])[]) => ({
     where: host,
-    message: `takeOverFrom names the stack ${stack}, but its ensemble here was installed with other directories or ports. A takeover cannot change them.`,
+    message: `takeOverFrom names ${stack}, but its ensemble here was installed with other directories or ports. A takeover cannot change them.`,
     fix:
       `Set the installed values, and run the same command again: ${differing.map((entry) => entry.join(": ")).join(", ")}. ` +
       "For a second ensemble, remove takeOverFrom, and choose directories and ports that the first does not use.",
+  }),
+);
+
+const unknownOwnerProblem = defineProblem(
+  "ensemble-owner-unknown",
+  ({ host, stack }: OtherInstallation, shared: readonly string[]) => ({
+    where: host,
+    message: `an ensemble is installed here with ${shared.join(", ")}, but no record of its owner can be read in ${STATE_DIRECTORY} on its hosts. It may belong to somebody else.`,
+    ...advise`If it is this stack's to change or remove, set ${setting("takeOverFrom", stack)} ${chooseWording("under target", "on the ensemble")}, and run ${UP}.
+      To continue a pulumi destroy, first set active: source on any migration, so that this update does not migrate again.
+      ${OR}For a second ensemble, choose other hosts, or other directories and ports.`,
   }),
 );
 

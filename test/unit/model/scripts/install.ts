@@ -52,7 +52,9 @@ modelScript(readOwnersScript, ({ disk }) =>
 );
 modelScript(readReleaseSettingsScript, ({ disk }, { installDir }) => {
   const paths = disk.listByAge(new RegExp(`^${installDir}/apache-zookeeper-[^/]+-bin/conf/zoo\\.cfg$`));
-  const stdout = paths.map((path) => `\u0001\n${String(disk.read(path))}`).join("");
+  const stdout = paths
+    .map((path) => `\u0001\nhome=${path.replace("/conf/zoo.cfg", "")}\n${String(disk.read(path))}`)
+    .join("");
   return readReleaseSettingsScript.parse({ code: 0, stdout, stderr: "" });
 });
 modelScript(inspectJavaScript, () => ({ java: { version: "17.0.15", major: 17 } }));
