@@ -3,7 +3,9 @@
  * network namespace on this machine, with the tools that the set-up unpacked for the lab. The server is a fake that
  * only accepts.
  */
+import { applyRules, removeRules } from "../../core/host/firewall";
 import { RESERVED_ADDRESS } from "../../core/zookeeper/protocol/srvr";
+import { toFormerMemberRuleset } from "../../core/zookeeper/server/closed";
 import {
   closeClientPort,
   checkFirewalls,
@@ -12,7 +14,13 @@ import {
 } from "../../core/zookeeper/server/port-rule";
 import { fakeEnsemble } from "../unit/runtime";
 import type { FakeHost } from "../unit/fake-host";
-import { buildIptablesToolset, NFTABLES, startNamespaceHost, type NamespaceHost } from "./namespace-host";
+import {
+  buildIptablesToolset,
+  connectHosts,
+  NFTABLES,
+  startNamespaceHost,
+  type NamespaceHost,
+} from "./namespace-host";
 
 const port = 2181;
 const OWN = "192.0.2.1";
@@ -83,5 +91,29 @@ describe.each([
     else await expect(closing).rejects.toThrow("no nft, which a server in a container needs");
     expect(await isPortClosed({ host, port })).toBe(tool === "nft");
     await openClientPort(host, { port, published: true });
+  });
+
+  test("only a former member is kept from a quorum port, also after the firewall is flushed", async () => {
+    const former = await startNamespaceHost("former", toolset, SERVER);
+    const member = await startNamespaceHost("member", toolset, SERVER);
+    const listAdmitted = () =>
+      [OWN, "2001:db8::1"].flatMap((address) =>
+        [former, member]
+          .filter((peer) => peer.run(`timeout 2 bash -c 'exec 3<>/dev/tcp/${address}/${port}'`).status === 0)
+          .map((peer) => peer.host.name),
+      );
+    try {
+      connectHosts(machine, former, member);
+      for (const [index, peer] of [machine, former, member].entries())
+        peer.run(`ip address add 2001:db8::${index + 1}/64 dev eth0 nodad`);
+      const ruleset = toFormerMemberRuleset(port, ["192.0.2.2", "2001:db8::2"]);
+      expect(await applyRules(host, ruleset)).toBeUndefined();
+      expect(machine.run(toolset.flush).status).toBe(0);
+      expect(listAdmitted()).toEqual(["member", "member"]);
+      await removeRules(host, ruleset);
+      expect([listAdmitted().length, machine.run("ip xfrm policy").stdout]).toEqual([4, ""]);
+    } finally {
+      for (const peer of [former, member]) peer.stop();
+    }
   });
 });

@@ -32,7 +32,7 @@ export interface Ruleset {
   readonly rules: readonly Rule[];
   /**
    * Also blocks the ports of the input rules outside the firewall, so that they stay closed if the firewall is reloaded
-   * or flushed. Packets are then dropped, whatever the verdict. See `scripts/policies.sh`.
+   * or flushed. Packets are then dropped, whatever the verdict. The rules may differ only in `sourceAddress`. See `scripts/policies.sh`.
    * @default false
    */
   readonly survivesReload?: boolean;

@@ -21,7 +21,7 @@ import {
   toApplyRulesParams,
   toRemoveRulesParams,
 } from "../../host/firewall";
-import type { Rule, Ruleset } from "../../host/firewall/ruleset";
+import type { Ruleset } from "../../host/firewall/ruleset";
 import { defineScript, renderCommand } from "../../host/script";
 import { STATE_DIRECTORY } from "../../journal/state-directory";
 import { enableServerScript, getStartBlockingTxnLogPath } from "./disable";
@@ -67,7 +67,8 @@ export async function closeServer(server: Server): Promise<void> {
     const removal = renderCommand(removeRulesScript, toRemoveRulesParams(ofFormer));
     await host.writeFile(`${paths.record}.undo`, removal, { mode: "0600" });
     await requireRulesApplied(host, ofFormer);
-    closeCommand = `(\n${renderCommand(applyRulesScript, toApplyRulesParams(ofFormer))}\n)\n${closeCommand}`;
+    // The client port comes first, because its policies cover loopback only on a host that has no others yet.
+    closeCommand = `(\n${closeCommand}\n)\n${renderCommand(applyRulesScript, toApplyRulesParams(ofFormer))}`;
   }
   await host.exec(markClosedScript, { ...paths, closeCommand });
 }
@@ -81,10 +82,23 @@ async function buildFormerMemberRules({ host, ensemble }: Server): Promise<Rules
   const resolved = await resolveNames(host, [...holders, ...members]);
   const toIps = (names: readonly string[]) =>
     names.flatMap((name) => resolved.get(name) ?? []).filter((address) => isIP(address) !== 0);
-  const rules = [...new Set(toIps(holders))]
-    .filter((address) => !isLoopback(address) && !toIps(members).includes(address))
-    .map((sourceAddress): Rule => ({ hook: "input", ports: [port], sourceAddress, verdict: "reject" }));
-  return rules.length > 0 ? { name: `pulumi_zookeeper_former_${port}`, rules } : undefined;
+  const addresses = [...new Set(toIps(holders))].filter(
+    (address) => !isLoopback(address) && !toIps(members).includes(address),
+  );
+  return addresses.length > 0 ? toFormerMemberRuleset(port, addresses) : undefined;
+}
+
+export function toFormerMemberRuleset(port: number, addresses: readonly string[]): Ruleset {
+  return {
+    name: `pulumi_zookeeper_former_${port}`,
+    rules: addresses.map((sourceAddress) => ({
+      hook: "input",
+      ports: [port],
+      sourceAddress,
+      verdict: "reject",
+    })),
+    survivesReload: true,
+  };
 }
 
 export function isRecordedAsClosed(server: Server): Promise<boolean> {

@@ -1,8 +1,8 @@
 # shellcheck shell=sh disable=SC2034 # remove-rules.sh reads `was_applied`
 # Blocks local TCP ports with IPsec policies (ip-xfrm(8)), as a second barrier behind a firewall rule. firewalld, ufw and
 # `nft flush ruleset` may remove any firewall rule at any time, but they do not touch these policies. No IPsec is involved
-# otherwise, and packets that the host forwards are not affected.
-: "${table?}" "${blocked_ports?}" "${exempt_address?}" "${exempt_mark?}"
+# otherwise, and packets that the host forwards are not affected. Without $blocked_sources, every peer is blocked.
+: "${table?}" "${blocked_ports?}" "${blocked_sources?}" "${exempt_address?}" "${exempt_mark?}"
 
 loopback_exemption=/proc/sys/net/ipv4/conf/lo/disable_policy
 loopback_mark=/run/pulumi-zookeeper/$table-checks-loopback
@@ -15,21 +15,25 @@ run_xfrm() {
   ip xfrm policy $xfrm_selector "$@"
 }
 
+# Sets `any` to the prefix that covers the address family of $1.
+select_family() { case $1 in *:*) any=::/0 ;; *) any=0.0.0.0/0 ;; esac; }
+
 add_policies() {
   [ -n "$blocked_ports" ] || return 0
   # The kernel exempts IPv4 loopback traffic from all policies. The exemption is lifted only on a host that has no
   # policies of its own, which could reject that traffic.
   policies=$(ip xfrm policy list dir in)
-  if [ -z "$policies" ] && grep -q 1 "$loopback_exemption"; then
+  if [ -z "$policies$blocked_sources" ] && grep -q 1 "$loopback_exemption"; then
     mkdir -p "${loopback_mark%/*}" && touch "$loopback_mark" && echo 0 >"$loopback_exemption"
   fi
   # On a host that demands IPsec of some peers, an exemption for the mark would override that demand.
   case $policies in *tmpl*) allowed_mark= ;; *) allowed_mark=$exempt_mark ;; esac
   for blocked_port in $blocked_ports; do
     [ -z "$exempt_address" ] || run_xfrm update 0.0.0.0/0 "$exempt_address" "$blocked_port" priority 1 action allow || return
-    for any in 0.0.0.0/0 ::/0; do
-      [ -z "$allowed_mark" ] || run_xfrm update "$any" "$any" "$blocked_port" mark "$allowed_mark" priority 1 action allow
-      run_xfrm update "$any" "$any" "$blocked_port" priority 2 action block
+    for peer in ${blocked_sources:-0.0.0.0/0 ::/0}; do
+      select_family "$peer"
+      [ -z "$allowed_mark" ] || run_xfrm update "$peer" "$any" "$blocked_port" mark "$allowed_mark" priority 1 action allow
+      run_xfrm update "$peer" "$any" "$blocked_port" priority 2 action block
     done
   done
 }
@@ -42,9 +46,10 @@ has_policies() {
 # for_each_policy FUNCTION calls it with `SOURCE DESTINATION PORT [SETTINGS…]` for each policy that may have been added.
 for_each_policy() {
   for blocked_port in $blocked_ports; do
-    for any in ::/0 0.0.0.0/0; do
-      "$1" "$any" "$any" "$blocked_port"
-      [ -z "$exempt_mark" ] || "$1" "$any" "$any" "$blocked_port" mark "$exempt_mark"
+    for peer in ${blocked_sources:-::/0 0.0.0.0/0}; do
+      select_family "$peer"
+      "$1" "$peer" "$any" "$blocked_port"
+      [ -z "$exempt_mark" ] || "$1" "$peer" "$any" "$blocked_port" mark "$exempt_mark"
     done
     [ -z "$exempt_address" ] || "$1" 0.0.0.0/0 "$exempt_address" "$blocked_port"
   done
