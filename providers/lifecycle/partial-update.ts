@@ -8,19 +8,23 @@ import { getResourceName, getSelfUrn, type Properties } from "./lifecycle";
 
 /** The command line and the environment of the Pulumi CLI. */
 export interface EngineCommand {
-  readonly argv: readonly string[];
+  /** Undefined if the CLI's process was not found. */
+  readonly argv: readonly string[] | undefined;
   readonly env: Readonly<Record<string, string | undefined>>;
 }
 
 /**
  * For `create` and `update`, which Pulumi calls only if the migration is selected and has work to do.
- * @throws Refusal if the command's flags may leave out a repointing
+ * @throws Refusal if the command's flags are unknown, or may leave out a repointing
  */
 export function requireRepointingsIncluded(inputs: Properties, readCommand: () => EngineCommand): void {
   const { consumers, finalized } = inputs;
   const hasConsumers = (isMap(consumers) || Array.isArray(consumers)) && Object.keys(consumers).length > 0;
-  if (hasConsumers && finalized !== true && maySkipDependents(readCommand()))
-    throw new Refusal([partialUpdateProblem(getResourceName(getSelfUrn(inputs) ?? "migration"))]);
+  if (!hasConsumers || finalized === true) return;
+  const command = readCommand();
+  const name = getResourceName(getSelfUrn(inputs) ?? "migration");
+  if (!command.argv) throw new Refusal([unknownFlagsProblem(name)]);
+  if (maySkipDependents(command)) throw new Refusal([partialUpdateProblem(name)]);
 }
 
 function maySkipDependents(command: EngineCommand): boolean {
@@ -30,12 +34,19 @@ function maySkipDependents(command: EngineCommand): boolean {
 }
 
 /** A flag may also be set as `PULUMI_OPTION_NAME`, and its letter may follow those of other switches, as in `-yf`. */
-export function hasFlag({ argv, env }: EngineCommand, name: string, letter?: string): boolean {
+export function hasFlag({ argv = [], env }: EngineCommand, name: string, letter?: string): boolean {
   const pattern = new RegExp(`^(?:--${name}(?:=|$)${letter ? `|-[dfjry]*${letter}=?` : ""})(.*)`, "s");
   const variable = env[`PULUMI_OPTION_${name.toUpperCase().replaceAll("-", "_")}`] || undefined;
   const value = argv.flatMap((word) => pattern.exec(word)?.[1] ?? []).at(-1) ?? variable;
   return value !== undefined && !/^(?:0|false)$/i.test(value);
 }
+
+const unknownFlagsProblem = defineProblem("update-flags-unknown", (where: string) => ({
+  where,
+  message:
+    "Pulumi's command line cannot be read, so the update may omit repointings and leave consumers paused.",
+  fix: "Run pulumi up on a machine that has /proc or ps, such as Linux, macOS or WSL.",
+}));
 
 const partialUpdateProblem = defineProblem("partial-update-unreviewed", (where: string) => ({
   where,

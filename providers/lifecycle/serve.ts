@@ -7,7 +7,7 @@
 import { randomUUID } from "node:crypto";
 import { createConnectionPinner, createLoginCompleter } from "../../core/configuration/portable-connections";
 import { observeOnce, type Facts } from "../../core/engine/observation";
-import { findEngineProcess } from "../process/engine-process";
+import { findUpdateProcess } from "../process/engine-process";
 import type { ResourceKind } from "./current-settings";
 import { DeclaredMigrations, DeclaredResources } from "./declared";
 import { omitContributions, unpackContributions } from "./from-migration";
@@ -43,7 +43,7 @@ export function createCommandContext(): CommandContext {
     // A preview and `up` do not need the stack's configuration reader, so it is loaded only here.
     applySettings: async (kind, stored) =>
       (await import("./current-settings")).applyCurrentSettings(kind, stored),
-    readEngineCommand: () => ({ argv: findEngineProcess()?.argv ?? [], env: process.env }),
+    readEngineCommand: () => ({ argv: findUpdateProcess()?.argv, env: process.env }),
   };
 }
 

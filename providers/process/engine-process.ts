@@ -10,10 +10,20 @@ interface EngineProcess {
 
 /** @returns undefined if no ancestor is the CLI, or if processes cannot be inspected, as on Windows */
 export function findEngineProcess(pid = process.ppid): EngineProcess | undefined {
+  return findAncestor(pid, (argv) => basename(argv[0] ?? "") === "pulumi");
+}
+
+/** Like {@link findEngineProcess}, during an update. Its subcommand then identifies the CLI, whatever that is named. */
+export function findUpdateProcess(pid = process.ppid): EngineProcess | undefined {
+  const isUpdate = (argv: readonly string[]) => argv.some((word) => /^(up|update|watch)$/.test(word));
+  return findAncestor(pid, isUpdate) ?? findEngineProcess(pid);
+}
+
+function findAncestor(pid: number, matches: (argv: readonly string[]) => boolean): EngineProcess | undefined {
   try {
     const { argv, parent } = readProcess(pid);
-    if (basename(argv[0] ?? "") === "pulumi") return { pid, argv };
-    return parent > 0 ? findEngineProcess(parent) : undefined;
+    if (matches(argv)) return { pid, argv };
+    return parent > 0 ? findAncestor(parent, matches) : undefined;
   } catch {
     return undefined;
   }
