@@ -4,9 +4,11 @@ import { listConsumerEndpoints } from "../../state/consumers";
 import { memoizePerObservation, type ObservedMigration } from "../facts";
 
 /** A preview listens temporarily on the ports that have no server yet. */
-export const probeTargetPorts = memoizePerObservation((migration: ObservedMigration) =>
-  testPortConnectivity(migration.target, migration.args.target, {
-    clients: listConsumerEndpoints(migration, "target"),
-    listens: migration.isPreview,
-  }),
-);
+export const probeTargetPorts = memoizePerObservation((migration: ObservedMigration) => {
+  const { source, target, args, isPreview } = migration;
+  const clients = listConsumerEndpoints(migration, "target");
+  // Without peers and consumers, no other connection would show that the new host is on the network.
+  const isAlone = target.servers.length === 1 && clients.length === 0;
+  const witnesses = isAlone ? source.servers.map(({ host }) => host) : [];
+  return testPortConnectivity(target, args.target, { clients, witnesses, listens: isPreview });
+});

@@ -22,6 +22,8 @@ export interface TriedPorts {
 interface Options {
   /** The consumers' hosts, each with the port that it will dial. */
   readonly clients?: readonly Endpoint<Host>[];
+  /** Hosts that stand in for undeclared clients. One of them must reach the client port. @default none */
+  readonly witnesses?: readonly Host[];
   /**
    * Whether to listen temporarily on the ports that have no server yet, and to test the quorum ports too.
    * @default true
@@ -33,19 +35,21 @@ interface Options {
 export function testPortConnectivity(
   ensemble: Ensemble,
   args: EnsembleArgs,
-  { clients = [], listens = true }: Options = {},
+  { clients = [], witnesses = [], listens = true }: Options = {},
 ): Promise<TriedPorts> {
   const endpoints = [...ensemble.servers.map(({ endpoint }) => endpoint), ...clients];
   const subjects = endpoints.map(({ host, port }) => [host.name, host.address, port]);
-  return readOnce(JSON.stringify(["ports", subjects, listRequiredPorts(args), listens]), ensemble, () =>
-    runTrial(() => tryPorts(ensemble, args, { clients, listens })),
+  return readOnce(
+    JSON.stringify(["ports", subjects, witnesses.length, listRequiredPorts(args), listens]),
+    ensemble,
+    () => runTrial(() => tryPorts(ensemble, args, { clients, witnesses, listens })),
   );
 }
 
 async function tryPorts(
   ensemble: Ensemble,
   args: EnsembleArgs,
-  { clients, listens }: Required<Options>,
+  { clients, witnesses, listens }: Required<Options>,
 ): Promise<TriedPorts> {
   const { servers } = ensemble;
   const ports = listens ? listRequiredPorts(args).map(([, port]) => port) : [];
@@ -60,6 +64,10 @@ async function tryPorts(
     const all = states.flat();
     const isQuorumPort = ({ port }: PortState) => port === args.peerPort || port === args.electionPort;
     const tried = await Promise.all([
+      testPortsFromAny(
+        witnesses,
+        all.filter(({ port }) => port === ensemble.clientPort),
+      ),
       ...clients.map(({ host, port: clientPort }) =>
         testPortsFromHost(
           host,
@@ -127,6 +135,13 @@ async function testPortsFromHost(
   };
 }
 
+async function testPortsFromAny(hosts: readonly Host[], ports: readonly PortState[]): Promise<TriedPorts> {
+  const results = await Promise.all(hosts.map((host) => testPortsFromHost(host, ports, targetCutOffProblem)));
+  const success = results.find(({ problems, untried }) => problems.length + untried.length === 0);
+  const failure = results.find(({ problems }) => problems.length > 0);
+  return success ?? failure ?? { problems: [], untried: results.flatMap(({ untried }) => untried) };
+}
+
 /**
  * Checks that a host's sshd can connect to the host's own ports, because this tool reaches a server through that sshd.
  */
@@ -168,6 +183,12 @@ const consumerCannotReachProblem = defineProblem(
     fix: `Correct the target's hosts.*.address, or open the port for this host (firewall, security group). ${OPEN_PORT_ADVICE}`,
   }),
 );
+
+const targetCutOffProblem = defineProblem("target-cut-off", (where: string, failedDials: FailedDials) => ({
+  where,
+  message: `there is ${formatFailedDials(failedDials)}. No old host reaches the new server, so clients may not either.`,
+  fix: `Correct the target's hosts.*.address, or open the port for one old host. ${OPEN_PORT_ADVICE}`,
+}));
 
 const peerPortsClosedProblem = defineProblem(
   "peer-ports-closed",

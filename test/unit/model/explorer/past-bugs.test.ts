@@ -19,6 +19,7 @@ const LOSS = "an undo would lose data";
 /** What the last command's preview must say. "True preview" cannot check these, because it exempts hosts with a fault. */
 const PREVIEWS: Partial<Record<keyof typeof PAST_BUGS, string>> = {
   "the preview missed that an undo would be refused": LOSS,
+  "the preview missed that a standalone destination was cut off": "[target-cut-off]",
   "the preview accepted an unreachable target host": "[target-host-unreachable]",
   "the preview of a change missed that a member was cut off": `${FAULTS}no connection from zk-new2 to zk-new1`,
   "the preview of a change after a rollback missed that the source was down": VERIFICATION,
