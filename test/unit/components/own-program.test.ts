@@ -72,6 +72,18 @@ test("the ensemble inherits from its migration's source, and knows the active si
   expect(registered.get("own-data")).toMatchObject({ target: needs });
 });
 
+test.each([
+  ["source", true],
+  ["target", undefined],
+] as const)(
+  "a managed source learns whether it is to be active, with active: %s",
+  async (active, expected) => {
+    const source = new ZooKeeperEnsemble("old", { ...TARGET, hosts: OLD_HOSTS });
+    await construct("own", { source, active: pulumi.output(active) }).wiring.finished;
+    expect(unpackContributions(registered.get("old")!)["isActiveSource"]).toBe(expected);
+  },
+);
+
 test("the ensemble of a finalized migration takes over the consumers, and forgets the source", async () => {
   await construct("own", { finalized: pulumi.output(true) }).wiring.finished;
   const inputs = unpackContributions(registered.get("own-ensemble")!);

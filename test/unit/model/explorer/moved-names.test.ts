@@ -1,9 +1,17 @@
 /** What a stack does once the old hosts' DNS names lead to the new hosts. */
 import "../operator";
+import { setProgressSink } from "../../../../core/migration/session/progress";
+import { FROM_MIGRATION_PROPERTY } from "../../../../providers/lifecycle/from-migration";
+import { EMPTY_STATE, FakeEngine } from "../../../fake-engine";
 import { reconnectConsumer } from "../clients";
-import { getMembers } from "../cluster";
+import { createEmptyCluster, getMembers } from "../cluster";
+import { getHostKey } from "../names";
+import { OperatorProcess } from "../operator-process";
+import { createConfiguration } from "./configuration";
 import { listErrorCodes } from "./driver";
-import { parseCommand, parseSequence } from "./sequence";
+import { applyEvent } from "./events";
+import { buildProgram } from "./program";
+import { DEFAULT_TOPOLOGY, parseCommand, parseSequence } from "./sequence";
 import { createSimulator } from "./simulation";
 
 const simulate = createSimulator();
@@ -118,6 +126,31 @@ describe("if the old names lead to new hosts that are all down", () => {
       violation: undefined,
     });
   });
+});
+
+test("a refreshed ZooKeeperEnsemble whose names lead to other machines lets a rollback to it pass", async () => {
+  setProgressSink(() => undefined);
+  const cluster = createEmptyCluster({ targetHosts: 6 });
+  const machines = cluster.servers.filter(({ side }) => side === "target").slice(0, 3);
+  const hosts = machines.map((machine, index) => {
+    const connection = { host: `zk${index + 1}.example.com`, hostKey: getHostKey(machine) };
+    return [machine.name, { connection }] as const;
+  });
+  const configuration = { ...createConfiguration(3, false), hasSource: false };
+  const [resource] = buildProgram(cluster, DEFAULT_TOPOLOGY, configuration);
+  const engine = new FakeEngine(EMPTY_STATE, { save: () => undefined });
+  const run = (work: () => Promise<void>) => new OperatorProcess(cluster, {}).run(work);
+  const up = (contributions = {}) => {
+    const inputs = { hosts: Object.fromEntries(hosts), [FROM_MIGRATION_PROPERTY]: contributions };
+    return run(() => engine.up([{ ...resource!, inputs: { ...resource!.inputs, ...inputs } }]));
+  };
+  // The model installs only on its new hosts, so the names move in the opposite direction.
+  cluster.names = "moved";
+  await up();
+  applyEvent(cluster, { name: "restore-names", args: [] });
+  await run(() => engine.refresh());
+  await expect(up()).rejects.toThrow("another machine may answer there");
+  await up({ isActiveSource: true });
 });
 
 describe("reconnect", () => {
