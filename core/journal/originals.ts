@@ -1,12 +1,12 @@
 /**
- * Keeps the original of every file that is edited, with its mode and owner, next to the journal on the same host.
+ * Keeps the original of every file that is edited, with its attributes, next to the journal on the same host.
  *
  * An original is a copy of the file, made just before it is edited to name the target. Restoring it gives exactly the
  * bytes that the user had. A file that already names the target is not copied.
  */
 import { Refusal } from "../engine/errors";
 import { resolveServers } from "../host/addresses";
-import type { FileOptions, Host } from "../host/contract";
+import type { Host } from "../host/contract";
 import { defineScript } from "../host/script";
 import {
   getSavedContentPath,
@@ -21,14 +21,6 @@ export const copyOriginalScript = defineScript<{ path: string; original: string;
   __dirname,
   "scripts/copy-original.sh",
 );
-
-export const readModeAndOwnerScript = defineScript<{ path: string }>(
-  __dirname,
-  "scripts/read-mode-and-owner.sh",
-).returning(({ stdout }): FileOptions => {
-  const [mode = "644", owner] = stdout.trim().split(" ");
-  return { mode: mode.padStart(4, "0"), owner };
-});
 
 /** Whether a file names at least one server of the destination (`to`), and of the abandoned ensemble (`from`). */
 export interface NamedSides {
@@ -79,7 +71,7 @@ export async function readEditedFile(file: EditedFile, what: string): Promise<Bu
   ]);
 }
 
-/** Replaces the content of a file. Mode and owner stay. Does nothing when the file has that content already. */
+/** Replaces the content of a file. Its attributes stay. Does nothing when the file has that content already. */
 export async function replaceContent(file: EditedFile, content: Buffer): Promise<void> {
   const isIntact = (await readInterruptedWriteContent(file)) === undefined;
   if (isIntact && (await file.host.readFile(file.path))?.equals(content)) return;
@@ -91,8 +83,7 @@ export async function replaceContent(file: EditedFile, content: Buffer): Promise
  */
 export async function rewriteFile(file: EditedFile, content: Buffer): Promise<void> {
   if (await isMountPoint(file)) return writeInPlace(file, content);
-  const { host, path } = file;
-  await host.writeFile(path, content, await host.query(readModeAndOwnerScript, { path }));
+  await file.host.writeFile(file.path, content);
 }
 
 function getOriginalPath({ migration, path }: EditedFile): string {

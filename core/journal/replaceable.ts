@@ -42,6 +42,11 @@ const OBSTACLES: Readonly<Record<string, (detail: string) => UnlocatedProblem>> 
     message: `the file belongs to ${owner}, and the login may not change owners of files.`,
     fix: "The new file must belong to the same user. Set sudo: true for this host.",
   }),
+  uncopied: (reason) => ({
+    code: "file-attributes-not-kept",
+    message: `a new file cannot be given this file's owner, ACL, SELinux label or other extended attributes: ${reason}.`,
+    fix: "Set sudo: true for this host, or remove that attribute. `getfattr -d -m -` lists those of the file and of its directory, whose default ACL a new file inherits.",
+  }),
   space: (kilobytes) => ({
     code: "file-disk-full",
     message: `the file cannot be replaced with only ${kilobytes} KiB free on its disk.`,

@@ -85,7 +85,7 @@ export async function deliverMonitoring(
       if (original?.toString("utf8") === content) continue;
       previous.push({ path, original });
       await makeDirectories(host, [posix.dirname(path)]);
-      await host.writeFile(path, content, { mode: "0644" });
+      await host.writeFile(path, content);
     }
     const checked = await runPromtoolCheck(host, target);
     refuseIfConfigInvalid(main, checked, "The previous files are restored. Prometheus was not reloaded.");
@@ -165,7 +165,7 @@ async function restorePreviousFiles(
 ): Promise<void> {
   try {
     for (const { path, original } of [...previous].reverse()) {
-      if (original) await host.writeFile(path, original, { mode: "0644" });
+      if (original) await host.writeFile(path, original);
       else await removePath(host, path);
     }
     if (reload) await host.run(reload, { accept: "any" });

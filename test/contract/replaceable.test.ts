@@ -1,10 +1,21 @@
-/** What prevents the replacement of a file on a real host. Each problem says how to remove the obstacle. */
+/** What a replaced file keeps on a real host, and what prevents its replacement. Each problem says how to remove the obstacle. */
 import { execFileSync } from "node:child_process";
-import { chmodSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import {
+  chmodSync,
+  chownSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  utimesSync,
+  writeFileSync,
+} from "node:fs";
 import { dirname } from "node:path";
+import { rewriteFile } from "../../core/journal/originals";
 import { checkReplaceable } from "../../core/journal/replaceable";
 import type { Host } from "../../core/host/contract";
 import { createShellHost } from "../unit/shell";
+import { readAttributes, READER_ACL, setAttributes } from "./file-attributes";
 import { setUpSshFixture } from "./ssh-fixture";
 import { PLAIN_USER } from "./sshd";
 
@@ -27,6 +38,7 @@ async function listReplacementProblemsAsUser(path: string, user: string) {
 async function listReplacementProblems(host: Host, path: string) {
   const problems = await checkReplaceable(host, path);
   expect(readFileSync(path, "utf8")).toBe("<yandex/>");
+  expect(readdirSync(dirname(path))).toEqual(["metrika.xml"]);
   return problems.map(({ where, message, fix }) => `${where.replace(path, "FILE")}: ${message} ${fix}`);
 }
 
@@ -75,4 +87,48 @@ test("reports a full disk", async () => {
   } finally {
     execFileSync("umount", [disk]);
   }
+});
+
+const LABEL = { "security.selinux": Buffer.from("system_u:object_r:container_file_t:s0\0").toString("hex") };
+
+test.each([
+  [
+    "its ACL, label and other attributes",
+    { ...LABEL, "system.posix_acl_access": READER_ACL, "user.a": "00ff" },
+    {},
+  ],
+  ["having no ACL, although its directory has a default one", {}, { "system.posix_acl_default": READER_ACL }],
+])("a rewritten file keeps %s", async (title, ofFile, ofDirectory) => {
+  const path = createRootOwnedFile(title, 0o755, 0o640);
+  chownSync(path, 12, 34);
+  utimesSync(path, 1, 1);
+  setAttributes(path, ofFile);
+  setAttributes(dirname(path), ofDirectory);
+  const [before, host] = [readAttributes(path), await ssh.open({ user: "root" })];
+  expect(await listReplacementProblems(host, path)).toEqual([]);
+  await rewriteFile({ host, path, migration: "test" }, Buffer.from("new"));
+  expect([readFileSync(path, "utf8"), readAttributes(path)]).toEqual(["new", before]);
+  expect(statSync(path).mtimeMs).toBeGreaterThan(1000);
+});
+
+test("a secret that replaces another user's file keeps its label, and is closed to that user and to its ACL", async () => {
+  const path = createRootOwnedFile("secret", 0o755, 0o644);
+  chownSync(path, 12, 34);
+  setAttributes(path, { ...LABEL, "system.posix_acl_access": READER_ACL });
+  await (await ssh.open({ user: "root" })).writeFile(path, "secret", { mode: "0600" });
+  expect(readAttributes(path)).toMatch(/^0o100600 0 0 .*container_file_t/);
+});
+
+test("a file with an attribute that the login may not set is refused, and never replaced", async () => {
+  const path = createRootOwnedFile("privileged", 0o777, 0o644);
+  const host = await ssh.open({ user: PLAIN_USER });
+  const readId = async (option: string) => Number((await host.run(["id", option])).stdout);
+  chownSync(path, await readId("-u"), await readId("-g"));
+  setAttributes(path, { "security.example": "01" });
+  await expect(host.writeFile(path, "new")).rejects.toThrow("Operation not permitted");
+  expect(await listReplacementProblems(host, path)).toEqual([
+    expect.stringMatching(
+      /cannot be given .* extended attributes: .*Operation not permitted.*Set sudo: true/,
+    ),
+  ]);
 });

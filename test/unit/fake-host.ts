@@ -14,7 +14,7 @@ import { pingScript } from "../../core/host/reachable";
 import { findUnsafeLinksScript, makeDirectoriesScript, removePathScript } from "../../core/host/safe-paths";
 import { makePrivateDirectoryScript } from "../../core/journal/state-directory";
 import { checkMountPointScript } from "../../core/journal/in-place";
-import { copyOriginalScript, readModeAndOwnerScript } from "../../core/journal/originals";
+import { copyOriginalScript } from "../../core/journal/originals";
 import { findObstaclesScript } from "../../core/journal/replaceable";
 
 export class FakeHost implements Host {
@@ -42,7 +42,6 @@ export class FakeHost implements Host {
       .on(findUnsafeLinksScript, () => [])
       .on(findObstaclesScript, () => [])
       .on(checkMountPointScript, () => false)
-      .on(readModeAndOwnerScript, () => ({ mode: "0644", owner: "0:0" }))
       .on(copyOriginalScript, ({ path, original }) => {
         const content = this.files.get(path);
         if (content) this.files.set(original, content);

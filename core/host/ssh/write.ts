@@ -1,7 +1,7 @@
 /**
  * Replaces a whole file. At any time, the file has either the old content or all of the new content.
  *
- * Order: write to a temporary file in a private subdirectory (see `safe-paths.ts`), set owner and mode, sync, compute the
+ * Order: write to a temporary file in a private subdirectory (see `safe-paths.ts`), set its attributes, sync, compute the
  * checksum on the host. If the checksum matches what we sent, rename the file and sync the directory.
  *
  * The checksum is sent after the content. If the connection is lost, the script on the host only sees the end of its
@@ -43,7 +43,7 @@ export interface WriteOptions extends StreamOptions {
 export async function writeFileAtomically(
   host: ExecContext,
   content: AsyncIterable<Buffer> | Iterable<Buffer>,
-  { path, mode = "0644", owner = "", stallMs, getSha256 }: WriteOptions,
+  { path, mode = "", owner = "", stallMs, getSha256 }: WriteOptions,
 ): Promise<WrittenFile> {
   const suffix = `.pulumi-zookeeper-${randomBytes(6).toString("hex")}`;
   const { hostLock, ...unlocked } = host;

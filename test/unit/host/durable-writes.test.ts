@@ -17,7 +17,7 @@ const STAGED = "copy-original mark-closed receive-file unpack";
 /** These change files in place, or rename several at once, and flush them afterwards. */
 const SELF_FLUSHING = "append back-up copy-in-place disable-server enable-server flush restore take-turn";
 /** A caller or the keeper flushes for them. */
-const FLUSHED_BY_OTHERS = "begin-forwarding retire";
+const FLUSHED_BY_OTHERS = "begin-forwarding copy-attributes retire";
 
 const split = (names: string) => names.trim().split(/\s+/);
 

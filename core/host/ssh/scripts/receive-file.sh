@@ -2,6 +2,7 @@
 # Replaces a file atomically with standard input, whose last 64 bytes are the SHA-256 of the rest. Prints the checksum
 # of what is on disk, and exits with 22 if the two differ. `turn_file` is empty if the host lock is not needed. See
 # `write.ts`.
+. ../../copy-attributes.sh
 . ../../flush.sh
 . ./enter-turn.sh
 . ../../safe-paths.sh
@@ -19,8 +20,18 @@ trap 'rm -f content; cd -P .. && rmdir "./$scratch"' EXIT
 cat > content
 sent=$(tail -c 64 content)
 truncate -s -64 content
+if [ ! -f "../$file_name" ]; then
+  mode=${mode:-0644}
+elif [ -z "$mode" ]; then
+  copy_attributes "../$file_name" content
+else
+  # The caller decides who may read the file, whoever has owned the old one.
+  owner=${owner:-$(stat -c %u content)}
+  case $owner in *:*) ;; *) owner=$owner:$(stat -c %g content) ;; esac
+  copy_attributes "../$file_name" content || :
+fi
 if [ -n "$owner" ]; then chown -- "$owner" content; fi
-chmod -- "$mode" content
+if [ -n "$mode" ]; then chmod -- "$mode" content; fi
 flush_paths content
 dd if=content iflag=nocache count=0 2>/dev/null || :
 sum=$(sha256sum < content)

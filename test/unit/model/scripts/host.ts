@@ -5,7 +5,7 @@ import { pingScript } from "../../../../core/host/reachable";
 import { findUnsafeLinksScript, removePathScript } from "../../../../core/host/safe-paths";
 import { makePrivateDirectoryScript } from "../../../../core/journal/state-directory";
 import { checkMountPointScript } from "../../../../core/journal/in-place";
-import { copyOriginalScript, readModeAndOwnerScript } from "../../../../core/journal/originals";
+import { copyOriginalScript } from "../../../../core/journal/originals";
 import { findObstaclesScript } from "../../../../core/journal/replaceable";
 import { holdLockScript, readLockScript } from "../../../../core/journal/lock";
 import { checkPythonScript } from "../../../../core/migration/preflight/hosts/check-python";
@@ -30,7 +30,6 @@ modelScript(copyOriginalScript, ({ disk }, { path, original }) => disk.write(ori
 modelScript(findUnsafeLinksScript, () => []);
 modelScript(findObstaclesScript, () => []);
 modelScript(checkMountPointScript, () => false);
-modelScript(readModeAndOwnerScript, () => ({ mode: "0644", owner: "1000:1000" }));
 
 modelScript(beginTrialScript, ({ disk }) => {
   disk.makeDirectory("/tmp/trial");
