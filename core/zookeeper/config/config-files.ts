@@ -7,6 +7,7 @@
  * purged, JMX is off, and an empty server cannot form an ensemble of its own during a migration.
  */
 import { quote } from "../../host/quote";
+import { NO_LOG_DIR, VERSION_DIR } from "../protocol/files/file-name";
 import { assignServerIds, getReleaseDirectory, type EnsembleArgs } from "./args";
 import { NO_PORT } from "./client-ports";
 import { buildGcLogFlags, listUnmergedFlags } from "./jvm-flags";
@@ -257,12 +258,19 @@ function renderSystemdUnit(args: EnsembleArgs): string {
     "Description=Apache ZooKeeper",
     "After=network-online.target",
     "Wants=network-online.target",
+    `RequiresMountsFor=${[args.installDir, args.dataDir, args.dataLogDir, args.logDir].join(" ")}`,
+    // A disabled server exits at once (server/disable.ts), and would be restarted for ever.
+    `ConditionPathExists=!${args.dataLogDir}/${VERSION_DIR}/${NO_LOG_DIR}`,
     "",
     "[Service]",
     `User=${args.runAs}`,
-    `ExecStart=${home}/bin/zkServer.sh start-foreground`,
+    // SELinux does not let systemd execute a file with the label of /srv or /data, but an interpreter may read it.
+    `ExecStart=/usr/bin/env bash ${home}/bin/zkServer.sh start-foreground`,
     "SuccessExitStatus=143",
     "Restart=on-failure",
+    "RestartSec=5",
+    // This is the spelling of systemd 219, which later versions accept too.
+    "StartLimitInterval=0",
     "LimitNOFILE=65536",
     "",
     "[Install]",

@@ -49,7 +49,7 @@ function buildManagedSettings(args: EnsembleArgs): KindSpecificSettings {
     getCommands: () => ({
       start: formatServiceCommand(args, "start"),
       stop: formatServiceCommand(args, "stop"),
-      ...(args.service === "systemd" && { systemdUnit: "zookeeper.service" }),
+      ...(args.service === "systemd" && { systemdUnit: "zookeeper.service", isSupervised: true }),
     }),
     version: args.version,
     electionPorts: [args.electionPort],

@@ -17,6 +17,7 @@ export const observeStartScript = defineScript<{ dataDir: string; systemdUnit?: 
     return { pid, user, logDir: logDir.join(" ") };
   }),
   exitedPids: output.all("exited"),
+  restartingPids: output.all("restarting"),
   hasUnitFailed: output.has("failed"),
 }));
 
@@ -42,6 +43,8 @@ export class StartWatch {
     const found = await host.query(observeStartScript, { dataDir: ensemble.dataDir, systemdUnit });
     this.checkedAt = performance.now();
     for (const pid of found.exitedPids) this.seenPids.add(pid);
+    // Our own unit never gives up. The main process of another unit may be a wrapper, whose exit would count twice.
+    if (ensemble.managed) for (const pid of found.restartingPids) this.seenPids.add(pid);
     for (const { pid, user, logDir } of found.running) {
       this.seenPids.add(pid);
       if (!ensemble.managed && user && logDir) this.log = { user, logDir, systemdUnit };

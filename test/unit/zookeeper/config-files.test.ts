@@ -130,8 +130,15 @@ test("renders disabled metrics, an IPv6 address, a systemd unit and a flag that 
   const six = { zk1: { connection: { host: "fd00::1" } }, "zk-new2": { connection: { host: "fd00::2" } } };
   expect(renderFilesByName({ hosts: six }).get("zoo.cfg")).toMatch(/^server\.\d=\[fd00::1\]:3181:4181$/m);
   expect(renderFilesByName({ service: "systemd" }).get("zookeeper.service")).toContain(
-    "ExecStart=/opt/zookeeper/apache-zookeeper-3.7.1-bin/bin/zkServer.sh start-foreground\n",
+    "ExecStart=/usr/bin/env bash /opt/zookeeper/apache-zookeeper-3.7.1-bin/bin/zkServer.sh start-foreground\n",
   );
   const flags = ["-Da=it's $(touch /pwned)"];
   expect(renderFilesByName({ jvm: { flags } }).get("java.env")).toContain(" -Da=it'\\''s $(touch /pwned) ");
+});
+
+test("the unit waits for the disks of all four directories", () => {
+  const directories = { installDir: "/srv/zk", dataDir: "/a/zk", dataLogDir: "/b/zk", logDir: "/c/zk" };
+  expect(renderFilesByName({ service: "systemd", ...directories }).get("zookeeper.service")).toContain(
+    "\nRequiresMountsFor=/srv/zk /a/zk /b/zk /c/zk\n",
+  );
 });

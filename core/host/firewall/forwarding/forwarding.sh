@@ -27,7 +27,8 @@ unit_file=/etc/systemd/system/$unit
 # The directory is private, because anyone who can open a lock file can hold the lock.
 # shellcheck disable=SC2174 # its parent is shared
 make_run_directory() { [ -d "$run" ] || mkdir -p -m 0700 "$run"; }
-with_lock() { make_run_directory && { flock 8 && "$@"; } 8>>"$run/lock"; }
+# The shell holds the lock through a hidden copy of the descriptor. SELinux logs a denial whenever nft inherits one.
+with_lock() { make_run_directory && { flock 8 && "$@" 8>&-; } 8>>"$run/lock"; }
 is_locked() { [ -e "$1" ] && ! flock -n -s "$1" true; }
 has_keeper() { is_locked "$run/keeper"; }
 

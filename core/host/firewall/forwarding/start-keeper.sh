@@ -14,11 +14,13 @@ if [ -d /run/systemd/system ]; then
 Description=Forwards port $port to the other ZooKeeper ensemble (pulumi-zookeeper)
 After=network-online.target
 Wants=network-online.target
+RequiresMountsFor=$state
 
 [Service]
 ExecStart=/bin/sh $state/keeper
 Restart=always
 RestartSec=1
+StartLimitInterval=0
 RestartPreventExitStatus=3
 SuccessExitStatus=3
 

@@ -4,6 +4,7 @@
 # - `running=PID USER LOG_DIR` for each ZooKeeper server on the host. USER and LOG_DIR are empty if they are unknown.
 # - `exited=PID` if the pid file of zkServer.sh names a process that has ended.
 # - `failed=yes` if systemd has given up on the unit.
+# - `restarting=PID` if systemd waits to restart the unit, whose main process had that pid.
 . ../../discovery/servers.sh
 . ../../discovery/process-owner.sh
 : "${data_dir?}" "${systemd_unit?}"
@@ -13,7 +14,13 @@ pid=$(head -c 20 "$data_dir/zookeeper_server.pid" 2>/dev/null | tr -cd 0-9)
 if [ -n "$pid" ]; then
   if grep -qs '^State:[[:space:]]*[^Z[:space:]]' "/proc/$pid/status"; then echo "running=$pid"; else echo "exited=$pid"; fi
 fi
-[ -z "$systemd_unit" ] || ! systemctl -q is-failed "$systemd_unit" || echo failed=yes
+if [ -n "$systemd_unit" ]; then
+  properties=$(systemctl show -p SubState -p ExecMainPID "$systemd_unit")
+  case $properties in
+    *SubState=failed*) echo failed=yes ;;
+    *SubState=auto-restart*) echo "$properties" | sed -n 's/^ExecMainPID=/restarting=/p' ;;
+  esac
+fi
 for pid in $(list_zookeeper_pids); do
   log_dir=$(tr '\0' '\n' < "/proc/$pid/cmdline" | sed -n 's/^-Dzookeeper\.log\.dir=//p' | tail -n 1)
   log_dir=$(cd "/proc/$pid/cwd" && cd -P "$log_dir" && pwd -P | head -n 1)

@@ -30,10 +30,12 @@ unit_has_java_options() {
 }
 
 # `systemctl start` does nothing for a unit without a main pid, which stays active after its server has exited, and
-# fails for a unit that has reached its start limit by restarting a disabled server.
+# fails for a unit that has reached its start limit by restarting a disabled server. It also waits for the end of
+# the delay before an automatic restart.
 reset_unit() {
-  case $(systemctl show -p MainPID -p ActiveState "$systemd_unit" | sort | tr '\n' ' ') in
-    "ActiveState=active MainPID=0 ") systemctl stop "$systemd_unit" ;;
+  case $(systemctl show -p MainPID -p ActiveState -p SubState "$systemd_unit" | sort | tr '\n' ' ') in
+    "ActiveState=active MainPID=0 "*) systemctl stop "$systemd_unit" ;;
+    *SubState=auto-restart*) systemctl stop "$systemd_unit"; systemctl reset-failed "$systemd_unit" 2>/dev/null ;;
     ActiveState=failed* | ActiveState=activating*) systemctl reset-failed "$systemd_unit" ;;
   esac
 }

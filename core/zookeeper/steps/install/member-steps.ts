@@ -160,7 +160,9 @@ export async function retireMember(context: MemberContext): Promise<void> {
 /** Stops the host's server only if it runs, because a new host has no stop command yet. */
 export async function stopIfRunning(context: MemberContext, { kill = false } = {}): Promise<void> {
   const listeners = await findServerProcesses({ host: context.host, port: context.installed.clientPort });
-  if (listeners.length > 0) await (await findInstalledServer(context)).stop({ kill });
+  // A unit may be waiting to restart a server that has failed.
+  if (listeners.length > 0 || context.installed.service === "systemd")
+    await (await findInstalledServer(context)).stop({ kill });
 }
 
 /** Returns the host's server, with the start and stop commands of the release that is configured there. */

@@ -31,6 +31,7 @@ modelScript(checkPidFileScript, ({ server }) => ({ isRunning: server.process !==
 modelScript(observeStartScript, ({ server }) => ({
   running: server.process ? [{ pid: "7", user: "", logDir: "" }] : [],
   exitedPids: server.process ? [] : ["7"],
+  restartingPids: [],
   hasUnitFailed: false,
 }));
 modelScript(readExpiryScript, ({ server }) => server.process && "normal");

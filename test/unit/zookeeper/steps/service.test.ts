@@ -37,7 +37,12 @@ function setUpServers(modes: readonly FakeServerState[], synced?: number) {
       .on(awaitStopScript, () => ({ isStillRunning: false }))
       .on(listFilesScript, () => toDataFiles())
       .on(readServerLogScript, () => "")
-      .on(observeStartScript, () => ({ running: [], exitedPids: [], hasUnitFailed: false }))
+      .on(observeStartScript, () => ({
+        running: [],
+        exitedPids: [],
+        restartingPids: [],
+        hasUnitFailed: false,
+      }))
       .on(startScript, () => "");
   return { runtime };
 }
@@ -119,7 +124,7 @@ describe("a server without a process", () => {
       .on(observeStartScript, () => {
         const pid = pids.shift();
         const running = pid ? [{ pid: String(pid), user: "zk", logDir: "/var/log/zk" }] : [];
-        return { running, exitedPids: [], hasUnitFailed: false };
+        return { running, exitedPids: [], restartingPids: [], hasUnitFailed: false };
       });
     let seconds = 0;
     const clock = jest.spyOn(performance, "now").mockImplementation(() => ++seconds * 1000);

@@ -32,7 +32,9 @@ check_unit_programs() {
   [ "$(id -u)" = 0 ] || return 0
   properties=$(systemctl show "$1" 2>/dev/null)
   echo "$properties" | grep -qE '^(Root(Directory|Image)|Bind(ReadOnly)?Paths)=.' && return
-  for program in $(echo "$properties" | sed -n 's,^ExecStart={ path=\(/[^ ]*\) ;.*ignore_errors=no.*,\1,p'); do
+  # Our own units start their script through an interpreter.
+  own_script='s,^ExecStart=.*=/usr/bin/env bash \(/[^ ]*/zkServer.sh\) start-foreground ;.*,\1,p'
+  for program in $(echo "$properties" | sed -n -e "$own_script" -e 's,^ExecStart={ path=\(/[^ ]*\) ;.*ignore_errors=no.*,\1,p'); do
     check_program "$program" || return
   done
 }
