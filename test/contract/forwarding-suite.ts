@@ -3,7 +3,11 @@
  * client with their own name and the client's address, and then echo its data.
  */
 import { once } from "node:events";
-import { findBridgedPeersScript, tryForwardingScript } from "../../core/host/firewall/forwarding";
+import {
+  findBridgedPeersScript,
+  readForwardingStateScript,
+  tryForwardingScript,
+} from "../../core/host/firewall/forwarding";
 import { observeEnsembleConnections } from "../../core/consumers/connections";
 import { findConnectedPrograms } from "../../core/host/programs";
 import { isPortFiltered } from "../../core/host/firewall/port-filter";
@@ -19,6 +23,7 @@ import {
   startForwardingKeeper,
   stopForwarding,
   toBeginForwardingParams,
+  toForwardingScriptParams,
   type Forwarding,
 } from "../../core/zookeeper/server/forwarding-rules";
 import { closeClientPort, isPortClosed, openClientPort } from "../../core/zookeeper/server/port-rule";
@@ -163,6 +168,22 @@ export function testForwarding(getToolset: () => Toolset | Promise<Toolset>): vo
     expect(run(old, `ps -o supgrp= -o args= -p ${PROXY_PID}`)).toMatch(
       new RegExp(`^- +\\S+/${(toolset.python ?? PYTHON_3).program} `),
     );
+  });
+
+  test("a program that runs under the forwarding's lock does not inherit its descriptor", async () => {
+    const render: typeof readForwardingStateScript.render = (params) => {
+      const { text, args } = readForwardingStateScript.render(params);
+      const inspect = 'inspect() { ls -l /proc/self/fd; is_locked "$run/lock" && echo held; }';
+      return { text: `${text}\n${inspect}; echo "$(with_lock inspect)"`, args };
+    };
+    const script = {
+      ...readForwardingStateScript,
+      render,
+      parse: ({ stdout }: { stdout: string }) => stdout,
+    };
+    const output = await old.host.exec(script, toForwardingScriptParams(2181));
+    expect(output).toContain("held");
+    expect(output).not.toContain(RUN_DIRECTORY);
   });
 
   test("remote and local clients are forwarded past a closed port, except at the reserved address", async () => {

@@ -3,6 +3,6 @@
 . ../python.sh
 : "${program?}"
 
-cd / && { python=$(find_python) && "$python" -E -S -c "$program" "$@"; } 2>/dev/null && exit
+cd / && { find_python && "$python" -E -S -c "$program" "$@"; } 2>/dev/null && exit
 echo cannot
 cat >/dev/null

@@ -4,9 +4,13 @@
 # the rest of the input.
 . ../python.sh
 
+# A server on a full disk must be thawed or fenced too, so the record is optional.
+record_python 2>/dev/null || find_python || exit
 # In any other locale, Python 3 would convert the names of files.
-python=$(find_python) && cd / && LC_ALL=C exec "$python" -E -S -c '
-import json, os, sys, types
+cd / && LC_ALL=C exec "$python" -E -S -c '
+import sys
+sys.excepthook = lambda _, error, trace: sys.stderr.write("%s has failed: %r\n" % (sys.executable, error))
+import json, os, types
 def read(length):
     data = b""
     while len(data) < length:

@@ -13,7 +13,7 @@ import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { listenOnPortsScript } from "../../../core/host/listen";
 import { readShellText } from "../../../core/host/script";
-import { checkPython, REQUIRED_MODULES } from "../../../core/migration/preflight/hosts/check-python";
+import { checkPython } from "../../../core/migration/preflight/hosts/check-python";
 import { FakeHost } from "../../unit/fake-host";
 import { allocatePort } from "../free-port";
 import { PYTHONS } from "../pythons";
@@ -31,14 +31,16 @@ beforeEach(() => {
 afterEach(() => rmSync(directory, { recursive: true }));
 
 const runShell = (path: string, text: string, args: readonly string[] = []) =>
-  spawnSync("/bin/sh", ["-c", text, "sh", ...args], {
+  spawnSync("/bin/sh", ["-c", text.replace("/var/lib/pulumi-zookeeper", directory), "sh", ...args], {
     encoding: "utf8",
     env: { PATH: path },
     cwd: directory,
   });
 
-const findPython = (path: string) =>
-  runShell(path, `${readShellText(join(CORE, "host/python.sh"))}\nfind_python`).stdout.trim();
+const runWithFunctions = (path: string, command: string) =>
+  runShell(path, `${readShellText(join(CORE, "host/python.sh"))}\n${command}`).stdout.trim();
+
+const findPython = (path: string) => runWithFunctions(path, 'find_python && echo "$python"');
 
 function addProgram(name: string, body = ""): void {
   writeFileSync(join(directory, name), `#!/bin/sh\n${body}\n`, { mode: 0o755 });
@@ -108,19 +110,48 @@ test("an interpreter that lacks a module is refused, as Debian's python3-minimal
   // Python looks for its library relative to its own location.
   mkdirSync(join(directory, "bin"));
   writeFileSync(join(directory, "bin/python3"), readFileSync("/usr/bin/python3"), { mode: 0o755 });
-  expect(await check(`${directory}/bin:/usr/bin`)).toMatchObject([
+  expect(await check(`${directory}/bin:${directory}`)).toMatchObject([
     {
       code: "python-missing",
       message: expect.stringContaining("No module named 'json'"),
-      fix: expect.stringContaining(`Then remove ${directory}/bin/python3`),
     },
   ]);
+});
+
+test("an interpreter that needs the login's environment is passed over, or named with what it has printed", async () => {
+  addProgram("only-on-this-path");
+  addProgram("python3", "only-on-this-path");
+  expect(findPython(`${directory}:/usr/bin`)).toBe("/usr/bin/python3");
+  const [problem] = await check(directory);
+  expect(problem?.message).toMatch(new RegExp(`^${directory}/python3 .*only-on-this-path: not found`));
+});
+
+test("the recorded interpreter is used with any PATH, until it is removed", () => {
+  addProgram("python3");
+  runWithFunctions(`${directory}:/usr/bin`, "record_python");
+  expect(findPython("/usr/bin")).toBe(join(directory, "python3"));
+  rmSync(join(directory, "python3"));
+  expect(findPython("/usr/bin")).toBe("/usr/bin/python3");
+});
+
+test("a recorded interpreter that has broken is refused, and deleting the record chooses another", async () => {
+  addProgram("python3");
+  runWithFunctions(`${directory}:/usr/bin`, "record_python");
+  addProgram("python3", "exit 1");
+  expect(await check("/usr/bin")).toMatchObject([
+    { fix: expect.stringContaining(`delete ${directory}/python,`) },
+  ]);
+  rmSync(join(directory, "python"));
+  expect(await check(`${directory}:/usr/bin`)).toEqual([]);
 });
 
 test("the check covers every module that a program always imports", () => {
   const imported = PROGRAMS.flatMap(
     (path) => readFileSync(path, "utf8").match(/(?<=^(import|from) )\w+/gm) ?? [],
   );
-  const known = [...REQUIRED_MODULES.split(", "), ...PROGRAMS.map((path) => basename(path, ".py"))];
+  const known = [
+    ...runWithFunctions("", 'echo "$python_modules"').split(", "),
+    ...PROGRAMS.map((path) => basename(path, ".py")),
+  ];
   expect(imported.filter((name) => !known.includes(name))).toEqual([]);
 });

@@ -10,7 +10,7 @@
 run_proxy_program() (
   cd "$run" && exec 3>&- 4>&- 5>&- 6>&- 7>&- 8>&- || exit
   ulimit -n 131072 2>/dev/null || ulimit -n "$(ulimit -H -n)"
-  python=$(find_python) && exec "$python" -E -S forwarding-proxy.py "$@"
+  find_python && exec "$python" -E -S forwarding-proxy.py "$@"
 )
 # shellcheck disable=SC2034 # nft.sh and iptables.sh use the ports
 has_proxy() { is_locked "$run/proxy.lock" && [ -s "$run/proxy" ] && read -r proxy_pid proxy_port proxy_port6 <"$run/proxy"; }
@@ -22,7 +22,8 @@ start_proxy() {
   ! has_proxy || return 0
   printf '%s\n' "$proxy_program" >"$run/forwarding-proxy.py" && rm -f "$run/control" "$run/proxy" || return 1
   # shellcheck disable=SC2086 # the pairs are a list of words
-  { flock -w 5 9 && run_proxy_program serve "$address" "$mark" $pairs >"$run/proxy"; } 9>>"$run/proxy.lock" && has_proxy
+  { flock -w 5 9 && run_proxy_program serve "$address" "$mark" $pairs >"$run/proxy"; } 9>>"$run/proxy.lock"
+  has_proxy || { find_python && echo "the proxy has not started with $python" >&2; return 1; }
 }
 # Ends the proxy's connections with it.
 stop_proxy() { ! has_proxy || { kill -s KILL "$proxy_pid"; flock -w 5 "$run/proxy.lock" true; }; }

@@ -6,6 +6,7 @@
 set -e
 # shellcheck disable=SC2317 # called through with_lock
 stop_hung_proxy() { is_proxy_answering || stop_proxy; }
+record_python
 write_durably "$state/keeper"
 with_lock stop_hung_proxy
 if [ -d /run/systemd/system ]; then

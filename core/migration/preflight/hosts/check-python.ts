@@ -11,24 +11,23 @@ import type { Ensemble, Server } from "../../../zookeeper/server/ensemble";
 import type { MigrationContext } from "../../state/context";
 import type { ObservedMigration } from "../facts";
 
-/** What the programs import, except the optional `ctypes`. Debian's python3-minimal lacks some of these. */
-export const REQUIRED_MODULES =
-  "base64, collections, contextlib, errno, fcntl, json, os, pwd, re, select, shutil, signal, socket, stat, struct, subprocess, sys, threading, time, types";
-
 interface UnusablePython {
   /** The interpreter that was found, and the last line of its error. Absent if the host has none. */
   readonly broken?: { readonly path: string; readonly failure: string };
+  /** The file that names the broken interpreter, if an earlier run has chosen it. */
+  readonly record?: string;
   /** Such as `dnf`. Absent if the host has none that we know. */
   readonly packageManager?: string;
 }
 
-export const checkPythonScript = defineScript<{ modules: string }>(__dirname, "scripts/check-python.sh", {
+export const checkPythonScript = defineScript(__dirname, "scripts/check-python.sh", {
   isShared: true,
 }).returning((output): UnusablePython | "works" => {
   if (output.has("works")) return "works";
   const path = output.first("python");
   return {
     broken: path === undefined ? undefined : { path, failure: output.first("failure") || "no output" },
+    record: output.first("record"),
     packageManager: output.first("manager"),
   };
 });
@@ -65,7 +64,7 @@ export function checkRollbackPython(
 export async function checkPython(servers: readonly Pick<Server, "name" | "host">[]): Promise<Problem[]> {
   const problems = await Promise.all(
     servers.map(async ({ name, host }) => {
-      const found = await ifWorking(host.query(checkPythonScript, { modules: REQUIRED_MODULES }));
+      const found = await ifWorking(host.query(checkPythonScript, {}));
       if (found === undefined) return [pythonNotCheckedProblem(name)];
       return found === "works" ? [] : [pythonMissingProblem(name, found)];
     }),
@@ -79,18 +78,17 @@ function listSeen({ servers }: Ensemble, facts: EnsembleFacts): Server[] {
 
 const pythonMissingProblem = defineProblem(
   "python-missing",
-  (where: string, { broken, packageManager }: UnusablePython) => {
+  (where: string, { broken, record, packageManager }: UnusablePython) => {
     const found = broken
-      ? `${broken.path} is incomplete or broken (${broken.failure})`
+      ? `${broken.path} is incomplete, broken, or works only with a login's environment (${broken.failure})`
       : "Python is not installed";
     const command = `${packageManager} ${packageManager === "apk" ? "add" : "install"} python3`;
     const how = packageManager ? `, as root: \`${command}\`` : "";
-    const isShadowing = broken && !/^(\/usr)?\/(s?bin|libexec)\//.test(broken.path);
-    const shadow = isShadowing ? ` Then remove ${broken.path}, or its directory from root's PATH.` : "";
+    const reset = record ? ` Then delete ${record}, which records the choice of that interpreter.` : "";
     return {
       where,
       message: `${found}. Moving a whole ensemble needs Python 3 or 2.7, with its standard library, on every ZooKeeper host.`,
-      ...advise`Install ${repair([where], "Python")} there${how}.${shadow}`,
+      ...advise`Install ${repair([where], "Python")} there${how}.${reset}`,
     };
   },
 );
