@@ -3,7 +3,7 @@ import type { Caller } from "../core/migration/session/progress";
 import { closeConnectionPool } from "../core/migration/session/runtime";
 import { recoverWrites } from "../core/operations/migration/recover";
 import { createConsoleCaller } from "./console-caller";
-import { loadInterruptedMigration, type StackSelection } from "./stack-state";
+import { loadStackMigration, type StackSelection } from "./stack-state";
 
 export async function runRecoverCommand(selection: StackSelection): Promise<void> {
   try {
@@ -14,8 +14,8 @@ export async function runRecoverCommand(selection: StackSelection): Promise<void
 }
 
 export async function recoverStack(selection: StackSelection, caller: Caller): Promise<void> {
-  const args = await loadInterruptedMigration(selection);
-  if (args) await recoverWrites(args, caller);
+  const args = await loadStackMigration(selection, { isUrgent: true });
+  if (!args.finalized) await recoverWrites(args, caller);
   else
     caller.log(
       "the migration is finalized, so no cutover can be interrupted. To check it, run pulumi-zookeeper status",

@@ -12,7 +12,7 @@ export async function runStandbyCommand({
   const caller = createConsoleCaller();
   try {
     if (discard) await discardStandby(await loadStackMigration(selection), caller);
-    else await runStandby(() => loadStackMigration(selection), caller, { to });
+    else await runStandby(() => loadStackMigration(selection, { mustBeRecorded: true }), caller, { to });
   } finally {
     await closeConnectionPool();
   }

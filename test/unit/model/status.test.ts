@@ -142,6 +142,12 @@ test("status reports a paused consumer that a killed up has added", async () => 
   expect([driver.ledger.isWritable, driver.cluster.consumer.areWritersPaused]).toEqual([true, true]);
   expect((await driver.status()).findings[0]).toMatchObject({
     level: "critical",
+    remedies: [[RUN_UP]],
+  });
+  // A refresh drops the pending update, which alone has the consumer's arguments.
+  driver.stack = { ...driver.stack, updating: undefined };
+  expect((await driver.status()).findings[0]).toMatchObject({
+    level: "critical",
     remedies: [[RUN_UP, { kind: "restore", setting: "consumers.app" }]],
   });
 });
