@@ -231,6 +231,8 @@ export interface ConsumerHistory {
   readonly worked: ConsumerPlacement;
   /** The id of the last finished move, if that move fenced the consumer and no repointing has followed. */
   readonly fencedBy?: string;
+  /** Whether no move has paused its writers, even if it counts as fenced because it was declared after one. @default false */
+  readonly hasRunningWriters?: boolean;
   /**
    * Whether the last finished move forwarded the consumer, and no repointing has finished since. Its servers then work
    * with the active side, although their files may name the side in `worked`.

@@ -27,7 +27,16 @@ export class DecisionRequiredError extends MigrationError {}
  * added.
  */
 export function requiresDecision(error: unknown): boolean {
-  return error instanceof DecisionRequiredError || (error instanceof Error && requiresDecision(error.cause));
+  return isCausedBy(error, DecisionRequiredError);
+}
+
+/** Whether the error or any of its causes belongs to one of the classes. */
+export function isCausedBy(
+  error: unknown,
+  ...classes: (abstract new (...args: never[]) => Error)[]
+): boolean {
+  if (!(error instanceof Error)) return false;
+  return classes.some((errorClass) => error instanceof errorClass) || isCausedBy(error.cause, ...classes);
 }
 
 export function getOppositeSide(side: ActiveSide): ActiveSide {

@@ -9,6 +9,7 @@ import { appendFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { formatStatus, WRITES_NOT_PAUSED } from "../../core/migration/session/last-line";
 import { getProcessState } from "../../core/migration/session/process-state";
+import { describeBackgroundRecovery } from "../../core/migration/session/recovery-process";
 import type { EngineLog } from "./engine-log";
 import { adviseWithoutSavedPlan } from "./saved-plan";
 
@@ -21,10 +22,8 @@ const COMMIT_POLL_MS = 10;
 /** Called when the engine ends this process. */
 export async function logToEngineAndExit(log: EngineLog, code: number): Promise<never> {
   const message = formatExitMessage();
-  if (message !== undefined) {
-    log.write({ text: adviseWithoutSavedPlan(message) });
-    await Promise.race([log.flushed(), new Promise((resolve) => setTimeout(resolve, LOG_FLUSH_TIMEOUT_MS))]);
-  }
+  if (message !== undefined) log.write({ text: adviseWithoutSavedPlan(message) });
+  await Promise.race([log.flushed(), new Promise((resolve) => setTimeout(resolve, LOG_FLUSH_TIMEOUT_MS))]);
   await waitForCommit();
   process.exit(code);
 }
@@ -44,9 +43,15 @@ async function waitForCommit(): Promise<void> {
 }
 
 function formatExitMessage(): string | undefined {
+  const { isBusy, waitingRecoveries } = getProcessState();
   const status = formatStatus();
-  if (getProcessState().isBusy) return `Stopped before the end.\n${status ?? "Nothing was changed."}`;
-  return status === WRITES_NOT_PAUSED ? undefined : status;
+  const isPaused = status !== undefined && status !== WRITES_NOT_PAUSED;
+  const lines = isBusy ? ["Stopped before the end."] : [];
+  if (isPaused)
+    lines.push(status, ...[...waitingRecoveries.values()].map(({ pid }) => describeBackgroundRecovery(pid)));
+  // There is no time to ask the servers, so this speaks only of the run itself.
+  else if (isBusy) lines.push(status ? "This run has not left writes paused." : "Nothing was changed.");
+  return lines.join("\n") || undefined;
 }
 
 function writeToTerminal(message: string): void {

@@ -1,8 +1,14 @@
 /** Plans the consumers' stages: they stop writing before a move, and are repointed and resumed after it. Pure. */
-import type { ConsumerArgs, ConsumerEndpoints, ConsumerMove, ConsumerState } from "../../consumers/driver";
+import type {
+  ConsumerArgs,
+  ConsumerEndpoints,
+  ConsumerHistory,
+  ConsumerMove,
+  ConsumerState,
+} from "../../consumers/driver";
 import { getConsumerDriver } from "../../consumers/drivers";
 import { sortForStopping } from "../../consumers/order";
-import { commandSteps } from "../../consumers/steps/command";
+import { commandSteps, userCommand } from "../../consumers/steps/command";
 import { movesWholeEnsemble, type Route } from "../../engine/route";
 import { buildStages, listSteps, type Stage, type Step } from "../../engine/step";
 import { awaitWritersDisconnectedStep } from "../../zookeeper/steps/fence/await-writers-disconnected";
@@ -26,7 +32,7 @@ export function addConsumerFence(
   );
   const stages = moves.flatMap((consumerMove) =>
     consumerMove.past?.fencedBy !== undefined
-      ? stripUndo(planConsumerFence(consumerMove))
+      ? stripUndo(planConsumerFence(consumerMove), consumerMove.past)
       : planConsumerFence(consumerMove),
   );
   const forwarded = moves.filter(isForwardedDuringMove);
@@ -68,12 +74,13 @@ export function planRebuild(subject: ConsumerEndpoints<ConsumerArgs>): Step[] {
 
 /**
  * Strips the undo from the stages of an already fenced consumer. That consumer must stay fenced if the move is undone,
- * because its half-edited files name both ensembles.
+ * because its half-edited files name both ensembles. Writers that only this move pauses are resumed.
  */
-function stripUndo(stages: readonly Stage[]): Stage[] {
+function stripUndo(stages: readonly Stage[], { hasRunningWriters }: ConsumerHistory): Stage[] {
+  const keepsUndo = ({ kind }: Step) => hasRunningWriters && kind === userCommand.kind;
   return stages.map((stage) => ({
     ...stage,
-    steps: stage.steps.map((step) => ({ ...step, undo: undefined })),
+    steps: stage.steps.map((step) => (keepsUndo(step) ? step : { ...step, undo: undefined })),
   }));
 }
 

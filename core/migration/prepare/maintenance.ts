@@ -77,7 +77,7 @@ async function listForwardingRemovals(context: MigrationContext): Promise<Step[]
 }
 
 /** Plans the steps that add missing port forwarding, update its destination and limits, and remove leftover forwarding. */
-async function planForwardingRepair(context: MigrationContext): Promise<Step[][]> {
+export async function planForwardingRepair(context: MigrationContext): Promise<Step[][]> {
   const { missing, unwanted } = await findForwardingDrift(context);
   const move = findForwardingPair(context);
   const obstacles = move

@@ -1,11 +1,11 @@
 /**
- * Formats the last line of every run, which says whether writes are paused and which command to run next. An
- * interrupted run has no time to query the hosts, so this process caches what it has read from and written to each
- * journal.
+ * Formats the last lines of every run, which say whether writes are paused and which command to run next. A failed run asks
+ * the servers (`observe-writes.ts`), and the journal adds the consumers that are paused. A process that is told to exit has
+ * no time to ask, so it caches what it has read from and written to each journal.
  */
 import { userCommand } from "../../consumers/steps/command";
 import { formatActivateCommand, getOppositeSide } from "../../engine/advice";
-import { reconstructRuns, type JournalStore } from "../../engine/journal";
+import { reconstructRuns, type Entry, type JournalStore } from "../../engine/journal";
 import { formatOperation, type ActiveSide, type Move } from "../../engine/operation";
 import { listSteps } from "../../engine/step";
 import { isConsumerForwarded } from "../../engine/timeline";
@@ -19,7 +19,12 @@ import {
   type History,
   type OperationRun,
 } from "../state/history";
-import { getProcessState, type KnownJournal, type RequestedState } from "./process-state";
+import {
+  getProcessState,
+  type KnownJournal,
+  type ObservedWrites,
+  type RequestedState,
+} from "./process-state";
 
 /** Wraps a journal store so that its entries are cached for {@link formatStatus}. */
 export function trackJournal(
@@ -28,11 +33,11 @@ export function trackJournal(
 ): JournalStore {
   const { journals } = getProcessState();
   // What an earlier session has seen stays valid if this one cannot read the journal.
-  const known: KnownJournal = { ...requested, entries: journals.get(migration)?.entries ?? [] };
+  const known: KnownJournal = { entries: [], ...journals.get(migration), ...requested, observed: undefined };
   journals.set(migration, known);
   return {
     async read() {
-      known.entries = await store.read();
+      updateKnownEntries(known, await store.read());
       return known.entries;
     },
     // Cache the entries first: if the process is interrupted during the write, they may already be on the hosts.
@@ -43,20 +48,21 @@ export function trackJournal(
   };
 }
 
-/** Records an observed outage, so that the last line does not claim from the journal alone that writes are working. */
-export function recordOutage(migration: string, side: ActiveSide | undefined): void {
-  const known = getProcessState().journals.get(migration);
-  if (known) known.outage = side;
+/** Replaces the cached entries with those that were just read, and notices those of other processes. */
+export function updateKnownEntries(known: KnownJournal, entries: readonly Entry[]): void {
+  if (known.entries.length > 0 && entries.at(-1) !== known.entries.at(-1)) {
+    const times = new Set(known.entries.map(({ at }) => at));
+    known.isOvertaken ||= entries.some(({ at }) => !times.has(at));
+  }
+  known.entries = entries;
 }
 
 /**
  * Formats the write status of all migrations that this process has worked on, or returns undefined if there are none.
  */
 export function formatStatus(): string | undefined {
-  const statuses = [...getProcessState().journals.values()].map(({ entries, outage, ...requested }) =>
-    outage
-      ? `WRITES ARE PAUSED: the ${outage} does not accept writes from clients.`
-      : formatWriteStatus(readHistory(reconstructRuns(entries)), requested),
+  const statuses = [...getProcessState().journals.values()].map(({ entries, observed, ...requested }) =>
+    formatWriteStatus(readHistory(reconstructRuns(entries)), requested, observed),
   );
   const paused = statuses.filter((status) => status !== WRITES_NOT_PAUSED);
   return statuses.length === 0 ? undefined : paused.join("\n") || WRITES_NOT_PAUSED;
@@ -70,11 +76,38 @@ interface WritePause {
   readonly to: ActiveSide;
   /** Set for an interrupted cutover, whose outcome only the hosts know. */
   readonly isUncertain?: true;
+  /** Set if no consumer is paused, so that the servers alone decide. */
+  readonly isOfServers?: true;
 }
 
-export function formatWriteStatus(history: History, requested: RequestedState): string {
+/** @param observed what the servers have answered, which overrules what the journal suggests about them */
+export function formatWriteStatus(
+  history: History,
+  requested: RequestedState,
+  observed?: ObservedWrites,
+): string {
   const pause = findWritePauseInJournal(history, requested.consumers, requested.abandonedConsumers);
-  return pause ? formatWritesPausedMessage(pause, requested) : WRITES_NOT_PAUSED;
+  if (!observed) return pause ? formatWritesPausedMessage(pause, requested) : WRITES_NOT_PAUSED;
+  if (observed.state !== "serving") {
+    const headline = formatOutage(observed);
+    return pause ? formatWritesPausedMessage({ ...pause, headline }, requested) : `${headline}.`;
+  }
+  if (pause && !pause.isOfServers) return formatWritesPausedMessage(pause, requested);
+  const doubts = requested.consumers
+    .flatMap((name) => history.findLastRepointing(name) ?? [])
+    .filter(({ outcome }) => outcome === undefined)
+    .map(({ plan }) => `${plan.operation.consumer} may be down, because its repointing has not finished`);
+  if (observed.silent) doubts.push(`clients get no answer at ${observed.silent.join(", ")}`);
+  return doubts.length > 0
+    ? `The ${observed.side} accepts writes, but ${doubts.join(", and ")}.`
+    : WRITES_NOT_PAUSED;
+}
+
+function formatOutage({ side, state, silent }: ObservedWrites): string {
+  if (silent)
+    return `WRITES ARE PAUSED for the clients of ${silent.join(", ")}: the ${side} serves only at its own addresses`;
+  if (state === "paused") return `WRITES ARE PAUSED: the ${side} does not accept writes from clients`;
+  return `WRITES MAY BE PAUSED: no server of the ${side} was seen to serve, but its hosts could not be asked`;
 }
 
 /** @param declared the known consumers. The journal adds those that it has fenced, which Pulumi's state may lack */
@@ -88,7 +121,7 @@ export function findWritePauseInJournal(
   const pause =
     pendingMove && hasFenced(pendingMove) ? describeUnfinishedPause(pendingMove, consumers) : undefined;
   const behind = consumers.filter((name) => history.awaitsRepointing(name) && !history.isReleased(name));
-  if (behind.length === 0 || (pause && !pause.isUncertain)) return pause;
+  if (behind.length === 0 || (pause && !pause.isOfServers)) return pause;
   const state = `the data is on the ${active}, and ${behind.join(", ")} is not repointed to it yet`;
   const headline = restartsByItself(history.findLastMoveTo(active), behind)
     ? `WRITES MAY BE PAUSED: ${state}. ${AUTO_RESTART_NOTE}`
@@ -122,11 +155,15 @@ function describeUnfinishedPause(
   const isCommitting = move.begunSteps.some(({ kind }) => kind === commit.kind);
   if (commit.findResult(move) || (arm.isIn(move.plan) && !hasArmed(move))) return undefined;
   if (isCommitting || !arm.isIn(move.plan))
-    return { headline: `WRITES ARE PAUSED: everything that uses ZooKeeper cannot write, ${cause}`, to };
+    return {
+      headline: `WRITES ARE PAUSED: everything that uses ZooKeeper cannot write, ${cause}`,
+      to,
+      isOfServers: true,
+    };
   const headline =
     `WRITES MAY BE PAUSED, ${cause}. Frozen servers thaw by themselves, unless the cutover was about to commit: ` +
     "pulumi-zookeeper recover resumes writes in either case";
-  return { headline, to, isUncertain: true };
+  return { headline, to, isUncertain: true, isOfServers: true };
 }
 
 function formatWritesPausedMessage({ headline, to }: WritePause, { active }: RequestedState): string {

@@ -1,11 +1,15 @@
 /** Opens what an operation on a migration needs: its hosts, its lock and its journal. */
 import { listHostNames } from "../../arguments/hosts";
+import { Refusal, type Problem } from "../../engine/errors";
 import { reconstructRuns, type Entry } from "../../engine/journal";
+import type { Host } from "../../host/contract";
 import { listMissingFromQuorum } from "../../journal/quorum";
 import { RemoteJournal } from "../../journal/remote-journal";
 import { getHostAddress, listMemberNames } from "../../zookeeper/config/args";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { DIGESTS_SECRET } from "../../zookeeper/steps/tree/tree-args";
+import { findClaimingMove, observeClaims } from "../preflight/ownership/claims";
+import { readHostJournals } from "../preflight/ownership/found-migrations";
 import {
   formatDigestLogins,
   getLostMembers,
@@ -39,16 +43,56 @@ export function withMigrationRuntime<T>(
   return withRuntime(toRuntimeOptions(args), act);
 }
 
-/** Opens a session with the lock, for work that begins no cutover. A cutover needs `runOperation`. */
+/** Another migration has one of the two ensembles. */
+export class EnsembleClaimed extends Refusal {
+  /** @param hasClaim whether the calling resource still owns a move, which its deletion would have to roll back */
+  constructor(
+    problems: readonly Problem[],
+    readonly hasClaim: boolean,
+  ) {
+    super(problems);
+  }
+}
+
+/**
+ * The only way to take a migration's lock, so that no command can leave out the check of ownership. A cutover also needs
+ * `runOperation`.
+ *
+ * @throws EnsembleClaimed before `act` is called
+ */
 export function withMigrationSession<T>(
   args: MigrationArgs,
   caller: Caller,
   act: (session: MigrationSession) => Promise<T>,
 ): Promise<T> {
+  let context: MigrationContext;
+  let unread: readonly string[] = [];
+  // A host that was unreadable may belong to somebody else, and may return in the middle of the session.
+  const beforeChange = async (host: Host) => {
+    if (!unread.includes(host.name)) return;
+    await readHostJournals(host);
+    const claims = await observeClaims(context);
+    if (claims.conflicts.length > 0) throw new Refusal(claims.conflicts);
+    unread = unread.filter((name) => claims.unread.includes(name));
+    await beforeChange(host);
+  };
   return withMigrationRuntime(args, (opened) =>
-    withSession({ ...toSessionOptions(args), opened, caller }, (session) =>
-      act(toMigrationSession(session, args)),
-    ),
+    withSession({ ...toSessionOptions(args), opened, caller, beforeChange }, async (locked) => {
+      const session = toMigrationSession(locked, args);
+      // Reads under the lock would wait for the commands of an earlier run, which may hang.
+      context = { runtime: opened, args, history: await session.readHistory() };
+      const claims = await observeClaims(context);
+      if (claims.conflicts.length > 0) {
+        const isOwner = (await session.findOtherOwner("migration")) === undefined;
+        throw new EnsembleClaimed(
+          claims.conflicts,
+          isOwner && findClaimingMove(context.history) !== undefined,
+        );
+      }
+      if (claims.problems.length > 0) throw new Refusal(claims.problems);
+      unread = claims.unread;
+      return act(session);
+    }),
   );
 }
 
@@ -61,7 +105,7 @@ export function toMigrationSession(session: Session, args: MigrationArgs): Migra
   };
 }
 
-export function toRuntimeOptions(args: MigrationArgs): RuntimeOptions {
+function toRuntimeOptions(args: MigrationArgs): RuntimeOptions {
   const secrets = { [DIGESTS_SECRET]: formatDigestLogins(args) };
   const { source, retiredHosts = [] } = args;
   const hosts = Object.fromEntries(
@@ -79,7 +123,7 @@ export function toRuntimeOptions(args: MigrationArgs): RuntimeOptions {
   };
 }
 
-export function toSessionOptions(args: MigrationArgs): Omit<SessionOptions, "opened" | "caller"> {
+function toSessionOptions(args: MigrationArgs): Omit<SessionOptions, "opened" | "caller"> {
   const { abandonedConsumers, active } = args;
   const consumers = args.consumers.map(({ name }) => name);
   return {

@@ -1,4 +1,5 @@
 /** What outlasts a session, and lasts as long as the provider's process or the CLI's. */
+import type { ChildProcess } from "node:child_process";
 import { hostname, userInfo } from "node:os";
 import type { Entry } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
@@ -16,8 +17,19 @@ export interface RequestedState {
 
 export interface KnownJournal extends RequestedState {
   entries: readonly Entry[];
-  /** The side that should accept writes, if the last verification found that it does not. */
-  outage?: ActiveSide;
+  /** Whether another process has written to the journal since this one first read it. */
+  isOvertaken?: boolean;
+  /** Absent while a session runs, and after one that has succeeded and so has verified its outcome. */
+  observed?: ObservedWrites;
+}
+
+/** What clients get at their addresses. */
+export interface ObservedWrites {
+  /** The side that should serve them. */
+  readonly side: ActiveSide;
+  readonly state: "serving" | "paused" | "unknown";
+  /** The forwarded addresses at which that side does not answer, although it serves at its own. */
+  readonly silent?: readonly string[];
 }
 
 export interface Discovery {
@@ -39,6 +51,8 @@ export class ProcessState {
   readonly cancellation = new AbortController();
   /** The path of the recovery process's program. Only the provider sets it, and without it no such process is started. */
   recoveryProgram?: string;
+  /** The recovery processes that will act when this process exits, by migration id. */
+  readonly waitingRecoveries = new Map<string, ChildProcess>();
 
   private readonly queue = createSerialQueue();
   private pendingSessions = 0;

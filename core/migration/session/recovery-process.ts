@@ -1,6 +1,6 @@
 /**
- * Keeps a detached process beside every move, which runs `recover` if this process dies during the write pause. A pin has
- * no lease, so nothing on the hosts would end that pause.
+ * Keeps a detached process beside every move, which runs `recover` if this process dies during the write pause or has to
+ * end before it. A pin has no lease, so nothing on the hosts would end that pause.
  *
  * The process is started with the move, so that it has loaded its code in time. It gets the arguments on its standard
  * input shortly before the pause, and acts when that pipe closes. They contain secrets, and are never written to a file.
@@ -8,20 +8,22 @@
 import { spawn, type ChildProcess } from "node:child_process";
 import { isMap } from "../../arguments/schema-lookup";
 import type { PhaseEvent } from "../../engine/progress";
-import type { MigrationArgs } from "../state/args";
+import { getMigrationId, type MigrationArgs } from "../state/args";
 import { getProcessState } from "./process-state";
 import type { Caller } from "./progress";
 
 /** Marks the result of a function in the serialized arguments. No schema accepts such a key in a connection. */
 const FUNCTION_KEY = "()";
 
+/** How long the detached process keeps trying. */
+export const BACKGROUND_RECOVERY_MINUTES = 60;
+
 export class RecoveryProcess {
   /** The operation must report its progress here, because its phases tell when the process is needed. */
   readonly caller: Caller;
-  /** Whether the operation would leave servers pinned if it stopped now, as far as its phases tell. */
+  /** Whether the operation has reached a phase that may pin servers. */
   mayHavePinned = false;
   private child?: ChildProcess;
-  private hasArguments = false;
 
   constructor(
     private readonly args: MigrationArgs,
@@ -36,20 +38,57 @@ export class RecoveryProcess {
     };
   }
 
+  /** Also stops the process of an earlier move, which has waited for the consumers to be repointed. */
   stop(): void {
-    this.child?.removeAllListeners("exit").kill("SIGKILL");
+    killProcess(this.child);
+    this.replaceWaitingProcess(undefined);
+  }
+
+  /**
+   * Starts a process that recovers at once, and outlives this one.
+   * @returns the text of {@link describeBackgroundRecovery}
+   */
+  async handOver(): Promise<string> {
+    const { recoveryProgram } = getProcessState();
+    if (recoveryProgram === undefined) return describeBackgroundRecovery(undefined);
+    // The waiting process may have died, and a repointing has none.
+    const child = startProcess(recoveryProgram, this.caller).removeAllListeners("exit");
+    await new Promise<void>((resolve) => child.stdin?.end(serializeArguments(this.args), resolve));
+    child.unref();
+    return describeBackgroundRecovery(child.pid);
   }
 
   private followPhase(event: PhaseEvent): void {
-    if (event.phase === "clean up") this.mayHavePinned = false;
-    if (mayLeavePin(event)) this.mayHavePinned = true;
+    const isFirstRisk = mayLeavePin(event) && !this.mayHavePinned;
+    this.mayHavePinned ||= isFirstRisk;
     const { recoveryProgram } = getProcessState();
     if (recoveryProgram === undefined || event.operation.kind !== "move") return;
     this.child ??= startProcess(recoveryProgram, this.caller);
-    if (this.hasArguments || !mayLeavePin(event)) return;
+    if (!isFirstRisk) return;
     this.child.stdin?.write(serializeArguments(this.args));
-    this.hasArguments = true;
+    this.replaceWaitingProcess(this.child);
   }
+
+  private replaceWaitingProcess(child: ChildProcess | undefined): void {
+    const { waitingRecoveries } = getProcessState();
+    const migration = getMigrationId(this.args);
+    killProcess(waitingRecoveries.get(migration));
+    if (child) waitingRecoveries.set(migration, child);
+    else waitingRecoveries.delete(migration);
+  }
+}
+
+/** Says who ends the cutover from now on. @param pid undefined if no process could be started */
+export function describeBackgroundRecovery(pid: number | undefined): string {
+  if (pid === undefined) return "Once the hosts are back, run pulumi-zookeeper recover.";
+  return (
+    `A background process on this machine (pid ${pid}) keeps trying for ${BACKGROUND_RECOVERY_MINUTES} minutes, and reports to ` +
+    "progress.log. After that, or if this machine stops, run pulumi-zookeeper recover."
+  );
+}
+
+function killProcess(child: ChildProcess | undefined): void {
+  child?.removeAllListeners("exit").kill("SIGKILL");
 }
 
 /** Whether a run that stops in this phase, or before its next clean-up, may leave servers pinned. */

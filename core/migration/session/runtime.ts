@@ -35,7 +35,7 @@ export interface RuntimeOptions {
   readonly concealed?: readonly string[];
 }
 
-export interface OpenHosts {
+interface OpenHosts {
   readonly runtime: RuntimeContext;
   /** Returns the connections to the pool. */
   close(): Promise<void>;
@@ -66,7 +66,7 @@ export async function withRuntime<T>(
  * Each host is dialled when it is first used. The caller must close the result.
  * @throws Refusal with every problem in the connection arguments
  */
-export async function connectToHosts(options: RuntimeOptions): Promise<OpenHosts> {
+async function connectToHosts(options: RuntimeOptions): Promise<OpenHosts> {
   const { lost = {} } = options;
   const { hosts, problems } = mergeHostMaps(options.hosts);
   if (problems.length > 0) throw new Refusal(problems);
@@ -155,7 +155,17 @@ export function shortenConnectTimeouts(hosts: Hosts): Hosts {
 /**
  * Returns a runtime whose commands run under the session's host lock, so that a superseded run cannot change a host.
  */
-export function bindToLock(runtime: RuntimeContext, lock: Lock, state: SessionState): RuntimeContext {
+export function bindToLock(
+  runtime: RuntimeContext,
+  lock: Lock,
+  {
+    state,
+    beforeChange,
+  }: { readonly state: SessionState; readonly beforeChange?: (host: Host) => Promise<void> },
+): RuntimeContext {
+  const views = new Map<string, Host>();
+  const guardChanges = (host: Host): Host =>
+    beforeChange ? { ...host, exec: (...args) => beforeChange(host).then(() => host.exec(...args)) } : host;
   const ending = new AbortController();
   for (const signal of [runtime.ending, lock.lost]) signal.addEventListener("abort", () => ending.abort());
   const bound: RuntimeContext = {
@@ -163,7 +173,11 @@ export function bindToLock(runtime: RuntimeContext, lock: Lock, state: SessionSt
     ...bindArgumentsToHosts(runtime, () => bound),
     ending: ending.signal,
     state,
-    host: (name) => lock.bind(runtime.host(name)),
+    host(name) {
+      const view = views.get(name) ?? guardChanges(lock.bind(runtime.host(name)));
+      views.set(name, view);
+      return view;
+    },
     async command(command) {
       // No host would refuse a command that runs on this machine.
       lock.lost.throwIfAborted();

@@ -11,7 +11,7 @@ import type { Endpoint, Host } from "../../host/contract";
 import { getHostAddress } from "../../zookeeper/config/args";
 import type { MigrationArgs } from "./args";
 import type { MigrationContext } from "./context";
-import type { History } from "./history";
+import { listFencedConsumers, type History } from "./history";
 import { getMoveEnsembles } from "./sides";
 
 /** Observes all consumers concurrently, before a move to the given side. */
@@ -127,6 +127,7 @@ function getConsumerHistory(history: History, { name }: Consumer): ConsumerHisto
   return {
     worked: getPlacement(name),
     fencedBy: fencedBy(name),
+    hasRunningWriters: !listFencedConsumers(history).includes(name),
     isForwarded: isForwarded(name),
     knowsOnlySource: !history.runs.some(
       ({ plan: { operation } }) =>

@@ -156,7 +156,7 @@ async function verifyUndeclaredAddress(
 }
 
 /** @returns the hosts whose attempt has failed, or undefined if one of them got an answer */
-async function listUnansweredHosts(
+export async function listUnansweredHosts(
   move: EnsemblePair,
   address: string,
   hosts: readonly Host[],

@@ -15,6 +15,7 @@ import {
   listMovedNames,
   type MovedName,
 } from "../../migration/preflight/network/moved-names";
+import { findClaimingMove, observeClaims } from "../../migration/preflight/ownership/claims";
 import { planConsumerRebuilds } from "../../migration/prepare/older-data";
 import { findWritePauseInJournal } from "../../migration/session/last-line";
 import { readMigrationHistory, toHistory, withMigrationRuntime } from "../../migration/session/open";
@@ -44,6 +45,7 @@ import {
   combineServing,
   createFinding,
   LEVELS,
+  toFinding,
   verifyServing,
   type Finding,
   type Level,
@@ -179,6 +181,14 @@ async function observeAtRest(
   { checksRollback }: StatusOptions,
 ): Promise<MigrationStatus> {
   const { runtime, args, history } = context;
+  const { active, finalized } = history;
+  const claims = await observeClaims(context);
+  if (claims.conflicts.length > 0) {
+    // Every other finding would advise repairing servers that the other migration has stopped on purpose.
+    const level = findClaimingMove(history) ? "critical" : "warning";
+    const findings = claims.conflicts.map((conflict) => toFinding(level, conflict));
+    return { level, serving: "unknown", active, finalized, servers: {}, findings };
+  }
   const [ofServers, ofConsumers, keptCopies, ofOldHosts] = await Promise.all([
     args.finalized ? observeFinalizedServers(context) : observeServers(context),
     observeConsumers(context),
@@ -188,11 +198,16 @@ async function observeAtRest(
   // The rollback's trials come last, because the other checks would mistake them for the state of the hosts.
   const ofRollback = ofOldHosts ?? (await observeRollback(context));
   const lastMove = history.runs.findLast(({ plan }) => plan.operation.kind === "move");
-  const findings = [...ofConsumers, ...ofServers.findings, ...ofRollback.findings];
+  const findings = [
+    ...ofConsumers,
+    ...ofServers.findings,
+    ...ofRollback.findings,
+    ...claims.problems.map((problem) => toFinding("unknown", problem)),
+  ];
   return {
     level: findWorstLevel(findings),
-    active: history.active,
-    finalized: history.finalized,
+    active,
+    finalized,
     ...ofServers,
     ...ofRollback,
     keptCopies,

@@ -2,23 +2,42 @@
  * Everything that happens around a migration, a rollback or a repointing, from the first connection to the report. The
  * provider has completed the arguments with `discoverMigration` just before.
  */
-import { MigrationError } from "../../engine/errors";
-import { advise, RECOVER, SAME_COMMAND } from "../../engine/remedy";
+import { DecisionRequiredError, isCausedBy, RunFailedError } from "../../engine/advice";
+import { ask } from "../../engine/ask";
+import { MigrationError, Refusal } from "../../engine/errors";
+import { showProgress } from "../../engine/progress";
+import { advise, SAME_COMMAND } from "../../engine/remedy";
 import { LockLost } from "../../journal/lock";
 import { addProgressLog } from "../../migration/review/progress-log";
 import { writeReport } from "../../migration/review/report";
+import { updateKnownEntries } from "../../migration/session/last-line";
 import {
-  toMigrationSession,
-  toRuntimeOptions,
-  toSessionOptions,
+  EnsembleClaimed,
+  readMigrationEntries,
+  toHistory,
+  withMigrationRuntime,
+  withMigrationSession,
   type MigrationSession,
 } from "../../migration/session/open";
+import { getProcessState, type KnownJournal } from "../../migration/session/process-state";
 import type { Caller } from "../../migration/session/progress";
 import { RecoveryProcess } from "../../migration/session/recovery-process";
-import { connectToHosts, type OpenHosts } from "../../migration/session/runtime";
-import { openSession, type OpenSession } from "../../migration/session/session";
-import type { MigrationArgs } from "../../migration/state/args";
-import { recoverUnattended } from "./recover";
+import { getMigrationId, type MigrationArgs } from "../../migration/state/args";
+import type { MigrationContext } from "../../migration/state/context";
+import { findServingSide } from "../../migration/state/history";
+import { observeWrites } from "../../migration/verification/observe-writes";
+import { RepointFailed } from "../repoint/repoint";
+import { listMissedHosts, withShortConnectTimeouts } from "./recover";
+import {
+  isConnectionFailure,
+  isCutoverUnfinished,
+  isWorthRetrying,
+  listPausedConsumers,
+  recoverUnattended,
+} from "./unattended-recovery";
+
+/** How long a failed run tries to end its cutover, before it leaves that to its detached process. */
+const RECOVERY_TIMEOUT_MS = 120_000;
 
 export interface OperationCaller extends Caller {
   /** Whether `progress.log` and the report are written to the directory `reports`. @default false */
@@ -37,7 +56,7 @@ interface MigrationOperation<Result> {
 
 /**
  * @returns the result of `act`, and the path of the report if one was written
- * @throws LockLost once no server is left pinned, or `lock-lost-in-cutover` if that is not certain
+ * @throws MigrationError once writes have resumed, or `cutover-unfinished` if the run has to end before that
  */
 export async function runOperation<Result>(
   args: MigrationArgs,
@@ -49,54 +68,133 @@ export async function runOperation<Result>(
   const reporting = { args, progress: caller, destroys };
   // Starts with the first phase of a move, and resumes writes if this process dies during the pause.
   const recovery = new RecoveryProcess(args, caller);
-  let hosts: OpenHosts | undefined;
-  let locked: OpenSession | undefined;
   let result: Result;
   try {
-    hosts = await connectToHosts(toRuntimeOptions(args));
-    locked = await openSession({ ...toSessionOptions(args), opened: hosts.runtime, caller: recovery.caller });
-    const session = toMigrationSession(locked.session, args);
-    result = await locked.supervise(act(session));
-    if (verify) await locked.supervise(verify(session));
+    result = await withMigrationSession(args, recovery.caller, async (session) => {
+      const outcome = await act(session);
+      await verify?.(session);
+      return outcome;
+    });
   } catch (error) {
-    await locked?.unlock();
-    await hosts?.closeAfterFailure(error);
-    const mayBePaused = error instanceof LockLost && recovery.mayHavePinned;
-    const failure = mayBePaused ? await recoverUnderNewLock(args, recovery.caller, error) : error;
+    const failure = await concludeFailure(args, recovery, error);
     recovery.stop();
     if (writesReports && failure instanceof MigrationError)
       await writeReport(reporting, { error: failure.message, since: began });
     throw failure;
   }
-  await locked.unlock();
-  await hosts.close();
-  recovery.stop();
+  // The pause of a consumer lasts until its own resource has repointed it, which Pulumi may never reach.
+  if ((await withKnownHistory(args, listPausedConsumers)).length === 0) {
+    await handOverMissedHosts(args, recovery);
+    recovery.stop();
+  }
   if (!writesReports || skipsReport?.(result)) return { result };
   return { result, report: await writeReport(reporting) };
 }
 
 /**
- * Ends the pause of a cutover that has lost its lock. The operation itself never continues, because another run may have
- * acted in the meantime.
+ * Ends the pause that a failed operation may have left, and observes the outcome for the last lines. The operation itself never
+ * continues, because another run may have acted in the meantime.
  * @returns the error with which the operation fails
  */
-async function recoverUnderNewLock(args: MigrationArgs, caller: Caller, lost: LockLost): Promise<unknown> {
-  try {
-    caller.log("the lock was lost during the cutover: taking it again, to resume writes");
-    await recoverUnattended(args, { ...caller, cancelled: undefined });
-    return lost;
-  } catch (error) {
-    return error instanceof MigrationError ? createNotRecoveredError(error) : error;
+async function concludeFailure(
+  args: MigrationArgs,
+  recovery: RecoveryProcess,
+  error: unknown,
+): Promise<unknown> {
+  if (!(error instanceof MigrationError)) {
+    // After a bug, a new process is more likely to succeed.
+    if (recovery.mayHavePinned) recovery.caller.log(await recovery.handOver());
+    return error;
   }
+  // Only the other stack knows which servers should accept writes.
+  if (error instanceof EnsembleClaimed) getProcessState().journals.delete(getMigrationId(args));
+  if (!getKnownJournal(args)) return error;
+
+  // A consumer that has failed by itself stays paused, as `onFailure` asks.
+  const mayHaveLeftPause =
+    isConnectionFailure(error) || (recovery.mayHavePinned && !isCausedBy(error, RepointFailed));
+  let failure = error;
+  if (mayHaveLeftPause && (await withKnownHistory(args, isCutoverUnfinished)))
+    failure = await recoverFromFailure(args, recovery, error);
+  else await handOverMissedHosts(args, recovery);
+
+  const known = getKnownJournal(args) as KnownJournal;
+  showProgress(recovery.caller, "checking whether clients can write");
+  await withMigrationRuntime(withShortConnectTimeouts(args), async (runtime) => {
+    const entries = await ask(readMigrationEntries(runtime, args));
+    if (entries.state === "known") updateKnownEntries(known, entries.value);
+    const history = toHistory(known.entries, args);
+    const writes = await ask(observeWrites({ runtime, args, history }));
+    known.observed =
+      writes.state === "known" ? writes.value : { side: findServingSide(history), state: "unknown" };
+  });
+  return error instanceof LockLost && known.isOvertaken ? createOvertakenError() : failure;
 }
 
-function createNotRecoveredError(cause: MigrationError): MigrationError {
-  return new MigrationError(
-    "lock-lost-in-cutover",
-    `the lock was lost during the cutover, and the recovery has failed: ${cause.text}`,
-    {
+async function recoverFromFailure(
+  args: MigrationArgs,
+  recovery: RecoveryProcess,
+  error: MigrationError,
+): Promise<MigrationError> {
+  const { caller } = recovery;
+  caller.log(`the cutover has not ended, and is being recovered: ${error.text.split("\n")[0]}`);
+  // An operator who has to decide something must not wait for the question.
+  const timeoutMs = isCausedBy(error, Refusal, DecisionRequiredError) ? 0 : RECOVERY_TIMEOUT_MS;
+  const outcome = await ask(recoverUnattended(args, caller, { timeoutMs }));
+  if (outcome.state === "known") {
+    await handOverMissedHosts(args, recovery);
+    const side = await withKnownHistory(args, ({ history }) => history.active);
+    const cause = findFirstFailure(error);
+    return new RunFailedError("cutover-recovered", {
+      facts: `${cause.message}\nThe cutover was then ${side === args.active ? "finished" : "undone"}, and the ${side} has the data.`,
+      advice: advise`To finish this run, run ${SAME_COMMAND} again.`,
       cause,
-      advice: advise`${"\n"}Writes may be paused. Once that is resolved, run ${RECOVER}, and then ${SAME_COMMAND} again.`,
-    },
+    });
+  }
+  const last = outcome.error;
+  if (!isWorthRetrying(last))
+    return new MigrationError(last.code, `${findFirstFailure(error).message}\n${last.message}`, {
+      cause: last,
+    });
+  const lines = [
+    error.message,
+    `The recovery has not succeeded yet: ${last.text.split("\n")[0]}`,
+    await recovery.handOver(),
+  ];
+  return new MigrationError("cutover-unfinished", lines.join("\n"), { cause: error });
+}
+
+/** Returns the error without the accounts of the run's state that were added to it, which a recovery has outdated. */
+function findFirstFailure(error: Error): Error {
+  const isAccount = error instanceof RunFailedError || error instanceof DecisionRequiredError;
+  return isAccount && error.cause instanceof Error ? findFirstFailure(error.cause) : error;
+}
+
+/** A run does not wait for a minority of the hosts, which may be gone for good. */
+async function handOverMissedHosts(args: MigrationArgs, recovery: RecoveryProcess): Promise<void> {
+  const hasCutOver = recovery.mayHavePinned || getProcessState().waitingRecoveries.has(getMigrationId(args));
+  const missed = hasCutOver ? await withKnownHistory(args, listMissedHosts) : [];
+  if (missed.length > 0)
+    recovery.caller.log(
+      `warning: ${missed.join(", ")} missed the end of the cutover, so clients may get no answer there. ${await recovery.handOver()}`,
+    );
+}
+
+function getKnownJournal(args: MigrationArgs): KnownJournal | undefined {
+  return getProcessState().journals.get(getMigrationId(args));
+}
+
+/** Judges by what this process has read from and written to the journal, because the hosts may be unreachable. */
+function withKnownHistory<T>(args: MigrationArgs, judge: (context: MigrationContext) => T): Promise<T> {
+  const history = toHistory(getKnownJournal(args)?.entries ?? [], args);
+  return withMigrationRuntime(args, async (runtime) => judge({ runtime, args, history }));
+}
+
+/** Names no `pulumi up`, because this run's configuration may reverse what the other run has done. */
+function createOvertakenError(): MigrationError {
+  return new DecisionRequiredError(
+    "run-overtaken",
+    "this run has lost its lock, and another run has continued the migration since. Your configuration may be out of date. " +
+      "Run pulumi-zookeeper status, and agree with the other operator before you change anything.",
   );
 }

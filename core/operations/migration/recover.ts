@@ -2,37 +2,38 @@
  * `pulumi-zookeeper recover`: ends the write pause of an interrupted cutover. It resumes the move if its commit is in the
  * journal, and undoes it otherwise, just as the next `up` would. It never plans a move or repoints a consumer.
  */
-import { setTimeout as sleep } from "node:timers/promises";
-import { getOppositeSide } from "../../engine/advice";
-import { ifObservable, MigrationError } from "../../engine/errors";
+import { getOppositeSide, isCausedBy } from "../../engine/advice";
+import { MigrationError } from "../../engine/errors";
 import { isPastPointOfNoReturn } from "../../engine/execute";
 import type { Move } from "../../engine/operation";
 import { advise, UP } from "../../engine/remedy";
+import { BEST_EFFORT, buildStages } from "../../engine/step";
 import { CannotUndo } from "../../engine/undo";
-import { LockHeld, LockLost, LockUnavailable } from "../../journal/lock";
 import { requirePausedConsumersDeclared } from "../../migration/preflight/clients/check-consumers";
+import { listDeferredSteps, planDeferred } from "../../migration/prepare/deferred";
+import { planForwardingRepair } from "../../migration/prepare/maintenance";
 import { checkResume, requireHostNamesUnchanged } from "../../migration/session/check-run";
 import { findWritePauseInJournal } from "../../migration/session/last-line";
-import {
-  readMigrationHistory,
-  withMigrationRuntime,
-  withMigrationSession,
-  type MigrationSession,
-} from "../../migration/session/open";
+import { withMigrationSession, type MigrationSession } from "../../migration/session/open";
 import type { Caller } from "../../migration/session/progress";
 import { shortenConnectTimeouts } from "../../migration/session/runtime";
 import { omitLossTokens, type MigrationArgs, type WrittenMigration } from "../../migration/state/args";
-import { hasArmed, hasFenced, type History, type OperationRun } from "../../migration/state/history";
+import type { MigrationContext } from "../../migration/state/context";
+import {
+  hasArmed,
+  hasFenced,
+  listFencedConsumers,
+  type History,
+  type OperationRun,
+} from "../../migration/state/history";
 import { verifyMigration } from "../../migration/verification/verification";
 import { awaitConfirmedWrite } from "../../zookeeper/server/probe";
-import { arm } from "../../zookeeper/steps/fence/arm";
+import { DestinationNotOpened } from "../../zookeeper/steps/cutover/commit";
+import { openPort } from "../../zookeeper/steps/cutover/open-port";
+import { arm, readArmedFence } from "../../zookeeper/steps/fence/arm";
 import { undoToleratingDestinationFailures, withdrawUnsafeCommit, withMoveRecovery } from "./move-recovery";
 
 const CONFIRM_TIMEOUT_MS = 30_000;
-
-/** How long an unattended recovery waits for hosts that are unreachable. */
-const RELOCK_TIMEOUT_MS = 120_000;
-const RELOCK_DELAY_MS = 1_000;
 
 /**
  * Accepts no loss. Its arguments are those of the last `up`, and may have a token that the user has removed since.
@@ -40,52 +41,13 @@ const RELOCK_DELAY_MS = 1_000;
  */
 export function recoverWrites(configured: MigrationArgs, caller: Caller): Promise<void> {
   return withRecoverySession(configured, caller, async (session) => {
-    const hasActed = await settleInterruptedCutover(session);
+    const hasActed = (await settleInterruptedCutover(session)) || (await completeCutover(session));
     if (!hasActed) session.progress.log("no cutover was interrupted, and nothing was changed");
     await requireWritesResumed(session, hasActed);
   });
 }
 
-/**
- * Ends the pause that a run has left, without an operator. At first it yields the lock, so that an operator's own command is
- * not refused for it. A host has one lock for all stacks, so another holder need not end this pause: the recovery waits for
- * as long as the journal shows it, and then no longer yields, not even to a standby.
- *
- * @returns false if no cutover was interrupted, or another run has settled it
- */
-export async function recoverUnattended(args: MigrationArgs, caller: Caller): Promise<boolean> {
-  let deadline = performance.now() + RELOCK_TIMEOUT_MS;
-  for (let yields = true; ; await sleep(RELOCK_DELAY_MS)) {
-    if (!yields && (await isCutoverSettled(args))) return false;
-    try {
-      return await withRecoverySession(args, { ...caller, yields }, async (session) => {
-        const hasActed = await settleInterruptedCutover(session);
-        if (hasActed) await requireWritesResumed(session, true);
-        return hasActed;
-      });
-    } catch (error) {
-      if (error instanceof LockHeld) {
-        if (yields) caller.log(`waiting for the lock of ${error.owner}`);
-        [yields, deadline] = [false, performance.now() + RELOCK_TIMEOUT_MS];
-      } else if (
-        !(error instanceof LockLost || error instanceof LockUnavailable) ||
-        performance.now() > deadline
-      )
-        throw error;
-    }
-  }
-}
-
-/** Reads the journal without the lock. One that cannot be read settles nothing. */
-async function isCutoverSettled(configured: MigrationArgs): Promise<boolean> {
-  const args = withShortConnectTimeouts(configured);
-  const history = await ifObservable(
-    withMigrationRuntime(args, (runtime) => readMigrationHistory(runtime, args)),
-  );
-  return history !== undefined && findInterruptedCutover(history) === undefined;
-}
-
-function withRecoverySession<T>(
+export function withRecoverySession<T>(
   args: MigrationArgs,
   caller: Caller,
   act: (session: MigrationSession) => Promise<T>,
@@ -104,7 +66,7 @@ export function withShortConnectTimeouts<Args extends WrittenMigration>(args: Ar
 }
 
 /** @returns false if the journal has no interrupted cutover */
-async function settleInterruptedCutover(session: MigrationSession): Promise<boolean> {
+export async function settleInterruptedCutover(session: MigrationSession): Promise<boolean> {
   const { args, runtime } = session;
   const readInterrupted = async () => findInterruptedCutover(await session.readHistory());
   const interrupted = await readInterrupted();
@@ -119,8 +81,14 @@ async function settleInterruptedCutover(session: MigrationSession): Promise<bool
   const run = (await readInterrupted()) ?? interrupted;
   if (isPastPointOfNoReturn(run)) {
     checkResume(run, args);
-    await withMoveRecovery(session, to, () => session.resume(run));
-    return true;
+    try {
+      await withMoveRecovery(session, to, () => session.resume(run));
+      return true;
+    } catch (error) {
+      const cannotOpen = isCausedBy(error, DestinationNotOpened);
+      if (!cannotOpen || !(await withdrawUnsafeCommit(session, { cannotOpen }))) throw error;
+      return settleInterruptedCutover(session);
+    }
   }
   // The undo would end the run, and with it the only record of that consumer's pause.
   requirePausedConsumersDeclared(args, await session.readHistory());
@@ -136,13 +104,41 @@ async function settleInterruptedCutover(session: MigrationSession): Promise<bool
   }
 }
 
-/** Returns the unfinished move if it may have frozen servers, or if its undo has yet to resume the writers. */
-function findInterruptedCutover({ pendingMove: run }: History): OperationRun<Move> | undefined {
-  return run && arm.isIn(run.plan) && (hasArmed(run) || (run.isUndoing && hasFenced(run))) ? run : undefined;
+/** Returns the unfinished move if it may have frozen servers, or has paused writers in order to do so. */
+export function findInterruptedCutover(history: History): OperationRun<Move> | undefined {
+  const run = history.pendingMove;
+  if (!run || !arm.isIn(run.plan)) return undefined;
+  const hasPausedWriters = hasFenced(run) && (run.isUndoing || listFencedConsumers(history).length > 0);
+  return hasArmed(run) || hasPausedWriters ? run : undefined;
+}
+
+/** Lists the hosts that the last cutover or its undo has missed, so that their servers may still be pinned or closed. */
+export function listMissedHosts({ runtime, history }: MigrationContext): string[] {
+  const move = history.runs.findLast(({ plan }) => arm.isIn(plan));
+  if (move?.plan.operation.kind !== "move") return [];
+  const from = runtime.ensemble(getOppositeSide(move.plan.operation.to));
+  const { fences } = readArmedFence(from, { results: move.found });
+  const missed = listDeferredSteps({ runtime, history })
+    .flat()
+    .filter(({ kind, host }) => kind === openPort.kind || fences[host]?.isRunning);
+  return [...new Set(missed.map(({ host }) => host))];
+}
+
+/** Does the deferred part of a cutover on the hosts that are back. @returns false if there are none */
+export async function completeCutover(session: MigrationSession): Promise<boolean> {
+  const context = await session.readContext();
+  // With another goal, the plan would prepare the next move.
+  const args = { ...context.args, active: context.history.active };
+  const plan = listMissedHosts(context).length > 0 && (await planDeferred({ ...context, args }));
+  if (!plan) return false;
+  const forwarding = buildStages("clean up", ...(await planForwardingRepair(context)));
+  const stages = [...plan.stages, ...forwarding.map((stage) => ({ ...stage, quorum: BEST_EFFORT }))];
+  await session.run({ ...plan, stages });
+  return true;
 }
 
 /** @param confirms whether to send a test write, which is avoided on an ensemble that was not touched */
-async function requireWritesResumed(session: MigrationSession, confirms: boolean): Promise<void> {
+export async function requireWritesResumed(session: MigrationSession, confirms: boolean): Promise<void> {
   const { args, progress } = session;
   const context = await session.readContext();
   const { side, open, findings } = await verifyMigration(context, { awaitsElection: true });

@@ -46,7 +46,7 @@ import { getRunningRelay } from "../../zookeeper/steps/cutover/running-relay";
 import { restartFollower } from "../../zookeeper/steps/rehearsal/restart-follower";
 import { seed } from "../../zookeeper/steps/seed/seed";
 import { isChangeUnfinished } from "../ensemble/ensure";
-import { checkBeforeActions, checkMigration, requireOwnEnsembles } from "./checks";
+import { checkBeforeActions, checkMigration } from "./checks";
 import { runPlanIfDue } from "./move";
 import { undoToleratingDestinationFailures, withMoveRecovery } from "./move-recovery";
 import { previewMigration } from "./preview";
@@ -267,7 +267,6 @@ async function beginStandby(session: MigrationSession, state: StandbyState): Pro
   Object.assign(state, { phase: "copying", hasRun: false });
   const history = await session.readHistory();
   requireAllowed(readSituation(history, toGoal(args).consumers), { operation: "start a standby" });
-  await requireOwnEnsembles({ runtime: session.runtime, args, history });
   if (await isChangeUnfinished(args.target)) throw new Refusal([changeUnfinishedProblem()]);
   const leftOver = history.standby ?? history.pendingMove;
   if (leftOver) await undoToleratingDestinationFailures(session, leftOver, { to });

@@ -227,7 +227,7 @@ class StaysFenced extends RepointFailed {
 class NotRestarted extends RepointFailed {
   constructor({ consumer, to, cause, first }: RepointFailure) {
     super("consumer-not-restarted", {
-      facts: `${cause.message}\n${consumer} already uses the ${to}, and its writers are running.`,
+      facts: `${cause.message}\nThe data is on the ${to}, and this run has not left ${consumer} paused. Check whether it works.`,
       advice: advise`${first}Fix the cause and run ${SAME_COMMAND} again.`,
       cause,
     });

@@ -41,11 +41,12 @@ const CONFIRM_RETRY_MS = 50;
  * Waits until an ensemble acknowledges a write, which is what ends a pause. Unlike the other probes, it tries all servers
  * at once, because any of them may be frozen or unreachable. Closing one of these sessions may end the others.
  *
- * @returns the time of the first acknowledgement, or undefined if there was none within `timeoutMs`
+ * @returns the time of the first acknowledgement, or undefined if there was none within `timeoutMs` or before `signal`
  */
 export function awaitConfirmedWrite(
   servers: readonly Server[],
   timeoutMs: number,
+  signal?: AbortSignal,
 ): Promise<Date | undefined> {
   let timer: NodeJS.Timeout | undefined;
   let isWaiting = true;
@@ -66,6 +67,7 @@ export function awaitConfirmedWrite(
       } while (isWaiting);
     };
     timer = setTimeout(() => resolve(undefined), timeoutMs);
+    signal?.addEventListener("abort", () => resolve(undefined));
     for (const server of servers) keepTrying(server).catch(reject);
   }).finally(() => {
     isWaiting = false;

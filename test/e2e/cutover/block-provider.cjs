@@ -14,10 +14,13 @@ if (/dynamic-provider/.test(process.argv[1] ?? "")) {
   const [owner, method, count] = {
     frozen: [freezeScript, "parse", 2],
     pinned: [pinScript, "parse", 2],
+    unanswered: [pinScript, "parse", 3],
     uncommitted: [cutover.handler, "observe", 2],
     journaled: [commit.handler, "apply", 1],
   }[process.env.CUTOVER_STEP];
-  const original = owner[method];
+  // At `unanswered`, the hosts have pinned their servers, but the provider never learns that.
+  const original =
+    process.env.CUTOVER_STEP === "unanswered" ? () => new Promise(() => undefined) : owner[method];
   let calls = 0;
   owner[method] = (value) => {
     if (++calls !== count) return original(value);

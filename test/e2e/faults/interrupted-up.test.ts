@@ -99,16 +99,16 @@ test("one Ctrl-C during the copy prevents the cutover", async () => {
   await expectClientsUnharmed();
 });
 
-/** Returns a run that is blocked at a step of `block-provider.cjs`. */
-async function runUpUntil(step: string): Promise<PulumiRun> {
-  const { run, waitUntilBlocked } = startBlockedUp(stage.pulumi, step);
-  await startClients(run);
-  await waitUntilBlocked();
-  return run;
+/** Starts a run, and waits until it is blocked at a step of `block-provider.cjs`. */
+async function blockUp(step: string) {
+  const blocked = startBlockedUp(stage.pulumi, step);
+  await startClients(blocked.run);
+  await blocked.waitUntilBlocked();
+  return blocked;
 }
 
 test("if Pulumi is killed once the commit is journaled, the move is finished without a command", async () => {
-  (await runUpUntil("journaled")).end();
+  (await blockUp("journaled")).run.end();
   await waitForLog(/recovery: (done|failed|no server)/);
   expect(readLog()).toContain("recovery: done");
   active = getOppositeSide(active);
@@ -124,13 +124,6 @@ describe("if the lock is lost", () => {
     Promise.all(
       [...stage.old, ...stage.new].map(({ name }) => stage.lab.host(name).exec(["sh", "-c", script])),
     );
-
-  async function blockUp(step: string) {
-    const blocked = startBlockedUp(stage.pulumi, step);
-    await startClients(blocked.run);
-    await blocked.waitUntilBlocked();
-    return blocked;
-  }
 
   // The `up` of the next test is the advised way out.
   test("with SSH for 15 s at the freeze, writes resume without a command", async () => {
@@ -158,7 +151,7 @@ describe("if the lock is lost", () => {
     await ledger.waitForWrite(RUN_TIMEOUT_MS);
     unblock();
     expect(await recovering).toMatchObject({ code: 0 });
-    expect((await run.done).output).toMatch(/\[lock-lost(-in-cutover)?\]/);
+    expect((await run.done).output).toMatch(/\[run-overtaken\]\s+Writes are not paused/);
     expect(await countCommits()).toEqual(commitsBefore);
     await expectClientsUnharmed();
 
@@ -168,12 +161,52 @@ describe("if the lock is lost", () => {
   });
 });
 
+describe("if SSH to some hosts is refused", () => {
+  const runOn = (hosts: typeof stage.old, script: string) =>
+    Promise.all(hosts.map(({ name }) => stage.lab.host(name).exec(["sh", "-c", script])));
+  const REFUSE_SSH =
+    "nft 'add table inet cut { chain input { type filter hook input priority -50; tcp dport 22 reject with tcp reset; }; }'";
+  const RESTORE_SSH = "nft delete table inet cut";
+  const REQUIRE_PINNED = "grep -q '^pinned' /run/pulumi-zookeeper/fence-2181/state";
+
+  beforeEach(() => configureMove({ dialErrorLimit: 2 }));
+
+  test("at the pin, the run waits for two old hosts, and releases them", async () => {
+    const { run, unblock } = await blockUp("unanswered");
+    await runOn(stage.old.slice(1), REFUSE_SSH);
+    unblock();
+    await waitForLog(/recovery: waiting for zk-old2, zk-old3/);
+    await runOn(stage.old.slice(1), `${RESTORE_SSH} && ${REQUIRE_PINNED}`);
+    const restoredAt = Date.now();
+    await ledger.waitForWrite(RUN_TIMEOUT_MS);
+    console.log(`writes resumed ${Date.now() - restoredAt} ms after SSH`);
+    expect(expectRefusal(await run.done)).toMatch(/\[cutover-recovered\]\s+Writes are not paused/);
+    await expectClientsUnharmed();
+  });
+
+  test("at the commit, the source stays pinned until the detached process has opened the target", async () => {
+    const { run, unblock } = await blockUp("journaled");
+    await runOn(stage.new, REFUSE_SSH);
+    unblock();
+    await waitForLog(/recovery: waiting for zk-new1, zk-new2, zk-new3/);
+    run.interrupt();
+    expect((await run.done).output).toMatch(/keeps trying for 60 minutes[^]*WRITES MAY BE PAUSED/);
+    await runOn(stage.old, REQUIRE_PINNED);
+    await runOn(stage.new, RESTORE_SSH);
+    await waitForLog(/recovery: (done|failed|no server)/);
+    active = "target";
+    await expectClientsUnharmed();
+    expect(expectSuccess(await stage.pulumi.up())).toMatch(/DONE +the target is active/);
+    await expectStatusOk();
+  });
+});
+
 test("a colleague with another key file and home finishes the commit of a lost machine, while Pulumi's lock is held", async () => {
   const home = mkdtempSync(join(stage.pulumi.folder, "colleague-"));
   const lostKey = join(stage.pulumi.folder, "lost-key");
   copyFileSync(stage.lab.inventory.hosts["zk-old1"]!.keyPath, lostKey);
   configureMove({ privateKeyFile: lostKey });
-  (await runUpUntil("journaled")).loseMachine();
+  (await blockUp("journaled")).run.loseMachine();
   rmSync(lostKey);
   expect(await stage.pulumi.export()).toMatch(/"type": "updating"/);
 

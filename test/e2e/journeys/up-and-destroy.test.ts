@@ -45,7 +45,7 @@ test("if up is killed while writes are paused, the next up resumes and loses no 
   const killed = stage.pulumi.start(["up", "--yes", "--skip-preview"]);
   await expectRunningBeforeLock(killed.pid)
     .then(() => hold.waitUntilReached())
-    .finally(() => killed.end());
+    .finally(() => killed.loseMachine());
   await killed.done;
   const progress = readFileSync(join(stage.pulumi.reports, "progress.log"), "utf8");
   expect(progress).toMatch(/zk-old\d has rejoined[^]*WRITES PAUSED/);

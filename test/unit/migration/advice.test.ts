@@ -122,7 +122,7 @@ test("a consumer is repointed before its data is there: up moves first", async (
 test("a repointing fails after the writers were resumed: the same command finishes it", async () => {
   failing = { restart: BROKEN };
   expect(await simulatePulumiUp("target")).toMatch(
-    /writers are running.*same command again. \[consumer-not-restarted\]\nWrites are not paused.$/,
+    /Check whether it works.*same command again. \[consumer-not-restarted\]\n.* toy may be down/,
   );
   await clearFailuresAndExpectUpToSucceed("target");
 });

@@ -10,7 +10,7 @@ import {
   readJournalsScript,
 } from "../../../core/migration/preflight/ownership/found-migrations";
 import { listRemainingConsumers } from "../../../core/migration/session/other-migrations";
-import { checkClaims, RELEASE_PLAN } from "../../../core/migration/preflight/ownership/claims";
+import { observeClaims, RELEASE_PLAN } from "../../../core/migration/preflight/ownership/claims";
 import { attachArgumentFingerprint } from "../../../core/migration/plan/choices";
 import { Refusal } from "../../../core/engine/errors";
 import { reconstructRuns } from "../../../core/engine/journal";
@@ -114,7 +114,7 @@ describe("another migration", () => {
 
   async function check(runtime: FakeRuntime, own: readonly Entry[] = [], changes = {}): Promise<string> {
     const history = readHistory(reconstructRuns(own));
-    const problems = await checkClaims({ runtime, args: parseWith(changes), history });
+    const { problems } = await observeClaims({ runtime, args: parseWith(changes), history });
     return problems.length > 0 ? new Refusal(problems).message : "";
   }
 

@@ -222,7 +222,7 @@ describe("a run that loses its lock", () => {
       if (!yields) setTimeout(() => lockHolders.clear(), 600_000);
       return loseMessage("zk-old1");
     });
-    expect(await up()).toMatch(/\[lock-lost\]$/);
+    expect(await up()).toMatch(/\[lock-lost\]\n.*\[cutover-recovered\]$/);
     expect(listViolations("source")).toEqual([]);
   });
 
@@ -242,7 +242,7 @@ describe("a run that loses its lock", () => {
           server.claim = { token: server.claim!.token + 1, owner: "another stack" };
         return loseMessage("zk-old1");
       });
-      expect(await up()).toMatch(/\[lock-lost\]$/);
+      expect(await up()).toMatch(/\[lock-lost\]\n.*\[cutover-recovered\]$/);
       expect([cluster.servers.filter(isPinned), listViolations("source")]).toEqual([[], []]);
     },
   );

@@ -15,7 +15,7 @@ import type {
   WrittenFile,
 } from "../../../core/host/contract";
 import { dialWhileLocked, HostClaimed } from "../../../core/host/lock-rules";
-import { holdLockScript } from "../../../core/journal/lock";
+import { holdLockScript, readLockScript } from "../../../core/journal/lock";
 import { HOST_LOCK_FILE } from "../../../core/journal/state-directory";
 import { explainStartFailure } from "../../../core/host/ssh/start-failure";
 import { crashHereIfRequested } from "../../../core/migration/session/crash-point";
@@ -53,6 +53,9 @@ import { stripProcessRoot } from "../fake-host";
 
 const DIAL_TIMEOUT_MS = 10_000;
 
+/** As in `ssh/connection.ts`. */
+const UNREACHABLE_BACKOFF_MS = 30_000;
+
 /** A cutover writes nothing to the journal between these scripts, so each of them is a crash point too. */
 const CUTOVER_SCRIPTS: readonly unknown[] = [freezeScript, pinScript, commitScript];
 
@@ -66,8 +69,8 @@ export interface SharedHostState {
   lastReached?: Machine;
   /** The latest lines that were written to a journal. */
   lastAppended?: string;
-  /** Whether the operator's machine has lost its network. */
-  isOffline?: boolean;
+  /** The machines to which this process has lost SSH for a while. */
+  offline?: readonly Machine[];
   /** While the process is suspended, its calls wait for this before they reach a host. */
   suspension?: Promise<void>;
   /** Who holds the migration lock on each host. Processes that run at the same time share this. */
@@ -96,6 +99,8 @@ export class ModelHost implements Host {
   private connection = new AbortController();
   private readonly sockets = new Set<Duplex>();
   private readonly closing = new AbortController();
+  /** Until then, calls fail without trying. An object, because the views share it. */
+  private readonly backoff = { until: 0 };
   /** Set only on a view that {@link withHostLock} has returned. */
   private readonly hostLock?: HostLockOptions & { isClaimed?: boolean };
 
@@ -135,7 +140,10 @@ export class ModelHost implements Host {
     if (CUTOVER_SCRIPTS.includes(script)) crashHereIfRequested();
     await this.simulateRoundTrip();
     try {
-      return getScriptModel(script)(this.context, params);
+      const result = getScriptModel(script)(this.context, params);
+      // The request had left before SSH failed, so only its answer is lost.
+      if (this.shared.offline?.includes(this.machine)) throw this.createUnreachableError();
+      return result;
     } finally {
       settleCluster(this.cluster);
     }
@@ -143,6 +151,8 @@ export class ModelHost implements Host {
 
   async query<Params, Result>(script: Script<Params, Result>, params: Params): Promise<Result> {
     await this.simulateRoundTrip();
+    const holder = (script as unknown) === readLockScript && this.shared.lockHolders.get(this.machine);
+    if (holder && holder.yields) return { owner: holder.owner, isHeld: true, yields: true } as Result;
     return getScriptModel(script)(this.context, params);
   }
 
@@ -255,7 +265,7 @@ export class ModelHost implements Host {
   }
 
   private get isUnreachable(): boolean {
-    return this.machine.outage !== undefined || this.shared.isOffline === true;
+    return this.machine.outage !== undefined || this.shared.offline?.includes(this.machine) === true;
   }
 
   private get context(): ScriptContext {
@@ -319,6 +329,8 @@ export class ModelHost implements Host {
   }: { usesShell?: boolean; lock?: "held" | "claimed" | "ignored" } = {}): Promise<void> {
     if (this.shared.suspension) await this.shared.suspension;
     if (this.shared.isKilled) await new Promise(() => undefined);
+    if (performance.now() < this.backoff.until) throw this.createUnreachableError();
+    if (this.isUnreachable) this.backoff.until = performance.now() + UNREACHABLE_BACKOFF_MS;
     if (this.isUnreachable || this.closing.signal.aborted) throw this.createUnreachableError();
     if (this.loginError) throw this.loginError;
     if (usesShell && this.machine.isLoginBroken)

@@ -83,10 +83,10 @@ export class OperatorProcess {
     this.cluster.watchers.clear();
   }
 
-  /** Cuts the operator's machine off from every host for a while, which ends its lock. */
-  goOffline(durationMs: number): void {
+  /** Cuts the operator's machine off from these hosts for a while. */
+  goOffline(durationMs: number, machines: readonly Machine[]): void {
     const setOffline = (isOffline: boolean) => {
-      this.state.isOffline = isOffline;
+      this.state.offline = isOffline ? machines : [];
       this.updateConnections();
     };
     setOffline(true);

@@ -112,6 +112,34 @@ describe("after the first journal was set aside on the target, and the target ha
   });
 });
 
+describe("after an interrupted move was given up, and its source has moved elsewhere", () => {
+  const NEW_HOSTS = "zk-new1 zk-new2 zk-new3";
+  async function giveUp(killed: string): Promise<Simulation> {
+    const stack = await open(`${killed}; power-off ${NEW_HOSTS}; second rival --give-up`);
+    await stack.perform(parseCommand(`repair ${NEW_HOSTS}`));
+    return stack;
+  }
+
+  test.each(["intent tail#1 @ kill", "intent commit#1 @ kill; enable zk-old1 zk-old2 zk-old3"])(
+    "every command of the first stack names the second, and starts no server: %s",
+    async (interruption) => {
+      const stack = await giveUp(`default; up; up active=target @ ${interruption}`);
+      for (const command of ["recover-writes", "standby", "discard-standby", "up", "destroy"])
+        expect(await run(stack, command)).toMatch(/in the stack second data.*was given up/);
+      await stack.driver.recoverInBackground();
+      expect((await stack.driver.status()).text).toMatch(/^source: .*in the stack second data.*\]$/);
+      expect(listServing(stack)).toEqual(["third"]);
+    },
+  );
+
+  test("recover leaves alone a source whose journals it could not read when it took the lock", async () => {
+    const stack = await giveUp("source=1; up; up active=target @ intent tail#1 @ kill");
+    await stack.driver.inject({ name: "break-login", args: ["zk-old1"] });
+    const { error } = await stack.driver.recoverWrites(() => ({ name: "repair", args: ["zk-old1"] }));
+    expect([error, listServing(stack)]).toEqual([expect.stringContaining(CLAIMED), ["third"]]);
+  });
+});
+
 describe("the stack that manages the source of an open migration", () => {
   const LEFT = `${MIGRATED}; up finalized=true; up source=false; second onward forwarding=false`;
 

@@ -3,6 +3,8 @@
  * `explorer/bundle.ts` outside it. This file may import only types from core/.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
+import type * as ChildProcesses from "node:child_process";
+import { EventEmitter } from "node:events";
 import type { ZodType } from "zod";
 import type * as HostArguments from "../../../core/arguments/hosts";
 import type * as ReadArguments from "../../../core/arguments/read";
@@ -16,6 +18,8 @@ import type { MigrationArgs } from "../../../core/migration/state/args";
 /** What outlasts a process on the operator's machine. */
 export interface Workstation {
   readonly files: Map<string, string>;
+  /** The input of each recovery process that has not been killed. Without this, none is started. */
+  readonly recoveries?: Map<object, string>;
   /** Returns the output of `pulumi stack export`. */
   readonly exportStack?: () => string;
   /** Returns the stack's configuration by key. A user's own program has none. */
@@ -74,11 +78,22 @@ export const SUBSTITUTES: Readonly<Record<string, (loadActual: () => never) => o
     return {
       ...loadActual(),
       getProcessState() {
-        if (!states.has(getCurrent())) states.set(getCurrent(), new (loadActual().ProcessState)());
+        if (!states.has(getCurrent())) {
+          const recoveryProgram = getCurrent().recoveries && FAKE_RECOVERY_PROGRAM;
+          states.set(getCurrent(), Object.assign(new (loadActual().ProcessState)(), { recoveryProgram }));
+        }
         return states.get(getCurrent());
       },
     };
   },
+
+  "node:child_process": (loadActual: () => typeof ChildProcesses) => ({
+    ...loadActual(),
+    spawn: (program: string, args: string[], options: object) =>
+      args[0] === FAKE_RECOVERY_PROGRAM
+        ? createFakeRecoveryProcess()
+        : loadActual().spawn(program, args, options),
+  }),
 
   // Each process has its own queues, so that a stuck or killed command cannot block the next command.
   "core/engine/serial-queue.ts"(loadActual: () => typeof SerialQueue) {
@@ -100,11 +115,17 @@ export const SUBSTITUTES: Readonly<Record<string, (loadActual: () => never) => o
     ...loadActual(),
     setTimeout: (ms: number, value: unknown, { signal }: { signal?: AbortSignal } = {}) =>
       new Promise((resolve, reject) => {
-        const timer = setTimeout(resolve, Math.max(ms, (performance.now() - lastProgressAt) / 2), value);
-        signal?.addEventListener("abort", () => {
+        signal?.throwIfAborted();
+        const abort = () => {
           clearTimeout(timer);
-          reject(signal.reason);
-        });
+          reject(signal?.reason);
+        };
+        const wake = () => {
+          signal?.removeEventListener("abort", abort);
+          resolve(value);
+        };
+        const timer = setTimeout(wake, Math.max(ms, (performance.now() - lastProgressAt) / 2));
+        signal?.addEventListener("abort", abort);
       }),
   }),
 
@@ -159,6 +180,25 @@ export const SUBSTITUTES: Readonly<Record<string, (loadActual: () => never) => o
     return { readArguments: (schema: ZodType, value: unknown) => getReader(schema)(value) };
   },
 };
+
+const FAKE_RECOVERY_PROGRAM = "fake-recovery";
+
+/** Only keeps its input, with which the explorer runs the recovery later. */
+function createFakeRecoveryProcess(): object {
+  const recoveries = getCurrent().recoveries!;
+  const child = new EventEmitter();
+  const write = (input: string, done?: () => void) => {
+    recoveries.set(child, input);
+    done?.();
+  };
+  const stdin = Object.assign(new EventEmitter(), { write, end: write });
+  return Object.assign(child, {
+    pid: 4711,
+    stdin,
+    unref: () => undefined,
+    kill: () => recoveries.delete(child),
+  });
+}
 
 function readWorkstationFile(path: string): string {
   const content = getCurrent().files.get(path);

@@ -76,7 +76,7 @@ describe("hosts of the target are cut off when their client ports are to be open
 
   test("without all of them, the command does not succeed, and status is critical", async () => {
     const run = await runWithFault("migration (live)", "commit", ALL);
-    expect(run.failure).toContain("[outcome-not-verified]");
+    expect(run.failure).toContain("[destination-not-opened]");
     endAllFaults(run.cluster);
     expect(run.checkServing("target")).toEqual(["no client can write on the target"]);
     expect(await run.status("target")).toMatchObject({ level: "critical" });

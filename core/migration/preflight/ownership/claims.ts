@@ -2,10 +2,11 @@
  * An ensemble belongs to one migration, on either side. A migration claims both of its ensembles with its first move, and keeps
  * them until it is finalized or destroyed. Its journal is on the hosts of both, so any other stack that names one finds it.
  */
-import { defineProblem, ifObservable, ifReachable, type Problem } from "../../../engine/errors";
+import { askEach, selectUnconfirmed, unobservedProblem } from "../../../engine/ask";
+import { defineProblem, type Problem } from "../../../engine/errors";
 import type { Run } from "../../../engine/journal";
 import type { ActiveSide } from "../../../engine/operation";
-import { advise, OR, restore, SAME_COMMAND } from "../../../engine/remedy";
+import { advise, OR, restore, SAME_COMMAND, type Advice } from "../../../engine/remedy";
 import { movesWholeEnsemble, type Route } from "../../../engine/route";
 import type { Plan } from "../../../engine/step";
 import { getMigrationDirectory } from "../../../journal/state-directory";
@@ -18,9 +19,10 @@ import type { History } from "../../state/history";
 import { getRequestedRoute } from "../../state/route";
 import { listEndpoints } from "../../state/sides";
 import {
-  findMigrationsOnHosts,
   isSourceOf,
   listRecordedEndpoints,
+  mergeJournals,
+  readHostJournals,
   type FoundMigration,
 } from "./found-migrations";
 
@@ -66,22 +68,41 @@ export function findClaimingMove({
   return finished ?? standby ?? (isSettledOn(active) ? undefined : pendingMove);
 }
 
+interface ObservedClaims {
+  /** The other migrations that have one of the two ensembles. */
+  readonly conflicts: readonly Problem[];
+  /** The conflicts, and the failed reads that may hide one. */
+  readonly problems: readonly Problem[];
+  /** The hosts whose journals could not be read. */
+  readonly unread: readonly string[];
+}
+
 /**
  * Checks that no other migration has one of this migration's ensembles.
  *
  * Two claims can coexist only if a journal was lost or set aside. The later migration has the data then, so it may proceed,
  * and the earlier one never copies from an ensemble that the later one has left, even after that is finalized.
  */
-export async function checkClaims({ runtime, args, history }: MigrationContext): Promise<Problem[]> {
+export async function observeClaims({ runtime, args, history }: MigrationContext): Promise<ObservedClaims> {
   const since = findClaimingMove(history)?.begun;
   const hosts = { ...args.source.hosts, ...args.target.hosts };
-  const found = await findMigrationsOnHosts(
-    runtime,
-    Object.keys(hosts).filter((name) => !args.retiredHosts?.includes(name)),
-    // A broken host must not block a rollback. A first move needs every host anyway.
-    { except: getMigrationDirectory(runtime.migration), tolerate: since ? ifObservable : ifReachable },
+  // A finalized migration claims nothing, and never contacts its source.
+  const names = args.finalized && history.finalized ? [] : Object.keys(hosts);
+  const answers = await askEach(
+    names.filter((name) => !args.retiredHosts?.includes(name)),
+    (name) => readHostJournals(runtime.host(name)),
   );
-  return found.flatMap((other) => {
+  const unread = selectUnconfirmed(answers);
+  // A broken host must not block a rollback while another host of its ensemble can tell. A first move needs every host anyway.
+  const needed = SIDES.map((side) => Object.keys(args[side].hosts))
+    .filter((members) => since === undefined || members.every((name) => unread.includes(name)))
+    .flat();
+  const failures = answers.flatMap(([name, fact]) =>
+    fact.state === "unknown" && fact.cause === "failed" && needed.includes(name)
+      ? unobservedProblem(name, "the journals of other migrations", fact)
+      : [],
+  );
+  const conflicts = mergeJournals(answers, getMigrationDirectory(runtime.migration)).flatMap((other) => {
     const move = findClaimingMove(other.history);
     if (!move || (since !== undefined && move.begun < since)) return [];
     const { runs } = other.history;
@@ -91,9 +112,11 @@ export async function checkClaims({ runtime, args, history }: MigrationContext):
       ...toExtent(routes),
     });
     if (!overlap) return [];
-    if (readSituation(other.history).state !== "finalized") return claimedProblem(other, overlap);
+    if (readSituation(other.history).state !== "finalized")
+      return claimedProblem(other, overlap, since !== undefined);
     return since === undefined ? [] : supersededProblem(other, overlap);
   });
+  return { conflicts, problems: [...conflicts, ...failures], unread };
 }
 
 /**
@@ -108,7 +131,7 @@ export function checkInstallationUnclaimed(
   return migrations
     .filter(({ history }) => findClaimingMove(history) && readSituation(history).state !== "finalized")
     .filter((other) => isSourceOf(other, args))
-    .map((other) => claimedProblem(other, { side: "target", otherSide: "source" }));
+    .map((other) => claimedProblem(other, { side: "target", otherSide: "source" }, false));
 }
 
 /** Applies the same rule to two migrations of one program, so that its preview fails before either has a journal. Pure. */
@@ -152,18 +175,26 @@ const RULE = "An ensemble belongs to one migration until that is finalized or de
 
 const claimedProblem = defineProblem(
   "another-migration",
-  ({ folder, hosts, history, stack }: FoundMigration, { side, otherSide }: Overlap) => ({
+  (other: FoundMigration, { side, otherSide }: Overlap, wasGivenUp: boolean) => ({
     where: side,
     message:
-      `this ensemble is the ${otherSide} of another migration, in the stack ${stack}, where ` +
-      `${readSituation(history).description}. ${RULE}`,
-    ...advise`Nothing was changed. If this is that stack, set the ${restore("hosts")} and ports of source and target back to what
-      they were, and run ${SAME_COMMAND} again. ${OR}Otherwise go to that stack, and run pulumi up with finalized: true
-      or, to roll it back, pulumi destroy. ${OR}If its state is lost, first create it again with the same hosts and takeOverFrom.
-      ${OR}Only if its ${otherSide === "source" ? "target" : "source"} is gone for good, or these hosts have missed its end, give
-      that migration up: move ${folder} to another directory on ${hosts.join(", ")}.`,
+      `this ensemble is the ${otherSide} of another migration, in the stack ${other.stack}, where ` +
+      `${readSituation(other.history).description}. ${RULE}`,
+    ...(wasGivenUp ? GIVEN_UP_ADVICE : adviseFreeingEnsemble(other, otherSide)),
   }),
 );
+
+const GIVEN_UP_ADVICE = advise`Nothing was changed. That migration began after this one was given up, so only its stack knows where
+  the data is. Start no server by hand. Remove this stack without touching a host: pulumi stack rm --force. ${OR}To continue here
+  instead, first roll that stack back with pulumi destroy.`;
+
+function adviseFreeingEnsemble({ folder, hosts }: FoundMigration, otherSide: ActiveSide): Advice {
+  return advise`Nothing was changed. If this is that stack, set the ${restore("hosts")} and ports of source and target back to what
+    they were, and run ${SAME_COMMAND} again. ${OR}Otherwise go to that stack, and run pulumi up with finalized: true
+    or, to roll it back, pulumi destroy. ${OR}If its state is lost, first create it again with the same hosts and takeOverFrom.
+    ${OR}Only if its ${otherSide === "source" ? "target" : "source"} is gone for good, or these hosts have missed its end, give
+    that migration up: move ${folder} to another directory on ${hosts.join(", ")}.`;
+}
 
 const supersededProblem = defineProblem(
   "migration-superseded",

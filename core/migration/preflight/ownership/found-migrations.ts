@@ -3,11 +3,11 @@
  * journals are the only record of where the data is.
  */
 import { listHostNames } from "../../../arguments/hosts";
-import { gatherOrRefuse, ifReachable } from "../../../engine/errors";
+import { askEach, RETHROW_FAILED, type Answers } from "../../../engine/ask";
 import { findOwningResource, getStackName, reconstructRuns } from "../../../engine/journal";
 import type { ActiveSide } from "../../../engine/operation";
 import type { Plan } from "../../../engine/step";
-import type { Hosts } from "../../../host/contract";
+import type { Host, Hosts } from "../../../host/contract";
 import { joinHostAndPort, splitHostAndPort } from "../../../host/host-and-port";
 import { defineScript } from "../../../host/script";
 import { parseJournals } from "../../../journal/remote-journal";
@@ -38,11 +38,8 @@ export interface FoundMigration {
   readonly stack: string;
 }
 
-interface SearchOptions {
-  /** The folder of a migration to leave out. @default none */
-  readonly except?: string;
-  /** Decides which failures of a host are tolerated, by returning undefined for them. @default an unreachable host */
-  readonly tolerate?: typeof ifReachable;
+export function readHostJournals(host: Host) {
+  return host.query(readJournalsScript, { stateDir: STATE_DIRECTORY });
 }
 
 /**
@@ -52,13 +49,21 @@ interface SearchOptions {
 export async function findMigrationsOnHosts(
   runtime: RuntimeContext,
   names: readonly string[],
-  { except, tolerate = ifReachable }: SearchOptions = {},
 ): Promise<FoundMigration[]> {
-  const readHostJournals = async (name: string) => {
-    const query = runtime.host(name).query(readJournalsScript, { stateDir: STATE_DIRECTORY });
-    return ((await tolerate(query)) ?? []).map((journal) => ({ name, ...journal }));
-  };
-  const parts = (await gatherOrRefuse(names.map(readHostJournals))).flat();
+  return mergeJournals(await askEach(names, (name) => readHostJournals(runtime.host(name)), RETHROW_FAILED));
+}
+
+/**
+ * @param answers what {@link readHostJournals} has returned, by host name
+ * @param except the folder of a migration to leave out
+ */
+export function mergeJournals(
+  answers: Answers<string, Awaited<ReturnType<typeof readHostJournals>>>,
+  except?: string,
+): FoundMigration[] {
+  const parts = answers.flatMap(([name, fact]) =>
+    fact.state === "known" ? fact.value.map((journal) => ({ name, ...journal })) : [],
+  );
   const folders = new Set(parts.map(({ folder }) => folder).filter((folder) => folder !== except));
   return [...folders].map((folder) => {
     const copies = parts.filter((part) => part.folder === folder);

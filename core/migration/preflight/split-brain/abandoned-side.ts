@@ -105,7 +105,7 @@ export function checkUnconfirmedPinAccepted(
   return consent.accepts(loss) ? [] : [pinUnconfirmedProblem(from, hosts, consent.offer(loss))];
 }
 
-async function hasOpenServer(context: MigrationContext, { servers }: Ensemble): Promise<boolean> {
+export async function hasOpenServer(context: MigrationContext, { servers }: Ensemble): Promise<boolean> {
   const verdicts = await Promise.all(
     servers.map(async (server) => acceptsClients(context, await observeServer(server))),
   );

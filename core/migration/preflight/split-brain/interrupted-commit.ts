@@ -38,18 +38,20 @@ import { findFenceZxid, listServersLackingData } from "../../../zookeeper/steps/
 import type { MigrationContext } from "../../state/context";
 import { getRecordedEnsemble } from "../../state/sides";
 import { readCopiedBaseline } from "../data/data-baseline";
-import { checkAbandonedSide, checkUnconfirmedPinAccepted } from "./abandoned-side";
+import { checkAbandonedSide, checkUnconfirmedPinAccepted, hasOpenServer } from "./abandoned-side";
 import { formatStrayWrites, readWritesSincePinned } from "./abandoned-writes";
 
 /**
  * A commit is withdrawn if its destination never opened, and if either the pin was lifted or the destination is no longer
  * fit to take over. The move can then be undone like any other, which loses nothing.
  *
+ * @param options.cannotOpen whether a repetition of the commit has just failed to open the destination
  * @returns undefined if there is no interrupted commit, or if it is to be resumed
  * @throws Refusal if the commit can be neither withdrawn nor resumed safely
  */
 export async function findCommitToWithdraw(
   context: MigrationContext,
+  { cannotOpen = false } = {},
 ): Promise<{ readonly run: Run; readonly step: Step } | undefined> {
   const { runtime, args, history } = context;
   const run = history.pendingMove;
@@ -67,12 +69,13 @@ export async function findCommitToWithdraw(
   const loss = await checkDataIntact(to, destination, readCopiedBaseline(run));
   // Neither outcome can be shown to be safe, and a withdrawal would give up the only ensemble within reach.
   if (pin.unconfirmed && pin.serving.length === 0 && loss.length === 0) {
-    if (pin.hasSentClientsOn || !(await hasNeverOpened(to, destination, run))) return undefined;
+    if (pin.hasSentClientsOn || (await hasOpenServer(context, to))) return undefined;
     const problems = checkUnconfirmedPinAccepted(context, from, { hosts: pin.unconfirmed, run: run.id });
     if (problems.length > 0) throw new Refusal(problems);
     return undefined;
   }
-  const isUnfit = loss.length > 0 || (args.active === from.side && !destination.some(hasLeader));
+  const isUnfit =
+    cannotOpen || loss.length > 0 || (args.active === from.side && !destination.some(hasLeader));
   if (pin.serving.length === 0 && !pin.writes && !isUnfit) return undefined;
 
   if (!pin.hasSentClientsOn && (await hasNeverOpened(to, destination, run)) && (await hasKeptData(from, run)))

@@ -2,20 +2,24 @@
  * Hands the clients over to the destination, once enough servers of `from` are pinned. The journal entry that announces
  * this step is the commit: from then on clients may have written to the destination, so `from` is never thawed again.
  *
- * Clients are waiting, so this step does not wait for hosts that are not needed, and does not fail if a host does. The
- * steps after it check every host, and are deferred for those that are unreachable.
+ * The commit is unfinished until the destination has opened. Until then `from` stays pinned and alive, so that a recovery can
+ * still withdraw it. Clients are waiting, so this step does not wait for hosts that are not needed. The steps after it check
+ * every host, and are deferred for those that are unreachable.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { z } from "zod";
+import { askEach, listEvidence, selectConfirmed } from "../../../engine/ask";
 import { runUntilEnough } from "../../../engine/enough";
-import { ifReachable, MigrationError } from "../../../engine/errors";
+import { MigrationError } from "../../../engine/errors";
 import type { Run } from "../../../engine/journal";
+import { advise, repair } from "../../../engine/remedy";
 import type { Step } from "../../../engine/step";
 import { clientPauseSchema } from "../../../engine/timeline";
 import { formatMs } from "../../../host/deadline";
+import { findReachable } from "../../../host/reachable";
 import { formatZxid } from "../../protocol/files/file-name";
 import { isProcessUp } from "../../protocol/srvr";
-import type { Ensemble, EnsemblePair, Server } from "../../server/ensemble";
+import { listServerNames, type Ensemble, type EnsemblePair, type Server } from "../../server/ensemble";
 import { finishDeferredWork } from "../../server/fence/agent";
 import { commitFence } from "../../server/fence/fence";
 import { admitClients } from "../../server/fence/open";
@@ -56,6 +60,20 @@ const CONFIRM_TIMEOUT_MS = 10_000;
 
 /** How long the hosts stay idle after the confirmed write. A client that reconnects at once needs a few round trips more. */
 const RECONNECT_GRACE_MS = 200;
+
+/** How long the sessions may take to end before the destination's hosts are probed. */
+const PROBE_AFTER_MS = 1_000;
+
+/** Too few servers of the destination have opened, and no client was sent there. */
+export class DestinationNotOpened extends MigrationError {
+  constructor({ side }: Ensemble, failures: ReadonlyMap<Server, MigrationError>) {
+    const hosts = listServerNames({ servers: [...failures.keys()] });
+    const reasons = [...failures.values()].map(({ text }) => text);
+    super("destination-not-opened", [`the ${side} could not be opened to clients.`, ...reasons].join("\n"), {
+      advice: advise`${"\n"}Repair ${repair(hosts, hosts.join(", "))}.`,
+    });
+  }
+}
 
 type Context = StepContextFor<typeof params, EnsemblePair>;
 
@@ -142,6 +160,9 @@ async function redirectClients(context: Context, fences: ArmedFences) {
     graceMs: STRAGGLER_TIMEOUT_MS.paused,
   };
   const opened = await runUntilEnough(servers, (server) => admitClients(server, params), patience);
+  const open = [...opened.results.keys()];
+  if (!context.runtime.state.isLeavingDestination && !(await canServeClients(to, open)))
+    throw new DestinationNotOpened(to, opened.failures);
 
   const fence = new EnsembleFence(from, fences);
   const sendClientsOn = async () => {
@@ -166,10 +187,15 @@ async function redirectClients(context: Context, fences: ArmedFences) {
   await sleep(RECONNECT_GRACE_MS);
   await Promise.all([
     fence.run(committed, ({ host }) => finishDeferredWork(host)),
-    params.isClosed &&
-      runUntilEnough([...opened.results.keys()], ({ host }) => finishDeferredWork(host), patience),
+    params.isClosed && runUntilEnough(open, ({ host }) => finishDeferredWork(host), patience),
   ]);
   return { sentOnAt, confirmedAt };
+}
+
+/** A minority is enough if it takes a write, because a closed server whose host has lost SSH still votes. */
+async function canServeClients(to: Ensemble, open: readonly Server[]): Promise<boolean> {
+  if (to.includesQuorum(open)) return true;
+  return open.length > 0 && (await awaitConfirmedWrite(open, CONFIRM_TIMEOUT_MS)) !== undefined;
 }
 
 /**
@@ -180,10 +206,10 @@ async function redirectClients(context: Context, fences: ArmedFences) {
 async function endSessions(context: Context): Promise<string | undefined> {
   const { runtime, to, log } = context;
   // An interrupted commit ends the sessions before it opens a server. A new relay would take them from their clients.
-  if (!getRunningRelay(runtime) && (await isAnyServerOpen(to))) return undefined;
+  if (!getRunningRelay(runtime) && !(await isQuorumStillClosed(to))) return undefined;
   try {
     const relay = await ensureRelay(context);
-    const ended = await relay.endSessions(buildKeptSessionFilter(context));
+    const ended = await awaitWhileReachable(to, relay.endSessions(buildKeptSessionFilter(context)));
     log(
       `${context.result(cutover).transactions} transactions replicated and verified; ${ended.sessions} sessions ended as planned`,
     );
@@ -202,8 +228,23 @@ async function endSessions(context: Context): Promise<string | undefined> {
   }
 }
 
-async function isAnyServerOpen(ensemble: Ensemble): Promise<boolean> {
-  const running = (await ensemble.status({ quick: true })).filter(isProcessUp);
-  const closed = await Promise.all(running.map(({ server }) => ifReachable(isPortClosed(server.endpoint))));
-  return closed.includes(false);
+/** The relay would wait a minute for a leader. That is worth it during an election, but not for hosts that are unreachable. */
+function awaitWhileReachable<Result>(to: Ensemble, work: Promise<Result>): Promise<Result> {
+  let timer: NodeJS.Timeout;
+  const probed = new Promise((resolve) => (timer = setTimeout(resolve, PROBE_AFTER_MS))).then(async () => {
+    const reachable = await findReachable(to.servers.map(({ host }) => host));
+    if (to.includesQuorum(to.selectServers([...reachable]).servers)) return work;
+    throw new MigrationError(
+      "destination-unreachable",
+      `most hosts of the ${to.side} are unreachable. Check SSH access to them.`,
+    );
+  });
+  return Promise.race([work, probed]).finally(() => clearTimeout(timer));
+}
+
+/** Whether a quorum runs behind its firewall rule, and no server is seen to be open. */
+async function isQuorumStillClosed(ensemble: Ensemble): Promise<boolean> {
+  const running = (await ensemble.status({ quick: true })).filter(isProcessUp).map(({ server }) => server);
+  const closed = await askEach(running, ({ endpoint }) => isPortClosed(endpoint));
+  return ensemble.includesQuorum(selectConfirmed(closed)) && !listEvidence(closed).includes(false);
 }

@@ -44,6 +44,16 @@ const RECOVERY_MS = 3_000;
 const SLOW_HOSTS_TIMEOUT_MS = 20_000;
 const SLOW_HOSTS_POLL_MS = 500;
 
+/** An aborted attempt could not reach a quorum of the servers that it may have pinned. */
+export class PinNotReleased extends MigrationError {
+  constructor({ side }: Ensemble, failures: readonly MigrationError[]) {
+    const found = `the cutover was aborted, but the suspended servers of the ${side} could not be resumed.`;
+    super("cutover-not-released", [found, ...failures.map(({ text }) => text)].join("\n"), {
+      cause: failures[0],
+    });
+  }
+}
+
 export function cutoverStep(move: MoveArgs, { donor }: MoveFacts): Step {
   return cutover.step(move, {
     params: { donor, forwards: move.route.forwards === true },
@@ -215,15 +225,21 @@ async function requireLimitWithinReach({ fence, limitMs, abortedMs }: AttemptOpt
 /**
  * The servers thaw before their release has ended, so the pause is measured meanwhile.
  * @returns when `from` confirmed a write again, if it did
+ * @throws PinNotReleased without waiting for a write, because a pin has no lease
  */
 async function abortAttempt(
   { fence, checkpoint }: PreparedAttempt,
   state: SessionState,
 ): Promise<Date | undefined> {
+  const probing = new AbortController();
+  const release = async () => {
+    const failures = await fence.release(checkpoint.leader);
+    if (failures.length > 0 && state.isInPinWindow) throw new PinNotReleased(fence.ensemble, failures);
+  };
   const [resumedAt] = await Promise.all([
-    awaitConfirmedWrite(fence.ensemble.voters.servers, READY_TIMEOUT_MS),
-    fence.release(checkpoint.leader),
-  ]);
+    awaitConfirmedWrite(fence.ensemble.voters.servers, READY_TIMEOUT_MS, probing.signal),
+    release(),
+  ]).finally(() => probing.abort());
   state.isInPinWindow = false;
   return resumedAt;
 }

@@ -41,6 +41,8 @@ export class SessionState {
    * in this window leaves writes paused. The provider therefore delays its exit (`exit-message.ts`).
    */
   isInPinWindow = false;
+  /** Set while a move is finished only in order to be reversed. Its commit then ends even if the destination stays closed. */
+  isLeavingDestination = false;
   /** The ids of the form `CONSUMER HOST` whose health check has passed. */
   readonly healthyHosts = new Set<string>();
 }

@@ -102,15 +102,20 @@ export class EnsembleFence {
   /**
    * Unpins and thaws the servers, and starts those that a pin has killed. A request that fails is repeated once, because a
    * pinned server has no lease. After that, the host is left to the undo.
+   * @returns the failures, unless the released servers are a quorum
    */
-  async release(leader: string): Promise<void> {
+  async release(leader: string): Promise<MigrationError[]> {
     const releaseServer = async ({ name, endpoint }: Server, attempt: string) => {
       if (name === leader) await sleep(FOLLOWER_HEAD_START_MS);
       return (await ifObservable(releaseFence(endpoint, attempt))) ?? releaseFence(endpoint, attempt);
     };
-    const { results } = await this.run(this.names, releaseServer, { graceMs: STRAGGLER_TIMEOUT_MS.serving });
+    const { results, failures } = await this.run(this.names, releaseServer, {
+      graceMs: STRAGGLER_TIMEOUT_MS.serving,
+    });
     const exited = [...results].filter(([, { hasExited }]) => hasExited);
     await Promise.all(exited.map(([name]) => this.ensemble.server(name).start()));
+    const released = this.ensemble.selectServers([...results.keys()]).servers;
+    return this.ensemble.includesQuorum(released) ? [] : [...failures.values()];
   }
 
   /**

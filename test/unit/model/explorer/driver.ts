@@ -38,6 +38,8 @@ export interface Driver {
   stopStandby(): Promise<void>;
   discardStandby(interrupt?: Interrupter): Promise<Outcome>;
   recoverWrites(interrupt?: Interrupter): Promise<Outcome>;
+  /** Absent if the driver has real processes, which need no turn. */
+  recoverInBackground?(): Promise<void>;
   status(): Promise<{ readonly level: Level; readonly text: string }>;
   /** Returns the stack's output `activeSide`. */
   readActiveSide(): Promise<ActiveSide | undefined>;
@@ -99,6 +101,7 @@ export async function performCommand(
   if (name === "recover-writes") return { configuration, outcome: await driver.recoverWrites(interrupt) };
   if (name === "second")
     return { configuration, second: await driver.runSecondStack(configuration, args, interrupt) };
+  if (name === "recover-in-background") await driver.recoverInBackground?.();
   if (name === "stop-standby") await driver.stopStandby();
   if (name === "lose-state") await driver.loseState();
   if (isEvent(command)) await driver.inject(command);

@@ -11,6 +11,8 @@ interface Grid {
   /** The sequence that precedes the killed command. */
   readonly opening: string;
   readonly command: string;
+  /** What interrupts the command. @default a kill */
+  readonly events?: readonly string[];
   /** The alternatives of each later stage, each a list of commands. The last stage runs once for each distinct outcome of the others. */
   readonly stages: readonly (readonly string[])[];
 }
@@ -56,6 +58,14 @@ const toGrid = (opening: string, command: string, stages: Grid["stages"]): Grid 
 
 const toReplacementGrid = (opening: string) =>
   toGrid(opening, "up readdress=zk-new2:zk-new6", STAGES_AFTER_REPLACEMENT);
+
+const NEW_HOSTS = "zk-new1 zk-new2 zk-new3";
+
+/** The run itself outlasts the shorter outages, and leaves the longer ones to its detached process. */
+const toOutageGrid = (opening: string, command: string): Grid => ({
+  ...toGrid(opening, command, [["recover-in-background; recover finalize"]]),
+  events: ["drop-ssh 33 zk-old1 zk-old2", `drop-ssh 33 ${NEW_HOSTS}`, "drop-ssh 900 zk-new1 zk-new2"],
+});
 
 export const GRIDS: Readonly<Record<string, Grid>> = {
   install: toGrid("default", "up", listStagesAfterChange(["up", "destroy"], "finalize")),
@@ -111,6 +121,15 @@ export const GRIDS: Readonly<Record<string, Grid>> = {
     ["second rival; up"],
     ["recover roll-back"],
   ]),
+  "migrate-given-up": toGrid(`${INSTALLED}; second rival active=source`, "up active=target", [
+    [`isolate ${NEW_HOSTS}; second rival --give-up; repair ${NEW_HOSTS}`],
+    ["recover-writes; second --recover", "recover-in-background"],
+  ]),
+  "migrate-without-ssh": toOutageGrid(INSTALLED, "up active=target"),
+  "roll-back-without-ssh": toOutageGrid(
+    "consumer=true forwarding=false; up active=target",
+    "up active=source",
+  ),
   "finalize-beside-second": toGrid(`${MIGRATED}; second onward`, "up finalized=true", [
     ["second onward; destroy", "second onward; up revert=1 active=source"],
     ["recover finalize"],
@@ -129,7 +148,12 @@ export const GRIDS: Readonly<Record<string, Grid>> = {
 };
 
 /** Yields the simulation of each cell. */
-export async function* runGrid({ opening, command, stages }: Grid): AsyncGenerator<Simulation> {
+export async function* runGrid({
+  opening,
+  command,
+  events = ["kill"],
+  stages,
+}: Grid): AsyncGenerator<Simulation> {
   const start = await createSimulator()(parseSequence(opening));
   const probe = start.copy();
   const points = new Map<string, string>();
@@ -139,7 +163,9 @@ export async function* runGrid({ opening, command, stages }: Grid): AsyncGenerat
     return undefined;
   });
   if (points.size === 0) throw new Error(`"${command}" has no crash point after "${opening}"`);
-  const kills = [...points.values()].map((point) => `${command} @ ${point} @ kill`);
+  const kills = [...points.values()].flatMap((point) =>
+    events.map((event) => `${command} @ ${point} @ ${event}`),
+  );
   const continued = new Set<string>();
   for await (const simulation of runStages(start, [kills, ...stages.slice(0, -1)])) {
     // Most cells have converged by now, and the last stage costs the most.

@@ -72,7 +72,7 @@ test("a run that cannot take its lock again advises recover, which resumes write
   const { outcome } = await simulation.perform(parseCommand("up active=target"), (reached) =>
     reached === point ? { name: "cut-ssh", args: hosts.split(" ") } : undefined,
   );
-  expect(outcome?.error).toMatch(/run pulumi-zookeeper recover.*\[lock-lost-in-cutover\]/);
+  expect(outcome?.error).toMatch(/run pulumi-zookeeper recover.*\[cutover-unfinished\]/);
   expect(describeOutage(simulation.driver)).toBeDefined();
   for (const command of [`repair ${hosts}`, "recover-writes"]) await simulation.run(parseCommand(command));
   expect([simulation.failures, describeOutage(simulation.driver)]).toEqual([[], undefined]);

@@ -6,6 +6,8 @@ import { getOppositeSide } from "../../../../core/engine/advice";
 import type { ActiveSide } from "../../../../core/engine/operation";
 import { reconnectForwardedClients } from "../../../../core/operations/migration/reconnect";
 import { discardStandby, runStandby } from "../../../../core/operations/migration/standby";
+import { recoverUnattended } from "../../../../core/operations/migration/unattended-recovery";
+import { parseArguments } from "../../../../core/migration/session/recovery-process";
 import { createCaller, setProgressSink } from "../../../../core/migration/session/progress";
 import { EMPTY_STATE, FakeEngine, type Resource } from "../../../fake-engine";
 import { CONSUMER_CONFIG, startConsumer } from "../clients";
@@ -14,6 +16,7 @@ import {
   copyCluster,
   createEmptyCluster,
   FINALIZED_MARK_FILE,
+  getMembers,
   LAYOUTS,
   type Cluster,
 } from "../cluster";
@@ -34,6 +37,8 @@ export class ModelDriver implements Driver {
   stack = EMPTY_STATE;
   /** The state of the second stack. */
   second = { kind: "onward" as SecondStack, stack: EMPTY_STATE };
+  /** Whether the operator has given the first migration up. */
+  hasGivenUp = false;
   /** The resources during whose operations the last process has stopped or started a server. */
   restarters: string[] = [];
   /** Receives what the commands print. */
@@ -44,6 +49,8 @@ export class ModelDriver implements Driver {
   stackFile: Record<string, string> = {};
   /** The configuration of the last `up`, from which a second operator starts. */
   private configuration?: Configuration;
+  /** See `Workstation.recoveries`. */
+  recoveries = new Map<object, string>();
   private files = new Map<string, string>();
   private now = Date.UTC(2026, 0);
 
@@ -73,7 +80,10 @@ export class ModelDriver implements Driver {
   /** Whether the second stack has been admitted to hosts of the first, and is not destroyed yet. */
   get isShared(): boolean {
     const { kind, stack } = this.second;
-    return [...stack.resources, ...stack.creating].some(({ name }) => name === "data" || kind === "twin");
+    return (
+      this.hasGivenUp ||
+      [...stack.resources, ...stack.creating].some(({ name }) => name === "data" || kind === "twin")
+    );
   }
 
   copy(): ModelDriver {
@@ -85,8 +95,10 @@ export class ModelDriver implements Driver {
       second,
       now,
       runningStandby,
+      hasGivenUp: this.hasGivenUp,
       configuration,
       files: new Map(this.files),
+      recoveries: new Map(this.recoveries),
     });
   }
 
@@ -123,7 +135,7 @@ export class ModelDriver implements Driver {
         this.runningStandby ??= /^ready: the (\w+)/.exec(line)?.[1] as ActiveSide | undefined;
         if (this.runningStandby || line.startsWith("waiting: ")) operator.kill();
       };
-      return runStandby(() => loadStackMigration({}), { ...caller, log }, { to });
+      return runStandby(() => loadStackMigration({}, { mustBeRecorded: true }), { ...caller, log }, { to });
     }, interrupt);
     return this.runningStandby ? { ...outcome, end: "succeeded" } : outcome;
   }
@@ -145,6 +157,19 @@ export class ModelDriver implements Driver {
   recoverWrites(interrupt?: Interrupter): Promise<Outcome> {
     this.ledger.beginCommand();
     return this.runProcess(() => recoverStack({}, createCaller("recover")), interrupt);
+  }
+
+  /** Nothing changes while a process runs, so a few attempts stand for its hour. One that has failed stays alive. */
+  async recoverInBackground(): Promise<void> {
+    for (const [child, input] of this.recoveries) {
+      this.ledger.beginCommand();
+      const options = { timeoutMs: 2_000, awaitsEveryHost: true };
+      const { end, error } = await this.runProcess(async () => {
+        await recoverUnattended(parseArguments(input), createCaller("background"), options);
+      });
+      if (end === "succeeded") this.recoveries.delete(child);
+      else this.log?.(`background: ${error}`);
+    }
   }
 
   async stopStandby(): Promise<void> {
@@ -174,14 +199,17 @@ export class ModelDriver implements Driver {
     interrupt?: Interrupter,
   ): Promise<Outcome> {
     const { cluster, stack, second } = this;
-    const destroys = args.includes("--destroy");
-    const kind = destroys || second.stack.resources.length > 0 ? second.kind : (args[0] as SecondStack);
+    const runsProgram = !args[0]!.startsWith("--");
+    const kind = !runsProgram || second.stack.resources.length > 0 ? second.kind : (args[0] as SecondStack);
     if (kind !== "twin") addThirdHosts(cluster);
-    const program = destroys ? [] : buildSecondProgram(cluster, { kind, first }, args);
+    const program = runsProgram ? buildSecondProgram(cluster, { kind, first }, args) : [];
+    const up = () => this.runProcess((engine) => engine.up(program), interrupt);
     this.ledger.beginCommand();
     this.stack = second.stack;
     try {
-      return await this.runProcess((engine) => engine.up(program), interrupt);
+      if (args.includes("--recover")) return await this.recoverWrites(interrupt);
+      const outcome = await up();
+      return args.includes("--give-up") && this.moveJournalAside(outcome.error) ? await up() : outcome;
     } finally {
       this.second = { kind, stack: this.stack };
       this.stack = stack;
@@ -192,6 +220,18 @@ export class ModelDriver implements Driver {
     this.ledger.excuse(event, () => applyEvent(this.cluster, event));
     this.letTimePass();
     if (this.runningStandby) await this.startStandby();
+  }
+
+  /** Follows the last resort of `another-migration`. @returns whether the advice applies */
+  private moveJournalAside(refusal: string): boolean {
+    const [, gone, folder, hosts] =
+      /Only if its (source|target) is gone.*? move (\S+) to another directory on ([^.]+)/.exec(refusal) ?? [];
+    if (!folder || !hosts) return false;
+    const { cluster } = this;
+    if (getMembers(cluster, gone as ActiveSide).some(({ launch, outage }) => launch && !outage)) return false;
+    for (const { name, disk } of cluster.servers) if (hosts.split(", ").includes(name)) disk.remove(folder);
+    this.hasGivenUp = true;
+    return true;
   }
 
   private async runProgram(engine: FakeEngine, request: UpRequest, isPreview: boolean): Promise<void> {
@@ -284,6 +324,7 @@ export class ModelDriver implements Driver {
       startsAt: (this.now += COMMAND_TIMEOUT_MS),
       workstation: {
         files: this.files,
+        recoveries: this.recoveries,
         exportStack: () => this.exportStack(),
         readStackFile: () => this.stackFile,
       },

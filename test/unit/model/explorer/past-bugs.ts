@@ -596,7 +596,7 @@ export const PAST_BUGS = {
   "a change of settings restarted a target on a copy that its move had not started":
     "firewall=false; up active=target @ intent freeze#1 @ kill; enable zk-new1 zk-new2; hang zk-new1; up heap=512m",
   "stray writes counted as lost after the rollback that had their token was undone":
-    "target=1 forwarding=false consumer=true; up; up active=target @ intent verify tree#2 @ power-off zk-new1; enable zk-old1 zk-old2 zk-old3; repair zk-new1; power-off zk-new1; repair zk-new1; break zk-old1 zk-old2; up rename=zk-new1; up --refresh acceptLoss=shown; up active=source acceptLoss=shown @ intent data guard#2 @ suspend up 191; power-off zk-old2; up revert=1 --refresh acceptLoss=shown @ begin#2 @ go-offline; recover finalize",
+    "target=1 forwarding=false consumer=true; up; up active=target @ intent verify tree#2 @ power-off zk-new1; up active=source; enable zk-old1 zk-old2 zk-old3; repair zk-new1; power-off zk-new1; repair zk-new1; break zk-old1 zk-old2; up rename=zk-new1; up --refresh acceptLoss=shown; up active=source acceptLoss=shown @ intent data guard#2 @ suspend up 191; power-off zk-old2; up revert=1 --refresh acceptLoss=shown @ begin#2 @ go-offline; recover finalize",
   "the first stack rolled back underneath a second migration":
     "default; up active=target; second onward; destroy",
   "a stack of the same name in another backend restarted and removed the ensemble":

@@ -5,6 +5,7 @@ import { isEvent, type Command, type Event } from "./sequence";
 const MAX_FAULTS_FOR_CONVENIENCE = 2;
 
 const CONVENIENCE: readonly Violation["property"][] = [
+  "writes resume",
   "a way out",
   "idempotence",
   "kept clients",

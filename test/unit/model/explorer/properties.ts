@@ -3,7 +3,7 @@
  * last one. docs/internals/fault-testing.md lists every exemption.
  */
 import { getOppositeSide } from "../../../../core/engine/advice";
-import { getLeader, getMembers, isServing, SIDES, type Machine } from "../cluster";
+import { getLeader, getMachines, getMembers, isServing, SIDES, type Machine } from "../cluster";
 import type { Configuration } from "./configuration";
 import { listErrorCodes, type CommandResult } from "./driver";
 import { hasFault } from "./events";
@@ -42,6 +42,8 @@ export const CHECKS: readonly (readonly [
   ["true status", checkOutputs],
   ["true status", checkStatus],
   ["true status", checkRecovery],
+  ["true status", checkLastLines],
+  ["writes resume", checkWritesResume],
   ["idempotence", checkSecondUp],
 ];
 
@@ -158,6 +160,35 @@ function checkRecovery({ driver: { cluster, ledger }, command, configuration, ou
   if (command.interruption || configuration.finalized) return undefined;
   const isResumed = SIDES.some((side) => findOpenServer(cluster, side)) && !cluster.consumer.areWritersPaused;
   return isResumed ? undefined : { summary: `recover succeeds although the ${ledger.side} is paused` };
+}
+
+function checkLastLines({ driver, outcome }: Step): Finding {
+  const outage = describeOutage(driver);
+  const isWrong = outcome?.end === "failed" && outcome.error.endsWith("Writes are not paused.");
+  return isWrong && outage && outage !== "data is missing"
+    ? { summary: `a run says that writes are not paused although ${outage}`, details: outcome.error }
+    : undefined;
+}
+
+/** Once the fault that has interrupted a move has ended, nothing but the detached processes may be needed. */
+async function checkWritesResume({
+  driver,
+  command,
+  outcome,
+  hadFault,
+  hadHostFault,
+}: Step): Promise<Finding> {
+  const event = command.interruption?.event;
+  const isMove = ["data", "app"].includes(outcome?.changed.at(-1) ?? "");
+  // A wiped disk does not end, and a second operator's command is no fault.
+  if (!event || ["wipe", "suspend"].includes(event.name) || !isMove || hadFault || hadHostFault)
+    return undefined;
+  if (!describeOutage(driver)) return undefined;
+  const later = driver.copy();
+  await later.inject({ name: "repair", args: getMachines(later.cluster).map(({ name }) => name) });
+  await later.recoverInBackground();
+  const wrong = later.ledger.violation?.summary ?? describeOutage(later);
+  return wrong ? { summary: `after ${event.name} has ended, ${wrong}`, details: outcome?.error } : undefined;
 }
 
 /** `status` must not be OK while data is missing or both ensembles accept writes. */

@@ -1,0 +1,195 @@
+/** Repeats `recover` without an operator until a cutover has ended: first in the run that has failed, then in its detached process. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { isCausedBy, requiresDecision } from "../../engine/advice";
+import { ask, askEach, isConfirmed, selectUnconfirmed } from "../../engine/ask";
+import { HostUnreachable, MigrationError } from "../../engine/errors";
+import { showProgress } from "../../engine/progress";
+import { advise, repair } from "../../engine/remedy";
+import { Deadline, formatMs } from "../../host/deadline";
+import { pingScript } from "../../host/reachable";
+import { hasYieldingOwner, LockHeld, LockLost, LockUnavailable } from "../../journal/lock";
+import {
+  EnsembleClaimed,
+  listJournalHosts,
+  readMigrationHistory,
+  withMigrationRuntime,
+  type MigrationSession,
+} from "../../migration/session/open";
+import { getProcessState } from "../../migration/session/process-state";
+import type { Caller } from "../../migration/session/progress";
+import { getMigrationId, type MigrationArgs } from "../../migration/state/args";
+import type { MigrationContext } from "../../migration/state/context";
+import { listFencedConsumers } from "../../migration/state/history";
+import { arm } from "../../zookeeper/steps/fence/arm";
+import { RepointFailed, repointInOrder } from "../repoint/repoint";
+import {
+  completeCutover,
+  findInterruptedCutover,
+  listMissedHosts,
+  requireWritesResumed,
+  settleInterruptedCutover,
+  withRecoverySession,
+  withShortConnectTimeouts,
+} from "./recover";
+
+/** The delay between attempts doubles, because each one writes to the journal. A host that returns ends the delay. */
+const RETRY_DELAY_MS = { first: 1_000, longest: 30_000 };
+const HOST_POLL_MS = 2_000;
+
+interface RecoveryOptions {
+  /** No attempt begins after this time, unless another run has held the lock, or after the caller has cancelled. */
+  readonly timeoutMs: number;
+  /** Whether to go on until a minority that the cutover has missed is back, although the others serve. @default false */
+  readonly awaitsEveryHost?: boolean;
+}
+
+/**
+ * Each attempt has new connections, so no failure of SSH is remembered. It yields the lock, so that an operator's own command
+ * is not refused for it, unless it has to take the lock from a standby.
+ *
+ * @returns false if no cutover was interrupted, or another run has settled it
+ * @throws MigrationError the failure of the last attempt
+ */
+export async function recoverUnattended(
+  configured: MigrationArgs,
+  { cancelled, ...caller }: Caller,
+  { timeoutMs, awaitsEveryHost = false }: RecoveryOptions,
+): Promise<boolean> {
+  const args = withShortConnectTimeouts(configured);
+  let deadline = new Deadline(timeoutMs);
+  const isUnfinished = (context: MigrationContext) =>
+    isCutoverUnfinished(context) || (awaitsEveryHost && listMissedHosts(context).length > 0);
+  let hasActed = false;
+  let yields = true;
+  const attempt = async (session: MigrationSession) => {
+    const hasWork = isUnfinished(await session.readContext());
+    hasActed ||= hasWork;
+    await recoverOnce(session);
+    const context = await session.readContext();
+    if (isUnfinished(context)) throw createHostsMissedError(listMissedHosts(context));
+    if (hasWork) await requireWritesResumed(session, true);
+  };
+  for (let delayMs = RETRY_DELAY_MS.first; ; delayMs = Math.min(2 * delayMs, RETRY_DELAY_MS.longest)) {
+    const watching = new AbortController();
+    // An attempt that has given a host up counts as killed when that host returns, because clients may be waiting for it.
+    const hostReturned = rejectWhenHostReturns(args, watching.signal, (names) =>
+      showProgress(
+        caller,
+        `recovery: waiting for ${names.join(", ")}, for up to ${formatMs(Math.ceil(deadline.remaining() / 1000) * 1000)}`,
+      ),
+    );
+    hostReturned.catch(() => undefined);
+    try {
+      await withRecoverySession(args, { ...caller, yields }, (session) =>
+        Promise.race([attempt(session), hostReturned]),
+      );
+      return hasActed;
+    } catch (error) {
+      if (!(error instanceof MigrationError) || !isWorthRetrying(error)) throw error;
+      if (isConfirmed(await ask(observeWithoutLock(args, (context) => !isUnfinished(context)))))
+        return hasActed;
+      // A host has one lock for all stacks, so its holder need not end this pause.
+      if (error instanceof LockHeld) [deadline, delayMs] = [new Deadline(timeoutMs), RETRY_DELAY_MS.first];
+      if (cancelled?.aborted || deadline.remaining() === 0) throw error;
+      showProgress(caller, `recovery: will try again: ${error.text.split("\n")[0]}`);
+      yields = !(
+        error instanceof LockHeld && isConfirmed(await ask(observeWithoutLock(args, isLockYielding)))
+      );
+      const delay = sleep(Math.min(delayMs, deadline.remaining()), undefined, { signal: watching.signal });
+      await ask(Promise.race([delay, hostReturned]));
+    } finally {
+      watching.abort();
+    }
+  }
+}
+
+/** Whether the journal leaves open that a cutover keeps clients from writing. Contacts no host. */
+export function isCutoverUnfinished(context: MigrationContext): boolean {
+  const { runtime, history } = context;
+  const missed = listMissedHosts(context);
+  const hasMissedQuorum = (["source", "target"] as const)
+    .map((side) => runtime.ensemble(side))
+    .some((ensemble) =>
+      ensemble.includesQuorum(ensemble.servers.filter(({ name }) => missed.includes(name))),
+    );
+  return (
+    hasMissedQuorum ||
+    findInterruptedCutover(history) !== undefined ||
+    listPausedConsumers(context).length > 0
+  );
+}
+
+/** Whether the failure says nothing about the work itself, which may therefore be repeated without an operator. */
+export function isConnectionFailure(error: unknown): boolean {
+  return isCausedBy(error, HostUnreachable, LockLost, LockUnavailable) && !requiresDecision(error);
+}
+
+export function isWorthRetrying(error: MigrationError): boolean {
+  if (error instanceof EnsembleClaimed) return false;
+  return error instanceof RepointFailed ? isConnectionFailure(error) : error.code !== "writes-not-recovered";
+}
+
+async function recoverOnce(session: MigrationSession): Promise<void> {
+  const { args } = session;
+  if (!(await settleInterruptedCutover(session))) await completeCutover(session);
+  for (const consumer of listPausedConsumers(await session.readContext()))
+    await repointInOrder(session, { consumer, migration: args, to: args.active });
+}
+
+/** Lists the consumers that this run's cutover has left paused. After another run, its arguments may be out of date. */
+export function listPausedConsumers({ args, history }: MigrationContext): MigrationArgs["consumers"] {
+  const move = history.isSettledOn(args.active) ? history.findLastMoveTo(args.active) : undefined;
+  if (!move || !arm.isIn(move.plan) || getProcessState().journals.get(getMigrationId(args))?.isOvertaken)
+    return [];
+  const fenced = listFencedConsumers(history);
+  return args.consumers.filter(
+    ({ name }) => fenced.includes(name) && history.awaitsRepointing(name) && !history.isReleased(name),
+  );
+}
+
+function observeWithoutLock<T>(
+  args: MigrationArgs,
+  observe: (context: MigrationContext) => T | Promise<T>,
+): Promise<T> {
+  return withMigrationRuntime(args, async (runtime) =>
+    observe({ runtime, args, history: await readMigrationHistory(runtime, args) }),
+  );
+}
+
+function isLockYielding({ runtime, args }: MigrationContext): Promise<boolean> {
+  return hasYieldingOwner(listJournalHosts(args).map((name) => runtime.host(name)));
+}
+
+/** Polls the hosts that are unreachable now, and rejects once one of them answers. Never settles if all are reachable. */
+async function rejectWhenHostReturns(
+  args: MigrationArgs,
+  signal: AbortSignal,
+  showWaiting: (hosts: readonly string[]) => void,
+): Promise<never> {
+  const listUnreachable = (names?: readonly string[]) =>
+    withMigrationRuntime(args, async (runtime) =>
+      selectUnconfirmed(
+        await askEach(names ?? runtime.hostNames, (name) => runtime.host(name).query(pingScript, {})),
+      ),
+    );
+  const missing = await listUnreachable();
+  if (missing.length === 0) return new Promise(() => undefined);
+  signal.throwIfAborted();
+  showWaiting(missing);
+  do await sleep(HOST_POLL_MS, undefined, { signal });
+  while ((await listUnreachable(missing)).length === missing.length);
+  throw new MigrationError(
+    "recovery-host-returned",
+    `one of ${missing.join(", ")} is reachable again, so the recovery has to start over.`,
+  );
+}
+
+function createHostsMissedError(hosts: readonly string[]): MigrationError {
+  return new MigrationError(
+    "cutover-hosts-missed",
+    `${hosts.join(", ")}: the cutover could not be completed on these hosts.`,
+    {
+      advice: advise`Restore ${repair(hosts, "SSH access, and their servers")}.`,
+    },
+  );
+}
