@@ -16,6 +16,7 @@ import { watchForEngineCancel } from "./process/engine-cancel";
 import { createEngineLog, getEngineAddress } from "./process/engine-log";
 import { watchForEngineExit } from "./process/engine-watchdog";
 import { logToEngineAndExit, logToTerminalAndExit } from "./process/exit-message";
+import { HeldVerdicts } from "./process/held-verdicts";
 import { createErrorDeduplicator, filterEchoedErrors } from "./process/report-once";
 import { ReviewBlock } from "./process/review-block";
 import { adviseWithoutSavedPlan } from "./process/saved-plan";
@@ -40,7 +41,8 @@ const showLine = ({ isPaused, ...line }: ProgressLine) => {
   log.write(line.passing ? line : reviews.place({ ...line, text: wrapToTerminal(line.text) }));
   if (isPaused !== undefined) statusLine?.update(line.urn, { isPaused });
 };
-setProgressSink(showLine, {
+const verdicts = new HeldVerdicts(showLine);
+setProgressSink(engine === undefined ? showLine : (line) => verdicts.show(line), {
   statusIntervalMs: STATUS_INTERVAL_MS,
   onActivity: (urn, activity) => statusLine?.update(urn, { activity }),
 });
@@ -65,7 +67,11 @@ if (engine !== undefined) {
   });
   process.once("SIGHUP", () => void logToTerminalAndExit(129));
   for (const signal of ["SIGINT", "SIGTERM"] as const)
-    process.once(signal, () => void logToEngineAndExit(log, 130));
+    process.once(signal, () => {
+      if (state.isBusy) verdicts.fail();
+      verdicts.release();
+      void logToEngineAndExit(log, 130);
+    });
 }
 
 // Once the engine has exited, writes to stdout and stderr fail, and those errors must not stop the run.
@@ -95,6 +101,7 @@ function withLogFlush(lifecycle: Lifecycle): Lifecycle {
   return {
     check: withFlushAndFormattedErrors(async (olds: Properties, news: Properties) => {
       const { inputs, failures } = await review(news, () => check(olds, news));
+      if (failures.length > 0) verdicts.fail();
       const reasons = new Set(failures.map(({ reason }) => formatError(reason, news)));
       return { inputs, failures: [...reasons].map((reason) => ({ property: "", reason })) };
     }),
@@ -125,6 +132,7 @@ function formatError(text: string, properties: Properties): string {
 }
 
 function rethrowFormatted(error: unknown, properties: Properties): never {
+  verdicts.fail();
   if (error instanceof MigrationError) error.stack = error.message = formatError(error.message, properties);
   else if (error instanceof Error && "reasons" in error)
     error.reasons = [formatError(error.message, properties)];

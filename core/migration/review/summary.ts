@@ -324,7 +324,9 @@ export function formatOutcomeRows(
   { report, page, destroys }: { readonly report: Report; readonly page: string; readonly destroys?: boolean },
 ): Row[] {
   const { active, finalized, consumers } = args;
-  const repointed = moveRuns.filter(({ plan }) => plan.operation.kind === "repoint").length;
+  const repointed = moveRuns.filter(
+    ({ plan, outcome }) => plan.operation.kind === "repoint" && outcome === "done",
+  ).length;
   if (moveRuns.some(({ plan }) => plan.operation.kind === "finalize"))
     return [
       ["Report", page],
