@@ -7,8 +7,8 @@ import type { Fact, KnownFact } from "./fact";
 import { advise, repair, SAME_COMMAND } from "./remedy";
 
 /** Each cause as a clause that stays the same between a preview and `up`, unlike the text of an error. */
-const CAUSES = {
-  unreachable: "the host is unreachable",
+export const CAUSES = {
+  unreachable: "the host cannot be reached",
   login: "the login fails",
   timeout: "the host answers too slowly",
   failed: "a command fails",
@@ -52,6 +52,10 @@ export function askEach<Asked, T>(
   return Promise.all(hosts.map(async (host) => [host, await ask(request(host), options)] as const));
 }
 
+export function isFailedRequest(fact: Fact<unknown>): fact is FailedRequest {
+  return "cause" in fact;
+}
+
 /** Whether the value was observed and passes the test, which by default is that it is truthy. */
 export function isConfirmed<T>(fact: Fact<T>, test: (value: T) => boolean = Boolean): boolean {
   return fact.state === "known" && test(fact.value);
@@ -70,9 +74,18 @@ export function selectUnconfirmed<Asked, T>(
   return answers.filter(([, fact]) => !isConfirmed(fact, test)).map(([host]) => host);
 }
 
+export function selectUnknown<Asked>(answers: Answers<Asked, unknown>): Asked[] {
+  return selectUnconfirmed(answers, () => true);
+}
+
 /** The values that were observed. They can prove that something exists, but never that it does not. */
 export function listEvidence<T>(answers: Answers<unknown, T>): T[] {
   return answers.flatMap(([, fact]) => (fact.state === "known" ? [fact.value] : []));
+}
+
+/** Only for an assumption that is the cautious one, or for a value that no decision depends on. */
+export function assumeIfUnknown<T, Assumed>(answer: Answer<T>, assumed: Assumed): T | Assumed {
+  return answer.state === "known" ? answer.value : assumed;
 }
 
 /** Runs a check on each host. A host on which it cannot run gets an {@link unobservedProblem}. */
@@ -81,8 +94,17 @@ export async function checkEach<Asked extends { readonly name: string }>(
   subject: string,
   check: (host: Asked) => Promise<readonly Problem[]>,
 ): Promise<Problem[]> {
-  return (await askEach(hosts, check)).flatMap(([{ name }, fact]) =>
-    fact.state === "known" ? fact.value : unobservedProblem(name, subject, fact),
+  const answers = await askEach(hosts, check);
+  return [...listEvidence(answers).flat(), ...reportUnknown(answers, subject)];
+}
+
+/** An {@link unobservedProblem} for each host whose answer is unknown. */
+export function reportUnknown(
+  answers: Answers<{ readonly name: string }, unknown>,
+  subject: string,
+): Problem[] {
+  return answers.flatMap(([{ name }, fact]) =>
+    fact.state === "known" ? [] : unobservedProblem(name, subject, fact),
   );
 }
 

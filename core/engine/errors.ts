@@ -307,34 +307,6 @@ export async function gatherOrRefuse<T>(promises: readonly Promise<T>[]): Promis
   return settled.flatMap((outcome) => (outcome.status === "fulfilled" ? [outcome.value] : []));
 }
 
-/** Resolves to the result of the request, or to undefined if the host is unreachable. */
-export async function ifReachable<T>(request: Promise<T>): Promise<T | undefined> {
-  try {
-    return await request;
-  } catch (error) {
-    if (error instanceof HostUnreachable) return undefined;
-    throw error;
-  }
-}
-
-/** Like {@link ifReachable}, but also ignores a failed command, as on a full disk. For work that a later run repeats. */
-export async function ifWorking<T>(request: Promise<T>): Promise<T | undefined> {
-  try {
-    return await ifReachable(request);
-  } catch (error) {
-    if (error instanceof CommandFailed) return undefined;
-    throw error;
-  }
-}
-
-/** Resolves to undefined if the request fails for any reason on the hosts. The caller must treat that as unknown. */
-export function ifObservable<T>(query: Promise<T>): Promise<T | undefined> {
-  return query.catch((error: unknown) => {
-    if (error instanceof MigrationError) return undefined;
-    throw error;
-  });
-}
-
 /** Resolves to the result of the request, or to undefined if the host is no longer declared in the arguments. */
 export async function ifDeclared<T>(request: () => Promise<T>): Promise<T | undefined> {
   try {

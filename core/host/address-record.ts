@@ -7,7 +7,7 @@
 import { lookup } from "node:dns/promises";
 import { isIP, isIPv4 } from "node:net";
 import { z } from "zod";
-import { ifWorking } from "../engine/errors";
+import { askEach, listEvidence } from "../engine/ask";
 import {
   findInHostsFile,
   isLoopback,
@@ -141,15 +141,15 @@ async function observeViews(
   servers: RecordedNames["servers"],
   names: readonly string[],
 ): Promise<HostView[]> {
-  const views = servers.map(async ({ host }) => {
-    const found = await ifWorking(
-      Promise.all([readOwnAddresses(host), lookUpNames(host, names), findInHostsFile(host, names)]),
-    );
-    return found
-      ? { address: host.address, ownAddresses: found[0], current: found[1], inHostsFile: found[2] }
-      : [];
+  const views = await askEach(servers, async ({ host }) => {
+    const [ownAddresses, current, inHostsFile] = await Promise.all([
+      readOwnAddresses(host),
+      lookUpNames(host, names),
+      findInHostsFile(host, names),
+    ]);
+    return { address: host.address, ownAddresses, current, inHostsFile };
   });
-  return (await Promise.all(views)).flat();
+  return listEvidence(views);
 }
 
 /** Leaves out loopback addresses, which lead to a tunnel that only this operator has. */

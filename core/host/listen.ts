@@ -3,7 +3,7 @@
  * be told from an open port.
  */
 import { join } from "node:path";
-import { ifReachable } from "../engine/errors";
+import { ask, RETHROW_FAILED } from "../engine/ask";
 import type { Host } from "./contract";
 import { defineScript, readShellText } from "./script";
 
@@ -24,10 +24,11 @@ export async function openTemporaryListeners(
   ports: readonly number[],
 ): Promise<TemporaryListeners> {
   const program = readShellText(join(__dirname, "scripts/listen.py"));
-  const held = await ifReachable(host.spawn(listenOnPortsScript, { program, args: ports }));
-  const [word, ...bound] = held?.firstLine.trim().split(" ") ?? [];
+  const listener = await ask(host.spawn(listenOnPortsScript, { program, args: ports }), RETHROW_FAILED);
+  if (listener.state === "unknown") return { ports: undefined, release: async () => {} };
+  const [word, ...bound] = listener.value.firstLine.trim().split(" ");
   return {
     ports: word === "listening" ? bound.map(Number) : undefined,
-    release: async () => held?.release(),
+    release: () => listener.value.release(),
   };
 }

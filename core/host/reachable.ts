@@ -1,5 +1,15 @@
 /** Finds out which hosts accept commands right now. */
-import { askEach, RETHROW_FAILED, selectConfirmed } from "../engine/ask";
+import {
+  ask,
+  askEach,
+  listEvidence,
+  RETHROW_FAILED,
+  selectConfirmed,
+  unobservedProblem,
+  type Answer,
+  type Answers,
+} from "../engine/ask";
+import { Refusal, type Problem } from "../engine/errors";
 import type { Host } from "./contract";
 import { defineScript } from "./script";
 
@@ -11,4 +21,46 @@ export async function findReachable(hosts: readonly Host[]): Promise<ReadonlySet
   const ping = (host: Host) => host.query(pingScript, {}, { timeoutMs: 30_000 });
   const answers = await askEach(hosts, ping, RETHROW_FAILED);
   return new Set(selectConfirmed(answers).map(({ name }) => name));
+}
+
+/**
+ * For work that does without hosts that are down. One failed request does not show that its host is down: it may have timed
+ * out, or its connection may have dropped.
+ * @returns an {@link unobservedProblem} if the request has failed although the host accepts commands
+ */
+export async function checkAnswered(
+  host: Host,
+  subject: string,
+  answer: Answer<unknown>,
+): Promise<Problem[]> {
+  if (answer.state === "known") return [];
+  const isUp = answer.cause === "failed" || (await findReachable([host])).size > 0;
+  return isUp ? [unobservedProblem(host.name, subject, answer)] : [];
+}
+
+/** Returns the problems that a check finds, or else those of {@link checkAnswered}. */
+export async function checkUnlessDown(
+  host: Host,
+  subject: string,
+  check: Promise<Problem[]>,
+): Promise<Problem[]> {
+  const answer = await ask(check);
+  return answer.state === "known" ? answer.value : checkAnswered(host, subject, answer);
+}
+
+/** Like {@link ask}, but the answer is unknown only if the host is down. @throws Refusal as {@link checkAnswered} finds */
+export async function askUnlessDown<T>(host: Host, subject: string, request: Promise<T>): Promise<Answer<T>> {
+  const answer = await ask(request);
+  await requireAnyAnswer([[host, answer]], subject);
+  return answer;
+}
+
+/**
+ * For a record of which every host has a copy.
+ * @throws Refusal if no host has answered, unless they are all down
+ */
+export async function requireAnyAnswer(answers: Answers<Host, unknown>, subject: string): Promise<void> {
+  if (listEvidence(answers).length > 0) return;
+  const problems = await Promise.all(answers.map(([host, answer]) => checkAnswered(host, subject, answer)));
+  if (problems.flat().length > 0) throw new Refusal(problems.flat());
 }

@@ -6,8 +6,10 @@
  * agree.
  */
 import type { z } from "zod";
-import { CommandFailed, ifReachable } from "../engine/errors";
+import { ask, askEach, RETHROW_FAILED } from "../engine/ask";
+import { CommandFailed } from "../engine/errors";
 import type { Host } from "../host/contract";
+import { requireAnyAnswer } from "../host/reachable";
 import { removePath } from "../host/safe-paths";
 import { createMigrationDirectory, getMigrationDirectory } from "./state-directory";
 
@@ -19,20 +21,21 @@ export async function writeDiscovered(hosts: readonly Host[], id: string, value:
     await createMigrationDirectory(host, id);
     await host.writeFile(getDiscoveredPath(id), `${JSON.stringify(value)}\n`, { mode: "0600" });
   };
-  const outcomes = await Promise.allSettled(hosts.map((host) => ifReachable(writeToHost(host))));
+  const outcomes = await Promise.allSettled(hosts.map((host) => ask(writeToHost(host), RETHROW_FAILED)));
   const failures = outcomes.filter((outcome) => outcome.status === "rejected");
   for (const { reason } of failures)
     if (!(reason instanceof CommandFailed) || failures.length > hosts.length / 2) throw reason;
 }
 
+/** Leaves the file on hosts that are down. */
 export async function removeDiscovered(hosts: readonly Host[], id: string): Promise<void> {
-  await Promise.all(hosts.map((host) => ifReachable(removePath(host, getDiscoveredPath(id)))));
+  await askEach(hosts, (host) => removePath(host, getDiscoveredPath(id)), RETHROW_FAILED);
 }
 
 /**
  * Resolves as soon as most hosts of one group have the same file, so hosts that are down cost no time. If too many are
  * down for that, the majority of the reachable hosts decides.
- * @throws CommandFailed if too few hosts can read it
+ * @throws MigrationError if too few hosts can read it
  * @returns undefined if there is no such file, or if it does not fit the schema
  */
 export async function readDiscovered<T>(
@@ -41,22 +44,26 @@ export async function readDiscovered<T>(
   schema: z.ZodType<T>,
 ): Promise<T | undefined> {
   const text = await new Promise<string | undefined>((resolve, reject) => {
-    const answers = groups.map(async (hosts) => {
+    const readGroup = async (hosts: readonly Host[]) => {
       const texts: string[] = [];
-      const readFromHost = async (host: Host) => {
-        const answer = await ifReachable(
-          host.readFile(getDiscoveredPath(id)).then((file) => String(file ?? "")),
-        );
-        if (answer !== undefined) texts.push(answer);
-        if (answer && answer === findMajorityText(texts, hosts.length)) resolve(answer);
-      };
-      const failed = (await Promise.allSettled(hosts.map(readFromHost))).find(
-        (result) => result.status === "rejected",
+      const answers = await askEach(hosts, async (host) => {
+        const copy = String((await host.readFile(getDiscoveredPath(id))) ?? "");
+        texts.push(copy);
+        if (copy && copy === findMajorityText(texts, hosts.length)) resolve(copy);
+      });
+      for (const [, fact] of texts.length > hosts.length / 2 ? [] : answers)
+        if (fact.state === "unknown" && fact.cause === "failed") throw fact.error;
+      return { answers, majority: findMajorityText(texts, texts.length) };
+    };
+    const readAll = async () => {
+      const results = await Promise.all(groups.map(readGroup));
+      await requireAnyAnswer(
+        results.flatMap(({ answers }) => answers),
+        getDiscoveredPath(id),
       );
-      if (failed && texts.length <= hosts.length / 2) throw failed.reason;
-      return findMajorityText(texts, texts.length);
-    });
-    Promise.all(answers).then((majorities) => resolve(majorities.find(Boolean)), reject);
+      return results.find(({ majority }) => majority)?.majority;
+    };
+    readAll().then(resolve, reject);
   });
   try {
     return schema.safeParse(JSON.parse(text ?? "")).data;

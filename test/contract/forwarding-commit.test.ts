@@ -125,7 +125,7 @@ async function startServer(machine: NamespaceHost, name: string): Promise<number
 }
 
 async function prepare({ host }: NamespaceHost, toAddress: string): Promise<Forwarding> {
-  const mark = chooseMark((await host.query(listRulesScript, {})) ?? "");
+  const mark = chooseMark(await host.query(listRulesScript, {}));
   const forwarding = { host, port: PORT, toAddress, pairs: [[PORT, PORT]] as const, mark };
   await prepareForwarding({ ...forwarding, limits: { perAddress: 60, total: 300 } });
   return forwarding;

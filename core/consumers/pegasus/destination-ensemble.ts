@@ -2,8 +2,9 @@
  * Determines which ensemble a meta server uses. Files may name the same ensemble differently: the migration writes
  * addresses, while users may write host names or list only some of the servers.
  */
-import { ifReachable } from "../../engine/errors";
+import { assumeIfUnknown } from "../../engine/ask";
 import type { Host } from "../../host/contract";
+import { askUnlessDown } from "../../host/reachable";
 import { readUnexpectedStarts } from "../../journal/unexpected-starts";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { isRollback, type ConsumerEndpoints } from "../driver";
@@ -75,9 +76,10 @@ export async function findMetasUsingEnsemble(
 ): Promise<string[]> {
   const found = metas.map(async (meta) => {
     const host = runtime.host(meta.name);
-    const lists = (await ifReachable(collectHostsLists(runtime, meta, ensemble))) ?? [];
+    const lists = await askUnlessDown(host, "its meta server", collectHostsLists(runtime, meta, ensemble));
+    if (lists.state === "unknown") return [];
     const matches = await Promise.all(
-      lists.map((list) => isHostsListOfEnsemble(list, ensemble, { runtime, host })),
+      lists.value.map((list) => isHostsListOfEnsemble(list, ensemble, { runtime, host })),
     );
     return matches.includes(true) ? [meta.name] : [];
   });
@@ -91,7 +93,13 @@ export async function findMetasOnAbandonedEnsemble(
   ensemble: DestinationEnsemble,
 ): Promise<string[]> {
   const found = metas.map(async ({ name, port }) => {
-    const loaded = await ifReachable(observeLoadedConfig(runtime.host(name), { ...ensemble, port }));
+    const host = runtime.host(name);
+    const answer = await askUnlessDown(
+      host,
+      "its meta server",
+      observeLoadedConfig(host, { ...ensemble, port }),
+    );
+    const loaded = assumeIfUnknown(answer, undefined);
     return loaded && hasSameServers(loaded.hostsList, ensemble.left) ? [name] : [];
   });
   return (await Promise.all(found)).flat();

@@ -4,7 +4,8 @@
  * Metas are queried only through the shell, because an HTTP request would crash a meta that is starting.
  */
 import { listHostNames } from "../../arguments/hosts";
-import { ifReachable, MigrationError, type Problem } from "../../engine/errors";
+import { ask, isConfirmed, RETHROW_FAILED } from "../../engine/ask";
+import { MigrationError, type Problem } from "../../engine/errors";
 import type { Route } from "../../engine/route";
 import type { Host } from "../../host/contract";
 import { joinHostAndPort } from "../../host/host-and-port";
@@ -196,7 +197,7 @@ async function findDeclaredReplicaServers(
   metas: readonly MetaFacts[],
 ): Promise<ReplicaServer[] | undefined> {
   if (method !== "recover" || !replicaServers) return undefined;
-  if (!(await ifReachable(areAllMetasDown(runtime, metas)))) return undefined;
+  if (!isConfirmed(await ask(areAllMetasDown(runtime, metas), RETHROW_FAILED))) return undefined;
   return replicaServers.map((address) => ({ address, alive: true }));
 }
 

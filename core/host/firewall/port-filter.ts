@@ -9,13 +9,12 @@ import { defineScript } from "../script";
 const SCRIPTS = join(__dirname, "scripts");
 
 export const listRulesScript = defineScript(SCRIPTS, "list-rules.sh", { isShared: true }).returning(
-  (output) => (output.has("unknown") ? undefined : output.stdout),
+  ({ stdout }) => stdout,
 );
 
-/** @returns undefined if the rules cannot be listed */
-export async function isPortFiltered(host: Host, port: number): Promise<boolean | undefined> {
-  const listing = await host.query(listRulesScript, {});
-  return listing === undefined ? undefined : restrictsPort(listing, port);
+/** @throws CommandFailed if the rules cannot be listed */
+export async function isPortFiltered(host: Host, port: number): Promise<boolean> {
+  return restrictsPort(await host.query(listRulesScript, {}), port);
 }
 
 const DENIES = /\b(drop|reject)\b/i;

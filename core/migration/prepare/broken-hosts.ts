@@ -1,7 +1,9 @@
 /** Lets a rollback do without hosts that answer over SSH but do not work, as it does without unreachable ones. */
-import { ifWorking, type Problem } from "../../engine/errors";
+import { askEach, selectConfirmed, selectUnconfirmed } from "../../engine/ask";
+import type { Problem } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import { listSteps, type Step } from "../../engine/step";
+import { checkAnswered } from "../../host/reachable";
 import { hasProcess, type EnsembleFacts } from "../../zookeeper/observation/observe";
 import { isProcessUp } from "../../zookeeper/protocol/srvr";
 import { listServerNames, type Ensemble, type Server } from "../../zookeeper/server/ensemble";
@@ -27,8 +29,7 @@ export async function omitRepairsBeforeRollback(
   if (servers.length === 0 || !(await hasServingQuorum(target))) return stages;
   const needsRepair = async (server: Server) =>
     !isProcessUp({ answer: await server.status() }) && !(await readFence(server.endpoint));
-  const verdicts = await Promise.all(servers.map((server) => ifWorking(needsRepair(server))));
-  const omitted = listServerNames({ servers: servers.filter((_, index) => verdicts[index]) });
+  const omitted = listServerNames({ servers: selectConfirmed(await askEach(servers, needsRepair)) });
   return stages.map((steps) => steps.filter(({ host }) => !omitted.includes(host)));
 }
 
@@ -65,7 +66,12 @@ export async function chooseSourceServers(
   const { faults, risks } = await inspectOldHosts(context, ensembles);
   const broken = [...listBrokenHosts(context.history), ...faults.map(({ where }) => where)];
   const usable = await listUsableServers(source.withHosts(context.runtime), ensembles.source, broken);
-  const leftOut = faults
+  const unobserved = await Promise.all(
+    [...ensembles.source.servers, ...ensembles.target.servers].map(async ({ server, failure }) =>
+      failure ? checkAnswered(context.runtime.host(server.name), "its server", failure) : [],
+    ),
+  );
+  const leftOut = [...faults, ...unobserved.flat()]
     .filter(({ where }) => !usable.includes(where))
     .map((fault) => ({
       ...fault,
@@ -88,14 +94,12 @@ async function listUsableServers(
   broken: readonly string[],
 ): Promise<string[]> {
   const reachable = facts.servers.filter(({ seen }) => seen);
-  const isLeftOut = await Promise.all(
-    reachable.map(async (member) => {
-      const { name } = member.server;
-      return broken.includes(name) && !hasProcess(member) && ifWorking(source.server(name).isDisabled());
-    }),
-  );
+  const isLeftOut = await askEach(reachable, async (member) => {
+    const { name } = member.server;
+    return broken.includes(name) && !hasProcess(member) && source.server(name).isDisabled();
+  });
   const names = reachable.map(({ server }) => server.name);
-  const others = names.filter((_, index) => !isLeftOut[index]);
+  const others = selectUnconfirmed(isLeftOut).map(({ server }) => server.name);
   return source.selectServers(others).voters.servers.length >= source.quorum ? others : names;
 }
 

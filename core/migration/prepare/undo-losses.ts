@@ -1,7 +1,7 @@
 /** Finds out what the undo of an unfinished move would lose, so that the user can accept it. Changes nothing. */
 import { getOppositeSide } from "../../engine/advice";
+import { askEach, listEvidence, selectConfirmed } from "../../engine/ask";
 import type { Loss } from "../../engine/consent";
-import { ifObservable } from "../../engine/errors";
 import { isPastPointOfNoReturn } from "../../engine/execute";
 import type { Run } from "../../engine/journal";
 import { advise, OR, setting, type Advice } from "../../engine/remedy";
@@ -48,11 +48,9 @@ async function findOriginLoss(context: MigrationContext, move: Run): Promise<Los
     (!isRollbackNext(context) && (await (isRunning ? servesLess() : isEmpty())));
   if (!hasLost) return undefined;
 
-  const ends = await Promise.all(
-    members.map(({ name }) => ifObservable(readLastLoggedZxid(origin.server(name)))),
-  );
-  const zxid = maxZxid(ends);
-  const kept = members.filter((_, index) => zxid > 0n && ends[index] === zxid).map(({ name }) => name);
+  const ends = await askEach(members, ({ name }) => readLastLoggedZxid(origin.server(name)));
+  const zxid = maxZxid(listEvidence(ends));
+  const kept = selectConfirmed(ends, (end) => zxid > 0n && end === zxid).map(({ name }) => name);
   // Before another rollback, the loss is only provisional, so its token must not accept the final one.
   const loss = { kind: "origin-data", continues: side, run: move.id, evidence: isRollbackNext(context) };
   const copy = `The move's copy on the ${getOppositeSide(side)} is given up`;

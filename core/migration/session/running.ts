@@ -3,7 +3,7 @@
  * which look the same in the journal. Changes nothing, and takes no lock.
  */
 import { hostname } from "node:os";
-import { ifObservable } from "../../engine/errors";
+import { askEach, listEvidence, selectUnknown } from "../../engine/ask";
 import { createInterval } from "../../engine/interval";
 import { getOperatorName, type Run } from "../../engine/journal";
 import { formatOperation } from "../../engine/operation";
@@ -68,12 +68,10 @@ export function createLockObserver(
     return isHeld || (operator.endsWith(`@${hostname()}`) && pid !== undefined && isPulumiProcess?.(pid));
   };
   const findOwner = async (hosts: readonly Host[]) => {
-    const readState = async (host: Host) => {
-      const states = await ifObservable(readLock(host).then((state) => [state]));
-      if (!states) failed.add(host);
-      return states ?? [];
-    };
-    const states = (await Promise.all(hosts.filter((host) => !failed.has(host)).map(readState))).flat();
+    const remaining = hosts.filter((host) => !failed.has(host));
+    const answers = await askEach(remaining, readLock);
+    for (const host of selectUnknown(answers)) failed.add(host);
+    const states = listEvidence(answers);
     const live = states.filter((state) => state && isAlive(state));
     // An owner with fewer hosts blocks no other run, and has stopped by itself: see `lockHosts`.
     return live.find(

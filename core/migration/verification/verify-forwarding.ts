@@ -5,7 +5,7 @@
  * The findings are warnings, because a failed operation would keep the consumers from being repointed, which is what
  * frees them from those addresses.
  */
-import { ifReachable, ifWorking } from "../../engine/errors";
+import { ask, askEach, isConfirmed, warnOfUnknown } from "../../engine/ask";
 import { groupBy } from "../../engine/group-by";
 import { advise, UP } from "../../engine/remedy";
 import { DialFailed, type Host } from "../../host/contract";
@@ -76,13 +76,12 @@ async function verifyTraffic(
   forwarders: readonly Server[],
 ): Promise<string[]> {
   const hosts = runtime.hostNames.map((name) => runtime.host(name));
-  const proxies = await Promise.all(
-    forwarders.map(async (server) => {
-      const connections = (await ifWorking(readForwardedClients(server.endpoint)))?.connections ?? [];
-      const clients = connections.map(({ client }) => client.address);
-      return { server, connections, reached: findReachedLimits(clients, getConnectionLimits(move)) };
-    }),
-  );
+  const answers = await askEach(forwarders, ({ endpoint }) => readForwardedClients(endpoint));
+  const proxies = answers.map(([server, proxy]) => {
+    const connections = proxy.state === "known" ? proxy.value.connections : [];
+    const clients = connections.map(({ client }) => client.address);
+    return { server, connections, reached: findReachedLimits(clients, getConnectionLimits(move)) };
+  });
   const atCutover =
     prepareForwardingDefinition.findResult(history.findLastMoveTo(move.to.side))?.dialled ?? [];
   const toDialled = ({ dialled }: ProxiedConnection) => dialled.address;
@@ -94,7 +93,11 @@ async function verifyTraffic(
     ...free.map(({ server }) => verifyDeclaredAddress(move, server, hosts)),
     ...undeclared.map((address) => verifyUndeclaredAddress(move, address, hosts)),
   ]);
-  return [...describeReachedLimits(move, proxies), ...unanswered.flat()];
+  return [
+    ...describeReachedLimits(move, proxies),
+    ...unanswered.flat(),
+    ...warnOfUnknown(answers, "its proxy"),
+  ];
 }
 
 /** Returns one line for each client address and limit, however many hosts have reached it. */
@@ -176,10 +179,10 @@ async function isAnswered(
 ): Promise<boolean | undefined> {
   const [port] = listPortPairs(move).find(([, toPort]) => toPort === move.to.clientPort) ?? [];
   // The port on which this tool can query the destination is not forwarded if `move.from` has no port of that kind.
-  if (port === undefined)
-    return (
-      (await ifReachable(probePort({ host: from, address, port: move.from.clientPort })))?.kind === "open"
-    );
+  if (port === undefined) {
+    const probe = await ask(probePort({ host: from, address, port: move.from.clientPort }));
+    return isConfirmed(probe, ({ kind }) => kind === "open");
+  }
   const forwarder = move.from.servers.find((server) => server.address === address) ?? move.from.servers[0];
   try {
     const destination = getForwardingDestination(move, forwarder?.name ?? "");

@@ -1,5 +1,6 @@
 /** `pulumi-zookeeper status` for a managed ensemble, whether it stands alone or its migration is finalized. */
-import { ifObservable, MigrationError } from "../../engine/errors";
+import { ask, askEach, assumeIfUnknown, listEvidence } from "../../engine/ask";
+import { MigrationError } from "../../engine/errors";
 import { reconstructRuns } from "../../engine/journal";
 import type { ActiveSide, Operation } from "../../engine/operation";
 import { advise, UP } from "../../engine/remedy";
@@ -118,12 +119,12 @@ export function observeEnsembleStatus(
         ? [{ level: "warning", text: `the servers stay stopped: ${whyStopped}` } as const]
         : serving.findings),
       ...drift.map((text): Finding => ({ level: "warning", text: `drift: ${text}` })),
-      ...(unchecked ? [{ level: "unknown", text: `drift was not checked: ${unchecked}` } as const] : []),
-      ...(await describeFormerMembers(ensemble, args)),
-      ...(isRebuildDue(reconstructRuns((await ifObservable(readJournal(runtime, runtime.hostNames))) ?? []))
-        ? [CONSUMERS_HELD]
-        : []),
     ];
+    if (unchecked) findings.push({ level: "unknown", text: `drift was not checked: ${unchecked}` });
+    findings.push(...(await describeFormerMembers(ensemble, args)));
+    const journal = await ask(readJournal(runtime, runtime.hostNames));
+    if (journal.state === "unknown") findings.push({ level: "warning", text: journal.reason });
+    else if (isRebuildDue(reconstructRuns(journal.value))) findings.push(CONSUMERS_HELD);
     return {
       serving: serving.serving,
       expected: recorded.side,
@@ -146,16 +147,18 @@ export function observeEnsembleOperation(
   return withEnsembleRuntime({ ...args, hosts: shortenConnectTimeouts(args.hosts) }, async (runtime) => {
     const lock = await createLockObserver([runtime.hostNames.map((name) => runtime.host(name))], options)();
     if (!lock || lock.yields) return undefined;
-    const entries = await ifObservable(readJournal(runtime, runtime.hostNames));
+    const entries = await ask(readJournal(runtime, runtime.hostNames));
     const describe = createDescriberFor(runtime);
     // The other runs work on consumers, whose arguments an ensemble's runtime lacks.
-    const runs = reconstructRuns(entries ?? [], (step, operation) =>
+    const runs = reconstructRuns(assumeIfUnknown(entries, []), (step, operation) =>
       changesServers(operation) ? describe(step, operation) : undefined,
     );
     return {
       ...describeRunningOperation(lock, runs),
       writesPausedSeconds: measureSecondsSince(listRunsSinceRebuild(runs)[0]?.begun),
-      serving: await observeServing(() => ifObservable(findServingMembers(runtime, args, isTarget))),
+      serving: await observeServing(async () =>
+        assumeIfUnknown(await ask(findServingMembers(runtime, args, isTarget)), undefined),
+      ),
     };
   });
 }
@@ -209,10 +212,10 @@ export interface KeptCopyOnHost extends KeptCopy {
 
 /** Lists what undone moves have left. A host that cannot be read is left out, and has a finding of its own. */
 export async function observeKeptCopies(servers: readonly Server[]): Promise<KeptCopyOnHost[]> {
-  const copies = servers.map(async ({ name, host, ensemble }) =>
-    ((await ifObservable(listKeptCopies(host, ensemble))) ?? []).map((copy) => ({ host: name, ...copy })),
+  const copies = await askEach(servers, async ({ name, host, ensemble }) =>
+    (await listKeptCopies(host, ensemble)).map((copy) => ({ host: name, ...copy })),
   );
-  return (await Promise.all(copies)).flat();
+  return listEvidence(copies).flat();
 }
 
 export function formatEnsembleRows({ quorum, leader, members }: EnsembleHealth): Row[] {

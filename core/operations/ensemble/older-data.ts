@@ -3,8 +3,9 @@
  * survivors of a lost majority. `steps/older-data/` has the mechanism. Changes nothing.
  */
 import { listHostNames } from "../../arguments/hosts";
+import { askEach, RETHROW_FAILED, selectConfirmed, selectUnconfirmed } from "../../engine/ask";
 import type { Loss } from "../../engine/consent";
-import { defineProblem, ifReachable, Refusal, type Problem } from "../../engine/errors";
+import { defineProblem, Refusal, type Problem } from "../../engine/errors";
 import { reconstructRuns, type Run } from "../../engine/journal";
 import { advise, OR, repair, restore, SAME_COMMAND, unset, UP, type Advice } from "../../engine/remedy";
 import { resolveLocalPath } from "../../host/local-path";
@@ -143,8 +144,8 @@ export async function findInterruptedRestart(
  * move.
  */
 export async function isQuorumDisabled({ servers, quorum }: Ensemble): Promise<boolean> {
-  const disabledFlags = await Promise.all(servers.map((server) => ifReachable(server.isDisabled())));
-  return disabledFlags.filter((disabled) => !disabled).length < quorum;
+  const disabled = await askEach(servers, (server) => server.isDisabled(), RETHROW_FAILED);
+  return selectUnconfirmed(disabled).length < quorum;
 }
 
 /**
@@ -170,14 +171,14 @@ async function hasQuorumInEpoch(
   runtime: RuntimeContext,
   { epoch, servers }: { readonly epoch: number; readonly servers: readonly string[] },
 ): Promise<boolean> {
-  const files = await Promise.all(
-    runtime
-      .ensemble("target")
-      .servers.map(({ host, ensemble }) => ifReachable(listServerFiles(host, ensemble))),
+  const target = runtime.ensemble("target");
+  const hasEpoch = await askEach(
+    target.servers,
+    async ({ host }) =>
+      (await listServerFiles(host, target)).logs.some(({ name }) => getEpoch(parseFileZxid(name)) >= epoch),
+    RETHROW_FAILED,
   );
-  const hasEpoch = (names: readonly { readonly name: string }[] = []) =>
-    names.some(({ name }) => getEpoch(parseFileZxid(name)) >= epoch);
-  return files.filter((found) => hasEpoch(found?.logs)).length > servers.length / 2;
+  return selectConfirmed(hasEpoch).length > servers.length / 2;
 }
 
 async function readRuns(runtime: RuntimeContext): Promise<Run[]> {

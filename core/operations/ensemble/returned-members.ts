@@ -6,7 +6,7 @@
  * member's login is tried. The records on the hosts are not enough: root there could direct that login to any machine.
  */
 import { listHostNames } from "../../arguments/hosts";
-import { ifObservable } from "../../engine/errors";
+import { askEach, selectConfirmed } from "../../engine/ask";
 import type { Hosts } from "../../host/contract";
 import { listServersThatReach } from "../../migration/preflight/members/former-members";
 import { shortenConnectTimeouts } from "../../migration/session/runtime";
@@ -46,7 +46,7 @@ export async function selectLostHosts(args: EnsembleArgs, ...former: readonly Ho
 export async function findReturnedMembers(args: EnsembleArgs, lostHosts: Hosts): Promise<string[]> {
   const addresses = listHostNames(lostHosts).filter((address) => !isMember(args, address));
   if (addresses.length === 0) return [];
-  const returned = await withMembers(args, async (runtime) => {
+  return withMembers(args, async (runtime) => {
     const records = await readRecords(runtime, args);
     const hasReturned = async (address: string) => {
       if ((await listServersThatReach(runtime.ensemble("target").servers, address)).length === 0)
@@ -59,9 +59,8 @@ export async function findReturnedMembers(args: EnsembleArgs, lostHosts: Hosts):
         isMember(args, voter) || records.some((record) => record.address === voter && !record.wasLost);
       return installed.isManaged && installed.voters.some((voter) => hasStayed(voter.address));
     };
-    return Promise.all(addresses.map((address) => ifObservable(hasReturned(address))));
+    return selectConfirmed(await askEach(addresses, hasReturned));
   });
-  return addresses.filter((_, index) => returned[index]);
 }
 
 /** Stops and disables the server on a lost host. Takes no lock, because the host is no member. */

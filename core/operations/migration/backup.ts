@@ -1,5 +1,6 @@
 /** `pulumi-zookeeper backup`: chooses the ensemble to read. Changes no host, and takes no lock. */
-import { ifObservable, MigrationError } from "../../engine/errors";
+import { ask, assumeIfUnknown } from "../../engine/ask";
+import { MigrationError } from "../../engine/errors";
 import type { ActiveSide } from "../../engine/operation";
 import { readMigrationHistory, withMigrationRuntime } from "../../migration/session/open";
 import { shortenConnectTimeouts } from "../../migration/session/runtime";
@@ -22,12 +23,13 @@ export async function withEnsembleToBackUp<T>(
   if ("migration" in subject && !subject.migration.finalized) {
     const args = withShortConnectTimeouts(subject.migration);
     return withMigrationRuntime(args, async (runtime) => {
-      const history = await ifObservable(readMigrationHistory(runtime, args));
+      const journal = await ask(readMigrationHistory(runtime, args));
+      const history = assumeIfUnknown(journal, undefined);
       const chosen = side ?? (history?.pendingMove ? undefined : history?.active);
       if (chosen) return act(getRecordedEnsemble(runtime, history?.runs ?? [], chosen));
       throw new MigrationError(
         "backup-side-unknown",
-        `it is unknown which side has the data, because ${history ? "a move is unfinished" : "too few hosts answer to read the journal"}. ` +
+        `it is unknown which side has the data, because ${journal.state === "known" ? "a move is unfinished" : `the journal does not tell (${journal.error.code})`}. ` +
           "Pass --side source or --side target.",
       );
     });

@@ -1,6 +1,7 @@
 /** Checks of single hosts, for a program whose other hosts do not exist yet. They change nothing. */
 import { listHostNames } from "../../arguments/hosts";
-import { defineProblem, HostUnreachable, ifObservable, Refusal, type Problem } from "../../engine/errors";
+import { ask, assumeIfUnknown } from "../../engine/ask";
+import { defineProblem, HostUnreachable, Refusal, type Problem } from "../../engine/errors";
 import { waitFor } from "../../engine/wait";
 import type { Host, Hosts } from "../../host/contract";
 import { pingScript } from "../../host/reachable";
@@ -66,19 +67,19 @@ export function checkKnownSource(source: WrittenExisting): Promise<Problem[]> {
 
 /** Reads the journals on those hosts that answer quickly. */
 export async function findMigrationsOnKnownHosts(hosts: Hosts): Promise<FoundMigration[]> {
-  const found = await ifObservable(
+  const migrations = await ask(
     withHosts(shortenConnectTimeouts(hosts), (runtime) => findMigrationsOnHosts(runtime, runtime.hostNames)),
   );
-  return found ?? [];
+  return assumeIfUnknown(migrations, []);
 }
 
 /** Waits until new machines answer on their SSH port. Whatever is still wrong then is left to the usual checks. */
 export async function waitForSshd(hosts: Hosts, caller: Caller): Promise<void> {
   const observe = async () => {
-    const failures = await ifObservable(
+    const failures = await ask(
       withHosts(shortenConnectTimeouts(hosts), (_, opened) => Promise.all(opened.map(findConnectFailure))),
     );
-    const found = (failures ?? [])
+    const found = assumeIfUnknown(failures, [])
       .flatMap((error) => (error?.code === "ssh-unreachable" ? error.host : []))
       .join(", ");
     if (found !== "") caller.show?.(`waiting for sshd on ${found}`);

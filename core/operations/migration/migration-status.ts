@@ -1,7 +1,7 @@
 /** `pulumi-zookeeper status`: the verification of the ensembles, plus the state of the forwarding and the consumers. */
 import { listHostNames } from "../../arguments/hosts";
 import { getConsumerDriver } from "../../consumers/drivers";
-import { ifReachable } from "../../engine/errors";
+import { askEach, RETHROW_FAILED, selectUnconfirmed } from "../../engine/ask";
 import { formatOperation, type ActiveSide } from "../../engine/operation";
 import { formatMegabytes, prefixHosts } from "../../engine/progress";
 import { advise, OR, RECOVER, restore, UP } from "../../engine/remedy";
@@ -345,13 +345,18 @@ export async function observeServers(context: MigrationContext): Promise<Servers
     describeBlockingNames(context),
   ]);
   const movedNames = listMovedNames(context.args);
+  const unobserved = (forwarded?.unobserved ?? []).map((problem) => toFinding("warning", problem));
   return {
     serving,
     servers,
-    forwarded,
+    // An empty list would be shown as "nobody".
+    forwarded:
+      unobserved.length > 0 && !forwarded?.clients.some(({ isCurrent }) => isCurrent)
+        ? undefined
+        : forwarded?.clients,
     ...(movedNames.length > 0 && { movedNames }),
     ...ofStandby,
-    findings: [...findings, ...ofStandby.findings, ...former, ...ofNames],
+    findings: [...findings, ...ofStandby.findings, ...former, ...ofNames, ...unobserved],
   };
 }
 
@@ -378,8 +383,8 @@ export async function observeWritePause(context: MigrationContext): Promise<Find
 /** Whether too many servers of the active side are pinned for the others to form a quorum. */
 async function isQuorumPinned({ runtime, history }: MigrationContext): Promise<boolean> {
   const { voters, quorum } = getRecordedEnsemble(runtime, history.runs, history.active);
-  const fences = await Promise.all(voters.servers.map(({ endpoint }) => ifReachable(readFence(endpoint))));
-  return fences.filter((fence) => fence?.state !== "pinned").length < quorum;
+  const fences = await askEach(voters.servers, ({ endpoint }) => readFence(endpoint), RETHROW_FAILED);
+  return selectUnconfirmed(fences, (fence) => fence?.state === "pinned").length < quorum;
 }
 
 const UP_REPAIRS_IT = advise`${UP} repairs it.`;

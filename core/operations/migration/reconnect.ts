@@ -41,7 +41,9 @@ export async function reconnectForwardedClients(
         const closed = await reconnectClientsOfHost(forwarder, move.to);
         if (closed > 0) caller.log(`${forwarder.name}  closed ${formatConnectionCount(closed)}`);
       }
-      const left = (await observeForwardedClients(move)).filter(({ isConnected }) => isConnected);
+      const { clients, unobserved } = await observeForwardedClients(move);
+      if (unobserved.length > 0) throw new Refusal(unobserved);
+      const left = clients.filter(({ isConnected }) => isConnected);
       if (left.length === 0 || round === move.from.servers.length) return left;
     }
   });

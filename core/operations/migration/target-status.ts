@@ -2,7 +2,7 @@
  * `pulumi-zookeeper status` for a user's own program whose first move has not succeeded. Pulumi's state then has only the
  * target, whose arguments say where the source runs, but nothing about the consumers.
  */
-import { ifObservable } from "../../engine/errors";
+import { ask, assumeIfUnknown } from "../../engine/ask";
 import type { RunningOptions } from "../../migration/session/running";
 import { shortenConnectTimeouts, withRuntime } from "../../migration/session/runtime";
 import { formatModes } from "../../migration/verification/verification";
@@ -41,9 +41,11 @@ export async function observeTargetStatus(
     findings: ofTarget,
   } = await observeEnsembleStatus(target, { isTarget: true });
   // Once the data is on the target, the old addresses may lead there too, and prove nothing.
-  const source = expected === "source" && location ? await ifObservable(observeSource(location)) : undefined;
+  const answer = expected === "source" && location ? await ask(observeSource(location)) : undefined;
+  const source = answer && assumeIfUnknown(answer, undefined);
   if (running) return toRunningStatus({ ...running, serving: source?.acceptsWrites ? "source" : undefined });
   const findings = [...(source?.findings ?? []), ...ofTarget, CONSUMERS_UNKNOWN];
+  if (answer?.state === "unknown") findings.push({ level: "unknown", text: answer.error.text });
   const common = { level: findWorstLevel(findings), keptCopies, findings };
   if (!source)
     return { ...common, serving: expected === "target" ? serving : "unknown", servers: {}, ensemble };

@@ -5,7 +5,8 @@
 import { z } from "zod";
 import { diffConfigFiles } from "../../consumers/config-files";
 import { requiresDecision, RunFailedError } from "../../engine/advice";
-import { ifObservable, MigrationError } from "../../engine/errors";
+import { ask, assumeIfUnknown } from "../../engine/ask";
+import { MigrationError } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import { formatOperation, type ActiveSide } from "../../engine/operation";
 import { describeSteps } from "../../engine/plan-text";
@@ -148,7 +149,7 @@ export async function repointConsumer(session: Session, request: RepointRequest)
   } catch (error) {
     if (!(error instanceof MigrationError) || !history.awaitsRepointing(consumer.name)) throw error;
     const runs = await session.runs().catch(() => history.runs);
-    const down = (await ifObservable(findForwardingOutage({ runtime, history }))) ?? [];
+    const down = assumeIfUnknown(await ask(findForwardingOutage({ runtime, history })), []);
     const failure = { consumer: consumer.name, to, cause: error, first: adviseRestoringForwarding(down) };
     throw readHistory(runs).isReleased(consumer.name) ? new NotRestarted(failure) : new StaysFenced(failure);
   }

@@ -1,12 +1,6 @@
 /** Chooses the server whose files a backup is made from, and turns to the next one if they are not enough. */
-import {
-  defineProblem,
-  formatFinding,
-  ifObservable,
-  MigrationError,
-  Refusal,
-  type Problem,
-} from "../../engine/errors";
+import { askEach, assumeIfUnknown } from "../../engine/ask";
+import { defineProblem, formatFinding, MigrationError, Refusal, type Problem } from "../../engine/errors";
 import { hasProcess, observeEnsemble, type ServerFacts } from "../observation/observe";
 import { formatZxid } from "../protocol/files/file-name";
 import { hasLeader } from "../protocol/srvr";
@@ -31,8 +25,8 @@ export async function exportTree(ensemble: Ensemble, request: ExportRequest): Pr
   const candidates = isServing
     ? serving.map(({ server: { name } }) => ({ name, rank: name === leader?.name ? 1n : 0n }))
     : await rankByLastZxid(ensemble, servers);
-  const problems = servers.flatMap(({ server, unreachable }) =>
-    unreachable === undefined ? [] : [unreadableProblem(server.name, unreachable)],
+  const problems = servers.flatMap(({ server, failure }) =>
+    failure ? unreadableProblem(server.name, failure.reason) : [],
   );
   const unread = servers.flatMap(({ server, seen }) => (seen ? [] : server.name));
   for (const { name } of candidates.toSorted((a, b) => Number(b.rank - a.rank))) {
@@ -58,15 +52,10 @@ interface Candidate {
   readonly rank: bigint;
 }
 
-function rankByLastZxid(ensemble: Ensemble, servers: readonly ServerFacts[]): Promise<Candidate[]> {
-  return Promise.all(
-    servers
-      .filter(({ seen }) => seen)
-      .map(async ({ server: { name } }) => ({
-        name,
-        rank: (await ifObservable(readLastLoggedZxid(ensemble.server(name)))) ?? -1n,
-      })),
-  );
+async function rankByLastZxid(ensemble: Ensemble, servers: readonly ServerFacts[]): Promise<Candidate[]> {
+  const names = servers.flatMap(({ server, seen }) => (seen ? server.name : []));
+  const zxids = await askEach(names, (name) => readLastLoggedZxid(ensemble.server(name)));
+  return zxids.map(([name, zxid]) => ({ name, rank: assumeIfUnknown(zxid, -1n) ?? -1n }));
 }
 
 /** Every acknowledged write is on a quorum of the disks, so it can be missing only if a quorum's are unknown. */

@@ -7,11 +7,12 @@
  * The probe is `srvr` rather than a session, because opening a session is a transaction. That transaction would change
  * the zxid that proves an ensemble unused, and the relay would treat it as a foreign write.
  */
-import { HostUnreachable, ifObservable, ifReachable } from "../../engine/errors";
+import { ask, isConfirmed, RETHROW_FAILED } from "../../engine/ask";
+import { HostUnreachable } from "../../engine/errors";
 import { DialFailed, type Host } from "../../host/contract";
 import { findReachable } from "../../host/reachable";
 import { hasLeader, type SrvrAnswer } from "../protocol/srvr";
-import type { Server, ServerStatus } from "../server/ensemble";
+import { askStatus, type Server, type ServerStatus } from "../server/ensemble";
 import { isForwardingActive, readForwardingState } from "../server/forwarding-rules";
 import { isPortClosed } from "../server/port-rule";
 
@@ -25,10 +26,9 @@ export interface ClientAccess extends ServerStatus {
 /** Like `Server.status`, but distinguishes an unreachable host (no `answer`) from a slow server (`late`). */
 export async function observeServer(server: Server): Promise<ServerStatus> {
   const { name, host } = server;
-  const answer = await ifReachable(server.status({ quick: true }));
-  if (answer?.kind !== "late") return { server, name, answer };
-  const isReachable = (await findReachable([host])).has(name);
-  return { server, name, answer: isReachable ? await ifReachable(server.status()) : undefined };
+  const status = await askStatus(server, { quick: true });
+  if (status.answer?.kind !== "late") return status;
+  return (await findReachable([host])).has(name) ? askStatus(server) : { server, name };
 }
 
 /**
@@ -66,15 +66,19 @@ export async function observeClientAccess(
   const blockedFrom = attempts.filter((attempt) => attempt.answer).map(({ name }) => name);
   if (blockedFrom.length > 0) return { ...own, isOpen: false, blockedFrom };
   // No other host can probe the server, so fall back to checking our firewall rule on the server's own host.
-  const isOpen = (await ifReachable(isPortClosed(server.endpoint))) === false;
+  const isOpen = isConfirmed(
+    await ask(isPortClosed(server.endpoint), RETHROW_FAILED),
+    (isClosed) => !isClosed,
+  );
   return { ...own, isOpen, blockedFrom: isOpen ? [] : [server.name] };
 }
 
-/** Whether the server does not serve, and its host forwards the client address to the other ensemble. */
+/** Whether the server does not serve, and its host may forward the client address to the other ensemble. */
 async function isAnsweredByOther(own: ServerStatus): Promise<boolean> {
   const { ensemble, endpoint } = own.server;
   if (!ensemble.mayForward || !own.answer || hasLeader(own)) return false;
-  return isForwardingActive((await ifObservable(readForwardingState(endpoint))) ?? "none");
+  const state = await ask(readForwardingState(endpoint));
+  return state.state === "unknown" || isForwardingActive(state.value);
 }
 
 /** @returns undefined if the sshd of `from` forbids the connection, which says nothing about the server */

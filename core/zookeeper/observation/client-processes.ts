@@ -5,8 +5,7 @@
  * its port, so a connection is matched by its source port first, and then by the addresses that NAT has left unchanged.
  * A forwarded connection is matched as the proxy has accepted it.
  */
-import { ifReachable } from "../../engine/errors";
-import { getKnownValue, knownFact, tryObserve, type Fact } from "../../engine/fact";
+import { ask, assumeIfUnknown, type Answer } from "../../engine/ask";
 import { isLoopback, readOwnAddresses } from "../../host/addresses";
 import type { Host, HostsByName } from "../../host/contract";
 import { findConnectedPrograms, type Program } from "../../host/programs";
@@ -39,8 +38,7 @@ export interface ClientIdentity {
 export interface HostScan {
   readonly host: string;
   readonly addresses: ReadonlySet<string>;
-  /** Undefined if the host is unreachable. */
-  readonly programs: Fact<Program[]> | undefined;
+  readonly programs: Answer<Program[]>;
 }
 
 /** Lists the processes of each host that are connected to one of `ports`, at any address. */
@@ -49,12 +47,12 @@ export function scanHostsForClients(hosts: readonly Host[], ports: readonly numb
   return Promise.all(
     [...distinct.values()].map(async (host) => {
       const [programs, addresses] = await Promise.all([
-        ifReachable(tryObserve("its processes", findConnectedPrograms(host, ports).then(knownFact))),
-        ifReachable(tryObserve("its addresses", readOwnAddresses(host).then(knownFact))),
+        ask(findConnectedPrograms(host, ports)),
+        ask(readOwnAddresses(host)),
       ]);
       return {
         host: host.name,
-        addresses: new Set([host.address, ...(getKnownValue(addresses) ?? [])]),
+        addresses: new Set([host.address, ...assumeIfUnknown(addresses, [])]),
         programs,
       };
     }),
@@ -121,7 +119,7 @@ interface ClientSocket {
 }
 
 function listSockets(scan: HostScan): ClientSocket[] {
-  return (getKnownValue(scan.programs) ?? []).flatMap((found) => {
+  return assumeIfUnknown(scan.programs, []).flatMap((found) => {
     const program = { ...found, host: scan.host };
     return found.connections.map((ends) => ({ ...ends, program, scan }));
   });

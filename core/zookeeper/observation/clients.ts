@@ -4,8 +4,8 @@
  * Clients are identified from the sockets of each server's process, because `cons` is not allowed everywhere and covers
  * only one port. The server's own connection count then shows whether the list is complete.
  */
-import { ifReachable, ifWorking } from "../../engine/errors";
-import { ABSENT, getKnownValue, knownFact, tryObserve, unknownFact, type Fact } from "../../engine/fact";
+import { ask, askEach, assumeIfUnknown, isConfirmed, listEvidence } from "../../engine/ask";
+import { ABSENT, getKnownValue, knownFact, unknownFact, type Fact } from "../../engine/fact";
 import { isLoopback } from "../../host/addresses";
 import type { Host } from "../../host/contract";
 import { listTcpConnections, type TcpConnection } from "../../host/sockets";
@@ -17,7 +17,6 @@ import {
   matchConnectionsToProcesses,
   scanHostsForClients,
   type ClientIdentity,
-  type HostScan,
   type ServerConnection,
 } from "./client-processes";
 import { traceForwardedConnections } from "./forwarded-clients";
@@ -56,16 +55,12 @@ export async function observeClients(
     forwarders = [],
   }: { readonly hosts?: readonly Host[]; readonly forwarders?: readonly Server[] } = {},
 ): Promise<ObservedClients> {
-  const running = facts.servers.flatMap(({ server, seen }) =>
-    seen?.process.state === "known" ? [{ server: ensemble.server(server.name), seen }] : [],
-  );
-  const countsByServer = await Promise.all(
-    running.map(async ({ server, seen }) => {
-      const counted = await ifReachable(tryObserve("its clients", listAndCountClients(server, seen)));
-      return { name: server.name, counted: counted ?? unknownFact("that its host no longer answers") };
-    }),
-  );
-  const connected = countsByServer.flatMap(({ counted }) => getKnownValue(counted)?.named ?? []);
+  // A server that could not be inspected may still have clients.
+  const running = facts.servers
+    .filter(({ seen }) => !seen || seen.process.state === "known")
+    .map(({ server, seen }) => ({ server: ensemble.server(server.name), seen: seen ?? {} }));
+  const counts = await askEach(running, ({ server, seen }) => listAndCountClients(server, seen));
+  const connected = listEvidence(counts).flatMap(({ named }) => named);
   const scanned = connected.length > 0 ? [...running.map(({ server }) => server.host), ...hosts] : [];
   const traced = await traceForwardedConnections(connected, forwarders);
   const dialledPorts = new Set(traced.map(({ own, forwarded }) => forwarded?.own.port ?? own.port));
@@ -76,15 +71,17 @@ export async function observeClients(
   );
   const isClosed = new Set(closed.flat());
   const named = identified.filter((client) => !isClosed.has(client));
-  const unnamed = countsByServer.map(({ name, counted }): [string, Fact<number>] => [
-    name,
-    counted.state === "known" ? counted.value.unnamed : counted,
-  ]);
-  return {
-    named,
-    unnamed: new Map([...unnamed, ...scans.flatMap((scan) => describeFailedScan(scan, named))]),
-    unreachable: scans.flatMap(({ host, programs }) => (programs ? [] : host)),
-  };
+  const unnamed = new Map<string, Fact<number>>();
+  for (const [{ server }, count] of counts)
+    unnamed.set(server.name, count.state === "known" ? count.value.unnamed : count);
+  const unreachable: string[] = [];
+  for (const { host, programs } of scans) {
+    if (programs.state === "known") continue;
+    if (programs.cause !== "failed") unreachable.push(host);
+    const isConnected = named.some(({ origin, program }) => origin === host && !program);
+    if (isConnected || programs.cause === "failed") unnamed.set(host, programs);
+  }
+  return { named, unnamed, unreachable };
 }
 
 /** Lists the connections with a session that the hosts of these servers forward. */
@@ -103,28 +100,20 @@ export async function listProxiedClients(servers: readonly Server[]): Promise<Cl
  */
 async function findClosedConnections(
   server: Server,
-  seen: ObservedServer,
+  seen: Partial<ObservedServer>,
   clients: readonly Client[],
 ): Promise<Client[]> {
   const unidentified = clients.filter(
     (client) => client.server === server.name && client.origin !== undefined && !client.program,
   );
-  const open = unidentified.length > 0 ? await ifReachable(readTcpConnectionsByKey(server, seen)) : undefined;
-  return open ? unidentified.filter((client) => !open.has(toConnectionKey(client))) : [];
+  if (unidentified.length === 0) return [];
+  const connections = await ask(readTcpConnectionsByKey(server, seen));
+  return unidentified.filter((client) =>
+    isConfirmed(connections, (open) => !open.has(toConnectionKey(client))),
+  );
 }
 
-function describeFailedScan(
-  { host, programs }: HostScan,
-  clients: readonly Client[],
-): [string, Fact<never>][] {
-  if (programs) return programs.state === "unknown" ? [[host, programs]] : [];
-  const isConnected = clients.some(({ origin, program }) => origin === host && !program);
-  return isConnected
-    ? [[host, unknownFact("connections from this host, which does not answer over SSH")]]
-    : [];
-}
-
-function listConfiguredPorts({ endpoint }: Server, { config, myid }: ObservedServer): number[] {
+function listConfiguredPorts({ endpoint }: Server, { config, myid }: Partial<ObservedServer>): number[] {
   const entries = getKnownValue(config)?.entries ?? new Map<string, string>();
   return listClientPorts({ ...parseClientPorts(entries, myid), clientPort: endpoint.port });
 }
@@ -138,8 +127,8 @@ const MAX_COUNT_ATTEMPTS = 4;
  */
 async function listAndCountClients(
   server: Server,
-  seen: ObservedServer,
-): Promise<Fact<{ readonly named: Client[]; readonly unnamed: Fact<number> }>> {
+  seen: Partial<ObservedServer>,
+): Promise<{ readonly named: Client[]; readonly unnamed: Fact<number> }> {
   let before = await readTcpConnectionsByKey(server, seen);
   for (let tries = 1; ; tries++) {
     const answer = await server.status();
@@ -149,31 +138,32 @@ async function listAndCountClients(
       before.has(key) && own.address !== RESERVED_ADDRESS ? [{ server: server.name, own, peer }] : [],
     );
     // A server without a quorum closes every connection, so it has no unidentified clients.
-    if (answer.kind === "notServing") return knownFact({ named, unnamed: ABSENT });
+    if (answer.kind === "notServing" || (answer.kind === "refused" && !seen.process))
+      return { named, unnamed: ABSENT };
     if (answer.kind !== "serving" || answer.connections === undefined) {
       const reason = answer.kind === "serving" ? "does not count its connections" : formatAnswer(answer);
-      return knownFact({ named, unnamed: unknownFact(`a server that ${reason}`) });
+      return { named, unnamed: unknownFact(`a server that ${reason}`) };
     }
     // Subtract 1, because the server's count includes the connection of our own `srvr`.
     const surplus = answer.connections - 1 - new Set([...before.keys(), ...after.keys()]).size;
     if (surplus <= 0 || tries === MAX_COUNT_ATTEMPTS)
-      return knownFact({ named, unnamed: surplus <= 0 ? ABSENT : knownFact(surplus) });
+      return { named, unnamed: surplus <= 0 ? ABSENT : knownFact(surplus) };
     before = after;
   }
 }
 
 async function readTcpConnectionsByKey(
   server: Server,
-  seen: ObservedServer,
+  seen: Partial<ObservedServer>,
 ): Promise<Map<string, TcpConnection>> {
   const pid = getKnownValue(seen.process)?.pid;
   const { host, endpoint, ensemble } = server;
   const connections = await listTcpConnections(host, { own: listConfiguredPorts(server, seen) }, pid);
   const byKey = new Map(connections.map((connection) => [toConnectionKey(connection), connection]));
+  if (!ensemble.mayForward || byKey.size === 0) return byKey;
   // The connections that a proxy on this host has accepted have the server's port too.
-  const proxy =
-    ensemble.mayForward && byKey.size > 0 ? await ifWorking(readForwardedClients(endpoint)) : undefined;
-  for (const { client, dialled } of proxy?.connections ?? [])
+  const proxy = assumeIfUnknown(await ask(readForwardedClients(endpoint)), { connections: [] });
+  for (const { client, dialled } of proxy.connections)
     byKey.delete(toConnectionKey({ own: dialled, peer: client }));
   return byKey;
 }

@@ -3,7 +3,7 @@
  * `complete.ts` merges the result into the arguments.
  */
 import { isIP } from "node:net";
-import { ifReachable } from "../../engine/errors";
+import { ask, askEach, assumeIfUnknown, listEvidence, RETHROW_FAILED } from "../../engine/ask";
 import { getKnownValue, knownFact, tryObserve } from "../../engine/fact";
 import { prefetch } from "../../engine/observation";
 import type { Host } from "../../host/contract";
@@ -60,11 +60,8 @@ export async function findServer(host: Host, hints: DiscoveryHints): Promise<Run
   // A script would bypass a supervisor that exists but cannot be used.
   if (obstacle !== undefined || supervisor.state === "unknown")
     return { ...server, unsupervised: { obstacle } };
-  const proposal = await tryObserve(
-    "its start script",
-    proposeScriptCommands(host, server.process, server.config).then(knownFact),
-  );
-  return { ...server, unsupervised: { proposal: getKnownValue(proposal) } };
+  const proposal = await ask(proposeScriptCommands(host, server.process, server.config));
+  return { ...server, unsupervised: { proposal: assumeIfUnknown(proposal, undefined) } };
 }
 
 async function listRunningServers(
@@ -120,17 +117,17 @@ export async function discoverExistingEnsemble(
   hints: DiscoveryHints,
   earlier: DiscoveredExisting = {},
 ): Promise<DiscoveredExisting> {
-  const serverByHost = await Promise.all(hosts.map((host) => ifReachable(findServer(host, hints))));
-  const running = serverByHost.flatMap((server) => server ?? []);
+  const answers = await askEach(hosts, (host) => findServer(host, hints), RETHROW_FAILED);
+  const running = listEvidence(answers).flatMap((server) => server ?? []);
   const [first] = running;
   if (!first) return earlier;
   const { dataDir, dataLogDir } = first.config.directories;
   // A stopped member shows no supervisor. Unless it was seen running earlier, it is assumed to have the one that all
   // running members share. `check-commands.ts` verifies the assumption.
   const isShared = new Set(running.map(({ supervisor }) => JSON.stringify(supervisor))).size === 1;
-  const supervisors = hosts.flatMap(({ name }, index) => {
+  const supervisors = hosts.flatMap(({ name }) => {
     const assumed = earlier.supervisors?.[name] ?? (isShared ? first.supervisor : undefined);
-    const { supervisor } = serverByHost[index] ?? { supervisor: assumed };
+    const { supervisor } = running.find((server) => server.name === name) ?? { supervisor: assumed };
     return supervisor ? [[name, supervisor] as const] : [];
   });
   const peers = running.flatMap(({ config }) =>
@@ -173,7 +170,8 @@ export async function discoverMissingSupervisors(
   const supervisors = { ...known };
   const unsupervised: Record<string, Unsupervised> = {};
   for (const host of missing) {
-    const server = await ifReachable(findServer(host, { ...hints, clientPort, dataDir }));
+    const answer = await ask(findServer(host, { ...hints, clientPort, dataDir }), RETHROW_FAILED);
+    const server = assumeIfUnknown(answer, undefined);
     const supervisor = server ? server.supervisor : shared;
     if (supervisor) supervisors[host.name] = supervisor;
     if (server?.unsupervised) unsupervised[host.name] = server.unsupervised;

@@ -2,9 +2,11 @@
  * Lists the clients that still connect through the addresses of the inactive ensemble. The forwarding hosts record the
  * clients' addresses, and the active servers know their sessions.
  */
-import { ifReachable, ifWorking } from "../../engine/errors";
+import { ask, askEach, assumeIfUnknown, RETHROW_FAILED } from "../../engine/ask";
+import type { Problem } from "../../engine/errors";
 import { groupBy } from "../../engine/group-by";
 import { isLoopback, readOwnAddresses, resolveNames } from "../../host/addresses";
+import { askUnlessDown, checkAnswered } from "../../host/reachable";
 import { listTcpConnections, type SocketAddress } from "../../host/sockets";
 import { listClientPorts, usesTls } from "../config/client-ports";
 import { formatZxid } from "../protocol/files/file-name";
@@ -34,15 +36,23 @@ export interface ForwardedClient {
 /** A client still counts as current for this long after its last request, because it may be reconnecting. */
 export const RECENT_REQUEST_SECONDS = 60;
 
+export interface ForwardedClients {
+  readonly clients: ForwardedClient[];
+  /** One for each host that is up, but did not list its clients. */
+  readonly unobserved: Problem[];
+}
+
 /** Lists every open forwarded connection, and every other client address that was seen in the last week. */
-export async function observeForwardedClients(move: EnsemblePair): Promise<ForwardedClient[]> {
-  return (
-    await Promise.all(
-      move.from.servers.map((server) =>
-        listClientsForwardedByHost(server, getForwardingDestination(move, server.name)),
-      ),
-    )
-  ).flat();
+export async function observeForwardedClients(move: EnsemblePair): Promise<ForwardedClients> {
+  const lists = await Promise.all(
+    move.from.servers.map((server) =>
+      listClientsForwardedByHost(server, getForwardingDestination(move, server.name)),
+    ),
+  );
+  return {
+    clients: lists.flatMap(({ clients }) => clients),
+    unobserved: lists.flatMap(({ unobserved }) => unobserved),
+  };
 }
 
 /** Lists every address under which a host of `from` may appear to the server that it forwards to. */
@@ -55,13 +65,12 @@ export async function listForwarderAddresses(move: EnsemblePair): Promise<string
 
 /** Lists every address under which a server's host may appear to `seenFrom`. */
 async function listHostAddresses({ host, address }: Server, seenFrom: Server): Promise<string[]> {
-  const [own, named] = await Promise.all([
-    ifReachable(readOwnAddresses(host)),
-    ifReachable(resolveNames(seenFrom.host, [address])),
+  const [ownAddresses, resolved] = await Promise.all([
+    ask(readOwnAddresses(host), RETHROW_FAILED),
+    ask(resolveNames(seenFrom.host, [address]), RETHROW_FAILED),
   ]);
-  return [address, ...(own ?? []), ...(named?.get(address) ?? [])].filter(
-    (candidate) => !isLoopback(candidate),
-  );
+  const aliases = resolved.state === "known" ? (resolved.value.get(address) ?? []) : [];
+  return [address, ...assumeIfUnknown(ownAddresses, []), ...aliases].filter((ip) => !isLoopback(ip));
 }
 
 /**
@@ -74,24 +83,21 @@ export async function traceForwardedConnections<Connection extends ServerConnect
 ): Promise<Connection[]> {
   const byUpstream = new Map<string, ServerConnection>();
   const toKey = ({ address, port }: SocketAddress) => `${address} ${port}`;
-  await Promise.all(
-    (connections.length > 0 ? forwarders : []).map(async ({ name, endpoint }) => {
-      const proxied = (await ifWorking(readForwardedClients(endpoint)))?.connections ?? [];
-      for (const { client, dialled, upstream } of proxied)
-        byUpstream.set(toKey(upstream), { server: name, own: dialled, peer: client });
-    }),
-  );
+  await askEach(connections.length > 0 ? forwarders : [], async ({ name, endpoint }) => {
+    for (const { client, dialled, upstream } of (await readForwardedClients(endpoint)).connections)
+      byUpstream.set(toKey(upstream), { server: name, own: dialled, peer: client });
+  });
   return connections.map((connection) => {
     const forwarded = byUpstream.get(toKey(connection.peer));
     return forwarded ? { ...connection, forwarded } : connection;
   });
 }
 
-async function listClientsForwardedByHost(forwarder: Server, partner: Server): Promise<ForwardedClient[]> {
+async function listClientsForwardedByHost(forwarder: Server, partner: Server): Promise<ForwardedClients> {
   const [proxy, addresses, cons] = await Promise.all([
-    ifWorking(readForwardedClients(forwarder.endpoint)),
+    ask(readForwardedClients(forwarder.endpoint)),
     listHostAddresses(forwarder, partner),
-    ifReachable(partner.sendFourLetterWord("cons")),
+    ask(partner.sendFourLetterWord("cons")).then((answer) => assumeIfUnknown(answer, undefined)),
   ]);
   const through = forwarder.name;
   const sessions = new Map(
@@ -100,22 +106,26 @@ async function listClientsForwardedByHost(forwarder: Server, partner: Server): P
     ),
   );
   const connected = { through, isConnected: true, isCurrent: true };
-  if (!proxy) {
-    const own = listClientPorts(partner.ensemble);
-    return ((await ifReachable(listTcpConnections(partner.host, { own }))) ?? [])
+  if (proxy.state === "unknown") {
+    const request = listTcpConnections(partner.host, { own: listClientPorts(partner.ensemble) });
+    const clients = assumeIfUnknown(await askUnlessDown(partner.host, "its connections", request), [])
       .filter(({ peer }) => addresses.includes(peer.address))
       .map(({ peer }) => ({ ...connected, session: sessions.get(peer.port) }));
+    return {
+      clients,
+      unobserved: await checkAnswered(forwarder.host, "the clients that it forwards", proxy),
+    };
   }
   const now = new Date().getTime();
   const toTime = (secondsAgo: number) => new Date(now - 1000 * secondsAgo).toISOString().replace(/\.\d+/, "");
-  const open = proxy.connections.flatMap(({ client: { address }, upstream, secondsAgo }) =>
+  const open = proxy.value.connections.flatMap(({ client: { address }, upstream, secondsAgo }) =>
     secondsAgo === undefined
       ? []
       : { ...connected, address, session: sessions.get(upstream.port), lastSeen: toTime(secondsAgo) },
   );
   // The verification sends `srvr` through the proxy from the partner's host. Over TLS, that looks like a request.
   const isOwnProbe = (address: string) => usesTls(partner.ensemble) && address === partner.address;
-  const earlier = proxy.addresses
+  const earlier = proxy.value.addresses
     .filter(({ address }) => !isOwnProbe(address) && !open.some((client) => client.address === address))
     .map(({ address, secondsAgo }) => ({
       through,
@@ -124,7 +134,7 @@ async function listClientsForwardedByHost(forwarder: Server, partner: Server): P
       isConnected: false,
       isCurrent: secondsAgo < RECENT_REQUEST_SECONDS,
     }));
-  return [...open, ...earlier];
+  return { clients: [...open, ...earlier], unobserved: [] };
 }
 
 /**

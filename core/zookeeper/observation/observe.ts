@@ -3,10 +3,12 @@
  * answer to `srvr` and from its process, which may use a different file than the one in conf/. `clients.ts` adds the
  * connected clients.
  */
-import { CommandFailed, HostUnreachable, Refusal } from "../../engine/errors";
+import { ask, type FailedRequest } from "../../engine/ask";
+import type { Problem } from "../../engine/errors";
 import { ABSENT, getKnownValue, knownFact, unknownFact, type Fact } from "../../engine/fact";
 import { observeOnce, prefetch } from "../../engine/observation";
 import type { Host } from "../../host/contract";
+import { checkUnlessDown } from "../../host/reachable";
 import { defineScript } from "../../host/script";
 import { listTcpConnections, type Listener } from "../../host/sockets";
 import { normalizeServerId, parseMembers } from "../config/members";
@@ -30,7 +32,7 @@ export interface ServerFacts {
   /** Absent when the host cannot be reached, or cannot list its processes and files. */
   readonly seen?: ObservedServer;
   /** The reason why `seen` is absent. */
-  readonly unreachable?: string;
+  readonly failure?: FailedRequest;
 }
 
 /**
@@ -101,6 +103,22 @@ export function hasProcess({ seen }: ServerFacts): boolean {
   return seen !== undefined && seen.process.state !== "absent";
 }
 
+/** Runs a check on each server that was observed, as {@link checkUnlessDown} does. Other checks report the rest. */
+export async function checkObservedServers(
+  ensemble: Ensemble,
+  { servers }: EnsembleFacts,
+  {
+    subject,
+    check,
+  }: { subject: string; check: (server: Server, seen: ObservedServer) => Promise<Problem[]> },
+): Promise<Problem[]> {
+  const problems = servers.map(async ({ server: { name }, seen }) => {
+    const server = ensemble.server(name);
+    return seen ? checkUnlessDown(server.host, subject, check(server, seen)) : [];
+  });
+  return (await Promise.all(problems)).flat();
+}
+
 /** The number of znodes that the leader reports. 0 if there is no leader. */
 export function countZnodes({ servers, leader }: EnsembleFacts): number {
   const answer = servers.find(({ server }) => server.name === leader?.name)?.seen?.answer;
@@ -110,14 +128,8 @@ export function countZnodes({ servers, leader }: EnsembleFacts): number {
 async function observeServer(server: Server, findsSupervisor: boolean): Promise<ServerFacts> {
   const { name, address, observer } = server;
   const member = { name, address, ...(observer && { observer }) };
-  try {
-    return { server: member, seen: await inspectServer(server, findsSupervisor) };
-  } catch (error) {
-    if (error instanceof HostUnreachable || error instanceof Refusal || error instanceof CommandFailed) {
-      return { server: member, unreachable: error.message };
-    }
-    throw error;
-  }
+  const fact = await ask(inspectServer(server, findsSupervisor));
+  return fact.state === "known" ? { server: member, seen: fact.value } : { server: member, failure: fact };
 }
 
 /**

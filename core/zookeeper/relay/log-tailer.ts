@@ -7,13 +7,13 @@
  * transactions are read from another server's log.
  */
 import { setTimeout as pause } from "node:timers/promises";
-import { HostUnreachable, ifReachable, Refusal } from "../../engine/errors";
+import { HostUnreachable, Refusal } from "../../engine/errors";
 import { Deadline } from "../../host/deadline";
 import { BrokenFileError } from "../protocol/files/broken-file";
 import { getEpoch } from "../protocol/files/zxid-order";
 import { isLeaderMode } from "../protocol/srvr";
 import type { LogPosition } from "../server/data/walk-logs";
-import type { Server } from "../server/ensemble";
+import { askStatus, type Server } from "../server/ensemble";
 import { LogReader } from "./log-reader";
 import { LeaderBehindError } from "./observer";
 import { LEADER_SILENCE_TIMEOUT_MS, leaderSilentProblem } from "./peers";
@@ -172,14 +172,11 @@ export class LogTailer {
 }
 
 async function queryServingServers(servers: readonly Server[]): Promise<ServingServer[]> {
-  const results = await Promise.all(
-    servers.map(async (server) => {
-      const answer = await ifReachable(server.status({ quick: true }));
-      if (answer?.kind !== "serving" || answer.mode === "read-only") return [];
-      return { server, zxid: answer.zxid, leads: isLeaderMode(answer.mode) };
-    }),
-  );
-  return results.flat();
+  const statuses = await Promise.all(servers.map((server) => askStatus(server, { quick: true })));
+  return statuses.flatMap(({ server, answer }) => {
+    if (answer?.kind !== "serving" || answer.mode === "read-only") return [];
+    return { server, zxid: answer.zxid, leads: isLeaderMode(answer.mode) };
+  });
 }
 
 /** @returns undefined as soon as the signal is aborted */

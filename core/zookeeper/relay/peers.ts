@@ -1,7 +1,7 @@
 /** The servers of an ensemble with their quorum addresses, and the search for their leader. */
-import { defineProblem, ifReachable } from "../../engine/errors";
+import { defineProblem } from "../../engine/errors";
 import { advise, SAME_COMMAND } from "../../engine/remedy";
-import type { QuorumAddress, Server } from "../server/ensemble";
+import { askStatus, type QuorumAddress, type Server } from "../server/ensemble";
 
 export interface Peer {
   readonly server: Server;
@@ -21,7 +21,7 @@ export interface Leader {
  */
 export async function findLeaderPeer(peers: readonly Peer[]): Promise<Leader | undefined> {
   const answers = await Promise.all(
-    peers.map(async (peer) => ({ peer, answer: await ifReachable(peer.server.status({ quick: true })) })),
+    peers.map(async (peer) => ({ peer, ...(await askStatus(peer.server, { quick: true })) })),
   );
   const leaders = answers.flatMap(({ peer, answer }) =>
     answer?.kind === "serving" && answer.mode === "leader" ? [{ peer, zxid: answer.zxid }] : [],

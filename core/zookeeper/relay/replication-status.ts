@@ -6,7 +6,8 @@
  * 2. Send a barrier. Once the barrier is committed, no request of an earlier relay is still in flight.
  * 3. Read the destination's log up to the barrier, to find the relay's position (`mark.ts`).
  */
-import { ifReachable, MigrationError, Refusal } from "../../engine/errors";
+import { askEach, listEvidence, RETHROW_FAILED, selectUnconfirmed } from "../../engine/ask";
+import { MigrationError, Refusal } from "../../engine/errors";
 import { waitFor } from "../../engine/wait";
 import { parseFileZxid } from "../protocol/files/file-name";
 import { walkTree } from "../protocol/files/snapshot";
@@ -94,13 +95,15 @@ async function awaitLeader(peers: readonly Peer[]): Promise<Server> {
  * @returns the zxid before that transaction, or `seed` if it is unknown
  */
 async function findStartOfLogs(peers: readonly Peer[], seed: bigint): Promise<bigint> {
-  const listings = await Promise.all(
-    peers.map(({ server }) => ifReachable(listServerFiles(server.host, server.ensemble))),
+  const listings = await askEach(
+    peers,
+    ({ server }) => listServerFiles(server.host, server.ensemble),
+    RETHROW_FAILED,
   );
-  if (!listings.every((files) => files?.snapshots.some(({ name }) => parseFileZxid(name) === seed)))
-    return seed;
-  const [first] = listings
-    .flatMap((files) => files?.logs.map(({ name }) => parseFileZxid(name)) ?? [])
+  const isSeed = ({ name }: { readonly name: string }) => parseFileZxid(name) === seed;
+  if (selectUnconfirmed(listings, ({ snapshots }) => snapshots.some(isSeed)).length > 0) return seed;
+  const [first] = listEvidence(listings)
+    .flatMap(({ logs }) => logs.map(({ name }) => parseFileZxid(name)))
     .sort((a, b) => (a < b ? -1 : 1));
   return first !== undefined && first > seed && getZxidCounter(first) === 1n ? first - 1n : seed;
 }

@@ -5,7 +5,8 @@
  * after which its own digest differs (`DataTree.compareDigest`). The count also includes copied logs, whose digests are
  * another ensemble's, so only its growth shows a server that differs now.
  */
-import { defineProblem, ifObservable, Refusal, type Problem } from "../../engine/errors";
+import { ask, assumeIfUnknown } from "../../engine/ask";
+import { defineProblem, Refusal, type Problem } from "../../engine/errors";
 import { waitFor } from "../../engine/wait";
 import { hasReleaseTrait } from "../config/releases";
 import { parseMntr } from "../protocol/four-letter-words";
@@ -52,7 +53,7 @@ export async function requireDigestsAgree(
 /** Waits until the server has applied `zxid`. */
 async function countMismatches(server: Server, zxid: bigint): Promise<MismatchCount> {
   const observeApplied = async () => {
-    const answer = await ifObservable(server.status({ quick: true }));
+    const answer = assumeIfUnknown(await ask(server.status({ quick: true })), undefined);
     const done = answer?.kind === "serving" ? answer.zxid >= zxid : answer?.kind !== "late";
     return { done, found: "behind", answer };
   };
@@ -61,8 +62,9 @@ async function countMismatches(server: Server, zxid: bigint): Promise<MismatchCo
   if (answer.kind !== "serving") return done ? "down" : "no answer";
   if (!hasReleaseTrait(answer.version, "digests")) return "no digests";
   if (!done) return "no answer";
-  const mntr = await ifObservable(server.sendFourLetterWord("mntr"));
-  if (!mntr) return "unreachable";
+  const reply = await ask(server.sendFourLetterWord("mntr"));
+  if (reply.state === "unknown") return "unreachable";
+  const mntr = reply.value;
   if (mntr.kind === "answered") return parseMntr(mntr.text).digestMismatches ?? "not reported";
   if (mntr.kind === "notWhitelisted") return "not reported";
   return mntr.kind === "late" ? "no answer" : "down";

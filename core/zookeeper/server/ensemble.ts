@@ -5,7 +5,8 @@
  */
 import type { Duplex } from "node:stream";
 import { compareHostNames } from "../../arguments/hosts";
-import { ifReachable, UnknownHost } from "../../engine/errors";
+import { ask, RETHROW_FAILED, type FailedRequest } from "../../engine/ask";
+import { UnknownHost } from "../../engine/errors";
 import type { ActiveSide } from "../../engine/operation";
 import type { Observation, ServerLaunch } from "../../engine/step";
 import type { Host, HostsByName } from "../../host/contract";
@@ -110,6 +111,8 @@ export interface ServerStatus {
   readonly server: Server;
   readonly name: string;
   readonly answer?: SrvrAnswer;
+  /** Why there is no `answer`. */
+  readonly failure?: FailedRequest;
 }
 
 /**
@@ -268,13 +271,7 @@ export class Ensemble implements EnsembleTraits, ClientPorts {
 
   /** Sends `srvr` to all servers concurrently. */
   status(options?: StatusOptions): Promise<ServerStatus[]> {
-    return Promise.all(
-      this.servers.map(async (server) => ({
-        server,
-        name: server.name,
-        answer: await ifReachable(server.status(options)),
-      })),
-    );
+    return Promise.all(this.servers.map((server) => askStatus(server, options)));
   }
 
   /**
@@ -320,6 +317,13 @@ const NO_HOSTS: HostsByName = {
     throw new Error(`${name} was asked through an ensemble that has no hosts: use the context's`);
   },
 };
+
+/** Sends `srvr`. If the server cannot be asked, the status has a `failure` instead of an `answer`. */
+export async function askStatus(server: Server, options?: StatusOptions): Promise<ServerStatus> {
+  const fact = await ask(server.status(options), RETHROW_FAILED);
+  const { name } = server;
+  return fact.state === "known" ? { server, name, answer: fact.value } : { server, name, failure: fact };
+}
 
 export function listServerNames({
   servers,

@@ -2,7 +2,8 @@
  * Detects a transaction log that is missing at the end of an epoch. A new epoch starts counting at 1, so the donor's own
  * files look the same whether or not the previous epoch had more transactions. The other voters' logs can tell.
  */
-import { defineProblem, ifReachable, Refusal } from "../../engine/errors";
+import { ask, isConfirmed, RETHROW_FAILED } from "../../engine/ask";
+import { defineProblem, Refusal } from "../../engine/errors";
 import { formatZxid } from "../protocol/files/file-name";
 import { findLoggedTxn } from "./donor-files";
 import type { Server } from "./ensemble";
@@ -19,7 +20,7 @@ export async function requireEpochsComplete(donor: Server, epochEnds: readonly b
   for (const { server, answer } of await donor.ensemble.voters.status()) {
     if (server.name === donor.name || answer?.kind !== "serving") continue;
     for (const end of epochEnds)
-      if (await ifReachable(findLoggedTxn(server, end + 1n)))
+      if (isConfirmed(await ask(findLoggedTxn(server, end + 1n), RETHROW_FAILED)))
         throw new Refusal([logMissingProblem(donor.name, server.name, end)]);
   }
 }

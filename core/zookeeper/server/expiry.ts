@@ -6,7 +6,8 @@
  * cutover. scripts/start.sh passes the flag in the environment, so no file of the server's owners is changed and any
  * later start is without the flag.
  */
-import { ifReachable, Refusal } from "../../engine/errors";
+import { askEach, RETHROW_FAILED, selectConfirmed } from "../../engine/ask";
+import { Refusal } from "../../engine/errors";
 import type { HandlerContext } from "../../engine/step";
 import { defineScript } from "../../host/script";
 import { hasLeader, isLeaderMode, isProcessUp } from "../protocol/srvr";
@@ -48,8 +49,8 @@ export async function requireExpirySuspended(server: Server): Promise<void> {
 
 /** Lists the running servers that have the given expiry mode, skipping unreachable hosts. */
 export async function listServersWithExpiryMode({ servers }: Ensemble, expiry: Expiry): Promise<Server[]> {
-  const expiries = await Promise.all(servers.map((server) => ifReachable(readZnodeExpiryMode(server))));
-  return servers.filter((_, index) => expiries[index] === expiry);
+  const modes = await askEach(servers, readZnodeExpiryMode, RETHROW_FAILED);
+  return selectConfirmed(modes, (mode) => mode === expiry);
 }
 
 /**

@@ -2,7 +2,8 @@
  * Decides to which server each host forwards its clients. If that server is down, the clients are disconnected and try
  * their next address.
  */
-import { ifReachable, UnknownHost } from "../../engine/errors";
+import { askEach, listEvidence, RETHROW_FAILED, selectConfirmed } from "../../engine/ask";
+import { UnknownHost } from "../../engine/errors";
 import { isLoopback, resolveNames } from "../../host/addresses";
 import type { ConnectionLimits } from "../../host/firewall/forwarding/limits";
 import { getExternalClientPorts } from "../config/client-ports";
@@ -51,8 +52,8 @@ export function getConnectionLimits({ from, to }: EnsemblePair): ConnectionLimit
 
 /** Lists the servers whose hosts can be reached, and are set to forward. */
 export async function listForwardingServers({ servers }: Ensemble): Promise<Server[]> {
-  const states = await Promise.all(servers.map(({ endpoint }) => ifReachable(readForwardingState(endpoint))));
-  return servers.filter((_, index) => isForwardingActive(states[index] ?? "none"));
+  const states = await askEach(servers, ({ endpoint }) => readForwardingState(endpoint), RETHROW_FAILED);
+  return selectConfirmed(states, isForwardingActive);
 }
 
 /** Returns the addresses that are neither loopback nor the declared address of a server of `from`, sorted. */
@@ -66,11 +67,9 @@ export async function selectUndeclaredAddresses(
   );
   if (candidates.length === 0) return [];
   // A host may resolve its own name to a loopback address, so the names are resolved on its destination.
-  const resolved = await Promise.all(
-    move.from.servers.map(({ name, address }) =>
-      ifReachable(resolveNames(getForwardingDestination(move, name).host, [address])),
-    ),
+  const resolved = await askEach(move.from.servers, ({ name, address }) =>
+    resolveNames(getForwardingDestination(move, name).host, [address]),
   );
-  const known = resolved.flatMap((names) => [...(names?.values() ?? [])].flat());
-  return candidates.filter((address) => !known.includes(address)).sort();
+  const aliases = listEvidence(resolved).flatMap((names) => [...names.values()].flat());
+  return candidates.filter((address) => !aliases.includes(address)).sort();
 }

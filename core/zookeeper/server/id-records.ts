@@ -1,7 +1,8 @@
 /** Which hosts have had which server ids in a managed ensemble. The records outlive the ensemble's removal. */
 import { z } from "zod";
-import { ifReachable } from "../../engine/errors";
+import { askEach, listEvidence, RETHROW_FAILED } from "../../engine/ask";
 import type { Host } from "../../host/contract";
+import { requireAnyAnswer } from "../../host/reachable";
 import { getMigrationDirectory } from "../../journal/state-directory";
 
 /** An id that was given to a host. No other address ever gets it. */
@@ -55,10 +56,9 @@ export async function renderIdRecords(
 }
 
 async function readStoredRecords(hosts: readonly Host[], ensembleId: string) {
-  const files = await Promise.all(
-    hosts.map((host) => ifReachable(host.readFile(getIdRecordsPath(ensembleId)))),
-  );
-  return files.flatMap((file) => {
+  const files = await askEach(hosts, (host) => host.readFile(getIdRecordsPath(ensembleId)), RETHROW_FAILED);
+  await requireAnyAnswer(files, "its record of server ids");
+  return listEvidence(files).flatMap((file) => {
     try {
       return idRecordsSchema.safeParse(JSON.parse(String(file ?? "[]"))).data ?? [];
     } catch {

@@ -2,7 +2,7 @@
  * The time that a server gets to load its data and join its ensemble. Every wait for that takes its limit from here, so
  * that a tree which has grown since the migration is not given up on.
  */
-import { ifWorking } from "../../engine/errors";
+import { askEach, listEvidence } from "../../engine/ask";
 import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import { parseFileZxid } from "../protocol/files/file-name";
@@ -55,10 +55,8 @@ export function countBytesToLoad(files: DataFiles): number {
  * data receives the leader's.
  */
 export async function measureJoinTimeoutMs(ensemble: Ensemble): Promise<number> {
-  const files = await Promise.all(
-    ensemble.servers.map(({ host }) => ifWorking(listServerFiles(host, ensemble))),
-  );
-  const dataBytes = Math.max(0, ...files.map((found) => (found ? countBytesToLoad(found) : 0)));
+  const files = await askEach(ensemble.servers, ({ host }) => listServerFiles(host, ensemble));
+  const dataBytes = Math.max(0, ...listEvidence(files).map(countBytesToLoad));
   return computeJoinTimeoutMs({ dataBytes, initLimitMs: ensemble.initLimitMs });
 }
 

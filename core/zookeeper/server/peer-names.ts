@@ -2,15 +2,17 @@
  * Checks the names in a server's `server.N` lines, which ZooKeeper resolves by itself. If one leads to the other ensemble, the
  * server votes in that ensemble's election, under the id of one of its members.
  */
-import { defineProblem, gatherOrRefuse, ifReachable, type Problem } from "../../engine/errors";
+import { defineProblem, type Problem } from "../../engine/errors";
 import { advise, OR, pinNames, restoreNames, SAME_COMMAND } from "../../engine/remedy";
 import { findInHostsFile, isLoopback, lookUpNames, selectPreferredAddress } from "../../host/addresses";
+import { checkUnlessDown } from "../../host/reachable";
 import type { Ensemble, Server } from "./ensemble";
 
 /** Reports the servers that could not be started. Skips unreachable hosts, whose servers are checked when they start. */
 export async function checkPeerNames({ servers }: Ensemble): Promise<Problem[]> {
-  const problems = await gatherOrRefuse(servers.map((server) => ifReachable(findPeerNameProblem(server))));
-  return problems.filter((problem) => problem !== undefined);
+  const check = async (server: Server) => [(await findPeerNameProblem(server)) ?? []].flat();
+  const problems = servers.map((server) => checkUnlessDown(server.host, "its peers' names", check(server)));
+  return (await Promise.all(problems)).flat();
 }
 
 /**

@@ -6,7 +6,7 @@
  * open. A rejected client immediately tries its next address. The rule is separate from the host's own rules, and does not
  * survive a reboot.
  */
-import { defineProblem, ifReachable, Refusal, type Problem } from "../../engine/errors";
+import { defineProblem, Refusal, type Problem } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import type { Endpoint, Host } from "../../host/contract";
 import {
@@ -21,6 +21,7 @@ import {
   type RemoveRulesParams,
 } from "../../host/firewall";
 import type { Rule, Ruleset } from "../../host/firewall/ruleset";
+import { checkUnlessDown } from "../../host/reachable";
 import { renderCommand } from "../../host/script";
 import { listClientPorts } from "../config/client-ports";
 import { RESERVED_ADDRESS } from "../protocol/srvr";
@@ -69,15 +70,12 @@ export function toPortObservation(isClosed: boolean, wanted: boolean): Observati
 
 /** A preflight check that refuses hosts whose firewall tool is missing or does not work. */
 export async function checkFirewalls(servers: readonly Server[]): Promise<Problem[]> {
-  const problems = await Promise.all(
-    servers.map(async (server) => {
-      const failure = await ifReachable(
-        probeRules(server.host, toRuleset({ ...buildPortRule(server), port: 0 })),
-      );
-      return failure === undefined ? [] : [noFirewallProblem(server.name, failure.replaceAll("\n", " "))];
-    }),
-  );
-  return problems.flat();
+  const check = async (server: Server) => {
+    const failure = await probeRules(server.host, toRuleset({ ...buildPortRule(server), port: 0 }));
+    return failure === undefined ? [] : [noFirewallProblem(server.name, failure.replaceAll("\n", " "))];
+  };
+  const problems = servers.map((server) => checkUnlessDown(server.host, "its firewall", check(server)));
+  return (await Promise.all(problems)).flat();
 }
 
 /** Warns of the servers that only a firewall rule protects while they replicate. */

@@ -9,7 +9,8 @@
  * the same session ids (ZOOKEEPER-1622), and closing one such session would end the others too.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { ifObservable, MigrationError } from "../../engine/errors";
+import { ask } from "../../engine/ask";
+import { MigrationError } from "../../engine/errors";
 import { observeToleratingErrors, waitFor } from "../../engine/wait";
 import { Code, ConnectionLost, KeeperError, type ZooKeeperClient } from "../protocol/client";
 import { formatAnswer } from "../protocol/srvr";
@@ -62,7 +63,7 @@ export function awaitConfirmedWrite(
     };
     const keepTrying = async (server: Server) => {
       do {
-        await ifObservable(tryWrite(server));
+        await ask(tryWrite(server));
         await sleep(CONFIRM_RETRY_MS);
       } while (isWaiting);
     };

@@ -2,7 +2,8 @@
  * Starts servers on their existing files in the order that `member-data.ts` determines, either as stages of a plan or
  * from an undo.
  */
-import { gatherOrRefuse, HostUnreachable, ifReachable, Refusal } from "../../engine/errors";
+import { askEach, listEvidence, RETHROW_FAILED } from "../../engine/ask";
+import { gatherOrRefuse, HostUnreachable, Refusal } from "../../engine/errors";
 import { createSerialQueue } from "../../engine/serial-queue";
 import type { Host } from "../../host/contract";
 import { formatEnableCommand } from "./disable";
@@ -64,12 +65,9 @@ const queueOrderedStart = createSerialQueue();
 
 async function startInOrder(name: string, peers: Ensemble, expectedZxid: bigint | undefined): Promise<void> {
   const { ensemble } = peers.server(name);
-  const observed = await Promise.all(
-    peers.servers.map((peer) =>
-      peer.name === name ? observeMemberData(peer) : ifReachable(observeMemberData(peer)),
-    ),
-  );
-  const members = observed.filter((member) => member !== undefined);
+  const answers = await askEach(peers.servers, observeMemberData, RETHROW_FAILED);
+  for (const [peer, fact] of answers) if (peer.name === name && fact.state === "unknown") throw fact.error;
+  const members = listEvidence(answers);
   const order = computeStartOrder(members);
   await gatherOrRefuse(
     findRunningMembersWithoutData(order).map((member) => ensemble.server(member.name).stop()),

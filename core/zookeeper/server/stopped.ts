@@ -5,7 +5,8 @@
  * only to other hosts. A server that hangs or is behind a firewall is silent although it is running.
  */
 import { setTimeout as pause } from "node:timers/promises";
-import { ifReachable } from "../../engine/errors";
+import { ask, isConfirmed, RETHROW_FAILED } from "../../engine/ask";
+import { MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import { isLoopback } from "../../host/addresses";
@@ -83,14 +84,15 @@ export async function probeAllAddresses(
   if (replies.length === 0 || server.address !== RESERVED_ADDRESS) return replies;
   // If the host forwards its port (or is unreachable, and so might), the replies may be from the other ensemble. In
   // that case, probe again at the reserved address, which is never forwarded.
-  const state = await ifReachable(readForwardingState(server));
-  if (state && !isForwardingActive(state)) return replies;
+  const forwarding = await ask(readForwardingState(server), RETHROW_FAILED);
+  if (isConfirmed(forwarding, (state) => !isForwardingActive(state))) return replies;
   return [(await probeEndpoint(server, sleepUnreferenced(STOP_PROBE_TIMEOUT_MS.step))) ?? []].flat();
 }
 
 /**
  * Probes a server to whose host we cannot log in. An accepted connection is enough, because a server may hang, or speak
  * only TLS.
+ * @throws MigrationError if none of the reachable hosts could try to connect
  */
 export async function acceptsConnectionFromAny(
   hosts: readonly Host[],
@@ -98,10 +100,16 @@ export async function acceptsConnectionFromAny(
 ): Promise<boolean> {
   // Log in first, so that the deadline applies only to the probes.
   const reachable = await findReachable(hosts);
-  const deadline = pause(STOP_PROBE_TIMEOUT_MS.preview);
+  const deadline = pause(STOP_PROBE_TIMEOUT_MS.preview, undefined);
   const probers = hosts.filter(({ name }) => reachable.has(name));
-  const replies = await Promise.all(probers.map((host) => probeEndpoint({ host, ...destination }, deadline)));
-  return replies.some((reply) => reply !== undefined);
+  const probe = (host: Host) => Promise.race([probePort({ host, ...destination }), deadline]);
+  const results = await Promise.all(probers.map(probe));
+  if (results[0] && results.every((result) => result?.kind === "untried"))
+    throw new MigrationError(
+      "port-not-probed",
+      `${destination.address} was not probed: ${results[0].reason}`,
+    );
+  return results.some((result) => result?.kind === "open");
 }
 
 /**

@@ -5,8 +5,9 @@
  * Every step that replaces or deletes data checks this first, and may proceed only if the result is `absent`.
  */
 import { getOppositeSide } from "../../engine/advice";
+import { askEach, listEvidence, RETHROW_FAILED, selectUnconfirmed, selectUnknown } from "../../engine/ask";
 import type { Loss } from "../../engine/consent";
-import { formatTruncatedList, ifReachable } from "../../engine/errors";
+import { formatTruncatedList } from "../../engine/errors";
 import { ABSENT, getKnownValue, knownFact, unknownFact, type Fact } from "../../engine/fact";
 import { formatZxid, parseFileZxid } from "../protocol/files/file-name";
 import { maxZxid } from "../protocol/files/zxid-order";
@@ -45,10 +46,12 @@ export async function collectWrites(
   { servers, quorum, lost = [] }: Members,
   read: (server: Server) => Promise<Writes>,
 ): Promise<Writes> {
-  const answers = await Promise.all(servers.map((server) => ifReachable(read(server))));
-  const writes = [...new Set(answers.flatMap((answer) => getKnownValue(answer) ?? []))];
+  const answers = await askEach(servers, read, RETHROW_FAILED);
+  const writes = [...new Set(listEvidence(answers).flatMap((answer) => getKnownValue(answer) ?? []))];
   if (writes.length > 0) return knownFact(writes);
-  const undecided = servers.filter(({ observer }, index) => !observer && answers[index]?.state !== "absent");
+  const undecided = selectUnconfirmed(answers, ({ state }) => state === "absent").filter(
+    ({ observer }) => !observer,
+  );
   return undecided.length + lost.length < quorum ? ABSENT : unknownFact("too few readable logs");
 }
 
@@ -86,9 +89,9 @@ export async function describeDiscardedWrites(
 ): Promise<Loss> {
   const readLast = async ({ host, ensemble }: Server) =>
     (await findLastChangeAfter(host, ensemble, BigInt(afterZxid ?? 0))) ?? 0n;
-  const found = await Promise.all(servers.map((server) => ifReachable(readLast(server))));
-  const hosts = servers.filter((_, index) => found[index] === undefined).map(({ name }) => name);
-  const zxid = maxZxid(found) || undefined;
+  const lastChanges = await askEach(servers, readLast, RETHROW_FAILED);
+  const hosts = selectUnknown(lastChanges).map(({ name }) => name);
+  const zxid = maxZxid(listEvidence(lastChanges)) || undefined;
   const last = zxid === undefined ? "" : `, last at zxid ${formatZxid(zxid)}`;
   const unread =
     hosts.length > 0 ? `. ${hosts.join(", ")} cannot be read, and you vouch that no server runs there` : "";

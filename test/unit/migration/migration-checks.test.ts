@@ -113,7 +113,7 @@ test.each(["auto", "snapshot"] as const)(
     expect((await prepare("move", { strategy })).problems).toMatchObject([
       { code: "python-missing", where: "zk-old1", fix: expect.stringContaining("dnf install python3") },
       { code: "python-missing", where: "zk-new2" },
-      { code: "python-not-checked", where: "zk-new3" },
+      { code: "host-not-observed", where: "zk-new3" },
     ]);
   },
 );

@@ -6,7 +6,8 @@
  */
 import { z } from "zod";
 import { listHostNames } from "../../../arguments/hosts";
-import { gatherOrRefuse, ifObservable } from "../../../engine/errors";
+import { askEach, selectConfirmed } from "../../../engine/ask";
+import { gatherOrRefuse } from "../../../engine/errors";
 import { createMigrationDirectory } from "../../../journal/state-directory";
 import { hasServingQuorum } from "../../../zookeeper/server/quorum";
 import {
@@ -43,10 +44,9 @@ export const olderDataProcedure: OlderDataProcedure<ClickHouseArgs> = {
       }),
     ),
   async isHeld(context) {
-    const checks = listServers(context).map((server) => ifObservable(readHeldTables(server).then(Boolean)));
-    const flags = await Promise.all(checks);
-    if (flags.includes(true)) return true;
-    return flags.includes(undefined) ? undefined : false;
+    const answers = await askEach(listServers(context), readHeldTables);
+    if (selectConfirmed(answers).length > 0) return true;
+    return answers.some(([, fact]) => fact.state === "unknown") ? undefined : false;
   },
   planRebuild(subject) {
     const [host] = listHostNames(subject.consumer.hosts);

@@ -2,7 +2,7 @@
  * Sets the meta level to `blind`, which forbids most metadata changes. Every meta must still be running, because the
  * shell may pick any of them. Some changes still succeed, so the copy is not final until the metas are stopped.
  */
-import { ifReachable } from "../../../engine/errors";
+import { ask, isConfirmed } from "../../../engine/ask";
 import type { Step } from "../../../engine/step";
 import { observeMetaLevel, restoreMetaLevel, setMetaLevel } from "../level";
 import type { PegasusMove } from "../observe";
@@ -52,7 +52,7 @@ export const setBlind = definePegasusStep({
     const { runtime, result } = context;
     // Skip the undo only if every meta is known to be down, since a start resets the level. An unreachable meta may
     // still be leading.
-    if ((await ifReachable(areAllMetasDown(runtime, listDeclaredMetas(context)))) === true) return;
+    if (isConfirmed(await ask(areAllMetasDown(runtime, listDeclaredMetas(context))))) return;
     await restoreMetaLevel(
       runtime,
       getShellLocation(context),

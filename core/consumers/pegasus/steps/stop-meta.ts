@@ -3,7 +3,8 @@
  * and waits for a leader, because the cluster must be usable as soon as the undo is reported.
  */
 import { z } from "zod";
-import { HostUnreachable, ifReachable, isRemovedHostError, MigrationError } from "../../../engine/errors";
+import { ask, isConfirmed } from "../../../engine/ask";
+import { HostUnreachable, isRemovedHostError, MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import type { Host } from "../../../host/contract";
@@ -112,7 +113,10 @@ export const stopMeta = definePegasusStep({
     const { step, runtime } = context;
     if (isRemovedHostError(failure, step.host)) return true;
     if (!(failure instanceof HostUnreachable)) return false;
-    return (await ifReachable(queryShell(runtime, getShellLocation(context), CLUSTER_INFO)))?.ok === true;
+    return isConfirmed(
+      await ask(queryShell(runtime, getShellLocation(context), CLUSTER_INFO)),
+      ({ ok }) => ok,
+    );
   },
 });
 

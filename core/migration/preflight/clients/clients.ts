@@ -2,9 +2,16 @@
 import type { ConsumerArgs } from "../../../consumers/driver";
 import { isSecure } from "../../../consumers/secure";
 import { getOppositeSide } from "../../../engine/advice";
-import { ifReachable, type Problem } from "../../../engine/errors";
+import {
+  askEach,
+  isFailedRequest,
+  listEvidence,
+  RETHROW_FAILED,
+  unobservedProblem,
+} from "../../../engine/ask";
+import type { Problem } from "../../../engine/errors";
 import type { ActiveSide } from "../../../engine/operation";
-import { advise, OR, setting, UP } from "../../../engine/remedy";
+import { advise, moveOption, OR, setting, UP } from "../../../engine/remedy";
 import { listClientPorts, type ClientPorts } from "../../../zookeeper/config/client-ports";
 import { selectConsumerClients } from "../../../zookeeper/observation/client-processes";
 import {
@@ -49,12 +56,11 @@ export async function classifyClients(
   const { consumers } = context.args;
   // Add the addresses that the host really connects from, which may differ from its declared name or address.
   const observeAddresses = async ({ name, address }: { name: string; address: string }) => {
-    const seen = await ifReachable(
-      Promise.all(
-        listClientPorts(ensemble).map((port) => listOutgoingSourceAddresses(runtime.host(name), port)),
-      ),
-    );
-    return [address, ...(seen ?? []).flat()];
+    const listSources = (port: number) => listOutgoingSourceAddresses(runtime.host(name), port);
+    return [
+      address,
+      ...listEvidence(await askEach(listClientPorts(ensemble), listSources, RETHROW_FAILED)).flat(),
+    ];
   };
   const other = ensemble.mayForward && runtime.ensemble(getOppositeSide(ensemble.side));
   const forwarding = other?.servers ?? [];
@@ -134,6 +140,7 @@ export function checkDisconnectedClients(
   }));
   const ofUnnamed = [...unnamed].flatMap(([where, more]): Problem[] => {
     if (more.state === "absent" || (more.state === "unknown" && isRollback)) return [];
+    if (isFailedRequest(more)) return [offerCuttingOff(unobservedProblem(where, "its clients", more))];
     const found =
       more.state === "known"
         ? `that it counts ${formatConnectionCount(more.value)} more than its host shows`
@@ -149,6 +156,15 @@ export function checkDisconnectedClients(
     ];
   });
   return [...ofNamed, ...ofUnnamed];
+}
+
+/** Adds the second way out to a problem about clients that could not be listed. */
+export function offerCuttingOff({ remedies = [[]], ...problem }: Problem): Problem {
+  const accept = moveOption("acceptForeignClients", true);
+  return {
+    ...problem,
+    ...advise`${{ ...problem, remedies }} ${OR}Or set ${accept}, to cut off whoever is there.`,
+  };
 }
 
 /**

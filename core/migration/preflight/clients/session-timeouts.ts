@@ -1,5 +1,5 @@
 /** Compares the session timeouts of the source's clients with the time limit of the write pause. */
-import { ifReachable } from "../../../engine/errors";
+import { ask, askEach, listEvidence, RETHROW_FAILED } from "../../../engine/ask";
 import { formatMs } from "../../../host/deadline";
 import { parseCons } from "../../../zookeeper/protocol/four-letter-words";
 import { readLeaderSessions } from "../../../zookeeper/relay/replication-status";
@@ -29,8 +29,8 @@ export async function warnOfShortSessions(
 
 /** @returns undefined unless every server answers, which 3.5 and later do only if `cons` is whitelisted */
 async function readTimeoutsFromCons({ servers }: Ensemble): Promise<number[] | undefined> {
-  const answers = await Promise.all(servers.map((server) => ifReachable(server.sendFourLetterWord("cons"))));
-  const texts = answers.flatMap((answer) => (answer?.kind === "answered" ? answer.text : []));
+  const answers = listEvidence(await askEach(servers, (server) => server.sendFourLetterWord("cons")));
+  const texts = answers.flatMap((answer) => (answer.kind === "answered" ? answer.text : []));
   if (texts.length < servers.length) return undefined;
   return texts.flatMap(parseCons).flatMap(({ sessionId, timeout }) => (sessionId && timeout ? timeout : []));
 }
@@ -39,6 +39,7 @@ async function readTimeoutsFromLeader({ source, ensemble }: MigrationFacts): Pro
   const leader = ensemble.servers.find(({ server }) => server.name === ensemble.leader?.name);
   const quorum = leader && findQuorumAddress(leader, leader.seen?.myid);
   if (!leader || !quorum) return undefined;
-  const read = await ifReachable(readLeaderSessions({ server: source.server(leader.server.name), quorum }));
-  return read && [...read.sessions.open.values()];
+  const server = source.server(leader.server.name);
+  const answer = await ask(readLeaderSessions({ server, quorum }), RETHROW_FAILED);
+  return answer.state === "known" && answer.value ? [...answer.value.sessions.open.values()] : undefined;
 }

@@ -2,7 +2,8 @@
  * Refuses to replace the data of a target that is in use. The znodes are read from the data files, which needs no ACL
  * permissions and works whether or not the servers run.
  */
-import { defineProblem, formatTruncatedList, ifReachable, type Problem } from "../../../engine/errors";
+import { ask, assumeIfUnknown, RETHROW_FAILED } from "../../../engine/ask";
+import { defineProblem, formatTruncatedList, type Problem } from "../../../engine/errors";
 import { advise, SAME_COMMAND } from "../../../engine/remedy";
 import type { Host } from "../../../host/contract";
 import { countConnectionsByClient, type Client } from "../../../zookeeper/observation/clients";
@@ -60,9 +61,11 @@ export async function checkNoZnodes(
     servers.map(async ({ server, seen }) => {
       if (!seen) return undefined;
       const hasFiles = seen.snapshots.length + seen.logs.length > 0;
-      const paths = hasFiles
-        ? await ifReachable(readForeignZnodes(target.server(server.name).host, target, copies))
-        : [];
+      const readPaths = async () =>
+        hasFiles ? readForeignZnodes(target.server(server.name).host, target, copies) : [];
+      const answer = await ask(readPaths(), RETHROW_FAILED);
+      if (answer.state === "unknown" && copies.length > 0) return undefined;
+      const paths = assumeIfUnknown(answer, undefined);
       const more =
         seen.answer.kind === "serving" && copies.length === 0
           ? seen.answer.nodeCount - BUILT_IN_ZNODE_COUNT

@@ -3,7 +3,8 @@
  * former, because the source has all of that data. A rehearsal may have used a different source, and therefore a
  * different journal.
  */
-import { ifReachable, type Problem } from "../../../engine/errors";
+import { askEach, RETHROW_FAILED, selectConfirmed } from "../../../engine/ask";
+import type { Problem } from "../../../engine/errors";
 import type { Run } from "../../../engine/journal";
 import { movesWholeEnsemble } from "../../../engine/route";
 import { listSteps } from "../../../engine/step";
@@ -54,8 +55,8 @@ export async function findStoppedTarget({
   history,
 }: MigrationContext): Promise<StoppedTarget | undefined> {
   const target = runtime.ensemble("target");
-  const states = await Promise.all(target.servers.map((server) => ifReachable(server.isDisabled())));
-  const disabled = listServerNames(target).filter((_, index) => states[index]);
+  const answers = await askEach(target.servers, (server) => server.isDisabled(), RETHROW_FAILED);
+  const disabled = selectConfirmed(answers).map(({ name }) => name);
   // If a quorum cannot form without disabled servers, a rollback has left this target. Every server is then outdated,
   // even one that the rollback failed to disable.
   if (target.servers.length - disabled.length < target.quorum) return { outdated: listServerNames(target) };

@@ -1,5 +1,6 @@
 /** Lists the clients that depend on the forwarding, and refuses to end it while they do. */
-import { defineProblem, ifReachable, type Problem } from "../../../engine/errors";
+import { ask, assumeIfUnknown } from "../../../engine/ask";
+import { defineProblem, type Problem } from "../../../engine/errors";
 import { advise, moveOption, OR, SAME_COMMAND } from "../../../engine/remedy";
 import { isLoopback, readOwnAddresses } from "../../../host/addresses";
 import {
@@ -8,19 +9,19 @@ import {
   observeForwardedClients,
   RECENT_REQUEST_SECONDS,
   type ForwardedClient,
+  type ForwardedClients,
 } from "../../../zookeeper/observation/forwarded-clients";
 import { checkReconnected } from "../../../zookeeper/steps/cutover/check-reconnected";
 import { listClientHosts } from "../../state/consumers";
 import type { MigrationContext } from "../../state/context";
 import { findForwardingPair, findForwardingSide } from "../../state/forwarding";
+import { offerCuttingOff } from "../clients/clients";
 
 /** Lists the clients that have connected through forwarded addresses, or returns undefined if neither ensemble should forward. */
-export async function listForwardedClients(
-  context: MigrationContext,
-): Promise<ForwardedClient[] | undefined> {
+export async function listForwardedClients(context: MigrationContext): Promise<ForwardedClients | undefined> {
   const move = findForwardingPair(context);
   if (!move) return undefined;
-  const [clients, repointed] = await Promise.all([
+  const [{ clients, unobserved }, repointed] = await Promise.all([
     observeForwardedClients(move),
     listRepointedHosts(context),
   ]);
@@ -32,7 +33,7 @@ export async function listForwardedClients(
         (isLoopback(address) ? name === through : addresses.includes(address)) &&
         Date.parse(lastSeen) <= until,
     );
-  return clients.filter((client) => !wasRepointedSince(client));
+  return { clients: clients.filter((client) => !wasRepointedSince(client)), unobserved };
 }
 
 /** How much later a request may appear than it was sent, because of rounding and the time that the query takes. */
@@ -46,7 +47,7 @@ function listRepointedHosts({ runtime, args, history }: MigrationContext) {
       if (end === undefined || history.awaitsRepointing(consumer.name)) return [];
       return listClientHosts(consumer).map(async ({ name, address }) => ({
         name,
-        addresses: [address, ...((await ifReachable(readOwnAddresses(runtime.host(name)))) ?? [])],
+        addresses: [address, ...assumeIfUnknown(await ask(readOwnAddresses(runtime.host(name))), [])],
         until: Date.parse(end) + LAST_SEEN_TOLERANCE_MS,
       }));
     }),
@@ -70,7 +71,9 @@ export function checkNoForwardedClients(clients: readonly ForwardedClient[]): Pr
 /** Refuses to end the forwarding that a rollback has left on the new hosts while clients use it, unless that is accepted. */
 export async function checkNewAddressesUnused(context: MigrationContext): Promise<Problem[]> {
   if (context.args.acceptForeignClients || findForwardingSide(context.history) !== "target") return [];
-  const current = formatCurrentClients((await listForwardedClients(context)) ?? []);
+  const { clients = [], unobserved = [] } = (await listForwardedClients(context)) ?? {};
+  if (unobserved.length > 0) return unobserved.map(offerCuttingOff);
+  const current = formatCurrentClients(clients);
   return (current.length > 0 ? current : await listReconnectingAddresses(context)).map(
     newAddressesInUseProblem,
   );

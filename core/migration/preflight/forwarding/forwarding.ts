@@ -1,13 +1,21 @@
 /** The checks of `forwardClientPort`. */
 import { getConsumerDriver } from "../../../consumers/drivers";
 import { isSecure } from "../../../consumers/secure";
-import { defineProblem, ifObservable, ifReachable, Refusal, type Problem } from "../../../engine/errors";
+import {
+  ask,
+  askEach,
+  assumeIfUnknown,
+  RETHROW_FAILED,
+  selectConfirmed,
+  unobservedProblem,
+} from "../../../engine/ask";
+import { defineProblem, Refusal, type Problem } from "../../../engine/errors";
 import { isPastPointOfNoReturn } from "../../../engine/execute";
 import { observeOnce, prefetch } from "../../../engine/observation";
 import { advise, UP } from "../../../engine/remedy";
 import type { Route } from "../../../engine/route";
 import { isPortFiltered } from "../../../host/firewall/port-filter";
-import { findReachable } from "../../../host/reachable";
+import { checkUnlessDown, findReachable, requireAnyAnswer } from "../../../host/reachable";
 import { formatClient, type Client } from "../../../zookeeper/observation/clients";
 import { hasLeader } from "../../../zookeeper/protocol/srvr";
 import { probePort } from "../../../zookeeper/protocol/try-port";
@@ -33,6 +41,7 @@ import { findForwardingPair } from "../../state/forwarding";
 import type { History } from "../../state/history";
 import { findMigrationRoute } from "../../state/route";
 import type { ObservedMigration, ObservedTarget } from "../facts";
+import { checkPython } from "../hosts/check-python";
 import { checkUnitsDoNotFilter } from "./unit-address-filter";
 
 export async function checkSessionsIdentifiable({ args, source }: ObservedMigration): Promise<Problem[]> {
@@ -67,8 +76,8 @@ export async function checkTargetUnitsDoNotFilter({
   runtime,
   targetEnsemble,
 }: ObservedTarget): Promise<Problem[]> {
-  const problems = await ifObservable(checkUnitsDoNotFilter(runtime.ensemble("target"), targetEnsemble));
-  return problems ?? [uncheckedProblem("a systemd unit")];
+  const problems = await ask(checkUnitsDoNotFilter(runtime.ensemble("target"), targetEnsemble));
+  return assumeIfUnknown(problems, [uncheckedProblem("a systemd unit")]);
 }
 
 /**
@@ -82,10 +91,9 @@ export async function checkTargetHasNoIpAcls({
 }: ObservedTarget): Promise<Problem[]> {
   if (history.active !== "target") return [];
   const { leader } = targetEnsemble;
-  const schemes =
-    leader && (await ifObservable(readAclSchemes(runtime.ensemble("target").server(leader.name))));
-  if (!schemes) return [uncheckedProblem("a data file of the leader")];
-  return schemes.has("ip") ? [IP_ACL_PROBLEM] : [];
+  const schemes = leader && (await ask(readAclSchemes(runtime.ensemble("target").server(leader.name))));
+  if (schemes?.state !== "known" || !schemes.value) return [uncheckedProblem("a data file of the leader")];
+  return schemes.value.has("ip") ? [IP_ACL_PROBLEM] : [];
 }
 
 const IP_ACL_PROBLEM: Problem = {
@@ -190,8 +198,8 @@ export async function findForwardingDrift(context: MigrationContext): Promise<Fo
     return (await readForwardingState(endpoint)) === "kept" && !(await isOutdated()) ? "kept" : "missing";
   };
   const servers = [...runtime.ensemble("source").servers, ...runtime.ensemble("target").servers];
-  const kinds = await observeOnce(() => Promise.all(servers.map((server) => ifReachable(classify(server)))));
-  const select = (kind: keyof ForwardingDrift) => servers.filter((_, index) => kinds[index] === kind);
+  const kinds = await observeOnce(() => askEach(servers, classify, RETHROW_FAILED));
+  const select = (kind: keyof ForwardingDrift) => selectConfirmed(kinds, (observed) => observed === kind);
   return { kept: select("kept"), missing: select("missing"), unwanted: select("unwanted") };
 }
 
@@ -219,11 +227,20 @@ export async function findForwardingOutage(context: Omit<MigrationContext, "args
  * Returns the reasons not to restore a host's forwarding, which would admit clients that were kept out. They fail no operation:
  * the host is left as it is, and the verification reports them.
  */
-export async function checkForwardingRepair({ from, to }: EnsemblePair, server: Server): Promise<Problem[]> {
-  const state = await ifObservable(readForwardingState(server.endpoint));
+export function checkForwardingRepair(move: EnsemblePair, server: Server): Promise<Problem[]> {
+  return checkUnlessDown(server.host, "its forwarding", findRepairObstacles(move, server));
+}
+
+async function findRepairObstacles({ from, to }: EnsemblePair, server: Server): Promise<Problem[]> {
+  const state = await readForwardingState(server.endpoint);
   // Such a host only gets a new destination or new limits.
   if (state === "kept") return [];
-  const rule = (await ifObservable(chooseHostMark(server)))?.sensitiveRule;
+  // Without Python, a proxy can be neither asked nor replaced, but one that runs goes on forwarding.
+  const [ofPython, { sensitiveRule: rule }] = await Promise.all([
+    checkPython([server]),
+    chooseHostMark(server),
+  ]);
+  if (ofPython.length > 0) return ofPython;
   if (rule !== undefined)
     return [
       unsafeRepairProblem(
@@ -257,30 +274,37 @@ const unsafeRepairProblem = defineProblem(
   }),
 );
 
-/** Selects the servers whose firewalls are known to limit the clients, or known not to. */
-async function selectByFilter(servers: readonly Server[], wanted: boolean) {
-  const filtered = await Promise.all(
-    servers.map(({ host, ensemble }) => ifObservable(isPortFiltered(host, ensemble.clientPort))),
-  );
-  return { servers: servers.filter((_, index) => filtered[index] === wanted) };
+/**
+ * Selects the servers whose firewalls limit the clients, or do not. Leaves out hosts that are down.
+ * @throws Refusal if the rules of another host cannot be listed
+ */
+async function selectByFilter(servers: readonly Server[], limitsClients: boolean) {
+  const answers = await askEach(servers, ({ host, ensemble }) => isPortFiltered(host, ensemble.clientPort));
+  for (const [{ host }, answer] of answers) await requireAnyAnswer([[host, answer]], "its firewall rules");
+  return { servers: selectConfirmed(answers, (isFiltered) => isFiltered === limitsClients) };
 }
 
 type BothEnsembles = Pick<ObservedMigration, "source" | "target">;
 
 export async function warnOfUnfilteredTarget(ensembles: BothEnsembles): Promise<string[]> {
-  const found = await describeUnfilteredTarget(ensembles);
-  return found ? [`${found}. Add the same rules there, and admit the old hosts too`] : [];
+  const gap = await ask(describeUnfilteredTarget(ensembles));
+  if (gap.state === "unknown")
+    return [
+      `${gap.error.problems[0]?.where}: its firewall rules could not be checked. Make sure that the new hosts admit no client that the old ones keep out`,
+    ];
+  return gap.value ? [`${gap.value}. Add the same rules there, and admit the old hosts too`] : [];
 }
 
 /** The source sees only the new hosts' addresses, so their firewalls alone decide who reaches it through the forwarding. */
 export async function checkTargetKeepsAllowList(ensembles: BothEnsembles): Promise<Problem[]> {
-  const found = await describeUnfilteredTarget(ensembles);
-  if (!found) return [];
+  const gap = await ask(describeUnfilteredTarget(ensembles));
+  if (gap.state === "unknown") return [unobservedProblem("target", "its firewall rules", gap)];
+  if (!gap.value) return [];
   return [
     {
       code: "rollback-forwarding-unfiltered",
       where: "target",
-      message: `${found}. With forwardClientPort, anyone could reach the source through the new hosts.`,
+      message: `${gap.value}. With forwardClientPort, anyone could reach the source through the new hosts.`,
       fix: "Add the same rules on the new hosts. Or set forwardClientPort: false to roll back without forwarding.",
     },
   ];

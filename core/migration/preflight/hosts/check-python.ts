@@ -2,7 +2,8 @@
  * Checks that ZooKeeper hosts can run the fence and the forwarding proxy, which are Python programs. A move of the whole
  * ensemble needs that on both sides, because its rollback fences the target. Only reads.
  */
-import { defineProblem, ifWorking, type Problem } from "../../../engine/errors";
+import { checkEach } from "../../../engine/ask";
+import { defineProblem, type Problem } from "../../../engine/errors";
 import { advise, repair } from "../../../engine/remedy";
 import { findReachable } from "../../../host/reachable";
 import { defineScript } from "../../../host/script";
@@ -62,14 +63,10 @@ export function checkRollbackPython(
 }
 
 export async function checkPython(servers: readonly Pick<Server, "name" | "host">[]): Promise<Problem[]> {
-  const problems = await Promise.all(
-    servers.map(async ({ name, host }) => {
-      const found = await ifWorking(host.query(checkPythonScript, {}));
-      if (found === undefined) return [pythonNotCheckedProblem(name)];
-      return found === "works" ? [] : [pythonMissingProblem(name, found)];
-    }),
-  );
-  return problems.flat();
+  return checkEach(servers, "whether it has Python", async ({ name, host }) => {
+    const python = await host.query(checkPythonScript, {});
+    return python === "works" ? [] : [pythonMissingProblem(name, python)];
+  });
 }
 
 function listSeen({ servers }: Ensemble, facts: EnsembleFacts): Server[] {
@@ -92,9 +89,3 @@ const pythonMissingProblem = defineProblem(
     };
   },
 );
-
-const pythonNotCheckedProblem = defineProblem("python-not-checked", (where: string) => ({
-  where,
-  message: "the host did not answer whether it has Python, which moving a whole ensemble needs.",
-  ...advise`Check that ${repair([where], "the host")} answers over SSH.`,
-}));

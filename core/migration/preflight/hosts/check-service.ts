@@ -3,13 +3,17 @@
  * another service. Unrecognised commands are not validated.
  */
 import { posix } from "node:path";
-import { defineProblem, ifReachable, type Problem } from "../../../engine/errors";
+import { defineProblem, type Problem } from "../../../engine/errors";
 import { getKnownValue } from "../../../engine/fact";
 import { defineScript } from "../../../host/script";
 import type { Supervisor } from "../../../zookeeper/config/supervisor-schema";
 import { resolveProcessPath } from "../../../zookeeper/discovery/running-config";
 import { buildSupervisorCommands, formatSupervisor } from "../../../zookeeper/discovery/supervisor";
-import type { EnsembleFacts, ObservedServer } from "../../../zookeeper/observation/observe";
+import {
+  checkObservedServers,
+  type EnsembleFacts,
+  type ObservedServer,
+} from "../../../zookeeper/observation/observe";
 import type { Ensemble, Server } from "../../../zookeeper/server/ensemble";
 import { areLiteralArgs, parseShellCommands, type CommandWords } from "./parse-shell-commands";
 
@@ -42,10 +46,10 @@ type Verb = "start" | "stop";
 
 export async function checkServiceCommands(ensemble: Ensemble, facts: EnsembleFacts): Promise<Problem[]> {
   if (ensemble.managed) return [];
-  const results = facts.servers.map(async ({ server: { name }, seen }) =>
-    seen?.process.state === "known" ? ifReachable(checkServerCommands(ensemble.server(name), seen)) : [],
-  );
-  return (await Promise.all(results)).flatMap((problems) => problems ?? []);
+  return checkObservedServers(ensemble, facts, {
+    subject: "its start and stop commands",
+    check: async (server, seen) => (seen.process.state === "known" ? checkServerCommands(server, seen) : []),
+  });
 }
 
 async function checkServerCommands(server: Server, seen: ObservedServer): Promise<Problem[]> {

@@ -3,11 +3,16 @@
  * process's sockets, and copies its files from the host. Behind a proxy or a NAT rule, each of these finds nothing,
  * which would be mistaken for "stopped" and "no clients".
  */
-import { ifReachable, type Problem } from "../../../engine/errors";
+import { defineProblem, type Problem } from "../../../engine/errors";
 import { getUnknownReason } from "../../../engine/fact";
 import { findServerProcesses } from "../../../zookeeper/discovery/process";
-import type { EnsembleFacts, ServerFacts } from "../../../zookeeper/observation/observe";
-import type { Ensemble } from "../../../zookeeper/server/ensemble";
+import {
+  checkObservedServers,
+  type EnsembleFacts,
+  type ObservedServer,
+  type ServerFacts,
+} from "../../../zookeeper/observation/observe";
+import type { Ensemble, Server } from "../../../zookeeper/server/ensemble";
 import { STOP_PROBE_TIMEOUT_MS } from "../../../zookeeper/server/stopped";
 
 /** Refuses servers whose process cannot be seen on their host. Skips unreachable hosts, which other checks report. */
@@ -15,22 +20,20 @@ export async function checkServerProcessesVisible(
   ensemble: Ensemble,
   facts: EnsembleFacts,
 ): Promise<Problem[]> {
-  const reasons = await Promise.all(
-    facts.servers.map((server) => ifReachable(explainInvisibility(ensemble, server))),
-  );
-  return facts.servers.flatMap(({ server }, index) => {
-    const found = reasons[index];
-    if (found === undefined) return [];
-    return {
-      code: "server-not-visible",
-      where: server.name,
-      message: `the ZooKeeper server's process cannot be seen on this host (${found}). Its clients and files would not be found either.`,
-      fix:
-        "If it runs on another machine, correct this host's connection and address. If it runs in a container, publish its " +
-        "client port under the same number, keep its data in a volume, and name that directory of the host as dataDir.",
-    };
-  });
+  const check = async (server: Server, seen: ObservedServer) => {
+    const reason = await explainInvisibility(ensemble, { server, seen });
+    return reason === undefined ? [] : [notVisibleProblem(server.name, reason)];
+  };
+  return checkObservedServers(ensemble, facts, { subject: "its server's process", check });
 }
+
+const notVisibleProblem = defineProblem("server-not-visible", (where: string, reason: string) => ({
+  where,
+  message: `the ZooKeeper server's process cannot be seen on this host (${reason}). Its clients and files would not be found either.`,
+  fix:
+    "If it runs on another machine, correct this host's connection and address. If it runs in a container, publish its " +
+    "client port under the same number, keep its data in a volume, and name that directory of the host as dataDir.",
+}));
 
 async function explainInvisibility(
   ensemble: Ensemble,

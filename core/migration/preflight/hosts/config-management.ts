@@ -2,8 +2,9 @@
  * Warns of files and servers that configuration management seems to own. After the move, its agent would put the old
  * addresses back into a consumer's file, and try to start the old servers.
  */
-import { ifReachable } from "../../../engine/errors";
-import { getKnownValue, knownFact, tryObserve } from "../../../engine/fact";
+import { askEach, assumeIfUnknown, isConfirmed } from "../../../engine/ask";
+import { getKnownValue } from "../../../engine/fact";
+import { groupBy } from "../../../engine/group-by";
 import { defineScript, type ScriptOutput } from "../../../host/script";
 import type { RuntimeContext } from "../../../zookeeper/steps/definition/runtime";
 import type { MigrationFacts } from "../facts";
@@ -76,24 +77,22 @@ async function describeManagedFiles(
   files: readonly { host: string; path: string }[],
   subject: keyof Advice,
 ): Promise<string[]> {
-  const found = await Promise.all(
-    files.map(async ({ host, path }) => {
-      const asked = runtime
-        .host(host)
-        .query(findManagementSignsScript, { path, isServer: subject === "server" });
-      const seen = await ifReachable(tryObserve("its signs", asked.then(knownFact)));
-      const signs = getKnownValue(seen);
-      if (signs?.length === 0) return { host, what: "" };
-      // The path of a role's file differs between hosts, and would repeat the warning for each.
-      const name = path.replace(/(?<=\/cloudera-scm-agent\/process\/)\d+/, "*") || "ZooKeeper";
-      const finding = signs ? `looks managed (${signs.join(", ")})` : "may be managed (we could not look)";
-      return { host, what: `${name} ${finding}. ${chooseAdvice(path, signs ?? [], subject)}` };
-    }),
+  const answers = await askEach(files, ({ host, path }) =>
+    runtime.host(host).query(findManagementSignsScript, { path, isServer: subject === "server" }),
   );
-  const distinct = [...new Set(found.map(({ what }) => what))].filter(Boolean);
-  const listHostsWithFinding = (what: string) =>
-    found.flatMap((finding) => (finding.what === what ? [finding.host] : []));
-  return distinct.map((what) => `${listHostsWithFinding(what).join(", ")}: ${what}`);
+  const findings = answers.flatMap(([{ host, path }, signs]) => {
+    if (isConfirmed(signs, ({ length }) => length === 0)) return [];
+    // The path of a role's file differs between hosts, and would repeat the warning for each.
+    const name = path.replace(/(?<=\/cloudera-scm-agent\/process\/)\d+/, "*") || "ZooKeeper";
+    const finding =
+      signs.state === "known"
+        ? `looks managed (${signs.value.join(", ")})`
+        : "may be managed (we could not look)";
+    return { host, text: `${name} ${finding}. ${chooseAdvice(path, assumeIfUnknown(signs, []), subject)}` };
+  });
+  return groupBy(findings, ({ text }) => text).map(
+    (group) => `${group.map(({ host }) => host).join(", ")}: ${group[0].text}`,
+  );
 }
 
 /** Patterns that identify each tool in file headers, processes and cron jobs. */

@@ -3,7 +3,7 @@
  * the log from a dead server, and an undo restarts that server on the same files.
  */
 import { posix } from "node:path";
-import { defineProblem, ifReachable, Refusal, type Problem } from "../../../engine/errors";
+import { defineProblem, Refusal, type Problem } from "../../../engine/errors";
 import { getKnownValue } from "../../../engine/fact";
 import type { Host } from "../../../host/contract";
 import { checkForUnsafeSymlinks } from "../../../host/safe-paths";
@@ -54,9 +54,7 @@ export async function checkDataDirectories(ensemble: Ensemble, facts: EnsembleFa
   const transient = await checkEachServer(checkDataOutlivesServer);
   if (transient.length > 0) throw new Refusal(transient);
   const versionDirs = [ensemble.dataDir, ensemble.dataLogDir].map(getVersionDir);
-  return checkEachServer(
-    async (host) => (await ifReachable(checkForUnsafeSymlinks(host, versionDirs))) ?? [],
-  );
+  return checkEachServer((host) => checkForUnsafeSymlinks(host, versionDirs));
 }
 
 /**

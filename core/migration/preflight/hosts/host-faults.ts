@@ -2,7 +2,7 @@
  * Observes the faults that no step repairs: hosts without a login, servers that hang, and links that drop packets. Work
  * that must not be refused, such as an undo or a repair, shows them in its preview. Changes nothing.
  */
-import { ifReachable } from "../../../engine/errors";
+import { askEach, selectUnconfirmed } from "../../../engine/ask";
 import type { Endpoint, Host } from "../../../host/contract";
 import { findReachable } from "../../../host/reachable";
 import { probePort } from "../../../zookeeper/protocol/try-port";
@@ -42,10 +42,12 @@ export function formatFaultWarning(faults: readonly string[]): string[] {
 /** A server that a cutover has frozen does not hang, because the move or its undo thaws it. */
 async function listHungServers(ensemble: Ensemble): Promise<string[]> {
   const silent = (await ensemble.status({ quick: true })).filter(({ answer }) => answer?.kind === "late");
-  const fences = await Promise.all(silent.map(({ server }) => ifReachable(readFence(server.endpoint))));
-  return silent
-    .filter((_, index) => ["armed", "releasing"].includes(fences[index]?.state ?? "armed"))
-    .map(({ name }) => name);
+  const fences = await askEach(silent, ({ server }) => readFence(server.endpoint));
+  const hung = selectUnconfirmed(
+    fences,
+    (fence) => !["armed", "releasing"].includes(fence?.state ?? "armed"),
+  );
+  return hung.map(({ name }) => name);
 }
 
 /** The host of a stopped or closed server rejects the connection, which shows that it can be reached. */

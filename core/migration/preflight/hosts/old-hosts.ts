@@ -2,7 +2,8 @@
  * Checks that the old hosts can still run their servers on the target's data. Weeks may have passed since the migration,
  * in which the hosts were cleaned up and the tree has grown. Only reads.
  */
-import { defineProblem, ifWorking, type Problem } from "../../../engine/errors";
+import { ask, assumeIfUnknown, unobservedProblem } from "../../../engine/ask";
+import { defineProblem, type Problem } from "../../../engine/errors";
 import { formatMegabytes } from "../../../engine/progress";
 import { advise, repair } from "../../../engine/remedy";
 import type { ServerLaunch } from "../../../engine/step";
@@ -38,7 +39,6 @@ export const inspectOldHostScript = defineScript<
     output.all(key).map((value) => [key, value] as const),
   );
   const [dataDir, dataLogDir] = [output.first("dataFree"), output.first("logFree")];
-  if (dataDir === undefined || dataLogDir === undefined) return undefined;
   return {
     hasJava: output.has("java"),
     freeBytes: { dataDir: Number(dataDir) * 1024, dataLogDir: Number(dataLogDir) * 1024 },
@@ -74,10 +74,11 @@ async function inspectOldHost(
   const candidates = own ? [own] : Object.values(launches);
   const [launch] = candidates;
   const params = { dataDir, dataLogDir, config: launch?.config, args: candidates.map(({ java }) => java) };
-  const found = await ifWorking(host.query(inspectOldHostScript, params));
-  if (!found) return { faults: [notInspectedProblem(name)], risks: [] };
+  const answer = await ask(host.query(inspectOldHostScript, params));
+  if (answer.state === "unknown")
+    return { faults: [{ ...unobservedProblem(name, "its Java and disks", answer), where: name }], risks: [] };
 
-  const { hasJava, freeBytes, settings } = found;
+  const { hasJava, freeBytes, settings } = answer.value;
   const faults: Problem[] = [];
   if (launch && !hasJava) faults.push(javaMissingProblem(name, launch.java));
   const neededBytes = Math.max(MIN_FREE_BYTES, SNAPSHOTS_AT_START * snapshotBytes);
@@ -98,8 +99,8 @@ async function inspectOldHost(
 
 /** Asks the leader for the size of its tree, because the newest snapshot may be days old, or compressed. */
 async function estimateSnapshotBytes(target: Ensemble, facts: EnsembleFacts): Promise<number> {
-  const answer =
-    facts.leader && (await ifWorking(target.server(facts.leader.name).sendFourLetterWord("mntr")));
+  const mntr = facts.leader && (await ask(target.server(facts.leader.name).sendFourLetterWord("mntr")));
+  const answer = mntr && assumeIfUnknown(mntr, undefined);
   const dataBytes = answer?.kind === "answered" ? parseMntr(answer.text).approximateDataSize : undefined;
   if (dataBytes !== undefined) return dataBytes + countZnodes(facts) * ZNODE_OVERHEAD_BYTES;
   const newest = facts.servers.flatMap(({ seen }) => (seen && sortDataFiles(seen).snapshots.at(-1)) ?? []);
@@ -120,12 +121,6 @@ const diskTooFullProblem = defineProblem(
     ...advise`Free ${repair([host], "some space")} on that file system.`,
   }),
 );
-
-const notInspectedProblem = defineProblem("source-host-not-inspected", (host: string) => ({
-  where: host,
-  message: "the server's Java and free disk space could not be read.",
-  ...advise`Check that ${repair([host], "the host")} answers, and that df works there.`,
-}));
 
 const initLimitTooShortProblem = defineProblem(
   "source-init-limit-short",

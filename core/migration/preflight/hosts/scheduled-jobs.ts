@@ -2,8 +2,7 @@
  * Warns of scheduled jobs that touch the source's data directories. A clean-up job can delete the logs that a live move
  * still has to read, the files that keep a stopped server disabled, and the data that an undo would restart it on.
  */
-import { ifReachable } from "../../../engine/errors";
-import { getKnownValue, knownFact, tryObserve } from "../../../engine/fact";
+import { ask } from "../../../engine/ask";
 import { defineScript } from "../../../host/script";
 import { getVersionDir } from "../../../zookeeper/server/data/data-directory";
 import type { Ensemble, Server } from "../../../zookeeper/server/ensemble";
@@ -33,12 +32,10 @@ export async function warnOfScheduledJobs({ servers }: Ensemble): Promise<string
 }
 
 async function describeJobs(server: Server): Promise<string | undefined> {
-  const jobs = getKnownValue(
-    await ifReachable(tryObserve("its scheduled jobs", findJobsTouchingData(server).then(knownFact))),
-  );
-  if (!jobs) return "could not check whether a scheduled job touches the data directory";
-  if (jobs.length === 0) return undefined;
-  return `scheduled jobs touch the data directory (${jobs.join(", ")}). Suspend those that delete files until the migration is finalized`;
+  const jobs = await ask(findJobsTouchingData(server));
+  if (jobs.state === "unknown") return "could not check whether a scheduled job touches the data directory";
+  if (jobs.value.length === 0) return undefined;
+  return `scheduled jobs touch the data directory (${jobs.value.join(", ")}). Suspend those that delete files until the migration is finalized`;
 }
 
 /** The crontabs, timers and tmpfiles.d files that mention the server's directories, directly or in a script that they run. */

@@ -1,4 +1,5 @@
 /** Unlike a rollback, a migration gives the data to every server of its destination, and so needs all of those hosts. */
+import { unobservedProblem } from "../../../engine/ask";
 import { defineProblem, type Problem } from "../../../engine/errors";
 import { advise, repair, SAME_COMMAND } from "../../../engine/remedy";
 import { findReachable } from "../../../host/reachable";
@@ -10,9 +11,11 @@ export async function checkTargetReachable({
 }: ObservedMigration): Promise<Problem[]> {
   const unseen = targetEnsemble.servers.filter(({ seen }) => !seen);
   const reachable = await findReachable(unseen.map(({ server }) => runtime.host(server.name)));
-  return unseen
-    .filter(({ server }) => !reachable.has(server.name))
-    .map(({ server, unreachable }) => targetUnreachableProblem(server.name, unreachable ?? "no answer"));
+  return unseen.flatMap(({ server: { name }, failure }) => {
+    if (!failure || reachable.has(name)) return [];
+    if (failure.cause === "unreachable") return targetUnreachableProblem(name, failure.reason);
+    return unobservedProblem(name, "its server", failure);
+  });
 }
 
 const targetUnreachableProblem = defineProblem(

@@ -6,10 +6,12 @@
  * and `mntr` may be disabled, and the leader's connections show only running members.
  */
 import { readProperties } from "../../../editors/properties/parse-properties";
-import { defineProblem, ifReachable, type Problem } from "../../../engine/errors";
+import { ask, askEach, listEvidence, RETHROW_FAILED } from "../../../engine/ask";
+import { defineProblem, type Problem } from "../../../engine/errors";
 import { getKnownValue } from "../../../engine/fact";
 import { advise, OR, restore } from "../../../engine/remedy";
 import { isLoopback, readOwnAddresses, resolveNames } from "../../../host/addresses";
+import { checkUnlessDown, requireAnyAnswer } from "../../../host/reachable";
 import { listTcpConnections } from "../../../host/sockets";
 import { parseMembers, type Member } from "../../../zookeeper/config/members";
 import {
@@ -59,15 +61,23 @@ export async function checkMembers(
     facts.servers.map((member) => observeDeclaredHost(found.server(member.server.name), member)),
   );
   const leader = hosts.find((host) => isMember(host) && host.server.name === facts.leader?.name);
-  const read = hosts.filter(isMember).map((host) => ifReachable(readMembershipViews(host)));
-  const views = (await Promise.all(read)).flatMap((hostViews) => hostViews ?? []);
+  const answers = await askEach(hosts.filter(isMember), readMembershipViews, RETHROW_FAILED);
+  await requireAnyAnswer(
+    answers.map(([{ server }, fact]) => [server.host, fact]),
+    "its list of members",
+  );
+  const views = listEvidence(answers).flat();
   const lost = ensemble.lost.map((server) => ({ server, addresses: new Set([server.address]) }));
   const undeclared = checkUndeclaredMembers(views, [...hosts, ...lost], ensemble);
   if (undeclared.length > 0) return undeclared;
-  return [
-    ...((leader && (await ifReachable(checkLeaderHasNoUndeclaredPeers(leader, [...hosts, ...lost])))) ?? []),
-    ...(onlyUndeclared ? [] : checkHostsListedAsMembers(views, hosts, ensemble)),
-  ];
+  const ofLeader = leader
+    ? await checkUnlessDown(
+        leader.server.host,
+        "the leader's followers",
+        checkLeaderHasNoUndeclaredPeers(leader, [...hosts, ...lost]),
+      )
+    : [];
+  return onlyUndeclared ? ofLeader : [...ofLeader, ...checkHostsListedAsMembers(views, hosts, ensemble)];
 }
 
 /**
@@ -80,9 +90,10 @@ function isMember({ seen }: ServerFacts): boolean {
 
 async function observeDeclaredHost(server: Server, facts: ServerFacts): Promise<DeclaredHost> {
   const { host, address } = server;
-  const found =
-    facts.seen && (await ifReachable(Promise.all([resolveNames(host, [address]), readOwnAddresses(host)])));
-  const all = [...(found?.[0].get(address) ?? []), ...(found?.[1] ?? [])];
+  const answer =
+    facts.seen &&
+    (await ask(Promise.all([resolveNames(host, [address]), readOwnAddresses(host)]), RETHROW_FAILED));
+  const all = answer?.state === "known" ? [...(answer.value[0].get(address) ?? []), ...answer.value[1]] : [];
   return { ...facts, server, addresses: new Set([address, ...all.filter((ip) => !isLoopback(ip))]) };
 }
 

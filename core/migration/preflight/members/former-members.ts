@@ -1,12 +1,13 @@
 /** Stores which hosts have had which server ids (`install/roster.ts`), and finds former members that run. */
-import { defineProblem, gatherOrRefuse, ifReachable, ifWorking, type Problem } from "../../../engine/errors";
+import { askEach, listEvidence, RETHROW_FAILED, runOrSkip } from "../../../engine/ask";
+import { defineProblem, gatherOrRefuse, type Problem } from "../../../engine/errors";
 import { advise, disableServerAt, SAME_COMMAND } from "../../../engine/remedy";
 import { createMigrationDirectory } from "../../../journal/state-directory";
 import { getEnsembleId, getHostAddress, type EnsembleArgs } from "../../../zookeeper/config/args";
 import { isProcessUp } from "../../../zookeeper/protocol/srvr";
 import { probePort } from "../../../zookeeper/protocol/try-port";
 import { formatDisableCommand } from "../../../zookeeper/server/disable";
-import { listServerNames, type Ensemble, type Server } from "../../../zookeeper/server/ensemble";
+import { askStatus, listServerNames, type Ensemble, type Server } from "../../../zookeeper/server/ensemble";
 import {
   getIdRecordsPath,
   mergeIdRecords,
@@ -31,11 +32,10 @@ export async function checkFormerMembersStopped(ensemble: Ensemble, args: Ensemb
   const suspects = records.filter((record) => record.wasLost || (record.isIssued && !isDeclared(record)));
   if (suspects.length === 0) return [];
   // After an interrupted change the arguments are outdated, so the other servers' lists decide who is a member.
-  const installations = await Promise.all(hosts.map((host) => ifReachable(inspectInstallation(host, args))));
+  const installations = await askEach(servers, ({ host }) => inspectInstallation(host, args), RETHROW_FAILED);
   const isMember = (record: IdRecord) => {
-    const listed = servers.flatMap(({ address }, index) =>
-      address === record.address ? [] : (installations[index]?.voters ?? []),
-    );
+    const others = installations.filter(([{ address }]) => address !== record.address);
+    const listed = listEvidence(others).flatMap(({ voters }) => voters);
     return listed.length > 0 ? listed.some(({ address }) => address === record.address) : isDeclared(record);
   };
   const checks = suspects.map(async (record) =>
@@ -58,8 +58,8 @@ function askFromEachHost(servers: readonly Server[], address: string) {
   return Promise.all(
     servers.map(async (server) => {
       const { name, host, ensemble } = server;
-      const [answer, ...probes] = await Promise.all([
-        ifReachable(server.status({ quick: true, from: host, address })),
+      const [{ answer }, ...probes] = await Promise.all([
+        askStatus(server, { quick: true, from: host, address }),
         ...(ensemble.electionPorts ?? []).map((port) => probePort({ host, port, address })),
       ]);
       return {
@@ -78,6 +78,7 @@ function askFromEachHost(servers: readonly Server[], address: string) {
 export async function saveIdRecords(
   runtime: RuntimeContext,
   { args, wanted, lost, idRecords }: Roster,
+  log: (line: string) => void,
 ): Promise<void> {
   if (!idRecords) return;
   const names = runtime.hostNames.filter((name) => !lost.includes(name));
@@ -88,7 +89,8 @@ export async function saveIdRecords(
     await runtime.host(name).writeFile(getIdRecordsPath(getEnsembleId(args)), text, { mode: "0600" });
   };
   const leaving = names.filter((name) => !wanted.includes(name));
-  await gatherOrRefuse([...wanted.map(save), ...leaving.map((name) => ifWorking(save(name)))]);
+  const saveIfPossible = (name: string) => runOrSkip(`recording the server ids on ${name}`, save(name), log);
+  await gatherOrRefuse([...wanted.map(save), ...leaving.map(saveIfPossible)]);
 }
 
 /**
@@ -97,7 +99,7 @@ export async function saveIdRecords(
  */
 export async function withIdsReserved(
   runtime: RuntimeContext,
-  { args, lost }: Pick<Roster, "args" | "lost">,
+  { args, lost, log }: Pick<Roster, "args" | "lost"> & { readonly log: (line: string) => void },
   remove: () => Promise<unknown>,
 ): Promise<void> {
   const wanted = listServerNames(runtime.ensemble("target")).filter((name) => !lost.includes(name));
@@ -111,18 +113,15 @@ export async function withIdsReserved(
       address: getHostAddress(args.hosts, name),
       wasLost: wasLost(name),
     }));
-    return saveIdRecords(runtime, {
-      args,
-      wanted,
-      lost,
-      idRecords: mergeIdRecords([...records, ...members]),
-    });
+    const idRecords = mergeIdRecords([...records, ...members]);
+    return saveIdRecords(runtime, { args, wanted, lost, idRecords }, log);
   };
   const reserving = save(() => true);
   // A full disk does not fail the removal, unless a member is known to be lost.
-  await (lost.length > 0 ? reserving : ifWorking(reserving));
+  await (lost.length > 0 ? reserving : runOrSkip("reserving the server ids", reserving, log));
   await remove();
-  await ifWorking(save((name) => lost.includes(name)));
+  const releasing = save((name) => lost.includes(name));
+  await runOrSkip("releasing the server ids", releasing, log);
 }
 
 const formerMemberRunsProblem = defineProblem(

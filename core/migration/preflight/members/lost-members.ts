@@ -5,8 +5,10 @@
  * the size of the quorum. The migration therefore reads the logs of a majority of all voters, which hold every
  * acknowledged write, and disables that majority durably. The remaining members can never elect a leader.
  */
-import { defineProblem, ifReachable, type Problem } from "../../../engine/errors";
+import { ask, assumeIfUnknown, checkEach } from "../../../engine/ask";
+import { defineProblem, type Problem } from "../../../engine/errors";
 import { getKnownValue } from "../../../engine/fact";
+import { DialFailed } from "../../../host/contract";
 import { type EnsembleFacts } from "../../../zookeeper/observation/observe";
 import { hasLeader } from "../../../zookeeper/protocol/srvr";
 import { formatServers, type Ensemble, type Member } from "../../../zookeeper/server/ensemble";
@@ -18,12 +20,15 @@ export async function checkLostMembers(source: Ensemble, facts: EnsembleFacts): 
   const reachable = facts.servers.find(({ seen }) => seen);
   if (lost.length === 0 || !reachable) return [];
   const prober = source.server(reachable.server.name);
-  const answers = await Promise.all(
-    lost.map(({ address }) => ifReachable(prober.status({ address, quick: true }))),
-  );
+  const serving = await checkEach(lost, "whether its server still runs", async (member) => {
+    const answer = await ask(prober.status({ address: member.address, quick: true }));
+    // A host that is gone has no route.
+    if (answer.state === "unknown" && !(answer.error instanceof DialFailed)) throw answer.error;
+    return hasLeader({ answer: assumeIfUnknown(answer, undefined) }) ? [lostMemberServesProblem(member)] : [];
+  });
   const configs = facts.servers.flatMap(({ seen }) => getKnownValue(seen?.config) ?? []);
   return [
-    ...lost.filter((_, index) => hasLeader({ answer: answers[index] })).map(lostMemberServesProblem),
+    ...serving,
     ...(configs.some(needsEveryMember) ? [everyMemberNeededProblem()] : []),
     ...(voters.servers.length < quorum ? [tooManyLostProblem(voters.servers.length, lost.length)] : []),
   ];

@@ -3,11 +3,13 @@
  * proxy or another host, in which case a move would query one server and stop another.
  */
 import { isIP } from "node:net";
-import { defineProblem, ifReachable, type Problem } from "../../../engine/errors";
+import { assumeIfUnknown } from "../../../engine/ask";
+import { defineProblem, type Problem } from "../../../engine/errors";
 import { getKnownValue } from "../../../engine/fact";
 import { advise, OR, restoreNames, SAME_COMMAND } from "../../../engine/remedy";
 import { waitFor } from "../../../engine/wait";
 import { isLoopback, readOwnAddresses, resolveNames } from "../../../host/addresses";
+import { askUnlessDown } from "../../../host/reachable";
 import { listTcpConnections } from "../../../host/sockets";
 import type { EnsembleFacts } from "../../../zookeeper/observation/observe";
 import type { Ensemble, Server } from "../../../zookeeper/server/ensemble";
@@ -16,21 +18,21 @@ import type { Ensemble, Server } from "../../../zookeeper/server/ensemble";
 export async function checkAddresses(ensemble: Ensemble, facts: EnsembleFacts): Promise<Problem[]> {
   const observations = facts.servers.map(async ({ server: { name, address }, seen }) => {
     const server = ensemble.server(name);
-    const found =
-      seen &&
-      (await ifReachable(Promise.all([resolveNames(server.host, [address]), readOwnAddresses(server.host)])));
-    const pid = seen?.answer.kind === "serving" ? getKnownValue(seen.process)?.pid : undefined;
-    return found ? [{ server, pid, resolved: found[0].get(address) ?? [], own: found[1] }] : [];
+    if (!seen) return [];
+    const [names, own] = await Promise.all([
+      resolveNames(server.host, [address]),
+      readOwnAddresses(server.host),
+    ]);
+    const pid = seen.answer.kind === "serving" ? getKnownValue(seen.process)?.pid : undefined;
+    return [{ server, pid, resolved: names.get(address) ?? [], own }];
   });
   const hosts = (await Promise.all(observations)).flat();
   const problems = hosts.map(async ({ server, pid, resolved, own }) => {
     const other = hosts.find((candidate) => resolved.some((ip) => candidate.own.has(ip) && !own.has(ip)));
     if (other) return [addressLeadsElsewhereProblem(server, `which is an address of ${other.server.name}`)];
     if (pid === undefined || resolved.some((ip) => own.has(ip) || isLoopback(ip))) return [];
-    const arrives = await ifReachable(doesAddressReachServer(server, pid));
-    return arrives === false
-      ? [addressLeadsElsewhereProblem(server, "at which connections do not always arrive at this server")]
-      : [];
+    if (await doesAddressReachServer(server, pid)) return [];
+    return [addressLeadsElsewhereProblem(server, "at which connections do not always arrive at this server")];
   });
   return (await Promise.all(problems)).flat();
 }
@@ -45,8 +47,9 @@ export async function checkNamesAgree(servers: readonly Server[]): Promise<Probl
   const views = await Promise.all(
     servers.map(async (server) => {
       const { host } = server;
-      const found = await ifReachable(Promise.all([resolveNames(host, names), readOwnAddresses(host)]));
-      return { server, resolved: found?.[0], own: found?.[1] };
+      const request = Promise.all([resolveNames(host, names), readOwnAddresses(host)]);
+      const [resolved, own] = assumeIfUnknown(await askUnlessDown(host, "the servers' names", request), []);
+      return { server, resolved, own };
     }),
   );
   return views.flatMap(({ server, own: ofServer }) => {

@@ -2,24 +2,25 @@
  * A replicating server is reachable only at {@link RESERVED_ADDRESS}, so it must listen on all addresses of its host.
  * The source is checked too, because it replicates in a rollback.
  */
-import { ifReachable, type Problem } from "../../../engine/errors";
+import { ask, isConfirmed, RETHROW_FAILED } from "../../../engine/ask";
+import type { Problem } from "../../../engine/errors";
 import type { EnsembleArgs } from "../../../zookeeper/config/args";
 import { usesTls } from "../../../zookeeper/config/client-ports";
 import { findContainerAddress } from "../../../zookeeper/discovery/process";
 import { RESERVED_ADDRESS } from "../../../zookeeper/protocol/srvr";
 import { getClientPorts } from "../../../zookeeper/server/build-ensemble";
-import type { Ensemble } from "../../../zookeeper/server/ensemble";
+import { askStatus, type Ensemble } from "../../../zookeeper/server/ensemble";
 
 export async function checkReservedAddress(source: Ensemble, target: EnsembleArgs): Promise<Problem[]> {
   const unreached = await Promise.all(
     source.servers.map(async (server) => {
       // A server in a container is reached at the container's own address instead.
-      if ((await ifReachable(findContainerAddress(server.endpoint))) !== undefined) return [];
+      if (isConfirmed(await ask(findContainerAddress(server.endpoint), RETHROW_FAILED))) return [];
       const [usual, reserved] = await Promise.all([
-        ifReachable(server.status({ address: server.address })),
-        ifReachable(server.status({ address: RESERVED_ADDRESS })),
+        askStatus(server, { address: server.address }),
+        askStatus(server, { address: RESERVED_ADDRESS }),
       ]);
-      if (usual?.kind !== "serving" || reserved?.kind === "serving") return [];
+      if (usual.answer?.kind !== "serving" || reserved.answer?.kind === "serving") return [];
       return { where: server.name, message: `the server does not answer at ${RESERVED_ADDRESS}. ${REASON}` };
     }),
   );

@@ -1,18 +1,13 @@
 /** Reports the names that lead elsewhere than at the first move, and refuses a move that depends on one. */
 import { getOppositeSide } from "../../../engine/advice";
-import {
-  defineProblem,
-  formatProblems,
-  gatherOrRefuse,
-  ifObservable,
-  ifReachable,
-  type Problem,
-} from "../../../engine/errors";
+import { ask } from "../../../engine/ask";
+import { defineProblem, formatProblems, gatherOrRefuse, type Problem } from "../../../engine/errors";
 import type { ActiveSide } from "../../../engine/operation";
 import { advise, restoreNames, SAME_COMMAND } from "../../../engine/remedy";
 import { listRecordedAddresses, type AddressRecord } from "../../../host/address-record";
 import { isLoopback, lookUpNames } from "../../../host/addresses";
 import { normalizeAddress } from "../../../host/host-and-port";
+import { checkAnswered } from "../../../host/reachable";
 import type { Row } from "../../../report/model";
 import type { Finding } from "../../../zookeeper/observation/verify-serving";
 import { checkPeerNames } from "../../../zookeeper/server/peer-names";
@@ -92,16 +87,16 @@ async function checkConsumerNames({ runtime, args }: MigrationContext): Promise<
     ...listKnownAddresses(record, name),
   ]);
   const hasMoved = (name: string) => Object.hasOwn(record.moved, name);
-  const ifAnswered = names.some(({ name }) => hasMoved(name)) ? ifReachable : ifObservable;
   const hosts = [...new Set(listConsumerHosts(args).map(({ host }) => host))];
+  const lookedUp = names.map(({ name }) => name);
   const problems = hosts.map(async (host) => {
-    const current = await ifAnswered(
-      lookUpNames(
-        runtime.host(host),
-        names.map(({ name }) => name),
-      ),
-    );
-    if (!current) return [];
+    const answer = await ask(lookUpNames(runtime.host(host), lookedUp));
+    // A consumer's broken host does not block a rollback, unless a name is known to have moved.
+    if (answer.state === "unknown")
+      return lookedUp.some(hasMoved)
+        ? checkAnswered(runtime.host(host), "where the servers' names lead", answer)
+        : [];
+    const current = answer.value;
     const wrong = names.filter(({ name, recorded }) => {
       const unrecorded = current[name]?.filter(
         (address) => !isLoopback(address) && !recorded.includes(address),

@@ -1,5 +1,6 @@
 /** Examines the addresses at which the members of a quorum reach each other. */
-import { defineProblem, ifObservable, type Problem } from "../../../engine/errors";
+import { askEach, listEvidence, warnOfUnknown } from "../../../engine/ask";
+import { defineProblem, type Problem } from "../../../engine/errors";
 import { findAddressesNear, isLoopback, readInterfaces, resolveNames } from "../../../host/addresses";
 import { normalizeServerId, parseMembers } from "../../../zookeeper/config/members";
 import { hasReleaseTrait } from "../../../zookeeper/config/releases";
@@ -26,8 +27,8 @@ export async function checkAnnouncedAddresses({ source, ensemble }: MigrationFac
     const members = parseMembers(entries);
     const own = members.find(({ id }) => id === normalizeServerId(seen?.myid ?? ""));
     if (!own || !members.some(({ id }) => Number(id) > Number(own.id))) return [];
-    const resolved = await ifObservable(resolveNames(source.server(name).host, own.hosts));
-    const loopback = own.hosts.flatMap((host) => resolved?.get(host)?.slice(1) ?? []).find(isLoopback);
+    const resolved = await resolveNames(source.server(name).host, own.hosts);
+    const loopback = own.hosts.flatMap((host) => resolved.get(host)?.slice(1) ?? []).find(isLoopback);
     return loopback ? [announcesLoopbackProblem(name, loopback)] : [];
   });
   return (await Promise.all(problems)).flat();
@@ -47,23 +48,21 @@ const announcesLoopbackProblem = defineProblem(
 /** Warns if the new quorum would leave the old quorum's network, which is often the private one. */
 export async function warnOfOtherNetwork({ ensemble, target }: MigrationFacts): Promise<string[]> {
   const quorumHosts = listQuorumHosts(ensemble);
-  const findings = target.servers.map(async ({ host, name, address }) => {
-    const observed = await ifObservable(
-      Promise.all([readInterfaces(host), resolveNames(host, [address, ...quorumHosts])]),
-    );
-    // Other checks report a host that cannot be inspected.
-    if (!observed) return [];
-    const [interfaces, resolved] = observed;
+  const answers = await askEach(target.servers, async ({ host, name, address }) => {
+    const [interfaces, resolved] = await Promise.all([
+      readInterfaces(host),
+      resolveNames(host, [address, ...quorumHosts]),
+    ]);
     const quorum = quorumHosts.flatMap((quorumHost) => resolved.get(quorumHost) ?? []);
     const near = findAddressesNear(interfaces, quorum);
     return near[0] && !near.some((own) => resolved.get(address)?.includes(own))
       ? [`${name} uses ${address} instead of ${near[0]}`]
       : [];
   });
-  const found = (await Promise.all(findings)).flat();
-  if (found.length === 0) return [];
+  const findings = listEvidence(answers).flat();
+  if (findings.length === 0) return warnOfUnknown(answers, "its networks");
   return [
-    `the new hosts have addresses in the old quorum's network, but ${found.join(", ")}. ` +
+    `the new hosts have addresses in the old quorum's network, but ${findings.join(", ")}. ` +
       "To keep servers and clients on that network, set target.hosts.NAME.address before the installation",
   ];
 }

@@ -9,6 +9,7 @@ import type { ActiveSide } from "../../../engine/operation";
 import type { Plan } from "../../../engine/step";
 import type { Host, Hosts } from "../../../host/contract";
 import { joinHostAndPort, splitHostAndPort } from "../../../host/host-and-port";
+import { requireAnyAnswer } from "../../../host/reachable";
 import { defineScript } from "../../../host/script";
 import { parseJournals } from "../../../journal/remote-journal";
 import { STATE_DIRECTORY } from "../../../journal/state-directory";
@@ -50,7 +51,10 @@ export async function findMigrationsOnHosts(
   runtime: RuntimeContext,
   names: readonly string[],
 ): Promise<FoundMigration[]> {
-  return mergeJournals(await askEach(names, (name) => readHostJournals(runtime.host(name)), RETHROW_FAILED));
+  const hosts = names.map((name) => runtime.host(name));
+  const answers = await askEach(hosts, readHostJournals, RETHROW_FAILED);
+  await requireAnyAnswer(answers, "its journals");
+  return mergeJournals(answers.map(([{ name }, fact]) => [name, fact]));
 }
 
 /**

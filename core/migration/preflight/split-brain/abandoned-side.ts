@@ -1,11 +1,13 @@
 /** Checks that the ensemble which a move has abandoned does not accept clients again, which would be a split brain. */
 import { getOppositeSide } from "../../../engine/advice";
+import { ask, askEach, RETHROW_FAILED, selectConfirmed, selectUnconfirmed } from "../../../engine/ask";
 import type { Loss } from "../../../engine/consent";
-import { defineProblem, ifReachable, type Problem } from "../../../engine/errors";
+import { defineProblem, type Problem } from "../../../engine/errors";
 import { isPastPointOfNoReturn } from "../../../engine/execute";
 import type { ActiveSide } from "../../../engine/operation";
 import { advise, OR, repair, SAME_COMMAND, type Advice } from "../../../engine/remedy";
 import { movesWholeEnsemble } from "../../../engine/route";
+import { checkAnswered } from "../../../host/reachable";
 import { observeServer } from "../../../zookeeper/observation/client-access";
 import { findHighestZxid, hasLeader } from "../../../zookeeper/protocol/srvr";
 import {
@@ -52,8 +54,12 @@ export async function checkAbandonedSideStopped(context: MigrationContext): Prom
   const side = findAbandonedSide(context);
   if (!side) return [];
   const servers = await Promise.all(context.runtime.ensemble(side).servers.map(observeServer));
-  const serving = await checkAbandonedSide(context, side, servers);
-  return serving.length > 0 ? serving : checkNotUsedBeforeOpening(context, side);
+  const problems = await checkAbandonedSide(context, side, servers);
+  // Other operations end with a verification, which reports such a server. After finalizing, it is never asked again.
+  for (const { server, failure } of context.args.finalized ? servers : [])
+    if (failure)
+      problems.push(...(await checkAnswered(server.host, "whether its server is stopped", failure)));
+  return problems.length > 0 ? problems : checkNotUsedBeforeOpening(context, side);
 }
 
 /** Whether a server of the active side has yet to be opened to clients, because it has missed the commit. */
@@ -69,9 +75,9 @@ async function checkNotUsedBeforeOpening(context: MigrationContext, side: Active
   const { runtime, history } = context;
   if (!isOpeningDeferred(history) || history.pendingMove || history.standby) return [];
   const ensemble = getRecordedEnsemble(runtime, history.runs, side);
-  const disabled = await Promise.all(ensemble.servers.map((server) => ifReachable(server.isDisabled())));
-  const enabled = ensemble.servers.filter((_, index) => disabled[index] === false);
-  const unconfirmed = ensemble.servers.filter((_, index) => !disabled[index]);
+  const disabled = await askEach(ensemble.servers, (server) => server.isDisabled(), RETHROW_FAILED);
+  const enabled = selectConfirmed(disabled, (isDisabled) => !isDisabled);
+  const unconfirmed = selectUnconfirmed(disabled);
   const mayHaveQuorum = ensemble.includesQuorum(unconfirmed);
   if (enabled.length === 0 && !mayHaveQuorum) return [];
   const writes = await readWritesSinceAbandoned(context, side);
@@ -161,8 +167,8 @@ async function acceptsClients({ runtime }: MigrationContext, status: ServerStatu
   if (!status.answer)
     return (await probeAllAddresses(runtime, endpoint)).some(({ zxid }) => zxid !== undefined);
   if (!hasLeader(status)) return false;
-  const isClosed = await ifReachable(isPortClosed(endpoint));
-  if (isClosed !== undefined) return !isClosed;
+  const isClosed = await ask(isPortClosed(endpoint), RETHROW_FAILED);
+  if (isClosed.state === "known") return !isClosed.value;
   // The host tunnels connections, but runs no command.
   const others = runtime.hostNames.filter((name) => name !== status.name).map((name) => runtime.host(name));
   return acceptsConnectionFromAny(others, { address: status.server.address, port: endpoint.port });

@@ -3,7 +3,8 @@
  * run died, so somebody may have ended the outage by starting the pinned ensemble again.
  */
 import { getOppositeSide } from "../../../engine/advice";
-import { defineProblem, ifObservable, Refusal } from "../../../engine/errors";
+import { askEach, listEvidence, selectConfirmed, selectUnconfirmed } from "../../../engine/ask";
+import { defineProblem, Refusal } from "../../../engine/errors";
 import { ABSENT } from "../../../engine/fact";
 import type { Run } from "../../../engine/journal";
 import { advise, OR, repair, SAME_COMMAND, type Advice } from "../../../engine/remedy";
@@ -95,25 +96,20 @@ export async function findCommitToWithdraw(
 async function observePin(context: MigrationContext, from: Ensemble, run: Run) {
   const { isEnough, needsEveryMember } = readArmedFence(from, run);
   const { servers } = needsEveryMember ? from : from.voters;
-  const disabled = new Set<string>();
-  const states = await Promise.all(
-    servers.map(async (server) => {
-      const [fence, isDisabled] =
-        (await ifObservable(Promise.all([readFence(server.endpoint), server.isDisabled()]))) ?? [];
-      if (isDisabled) disabled.add(server.name);
-      return isDisabled ? fence?.state : undefined;
-    }),
-  );
-  const hasSentClientsOn = states.includes("committed");
-  const pinned = servers.filter((_, index) => states[index] === "pinned" || states[index] === "committed");
+  const answers = await askEach(servers, async (server) => {
+    const [fence, isDisabled] = await Promise.all([readFence(server.endpoint), server.isDisabled()]);
+    return { isDisabled, state: isDisabled ? fence?.state : undefined };
+  });
+  const hasSentClientsOn = listEvidence(answers).some(({ state }) => state === "committed");
+  const pinned = selectConfirmed(answers, ({ state }) => state === "pinned" || state === "committed");
+  const startable = selectUnconfirmed(answers, ({ isDisabled }) => isDisabled);
   if (isEnough(listServerNames({ servers: pinned }))) return { hasSentClientsOn, serving: [] };
   const statuses = await Promise.all(from.servers.map(observeServer));
   const serving = await checkAbandonedSide(context, from.side, statuses);
   const writes = await readWritesSincePinned(from, run);
   const unreachable = statuses.flatMap(({ name, answer }) => (answer ? [] : name));
   // With weighted votes or an oracle, the logs of a majority do not rule out a write on the others.
-  const mayHaveServed =
-    needsEveryMember || (states.length - disabled.size >= from.quorum && writes.state === "unknown");
+  const mayHaveServed = needsEveryMember || (startable.length >= from.quorum && writes.state === "unknown");
   return {
     hasSentClientsOn,
     serving,
@@ -128,9 +124,9 @@ async function hasNeverOpened(to: Ensemble, statuses: readonly ServerStatus[], r
   // A reboot removes the firewall rule, but a server that was never opened cannot start without it.
   const isClosed = async ({ server, answer }: ServerStatus) =>
     (await isPortClosed(server.endpoint)) || (!isProcessUp({ answer }) && isRecordedAsClosed(server));
-  const closed = await Promise.all(statuses.map((status) => ifObservable(isClosed(status))));
+  const possiblyOpen = selectUnconfirmed(await askEach(statuses, isClosed));
   const zxid = tail.findResult(run)?.zxid;
-  if (!closed.every(Boolean) || zxid === undefined) return false;
+  if (possiblyOpen.length > 0 || zxid === undefined) return false;
   // The logs of a wiped server are inconclusive, but it has no client writes left that undoing the move could destroy.
   const readWrites = async (server: Server) => {
     const writes = await readServerWrites(server, { zxid });

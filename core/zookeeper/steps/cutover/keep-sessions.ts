@@ -16,7 +16,8 @@
  */
 import { z } from "zod";
 import { getOppositeSide } from "../../../engine/advice";
-import { ifReachable, MigrationError } from "../../../engine/errors";
+import { askEach, RETHROW_FAILED, selectUnconfirmed } from "../../../engine/ask";
+import { MigrationError } from "../../../engine/errors";
 import { getUnknownReason } from "../../../engine/fact";
 import type { JsonObject, Step } from "../../../engine/step";
 import { isLoopback } from "../../../host/addresses";
@@ -254,13 +255,13 @@ interface SessionConnection extends ServerConnection {
 export async function listSessions({
   servers,
 }: Ensemble): Promise<{ clients: SessionConnection[]; silent: string[] }> {
-  const answers = await Promise.all(
-    servers.map(async (server) => ({ server, answer: await ifReachable(server.sendFourLetterWord("cons")) })),
+  const answers = await askEach(servers, (server) => server.sendFourLetterWord("cons"), RETHROW_FAILED);
+  const clients = answers.flatMap(([server, cons]) =>
+    cons.state === "known" && cons.value.kind === "answered"
+      ? parseSessionConnections(server, cons.value.text)
+      : [],
   );
-  const clients = answers.flatMap(({ server, answer }) =>
-    answer?.kind === "answered" ? parseSessionConnections(server, answer.text) : [],
-  );
-  const silent = answers.filter(({ answer }) => answer?.kind !== "answered").map(({ server }) => server.name);
+  const silent = selectUnconfirmed(answers, ({ kind }) => kind === "answered").map(({ name }) => name);
   return { clients, silent };
 }
 

@@ -3,7 +3,7 @@
  * that the `pause` command has worked, and a writer that stays connected may still write.
  */
 import { z } from "zod";
-import { ifReachable } from "../../../engine/errors";
+import { askEach, listEvidence, RETHROW_FAILED } from "../../../engine/ask";
 import type { Observation, Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import { listTcpConnections } from "../../../host/sockets";
@@ -55,9 +55,9 @@ export const awaitWritersDisconnected = defineWritersStep({
 
 async function observeWritersDisconnected({ ensemble, consumer }: Writers): Promise<Observation<never>> {
   const { addresses } = consumer.writers;
-  // An unreachable host is assumed to have no clients. Other steps fail if the move needs that host.
-  const lists = await Promise.all(ensemble.servers.map((server) => ifReachable(listClientAddresses(server))));
-  const stillConnected = addresses.filter((address) => lists.some((clients) => clients?.includes(address)));
+  // The fence cuts off whoever uses a host that is down. Other steps fail if the move needs that host.
+  const clients = listEvidence(await askEach(ensemble.servers, listClientAddresses, RETHROW_FAILED)).flat();
+  const stillConnected = addresses.filter((address) => clients.includes(address));
   return {
     done: stillConnected.length === 0,
     found:

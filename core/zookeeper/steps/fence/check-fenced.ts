@@ -4,7 +4,7 @@
  */
 import { z } from "zod";
 import { DecisionRequiredError } from "../../../engine/advice";
-import { ifReachable } from "../../../engine/errors";
+import { ask, askEach, isConfirmed, listEvidence, RETHROW_FAILED } from "../../../engine/ask";
 import { getKnownValue } from "../../../engine/fact";
 import type { Step } from "../../../engine/step";
 import { canBeZooKeeper, findServerProcesses } from "../../discovery/process";
@@ -13,7 +13,7 @@ import { formatZxid } from "../../protocol/files/file-name";
 import { findHighestZxid } from "../../protocol/srvr";
 import { isFullyClosed } from "../../server/closed";
 import { formatDisableCommand } from "../../server/disable";
-import { formatServers, type Ensemble, type Server } from "../../server/ensemble";
+import { askStatus, formatServers, type Ensemble, type Server } from "../../server/ensemble";
 import { probeAllAddresses } from "../../server/stopped";
 import { defineEnsembleStep } from "../definition/define-step";
 import type { RuntimeContext } from "../definition/runtime";
@@ -57,14 +57,14 @@ export const checkFenced = defineEnsembleStep({
  * to it. The closed servers of a standby answer only this tool, and do not count.
  */
 async function findServedZxid(runtime: RuntimeContext, server: Server): Promise<bigint | undefined> {
-  const [answer, replies] = await Promise.all([
-    ifReachable(server.status()),
+  const [status, replies] = await Promise.all([
+    askStatus(server),
     probeAllAddresses(runtime, server.endpoint),
   ]);
-  const zxid =
-    findHighestZxid([{ name: server.name, answer }]) ??
-    replies.find((reply) => reply.zxid !== undefined)?.zxid;
-  return zxid === undefined || (await ifReachable(isFullyClosed(server))) ? undefined : zxid;
+  const zxid = findHighestZxid([status]) ?? replies.find((reply) => reply.zxid !== undefined)?.zxid;
+  return zxid === undefined || isConfirmed(await ask(isFullyClosed(server), RETHROW_FAILED))
+    ? undefined
+    : zxid;
 }
 
 /** Returns the instructions for stopping an abandoned ensemble that is serving again. */
@@ -78,11 +78,11 @@ export function formatStopInstructions({ servers, getCommands, dataLogDir }: Ens
  * server for good.
  */
 export async function formatSupervisorStopHints(ensemble: Ensemble): Promise<string> {
-  const sentences = ensemble.servers.map(async ({ host, endpoint }) => {
-    const process = (await ifReachable(findServerProcesses(endpoint)))?.find(canBeZooKeeper);
-    const supervisor = getKnownValue(process && (await ifReachable(findSupervisor(host, process.pid))));
+  const sentences = await askEach(ensemble.servers, async ({ host, endpoint }) => {
+    const process = (await findServerProcesses(endpoint)).find(canBeZooKeeper);
+    const supervisor = getKnownValue(process && (await findSupervisor(host, process.pid)));
     if (!supervisor) return "";
     return `${host.name} is run by ${formatSupervisor(supervisor)}: stop it by ${buildSupervisorCommands(supervisor).stop}. `;
   });
-  return (await Promise.all(sentences)).join("");
+  return listEvidence(sentences).join("");
 }

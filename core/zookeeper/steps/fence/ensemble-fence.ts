@@ -7,8 +7,9 @@
  * acknowledged write has been read, and no further write can be acknowledged.
  */
 import { setTimeout as sleep } from "node:timers/promises";
+import { ask } from "../../../engine/ask";
 import { runUntilEnough, type Outcomes } from "../../../engine/enough";
-import { ifObservable, MigrationError } from "../../../engine/errors";
+import { MigrationError } from "../../../engine/errors";
 import type { LogPosition } from "../../server/data/walk-logs";
 import { formatServers, listServerNames, type Ensemble, type Server } from "../../server/ensemble";
 import {
@@ -107,7 +108,8 @@ export class EnsembleFence {
   async release(leader: string): Promise<MigrationError[]> {
     const releaseServer = async ({ name, endpoint }: Server, attempt: string) => {
       if (name === leader) await sleep(FOLLOWER_HEAD_START_MS);
-      return (await ifObservable(releaseFence(endpoint, attempt))) ?? releaseFence(endpoint, attempt);
+      const released = await ask(releaseFence(endpoint, attempt));
+      return released.state === "known" ? released.value : releaseFence(endpoint, attempt);
     };
     const { results, failures } = await this.run(this.names, releaseServer, {
       graceMs: STRAGGLER_TIMEOUT_MS.serving,

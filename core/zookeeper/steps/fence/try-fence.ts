@@ -1,13 +1,7 @@
 /** Arms and releases every server's fence before anything is changed, so that no host's problem first shows in the pause. */
 import { z } from "zod";
-import {
-  defineProblem,
-  getFailureReason,
-  ifReachable,
-  MigrationError,
-  Refusal,
-  type Problem,
-} from "../../../engine/errors";
+import { askEach } from "../../../engine/ask";
+import { defineProblem, Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import type { Server } from "../../server/ensemble";
 import { releaseFence, type ArmedFence } from "../../server/fence/fence";
@@ -38,19 +32,14 @@ export const tryFence = defineEnsembleStep({
   observe: createAlwaysApplyObserver("they can", "not tried yet"),
   async apply({ ensemble, params }) {
     const fences: Record<string, ArmedFence> = {};
-    const problems: Problem[] = [];
     const tryServer = async (server: Server) => {
       const fence = await replaceFence(server);
       await releaseFence(server.endpoint, fence.attempt);
       fences[server.name] = fence;
     };
-    await Promise.all(
-      ensemble.selectServers(params.servers).servers.map((server) =>
-        ifReachable(tryServer(server)).catch((error: unknown) => {
-          if (!(error instanceof MigrationError)) throw error;
-          problems.push(cannotFenceProblem(server.name, getFailureReason(error)));
-        }),
-      ),
+    const trials = await askEach(ensemble.selectServers(params.servers).servers, tryServer);
+    const problems = trials.flatMap(([{ name }, trial]) =>
+      trial.state === "unknown" && trial.cause === "failed" ? cannotFenceProblem(name, trial.error.text) : [],
     );
     const fence = new EnsembleFence(ensemble, fences);
     const isEnough = params.acceptsLoss || fence.isEnough(Object.keys(fences));

@@ -1,6 +1,7 @@
 /** The steps that try, begin, keep, stop and remove the forwarding of a client port (`forwarding-rules.ts`). */
 import { z } from "zod";
-import { ifWorking, Refusal } from "../../../engine/errors";
+import { runOrSkip } from "../../../engine/ask";
+import { Refusal } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import type { ForwardingState } from "../../../host/firewall/forwarding";
 import { listTcpConnections } from "../../../host/sockets";
@@ -55,8 +56,10 @@ export const prepareForwardingDefinition = defineMoveStep({
     return { dialled: await selectUndeclaredAddresses(move, dialled.flat()) };
   },
   // Failing hosts are skipped: their prepared rules forward no traffic, and `planMaintenance` removes them later.
-  async undo({ from }) {
-    await Promise.all(from.servers.map(({ endpoint }) => ifWorking(removeForwarding(endpoint))));
+  async undo({ from, warn }) {
+    const remove = ({ name, endpoint }: Server) =>
+      runOrSkip(`removing the prepared forwarding on ${name}`, removeForwarding(endpoint), warn);
+    await Promise.all(from.servers.map(remove));
   },
 });
 

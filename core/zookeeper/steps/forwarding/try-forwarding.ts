@@ -2,7 +2,8 @@
  * Tests the forwarding on a spare port of each host. Its two legs are tried separately, and the first one over loopback,
  * because the host's firewall need not admit anyone to the spare port.
  */
-import { defineProblem, ifReachable, type Problem } from "../../../engine/errors";
+import { askEach, checkEach, selectUnconfirmed } from "../../../engine/ask";
+import { defineProblem, type Problem } from "../../../engine/errors";
 import { toRecordedAddress } from "../../../host/addresses";
 import { findBridgedPeersScript, hasSystemdScript } from "../../../host/firewall/forwarding";
 import { chooseMark, findMarkSensitiveRule } from "../../../host/firewall/marks";
@@ -34,11 +35,9 @@ export async function testPortForwarding(
     to.servers.map(({ host }) => openTemporaryListeners(host, listClientPorts(to))),
   );
   try {
-    const testIfReachable = async (server: Server) =>
-      (await ifReachable(testServerForwarding(move, server, clients))) ?? [
-        cannotForwardProblem(server.name, "it cannot be reached"),
-      ];
-    return (await Promise.all(from.servers.map(testIfReachable))).flat();
+    return await checkEach(from.servers, "whether it can forward", (server) =>
+      testServerForwarding(move, server, clients),
+    );
   } finally {
     await Promise.all(listening.map((listener) => listener.release()));
   }
@@ -69,7 +68,7 @@ async function testServerForwarding(
  * @returns `sensitiveRule` if no mark is harmless
  */
 export async function chooseHostMark({ host }: Server): Promise<{ mark: string; sensitiveRule?: string }> {
-  const listing = (await host.query(listRulesScript, {})) ?? "";
+  const listing = await host.query(listRulesScript, {});
   const mark = chooseMark(listing);
   return { mark, sensitiveRule: findMarkSensitiveRule(listing, mark) };
 }
@@ -147,8 +146,7 @@ const cannotForwardProblem = defineProblem("forwarding-not-possible", (where: st
 
 /** Warns about hosts without systemd, where nothing restores the forwarding after a reboot. */
 export async function collectRebootWarnings({ servers }: Ensemble): Promise<string[]> {
-  const hasSystemd = await Promise.all(servers.map(({ host }) => host.query(hasSystemdScript, {})));
-  const without = servers.filter((_, index) => !hasSystemd[index]);
+  const without = selectUnconfirmed(await askEach(servers, ({ host }) => host.query(hasSystemdScript, {})));
   if (without.length === 0) return [];
   return [
     `without systemd, a reboot of ${formatServers({ servers: without })} ends its forwarding until the next pulumi up`,

@@ -5,7 +5,8 @@
  * A host is not gone just because SSH cannot reach it. If other hosts still see its server, that server may have
  * clients that no check has counted.
  */
-import { defineProblem, ifReachable, Refusal } from "../../../engine/errors";
+import { askEach, RETHROW_FAILED, selectConfirmed } from "../../../engine/ask";
+import { defineProblem, Refusal } from "../../../engine/errors";
 import { findReachable } from "../../../host/reachable";
 import { isProcessUp } from "../../protocol/srvr";
 import type { Ensemble, Server } from "../../server/ensemble";
@@ -17,17 +18,17 @@ export async function findLostServers({ servers }: Ensemble): Promise<readonly S
   const others = servers.filter((server) => !gone.includes(server));
   const problems = await Promise.all(
     gone.map(async (server) => {
-      const seenBy = await Promise.all(others.map((other) => canReachServer(other, server)));
-      const names = others.filter((_, index) => seenBy[index]).map(({ name }) => name);
+      const answers = await askEach(
+        others,
+        ({ host }) => server.status({ quick: true, from: host }),
+        RETHROW_FAILED,
+      );
+      const names = selectConfirmed(answers, (answer) => isProcessUp({ answer })).map(({ name }) => name);
       return names.length > 0 ? [runningButUnreachableProblem(server, names)] : [];
     }),
   );
   if (problems.flat().length > 0) throw new Refusal(problems.flat());
   return gone;
-}
-
-async function canReachServer(other: Server, server: Server): Promise<boolean> {
-  return isProcessUp({ answer: await ifReachable(server.status({ quick: true, from: other.host })) });
 }
 
 const runningButUnreachableProblem = defineProblem(

@@ -3,7 +3,8 @@
  * after its files were copied would be lost.
  */
 import { z } from "zod";
-import { HostUnreachable, ifReachable, MigrationError } from "../../../engine/errors";
+import { askEach, listEvidence, RETHROW_FAILED } from "../../../engine/ask";
+import { HostUnreachable, MigrationError } from "../../../engine/errors";
 import type { Run } from "../../../engine/journal";
 import { buildStages, listSteps, type Observation, type Plan, type Step } from "../../../engine/step";
 import { pathExists } from "../../../host/exists";
@@ -75,13 +76,11 @@ export function listRetiredHosts(plan: Plan): string[] {
 
 /** Whether the run has stopped a server that its undo would refuse to start. */
 export async function hasStoppedEmptiedServer({ begunSteps }: Run, ensemble: Ensemble): Promise<boolean> {
-  const verdicts = ensemble.servers.map((server) => {
+  const wasEmptied = (server: Server) => {
     const step = begunSteps.find(({ id }) => id === getStopStepId(server));
-    return ifReachable(
-      isEmptied(server, stop.findParams({ stages: buildStages("fence", step ? [step] : []) })),
-    );
-  });
-  return (await Promise.all(verdicts)).includes(true);
+    return isEmptied(server, stop.findParams({ stages: buildStages("fence", step ? [step] : []) }));
+  };
+  return listEvidence(await askEach(ensemble.servers, wasEmptied, RETHROW_FAILED)).includes(true);
 }
 
 /** Such a server may have logs, so `restartMember` would trust it. */

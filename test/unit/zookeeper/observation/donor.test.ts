@@ -1,6 +1,7 @@
 /** Tests which server is chosen as the donor, and when no server qualifies. */
 import { Readable } from "node:stream";
-import { formatProblem } from "../../../../core/engine/errors";
+import type { FailedRequest } from "../../../../core/engine/ask";
+import { formatProblem, HostUnreachable } from "../../../../core/engine/errors";
 import type { EnsembleFacts } from "../../../../core/zookeeper/observation/observe";
 import {
   chooseRollbackDonor,
@@ -36,7 +37,13 @@ test("chooses the leader of a serving ensemble", () => {
   });
 });
 
-const unreachable = { server: source.servers[0]!, unreachable: "connection refused" };
+const failure: FailedRequest = {
+  state: "unknown",
+  cause: "unreachable",
+  reason: "connection refused",
+  error: new HostUnreachable("zk1", { code: "ssh-unreachable", reason: "connection refused", fix: "" }),
+};
+const unreachable = { server: source.servers[0]!, failure };
 
 test("refuses an ensemble without a single leader or with an unreachable host, and lists each server's state", () => {
   const down = buildServingFacts(source, "zk-old3", "follower", { answer: { kind: "unanswered" } as never });
@@ -76,7 +83,7 @@ test("tolerates one unreachable host of an ensemble that keeps serving, and repo
       buildEnsembleFacts({ servers: [unreachable, ...buildEnsembleFacts().servers.slice(1)] }),
     ),
   ).toEqual([]);
-  const another = { server: source.servers[2]!, unreachable: "no route" };
+  const another = { server: source.servers[2]!, failure: { ...failure, reason: "no route" } };
   const minority = buildEnsembleFacts({
     servers: [unreachable, ...buildEnsembleFacts().servers.slice(1, 2), another],
   });
@@ -88,7 +95,7 @@ test("tolerates one unreachable host of an ensemble that keeps serving, and repo
 });
 
 describe("the rollback", () => {
-  const gone = source.servers.map((server) => ({ server, unreachable: "no route" }));
+  const gone = source.servers.map((server) => ({ server, failure: { ...failure, reason: "no route" } }));
 
   test("does not choose a leader that serves from memory and has no files", async () => {
     const runtime = new FakeRuntime(source.servers.map(({ name }) => name));

@@ -9,7 +9,7 @@
 # print_free KEY DIRECTORY. A missing directory would be created on the file system of its parent.
 print_free() {
   while [ ! -d "$2" ]; do set -- "$1" "$(dirname "$2")"; done
-  df -Pk -- "$2" | awk -v key="$1" 'NR == 2 { print key "=" $4 }'
+  df -Pk -- "$2" | awk -v key="$1" 'NR == 2 { print key "=" $4 } END { exit NR < 2 }' || exit
 }
 
 for java; do
