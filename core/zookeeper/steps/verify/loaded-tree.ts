@@ -37,20 +37,19 @@ export async function compareSrvrAnswer(
 ): Promise<{ readonly isServing: boolean; readonly problems: readonly Problem[] }> {
   const answer = await server.status();
   const toProblem = (found: string, wanted: string) => treeDiffersProblem(server.name, found, wanted);
-  if (answer.kind !== "serving") {
-    return { isServing: false, problems: [toProblem(`no answer (${answer.kind})`, "a serving server")] };
-  }
+  if (answer.kind !== "serving")
+    return {
+      isServing: false,
+      problems: [treeUnknownProblem(server.name, `it gives no answer (${answer.kind})`)],
+    };
   const surplus = answer.nodeCount - expected.znodes;
   // A new leader begins a new epoch, so the server's zxid may be higher than the distributed zxid, but never lower.
   const zxid = BigInt(expected.zxid);
-  const problems = [
-    ...(!expected.hasChanged && (surplus < 0 || surplus > MAX_INTERNAL_ZNODES)
-      ? [toProblem(`${answer.nodeCount} znodes`, `${expected.znodes} as distributed`)]
-      : []),
-    ...(answer.zxid < zxid
-      ? [toProblem(`zxid ${formatZxid(answer.zxid)}`, `at least ${formatZxid(zxid)}`)]
-      : []),
-  ];
+  const problems: Problem[] = [];
+  if (!expected.hasChanged && (surplus < 0 || surplus > MAX_INTERNAL_ZNODES))
+    problems.push(toProblem(`${answer.nodeCount} znodes`, `${expected.znodes} as distributed`));
+  if (answer.zxid < zxid)
+    problems.push(toProblem(`zxid ${formatZxid(answer.zxid)}`, `at least ${formatZxid(zxid)}`));
   return { isServing: true, problems };
 }
 
@@ -87,15 +86,12 @@ async function compareLoggedDigest(
   // If clients have written, match the log line by zxid: a later restart would have logged a different digest.
   const pattern = `Snapshot loaded in${expected.hasChanged ? `.* zxid is 0x${zxid},` : ""}`;
   const logged = await host.query(findLastMatchScript, { file: logFile, pattern }, { accept: "any" });
-  const found = /highest zxid is 0x([0-9a-f]+), digest is (-?\d+)/.exec(logged);
-  if (found?.[1] === zxid && found[2] === expected.digest) return [];
-  return [
-    treeDiffersProblem(
-      `${host.name}:${logFile}`,
-      found ? `a tree of zxid 0x${found[1]} with digest ${found[2]}` : "no line that tells what was loaded",
-      `zxid 0x${zxid} with digest ${expected.digest}`,
-    ),
-  ];
+  const where = `${host.name}:${logFile}`;
+  const match = /highest zxid is 0x([0-9a-f]+), digest is (-?\d+)/.exec(logged);
+  if (!match) return [treeUnknownProblem(where, "no line of its log tells what it has loaded")];
+  if (match[1] === zxid && match[2] === expected.digest) return [];
+  const loaded = `a tree of zxid 0x${match[1]} with digest ${match[2]}`;
+  return [treeDiffersProblem(where, loaded, `zxid 0x${zxid} with digest ${expected.digest}`)];
 }
 
 /** Compares a snapshot that a server has written from its memory, ACLs included. */
@@ -125,6 +121,12 @@ function compareTreeDigests(where: string, tree: TreeSums, sums: TreeSums): Prob
   const found = `digest ${tree.digest}, of the ACLs ${tree.aclDigest}`;
   return found === expected ? [] : [treeDiffersProblem(where, found, expected)];
 }
+
+const treeUnknownProblem = defineProblem("loaded-tree-unknown", (where: string, reason: string) => ({
+  where,
+  message: `this server's znodes cannot be compared with the snapshot, because ${reason}.`,
+  fix: "Check that the server runs and can write its log at level INFO, and run the same command again.",
+}));
 
 const treeDiffersProblem = defineProblem(
   "loaded-tree-differs",

@@ -14,7 +14,7 @@ run_jvm() {
     -Xmx128m -XX:TieredStopAtLevel=1 -cp "$scratch$(printf :%s "$home"/lib/*.jar)" "$@"
 }
 print_errors() {
-  grep -E '^(Caused by: |[a-z.]+\.[A-Za-z]+(Exception|Error))| ERROR ' "$@" -h | cut -c 1-300 | awk '!seen[$0]++' |
+  grep -aE '^(Caused by: |[a-z.]+\.[A-Za-z]+(Exception|Error))| ERROR ' "$@" -h | cut -c 1-300 | awk '!seen[$0]++' |
     head -n 3 | sed 's/^/error=/'
 }
 

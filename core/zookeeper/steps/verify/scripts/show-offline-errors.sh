@@ -1,5 +1,5 @@
 #!/bin/sh
 # Prints the first errors and the last lines of the offline server's log.
 : "${folder?}"
-grep -E "ERROR|Exception|Error" "$folder/offline.log" | head -n 5
+grep -aE "ERROR|Exception|Error" "$folder/offline.log" | head -n 5
 tail -n 3 "$folder/offline.log"
