@@ -27,8 +27,14 @@ export function listE2eParts(names) {
 const TIERS = {
   check: () => STATIC_CHECKS,
   test: () => [UNIT, TYPES, ...toE2eParts(["round-trip"])],
-  ci: () => [...CI_BASE, toContractPart(SLOW_CONTRACT_FILES), toModelPart(0.08), ...toE2eParts(CI_E2E)],
-  all: () => [...CI_BASE, toContractPart([]), toModelPart(0.1), ...toE2eParts([], [DEMO])],
+  ci: () => [
+    ...CI_BASE,
+    toContractPart(SLOW_CONTRACT_FILES),
+    toModelPart(0.08),
+    SAMPLED_READS,
+    ...toE2eParts(CI_E2E),
+  ],
+  all: () => [...CI_BASE, toContractPart([]), toModelPart(0.1), READS, ...toE2eParts([], [DEMO])],
 };
 
 const SET_UP = { name: "set-up", command: "nice npm run setup", minutes: 40, runs: "set-up" };
@@ -37,6 +43,8 @@ const TYPES = toQuickPart("types");
 const SEQUENCES = toIdlePart("sequences", "npm run explore -- --seed 1 --sequences 40");
 const WORKLOAD = toLabPart("workload", "npm run workload -- --seed 1 --transactions 6000");
 const GRIDS = toIdlePart("grids", "npm run explore -- --grids --no-shrink");
+const READS = toIdlePart("reads", "npm run explore -- --reads");
+const SAMPLED_READS = toIdlePart("reads", "npm run explore -- --reads --sample 10");
 const DEMO = { ...toLabPart("demo", "npm run demo"), usesPulumi: true };
 
 /** The slowest come first, so that no slow check starts last. */

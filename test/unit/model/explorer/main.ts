@@ -6,6 +6,7 @@ import { useClock } from "../operator-process";
 import { explore, replay, searchForMutant, type ExploreOptions } from "./explore";
 import { GRIDS } from "./grids";
 import { runWorkerJob } from "./jobs";
+import { sweepReads } from "./read-sweep";
 import { parseSequence, type Sequence } from "./sequence";
 import { printTraces } from "./trace";
 
@@ -44,6 +45,15 @@ const options = program
       .choices(Object.keys(GRIDS))
       .conflicts(["harsh", "nearPastBugs", "lab", "trace"]),
   )
+  .option(
+    "--reads [regex]",
+    "fails each read of the commands in hazards.ts, or of the hazards with such a name",
+  )
+  .option(
+    "--sample <number>",
+    "with --reads, tries only this many faults for each hazard",
+    parsePositiveInteger,
+  )
   .addOption(new Option("--original <bundle>").hideHelp())
   .option("--replay <sequence>", "runs this sequence instead", parseReplayed)
   .option("--shrink", "shortens the failing sequences (default, except with --replay or --mutant)")
@@ -55,7 +65,15 @@ const options = program
     "only prints the model's observations for that comparison, as a line of JSON for each sequence",
   )
   .parse()
-  .opts<ExploreOptions & { replay?: Sequence; trace?: boolean; original?: string }>();
+  .opts<
+    ExploreOptions & {
+      replay?: Sequence;
+      trace?: boolean;
+      original?: string;
+      reads?: string | true;
+      sample?: number;
+    }
+  >();
 
 const clock = install({
   toFake: ["setTimeout", "clearTimeout", "setInterval", "clearInterval", "Date", "performance"],
@@ -79,6 +97,10 @@ void run().then((hasPassed) => (process.exitCode = hasPassed ? 0 : 1));
 
 async function run(): Promise<boolean> {
   if (!isMainThread) return runWorkerJob().then(() => true);
+  if (options.reads) {
+    const hazard = options.reads === true ? undefined : options.reads;
+    return (await sweepReads({ hazard, sample: options.sample }, console.log)).length === 0;
+  }
   if (options.trace) return (await printTraces(options)) === 0;
   if (options.replay) return (await replay(options.replay, options, console.log)) === 0;
   if (options.original) return searchForMutant(options.original, options, console.log);
