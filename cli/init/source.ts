@@ -3,7 +3,8 @@ import { lookup } from "node:dns/promises";
 import { isIP } from "node:net";
 import type { RecognizedConsumer } from "../../core/consumers/driver";
 import { recognizeConsumer } from "../../core/consumers/drivers";
-import { defineProblem, MigrationError, Refusal } from "../../core/engine/errors";
+import { ask } from "../../core/engine/ask";
+import { defineProblem, Refusal } from "../../core/engine/errors";
 import { getKnownValue } from "../../core/engine/fact";
 import { isLoopback, resolveNames } from "../../core/host/addresses";
 import type { Host } from "../../core/host/contract";
@@ -172,13 +173,10 @@ async function logInToClients(
   );
   const logins = new Map<string, Machine | string>();
   for (const address of [...new Set(addresses)].sort().slice(0, MAX_CLIENT_LOGINS)) {
-    const login = await registry
-      .logInAndRegister(address, "a client of the old servers", { isStranger: true })
-      .catch((error: unknown) => {
-        if (error instanceof MigrationError) return `not looked at: ${error.code}`;
-        throw error;
-      });
-    logins.set(address, login);
+    const login = await ask(
+      registry.logInAndRegister(address, "a client of the old servers", { isStranger: true }),
+    );
+    logins.set(address, login.state === "known" ? login.value : `not looked at: ${login.error.code}`);
   }
   return logins;
 }

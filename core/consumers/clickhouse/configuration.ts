@@ -7,6 +7,7 @@
  */
 import { z } from "zod";
 import { EditError } from "../../editors/errors";
+import { ask } from "../../engine/ask";
 import { MigrationError } from "../../engine/errors";
 import type { Host } from "../../host/contract";
 import { readInterruptedWriteContent } from "../../journal/in-place";
@@ -117,12 +118,8 @@ function groupByFile(places: readonly ConfigLocation[], files: readonly ParsedFi
 async function tryReadLoadedConfig(
   server: ClickHouseServer,
 ): Promise<Pick<Configuration, "loaded" | "unread">> {
-  try {
-    return { loaded: await readLoadedConfig(server) };
-  } catch (error) {
-    if (error instanceof MigrationError) return { unread: error };
-    throw error;
-  }
+  const config = await ask(readLoadedConfig(server));
+  return config.state === "known" ? { loaded: config.value } : { unread: config.error };
 }
 
 export function readConfigFiles(

@@ -2,6 +2,7 @@
  * Queries one ClickHouse server over HTTP, through the host's own network. The user and the password are sent as
  * headers, never in a URL or on a command line.
  */
+import { ask } from "../../engine/ask";
 import { MigrationError } from "../../engine/errors";
 import { DialFailed, type Dialler, type Endpoint, type Host } from "../../host/contract";
 import { requestText, type TlsOptions } from "../../host/http";
@@ -83,13 +84,8 @@ export async function query(server: ClickHouseServer, sql: string, timeoutMs = 1
  * @returns the error if the reload failed
  */
 export async function reloadConfig(server: ClickHouseServer): Promise<MigrationError | undefined> {
-  try {
-    await query(server, "SYSTEM RELOAD CONFIG", 60_000);
-    return undefined;
-  } catch (error) {
-    if (error instanceof MigrationError) return error;
-    throw error;
-  }
+  const reload = await ask(query(server, "SYSTEM RELOAD CONFIG", 60_000));
+  return reload.state === "unknown" ? reload.error : undefined;
 }
 
 /**

@@ -1,5 +1,5 @@
 /** Detects the ClickHouse version and the features that depend on it. */
-import { MigrationError } from "../../engine/errors";
+import { ask } from "../../engine/ask";
 import { defineScript } from "../../host/script";
 import { query, type ClickHouseServer } from "./query";
 
@@ -8,12 +8,9 @@ import { query, type ClickHouseServer } from "./query";
  * restart.
  */
 export async function readVersion(server: ClickHouseServer): Promise<string | undefined> {
-  try {
-    return (await query(server, "SELECT version()"))[0]?.[0];
-  } catch (error) {
-    if (!(error instanceof MigrationError)) throw error;
-    return server.host.query(readInstalledVersion, {}, { accept: "any" });
-  }
+  const rows = await ask(query(server, "SELECT version()"));
+  if (rows.state === "known") return rows.value[0]?.[0];
+  return server.host.query(readInstalledVersion, {}, { accept: "any" });
 }
 
 export const readInstalledVersion = defineScript(__dirname, "scripts/read-installed-version.sh").returning(

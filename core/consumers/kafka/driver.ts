@@ -5,6 +5,7 @@
  */
 import { posix } from "node:path";
 import { listHostNames } from "../../arguments/hosts";
+import { ask, assumeIfUnknown } from "../../engine/ask";
 import { defineProblem, getFailureReason, MigrationError } from "../../engine/errors";
 import type { Host } from "../../host/contract";
 import type { Program } from "../../host/programs";
@@ -85,10 +86,7 @@ async function recognizeBroker(
   const { stdout: directory } = await host.run(["readlink", `/proc/${pid}/cwd`], { onlyReads: true });
   const { commands, questions } = await discoverServiceCommands(host, pid, "a broker");
   const configPath = posix.resolve(directory.trim(), file);
-  const broker = await readBrokerIdAndChroot(host, configPath).catch((error: unknown) => {
-    if (error instanceof MigrationError) return undefined;
-    throw error;
-  });
+  const broker = assumeIfUnknown(await ask(readBrokerIdAndChroot(host, configPath)), undefined);
   return {
     hostsKey: "hosts",
     cluster: { id: broker?.chroot },

@@ -1,7 +1,7 @@
 /** Queries a Pegasus process for its loaded options. `/config` is safe to call while the server starts. */
 import { z } from "zod";
-import { MigrationError } from "../../engine/errors";
-import { DialFailed, type Endpoint } from "../../host/contract";
+import { ask } from "../../engine/ask";
+import type { Endpoint } from "../../host/contract";
 import { requestText } from "../../host/http";
 import { parseJson } from "./read/envs";
 
@@ -13,12 +13,6 @@ const optionSchema = z.object({ value: z.string() });
  * disabled.
  */
 export async function queryConfigOption(server: Endpoint, option: string): Promise<string | undefined> {
-  try {
-    const reply = await requestText(server, `/config?name=${option}`, { timeoutMs: 3000 });
-    return parseJson(optionSchema, reply.body)?.value;
-  } catch (error) {
-    // A stopped server is an expected outcome rather than an error.
-    if (error instanceof DialFailed || error instanceof MigrationError) return undefined;
-    throw error;
-  }
+  const reply = await ask(requestText(server, `/config?name=${option}`, { timeoutMs: 3000 }));
+  return reply.state === "known" ? parseJson(optionSchema, reply.value.body)?.value : undefined;
 }

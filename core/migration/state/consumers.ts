@@ -4,7 +4,8 @@ import { loadConfigFiles } from "../../consumers/config-files";
 import type { ConsumerContext, ConsumerHistory, ConsumerMove, ConsumerState } from "../../consumers/driver";
 import { getConsumerDeclaration, getConsumerDriver, type Consumer } from "../../consumers/drivers";
 import { checkConsumerPortAvailable, selectPlainOrTlsEnsembles } from "../../consumers/secure";
-import { MigrationError, type Problem } from "../../engine/errors";
+import { askEach, listEvidence } from "../../engine/ask";
+import type { Problem } from "../../engine/errors";
 import type { ActiveSide, Move, Repointing } from "../../engine/operation";
 import type { Route } from "../../engine/route";
 import type { Endpoint, Host } from "../../host/contract";
@@ -37,13 +38,8 @@ export async function observeConsumer(
     return loadConfigFiles(hostContext, await driver.configFiles(hostContext));
   };
   // Ignore unreadable files here, because the driver's checks report them.
-  const files = await Promise.all(
-    listHostNames(getConsumerDeclaration(consumer).hosts).map((name) =>
-      loadHostFiles(name).catch((error: unknown) => {
-        if (error instanceof MigrationError) return [];
-        throw error;
-      }),
-    ),
+  const files = listEvidence(
+    await askEach(listHostNames(getConsumerDeclaration(consumer).hosts), loadHostFiles),
   );
   return { consumer, past: consumerContext.past, facts, files: files.flat(), meetsOlderData };
 }

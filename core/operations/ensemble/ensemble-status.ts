@@ -1,6 +1,5 @@
 /** `pulumi-zookeeper status` for a managed ensemble, whether it stands alone or its migration is finalized. */
 import { ask, askEach, assumeIfUnknown, listEvidence } from "../../engine/ask";
-import { MigrationError } from "../../engine/errors";
 import { reconstructRuns } from "../../engine/journal";
 import type { ActiveSide, Operation } from "../../engine/operation";
 import { advise, UP } from "../../engine/remedy";
@@ -88,7 +87,9 @@ export function observeEnsembleStatus(
 }> {
   return withEnsembleRuntime({ ...args, hosts: shortenConnectTimeouts(args.hosts) }, async (runtime) => {
     // This comes first, because it detects forwarding, which changes the address at which the ensemble's servers are asked.
-    const { drift, leftDown, unchecked } = await observeDriftIfPossible(runtime, args, isTarget);
+    const compared = await ask(observeDrift(runtime, args, { wasInstalled: true, isTarget }));
+    // The quorum is reported even if the files cannot be compared, for example without the local copy of a keytab.
+    const { drift, leftDown } = assumeIfUnknown(compared, { drift: [], leftDown: undefined });
     const ensemble = runtime.ensemble("target");
     const [serving, keptCopies] = await Promise.all([
       verifyServing(ensemble),
@@ -120,7 +121,8 @@ export function observeEnsembleStatus(
         : serving.findings),
       ...drift.map((text): Finding => ({ level: "warning", text: `drift: ${text}` })),
     ];
-    if (unchecked) findings.push({ level: "unknown", text: `drift was not checked: ${unchecked}` });
+    if (compared.state === "unknown")
+      findings.push({ level: "unknown", text: `drift was not checked: ${compared.error.message}` });
     findings.push(...(await describeFormerMembers(ensemble, args)));
     const journal = await ask(readJournal(runtime, runtime.hostNames));
     if (journal.state === "unknown") findings.push({ level: "warning", text: journal.reason });
@@ -227,20 +229,6 @@ export function formatEnsembleRows({ quorum, leader, members }: EnsembleHealth):
       `${name} ${mode}${version === undefined ? "" : `, ${version}, lag ${lagTxns} transactions`}`,
     ]),
   ];
-}
-
-/** The quorum is reported even if the files cannot be compared, for example without the local copy of a keytab. */
-async function observeDriftIfPossible(
-  runtime: RuntimeContext,
-  args: EnsembleArgs,
-  isTarget: boolean,
-): Promise<{ drift: string[]; leftDown?: string; unchecked?: string }> {
-  try {
-    return await observeDrift(runtime, args, { wasInstalled: true, isTarget });
-  } catch (error) {
-    if (error instanceof MigrationError) return { drift: [], unchecked: error.message };
-    throw error;
-  }
 }
 
 function toMemberStatus(status: ServerStatus, leaderZxid: bigint): MemberStatus {

@@ -1,6 +1,6 @@
 /** Checks of single hosts, for a program whose other hosts do not exist yet. They change nothing. */
 import { listHostNames } from "../../arguments/hosts";
-import { ask, assumeIfUnknown } from "../../engine/ask";
+import { ask, assumeIfUnknown, RETHROW_FAILED } from "../../engine/ask";
 import { defineProblem, HostUnreachable, Refusal, type Problem } from "../../engine/errors";
 import { waitFor } from "../../engine/wait";
 import type { Host, Hosts } from "../../host/contract";
@@ -101,13 +101,8 @@ function withHosts<T>(
 }
 
 async function findConnectFailure(host: Host): Promise<HostUnreachable | undefined> {
-  try {
-    await host.exec(pingScript, {});
-    return undefined;
-  } catch (error) {
-    if (error instanceof HostUnreachable) return error;
-    throw error;
-  }
+  const ping = await ask(host.exec(pingScript, {}), RETHROW_FAILED);
+  return ping.state === "unknown" && ping.error instanceof HostUnreachable ? ping.error : undefined;
 }
 
 async function collectProblems(check: () => Promise<readonly Problem[]>): Promise<Problem[]> {

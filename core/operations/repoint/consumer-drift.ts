@@ -3,7 +3,7 @@
  * repointing's steps, so a file has drifted exactly if `up` would change it.
  */
 import { findLastEdits } from "../../consumers/driver";
-import { MigrationError } from "../../engine/errors";
+import { askEach, listEvidence, selectConfirmed } from "../../engine/ask";
 import type { HandlerContext } from "../../engine/step";
 import { planRepointStages } from "../../migration/plan/consumer-stages";
 import type { RepointRequest } from "../../migration/prepare/repoint";
@@ -34,26 +34,17 @@ export async function readConsumerDrift(
   const edits = findLastEdits(
     planRepointStages(migration, { consumer }, chooseRepointRoute(migration, history, { to })),
   );
-  const observations = await Promise.all(
-    edits.map(async (step): Promise<{ changed?: string; unseen?: string }> => {
-      try {
-        const observation = await handlers[step.kind]?.observe({ ...STANDALONE_CONTEXT, step, runtime });
-        return observation?.done === false
-          ? {
-              changed: `${observation.where ?? step.host} was changed since it was repointed: ${observation.found}`,
-            }
-          : {};
-      } catch (error) {
-        if (error instanceof MigrationError)
-          return { unseen: `${step.host} could not be checked: ${error.message}` };
-        throw error;
-      }
-    }),
-  );
+  const changes = await askEach(edits, async (step) => {
+    const observation = await handlers[step.kind]?.observe({ ...STANDALONE_CONTEXT, step, runtime });
+    if (observation?.done !== false) return undefined;
+    return `${observation.where ?? step.host} was changed since it was repointed: ${observation.found}`;
+  });
   return {
-    changed: observations.flatMap(({ changed }) => changed ?? []),
-    hosts: edits.flatMap(({ host }, index) => (observations[index]?.changed === undefined ? [] : [host])),
-    unseen: observations.flatMap(({ unseen }) => unseen ?? []),
+    changed: listEvidence(changes).flatMap((change) => change ?? []),
+    hosts: selectConfirmed(changes).map(({ host }) => host),
+    unseen: changes.flatMap(([{ host }, fact]) =>
+      fact.state === "unknown" ? `${host} could not be checked: ${fact.error.message}` : [],
+    ),
   };
 }
 

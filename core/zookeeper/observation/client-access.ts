@@ -8,9 +8,8 @@
  * the zxid that proves an ensemble unused, and the relay would treat it as a foreign write.
  */
 import { ask, isConfirmed, RETHROW_FAILED } from "../../engine/ask";
-import { HostUnreachable } from "../../engine/errors";
 import { DialFailed, type Host } from "../../host/contract";
-import { findReachable } from "../../host/reachable";
+import { findReachable, pingHost } from "../../host/reachable";
 import { hasLeader, type SrvrAnswer } from "../protocol/srvr";
 import { askStatus, type Server, type ServerStatus } from "../server/ensemble";
 import { isForwardingActive, readForwardingState } from "../server/forwarding-rules";
@@ -28,7 +27,8 @@ export async function observeServer(server: Server): Promise<ServerStatus> {
   const { name, host } = server;
   const status = await askStatus(server, { quick: true });
   if (status.answer?.kind !== "late") return status;
-  return (await findReachable([host])).has(name) ? askStatus(server) : { server, name };
+  const ping = await ask(pingHost(host), RETHROW_FAILED);
+  return ping.state === "known" ? askStatus(server) : { server, name, failure: ping };
 }
 
 /**
@@ -87,10 +87,6 @@ async function queryAsClient(
   from: Host,
   options: { quick: boolean },
 ): Promise<SrvrAnswer | undefined> {
-  try {
-    return await server.status({ ...options, from });
-  } catch (error) {
-    if (!(error instanceof HostUnreachable)) throw error;
-    return error instanceof DialFailed && error.kind === "forbidden" ? undefined : { kind: "refused" };
-  }
+  const { answer = { kind: "refused" }, failure } = await askStatus(server, { ...options, from });
+  return failure?.error instanceof DialFailed && failure.error.kind === "forbidden" ? undefined : answer;
 }

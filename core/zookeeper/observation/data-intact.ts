@@ -2,8 +2,9 @@
  * Checks that an ensemble still serves the data that it has acknowledged. The final verification and `status` report
  * these problems. While they exist, that ensemble is not copied, and the other one is neither given up nor deleted.
  */
+import { askEach, assumeIfUnknown, reportUnknown } from "../../engine/ask";
 import type { Loss } from "../../engine/consent";
-import { defineProblem, MigrationError, type Problem } from "../../engine/errors";
+import { defineProblem, type Problem } from "../../engine/errors";
 import { advise, UP_WITH_REFRESH } from "../../engine/remedy";
 import { formatZxid } from "../protocol/files/file-name";
 import { findHighestZxid, hasLeader } from "../protocol/srvr";
@@ -26,11 +27,15 @@ export async function checkDataIntact(
     return [writesMissingProblem(ensemble, serving, found)];
   }
   if (!baseline.seed && serving.length === statuses.length) return [];
-  const voters = await Promise.all(statuses.filter(({ server }) => !server.observer).map(observeFiles));
+  const voting = statuses.filter(({ server }) => !server.observer);
+  const answers = await askEach(voting, observeFiles);
+  const voters = answers.map(([, files]) => assumeIfUnknown(files, undefined));
   if (servesOtherTree(voters, ensemble.quorum, baseline))
     return [writesMissingProblem(ensemble, serving, "a tree that began empty after the move")];
   const members = voters.flatMap((voter) => (voter ? toMemberData(voter.name, voter) : []));
-  return checkNoSurvivorAhead(ensemble, members);
+  const unobserved = reportUnknown(answers, "its data files");
+  const mayBeEmptied = members.length === 0 || servesOtherTree(voters, members.length, baseline);
+  return mayBeEmptied && unobserved.length > 0 ? unobserved : checkNoSurvivorAhead(ensemble, members);
 }
 
 /** Whether the problem of {@link checkDataIntact} is one that the user can accept. */
@@ -59,18 +64,13 @@ export function describeMissingWrites(
   };
 }
 
-/** @returns undefined if the host is unreachable or broken */
+/** @returns undefined if the host is unreachable, or the server is disabled */
 async function observeFiles({ name, server, answer }: ServerStatus) {
   if (!answer) return undefined;
-  try {
-    // The files of a disabled server are left from an earlier move.
-    if (!hasLeader({ answer }) && (await server.isDisabled())) return undefined;
-    const files = await listServerFiles(server.host, server.ensemble);
-    return { name, answer, ...files, nodeCount: answer.kind === "serving" ? answer.nodeCount : undefined };
-  } catch (error) {
-    if (error instanceof MigrationError) return undefined;
-    throw error;
-  }
+  // The files of a disabled server are left from an earlier move.
+  if (!hasLeader({ answer }) && (await server.isDisabled())) return undefined;
+  const files = await listServerFiles(server.host, server.ensemble);
+  return { name, answer, ...files, nodeCount: answer.kind === "serving" ? answer.nodeCount : undefined };
 }
 
 /** A member that was joining may have files newer than the leader's earlier answer, so the leader is asked again. */

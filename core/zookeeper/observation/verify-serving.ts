@@ -94,6 +94,9 @@ export function formatMode({ answer }: ServerStatus): string {
 
 /** @param expectation such as `it should be stopped` */
 export function describeUnexpectedMode(status: ServerStatus, expectation: string): Finding {
+  // A host that is slow, or has another key, must not be taken for a dead one.
+  if (status.failure && status.failure.cause !== "unreachable")
+    return { level: "unknown", text: `${status.name}: ${status.failure.reason}; ${expectation}` };
   return {
     level: status.answer ? "warning" : "unknown",
     text: `${status.name}: ${formatMode(status)}; ${expectation}`,

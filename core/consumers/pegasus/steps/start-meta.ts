@@ -9,6 +9,7 @@
  * fails immediately instead of timing out.
  */
 import { z } from "zod";
+import { askEach, assumeIfUnknown } from "../../../engine/ask";
 import { MigrationError } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
@@ -240,14 +241,9 @@ function metaExitedError(host: string, found: string, ensemble: string): Migrati
 
 /** Formats the state of each server, such as ` (now: zk-new1 follower 3.7.1, zk-new2 unreachable, …)`. */
 async function describeEnsembleStatus({ servers }: Ensemble): Promise<string> {
-  const answers = servers.map(async (server) => {
-    const { name } = server;
-    try {
-      return `${name} ${formatAnswer(await server.status({ quick: true }))}`;
-    } catch (error) {
-      if (error instanceof MigrationError) return `${name} unreachable`;
-      throw error;
-    }
-  });
-  return ` (now: ${(await Promise.all(answers)).join(", ")})`;
+  const answers = await askEach(servers, async (server) =>
+    formatAnswer(await server.status({ quick: true })),
+  );
+  const states = answers.map(([{ name }, answer]) => `${name} ${assumeIfUnknown(answer, "unreachable")}`);
+  return ` (now: ${states.join(", ")})`;
 }

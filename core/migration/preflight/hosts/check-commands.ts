@@ -3,11 +3,18 @@
  * before anything is changed, with the login that will run them.
  */
 import { getConsumerDeclaration } from "../../../consumers/drivers";
-import { CommandFailed, MigrationError, UnknownHost, type Problem } from "../../../engine/errors";
+import {
+  CommandFailed,
+  HostUnreachable,
+  MigrationError,
+  UnknownHost,
+  type Problem,
+} from "../../../engine/errors";
 import { runTrial } from "../../../engine/observation";
 import type { UserCommand } from "../../../host/contract";
 import { runLocally } from "../../../host/local";
 import { quote } from "../../../host/quote";
+import { findReachable } from "../../../host/reachable";
 import { defineScript } from "../../../host/script";
 import { getWrittenCommand, type ExistingArgs } from "../../../zookeeper/config/args";
 import type { Supervisor } from "../../../zookeeper/config/supervisor-schema";
@@ -150,6 +157,8 @@ async function checkCommandsOnHost(
   } catch (error) {
     if (error instanceof UnknownHost) return markAllCommandsFailed("no host of the migration");
     if (error instanceof CommandFailed) return markAllCommandsFailed(UNCHECKED);
+    if (error instanceof HostUnreachable && on && (await findReachable([runtime.host(on)])).has(on))
+      return markAllCommandsFailed(UNCHECKED);
     // Ignore problems with the host itself, such as a failed login, because the host checks report them.
     if (error instanceof MigrationError) return [];
     throw error;

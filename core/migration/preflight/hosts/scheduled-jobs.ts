@@ -2,7 +2,8 @@
  * Warns of scheduled jobs that touch the source's data directories. A clean-up job can delete the logs that a live move
  * still has to read, the files that keep a stopped server disabled, and the data that an undo would restart it on.
  */
-import { ask } from "../../../engine/ask";
+import { askEach } from "../../../engine/ask";
+import { groupBy } from "../../../engine/group-by";
 import { defineScript } from "../../../host/script";
 import { getVersionDir } from "../../../zookeeper/server/data/data-directory";
 import type { Ensemble, Server } from "../../../zookeeper/server/ensemble";
@@ -24,18 +25,16 @@ export const listScheduledJobsScript = defineScript<{ dataDir: string; dataLogDi
 
 /** One warning for each distinct finding. Only file names are quoted, because a job's command may contain secrets. */
 export async function warnOfScheduledJobs({ servers }: Ensemble): Promise<string[]> {
-  const findings = await Promise.all(servers.map(describeJobs));
-  return [...new Set(findings)].flatMap((finding) => {
-    const hosts = servers.filter((_, index) => findings[index] === finding).map(({ name }) => name);
-    return finding === undefined ? [] : `${hosts.join(", ")}: ${finding}`;
+  const answers = await askEach(servers, findJobsTouchingData);
+  const findings = answers.flatMap(([{ name }, jobs]) => {
+    if (jobs.state === "unknown")
+      return { name, text: "could not check whether a scheduled job touches the data directory" };
+    const text = `scheduled jobs touch the data directory (${jobs.value.join(", ")}). Suspend those that delete files until the migration is finalized`;
+    return jobs.value.length > 0 ? { name, text } : [];
   });
-}
-
-async function describeJobs(server: Server): Promise<string | undefined> {
-  const jobs = await ask(findJobsTouchingData(server));
-  if (jobs.state === "unknown") return "could not check whether a scheduled job touches the data directory";
-  if (jobs.value.length === 0) return undefined;
-  return `scheduled jobs touch the data directory (${jobs.value.join(", ")}). Suspend those that delete files until the migration is finalized`;
+  return groupBy(findings, ({ text }) => text).map(
+    (group) => `${group.map(({ name }) => name).join(", ")}: ${group[0].text}`,
+  );
 }
 
 /** The crontabs, timers and tmpfiles.d files that mention the server's directories, directly or in a script that they run. */

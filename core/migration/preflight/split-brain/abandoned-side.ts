@@ -7,7 +7,6 @@ import { isPastPointOfNoReturn } from "../../../engine/execute";
 import type { ActiveSide } from "../../../engine/operation";
 import { advise, OR, repair, SAME_COMMAND, type Advice } from "../../../engine/remedy";
 import { movesWholeEnsemble } from "../../../engine/route";
-import { checkAnswered } from "../../../host/reachable";
 import { observeServer } from "../../../zookeeper/observation/client-access";
 import { findHighestZxid, hasLeader } from "../../../zookeeper/protocol/srvr";
 import {
@@ -54,12 +53,8 @@ export async function checkAbandonedSideStopped(context: MigrationContext): Prom
   const side = findAbandonedSide(context);
   if (!side) return [];
   const servers = await Promise.all(context.runtime.ensemble(side).servers.map(observeServer));
-  const problems = await checkAbandonedSide(context, side, servers);
-  // Other operations end with a verification, which reports such a server. After finalizing, it is never asked again.
-  for (const { server, failure } of context.args.finalized ? servers : [])
-    if (failure)
-      problems.push(...(await checkAnswered(server.host, "whether its server is stopped", failure)));
-  return problems.length > 0 ? problems : checkNotUsedBeforeOpening(context, side);
+  const serving = await checkAbandonedSide(context, side, servers);
+  return serving.length > 0 ? serving : checkNotUsedBeforeOpening(context, side);
 }
 
 /** Whether a server of the active side has yet to be opened to clients, because it has missed the commit. */
@@ -164,7 +159,7 @@ export async function checkAbandonedSide(
 /** Whether the server accepts clients. If the operator's machine cannot reach it, probes it from the other hosts. */
 async function acceptsClients({ runtime }: MigrationContext, status: ServerStatus): Promise<boolean> {
   const { endpoint } = status.server;
-  if (!status.answer)
+  if (!status.answer || status.answer.kind === "late")
     return (await probeAllAddresses(runtime, endpoint)).some(({ zxid }) => zxid !== undefined);
   if (!hasLeader(status)) return false;
   const isClosed = await ask(isPortClosed(endpoint), RETHROW_FAILED);

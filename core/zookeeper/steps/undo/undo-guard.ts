@@ -8,6 +8,7 @@
  */
 import { z } from "zod";
 import { DecisionRequiredError, getOppositeSide } from "../../../engine/advice";
+import { askEach, selectConfirmed } from "../../../engine/ask";
 import type { Loss } from "../../../engine/consent";
 import { MigrationError, Refusal } from "../../../engine/errors";
 import { unknownFact } from "../../../engine/fact";
@@ -15,7 +16,7 @@ import type { Run } from "../../../engine/journal";
 import { advise, repair, SAME_COMMAND } from "../../../engine/remedy";
 import type { Step } from "../../../engine/step";
 import { CannotUndo } from "../../../engine/undo";
-import { formatServers, type Ensemble, type Server } from "../../server/ensemble";
+import { formatServers, type Ensemble } from "../../server/ensemble";
 import { waitForLeader } from "../../server/quorum";
 import { restartMember } from "../../server/start-order";
 import {
@@ -137,17 +138,11 @@ async function restartDestination(context: Context): Promise<string[]> {
 /** @returns the names of the servers that are known to be stopped */
 async function stopDestination(context: Context): Promise<string[]> {
   const { servers } = selectStartedServers(context);
-  const tryToStop = async (server: Server) => {
-    try {
-      await server.stop({ disable: true });
-      return (await server.observeStopped()).done;
-    } catch (error) {
-      if (error instanceof MigrationError) return false;
-      throw error;
-    }
-  };
-  const flags = await Promise.all(servers.map(tryToStop));
-  return servers.filter((_, index) => flags[index]).map(({ name }) => name);
+  const stopped = await askEach(servers, async (server) => {
+    await server.stop({ disable: true });
+    return (await server.observeStopped()).done;
+  });
+  return selectConfirmed(stopped).map(({ name }) => name);
 }
 
 async function readWrites(context: Context, stopped: readonly string[], zxid: string): Promise<Writes> {

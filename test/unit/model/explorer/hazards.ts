@@ -297,6 +297,12 @@ export const HAZARDS: readonly Hazard[] = [
     reports: /acknowledged-writes-missing/,
   },
   {
+    name: "finalizing: elections have hidden that loss",
+    opening: `${MIGRATED}; wipe ${NEW}${"; elect zk-new1".repeat(6)}`,
+    command: `${FINALIZE} cleanUpSource=true`,
+    reports: /a tree that began empty/,
+  },
+  {
     name: "finalizing: a retired host still forwards",
     opening: `${MIGRATED}; cut-ssh zk-old1`,
     command: `${FINALIZE} sourceRetired=true`,
