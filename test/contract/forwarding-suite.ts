@@ -389,6 +389,21 @@ export function testForwarding(getToolset: () => Toolset | Promise<Toolset>): vo
     await waitUntilForwarded();
   }, 150_000);
 
+  test("neither a repair nor a redirection stops the proxy of a host whose Python is broken", async () => {
+    const connection = await connect("session");
+    const python = run(old, `readlink /proc/${PROXY_PID}/exe`);
+    // The host has a mount namespace of its own.
+    run(old, `mount --bind /bin/false ${python}`);
+    try {
+      await expect(startForwardingKeeper(forwarding)).rejects.toThrow("exit code 1");
+      await expect(redirectForwarding({ ...forwarding, toAddress: CLIENT })).rejects.toThrow("exit code 1");
+      expect([await connection.isOpen(), readGreeting(client, OLD)]).toEqual([true, FORWARDED]);
+    } finally {
+      run(old, `umount --lazy ${python}`);
+      await connection.close();
+    }
+  });
+
   test("a client behind a new bridge whose frames pass the firewall is forwarded by nftables, and recognized otherwise", async () => {
     run(
       old,
@@ -453,6 +468,7 @@ export function testForwarding(getToolset: () => Toolset | Promise<Toolset>): vo
         run(old, `cd ${directory} && mv ${tool} ${tool}.real && ln -s /bin/false ${tool}`);
     });
     try {
+      await expect(isPortFiltered(old.host, 2181)).rejects.toThrow("exit code 1");
       await expect(removeForwarding(forwarding)).rejects.toThrow("exit code 1");
       expect(await readForwardingState(forwarding)).toBe("left");
       if (usesNft()) {

@@ -50,7 +50,10 @@ read_destination() {
 }
 read_mark() { [ ! -e "$state/mark" ] || read -r mark <"$state/mark"; }
 # A new mark needs a new proxy, whose port then differs from the one in the rules, so that they are loaded again.
-write_mark() { read_mark && { [ "${1:-$mark}" = "$mark" ] || { stop_proxy && write_state mark "$1" && read_mark; }; }; }
+write_mark() {
+  read_mark || return
+  if [ "${1:-$mark}" != "$mark" ]; then retire_proxy && write_state mark "$1" && read_mark; fi
+}
 write_limits() { grep -qsx "$1" "$state/limits" || write_state limits "$1"; }
 # write_destination HOST PAIRS OWN_ADDRESS. If nothing records where the server has listened, only the host's declared
 # address and loopback are diverted, because any other address might admit clients that were locked out.
@@ -61,8 +64,8 @@ write_destination() {
     for pair in $2; do endpoints="$endpoints $own/${pair%:*} 127.0.0.1/${pair%:*}"; done
     write_state endpoints "$endpoints" || return 1
   fi
-  { read_destination && [ "$address $pairs" = "$resolved $2" ]; } ||
-    { stop_proxy && write_state destination "$resolved $2" && read_destination; }
+  if read_destination && [ "$address $pairs" = "$resolved $2" ]; then return; fi
+  retire_proxy && write_state destination "$resolved $2" && read_destination
 }
 
 firewall() {

@@ -10,7 +10,7 @@ keep() {
   beat=
   [ ! -e "$run/heartbeat" ] || read -r beat <"$run/heartbeat"
   if [ "$beat" = "$last_beat" ]; then silent_rounds=$((silent_rounds + 1)); else last_beat=$beat silent_rounds=0; fi
-  [ "$silent_rounds" -lt "$max_silent_rounds" ] || { silent_rounds=0; stop_proxy; }
+  if [ "$silent_rounds" -ge "$max_silent_rounds" ]; then silent_rounds=0; retire_proxy; fi
   reconcile
 }
 

@@ -27,3 +27,12 @@ start_proxy() {
 }
 # Ends the proxy's connections with it.
 stop_proxy() { ! has_proxy || { kill -s KILL "$proxy_pid"; flock -w 5 "$run/proxy.lock" true; }; }
+# Starts a second proxy, to which no rule leads, and asks it. That shows that both the probe and a replacement can run.
+try_new_proxy() (
+  run=$run/trial address=${address:-127.0.0.1}
+  mkdir -p "$run" && stop_proxy && start_proxy && run_proxy_program clients >/dev/null
+  trial_status=$?
+  stop_proxy && rm -rf "$run" && exit "$trial_status"
+)
+# Makes way for a new proxy, or fails and leaves the running one alone.
+retire_proxy() { if has_proxy; then try_new_proxy && stop_proxy; fi; }

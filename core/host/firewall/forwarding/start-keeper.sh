@@ -5,7 +5,12 @@
 
 set -e
 # shellcheck disable=SC2317 # called through with_lock
-stop_hung_proxy() { is_proxy_answering || stop_proxy; }
+stop_hung_proxy() {
+  if ! has_proxy || is_proxy_answering; then return; fi
+  # The probe itself may have failed, so it is repeated once it is known to work.
+  try_new_proxy || return
+  is_proxy_answering || stop_proxy
+}
 record_python
 write_durably "$state/keeper"
 with_lock stop_hung_proxy
