@@ -2,6 +2,7 @@
 import { ask, assumeIfUnknown } from "../../engine/ask";
 import { MigrationError } from "../../engine/errors";
 import type { ActiveSide } from "../../engine/operation";
+import { requireMovesJournaled } from "../../migration/preflight/ownership/missing-journal";
 import { readMigrationHistory, withMigrationRuntime } from "../../migration/session/open";
 import { shortenConnectTimeouts } from "../../migration/session/runtime";
 import type { MigrationArgs } from "../../migration/state/args";
@@ -23,13 +24,13 @@ export async function withEnsembleToBackUp<T>(
   if ("migration" in subject && !subject.migration.finalized) {
     const args = withShortConnectTimeouts(subject.migration);
     return withMigrationRuntime(args, async (runtime) => {
-      const journal = await ask(readMigrationHistory(runtime, args));
-      const history = assumeIfUnknown(journal, undefined);
+      const history = assumeIfUnknown(await ask(readMigrationHistory(runtime, args)), undefined);
+      if (history && !side) await requireMovesJournaled({ runtime, args, history });
       const chosen = side ?? (history?.pendingMove ? undefined : history?.active);
       if (chosen) return act(getRecordedEnsemble(runtime, history?.runs ?? [], chosen));
       throw new MigrationError(
         "backup-side-unknown",
-        `it is unknown which side has the data, because ${journal.state === "known" ? "a move is unfinished" : `the journal does not tell (${journal.error.code})`}. ` +
+        `it is unknown which side has the data, because ${history ? "a move is unfinished" : "too few hosts answer to read the journal"}. ` +
           "Pass --side source or --side target.",
       );
     });

@@ -16,6 +16,7 @@ import {
   type MovedName,
 } from "../../migration/preflight/network/moved-names";
 import { findClaimingMove, observeClaims } from "../../migration/preflight/ownership/claims";
+import { requireMovesJournaled } from "../../migration/preflight/ownership/missing-journal";
 import { planConsumerRebuilds } from "../../migration/prepare/older-data";
 import { findWritePauseInJournal } from "../../migration/session/last-line";
 import { readMigrationHistory, toHistory, withMigrationRuntime } from "../../migration/session/open";
@@ -137,6 +138,7 @@ export function observeStatus(args: MigrationArgs, options: StatusOptions = {}):
     const [context, lock] = await Promise.all([readContext(), findLockOwner()]);
     // A standby holds the lock for days, and changes nothing that clients notice, except in its rehearsal.
     if (lock && (!lock.yields || context.history.pendingMove)) return observeRunning(context, lock, options);
+    await requireMovesJournaled(context);
     const status = await observeAtRest(context, options);
     // The findings may be the work of a run that has begun meanwhile.
     const later = status.level === "ok" ? undefined : await findLockOwner();

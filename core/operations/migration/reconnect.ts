@@ -4,6 +4,7 @@
  */
 import { defineProblem, MigrationError, Refusal } from "../../engine/errors";
 import { waitFor } from "../../engine/wait";
+import { requireMovesJournaled } from "../../migration/preflight/ownership/missing-journal";
 import { readMigrationHistory, withMigrationRuntime } from "../../migration/session/open";
 import type { Caller } from "../../migration/session/progress";
 import type { MigrationArgs } from "../../migration/state/args";
@@ -31,7 +32,9 @@ export async function reconnectForwardedClients(
 ): Promise<ForwardedClient[]> {
   if (args.finalized) throw new Refusal([nothingForwardedProblem()]);
   return withMigrationRuntime(args, async (runtime) => {
-    const move = findForwardingPair({ runtime, history: await readMigrationHistory(runtime, args) });
+    const context = { runtime, args, history: await readMigrationHistory(runtime, args) };
+    await requireMovesJournaled(context);
+    const move = findForwardingPair(context);
     if (!move) throw new Refusal([nothingForwardedProblem()]);
     const outages = checkQuorumServes(await observeEnsemble(move.to, { findsSupervisors: false }));
     if (outages.length > 0) throw new Refusal(outages);

@@ -10,6 +10,7 @@ import { advise, UP } from "../../engine/remedy";
 import { BEST_EFFORT, buildStages } from "../../engine/step";
 import { CannotUndo } from "../../engine/undo";
 import { requirePausedConsumersDeclared } from "../../migration/preflight/clients/check-consumers";
+import { requireMovesJournaled } from "../../migration/preflight/ownership/missing-journal";
 import { listDeferredSteps, planDeferred } from "../../migration/prepare/deferred";
 import { planForwardingRepair } from "../../migration/prepare/maintenance";
 import { checkResume, requireHostNamesUnchanged } from "../../migration/session/check-run";
@@ -41,6 +42,7 @@ const CONFIRM_TIMEOUT_MS = 30_000;
  */
 export function recoverWrites(configured: MigrationArgs, caller: Caller): Promise<void> {
   return withRecoverySession(configured, caller, async (session) => {
+    await requireMovesJournaled(await session.readContext());
     const hasActed = (await settleInterruptedCutover(session)) || (await completeCutover(session));
     if (!hasActed) session.progress.log("no cutover was interrupted, and nothing was changed");
     await requireWritesResumed(session, hasActed);
