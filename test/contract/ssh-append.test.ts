@@ -1,6 +1,8 @@
 /** Repeated appends to a file, through a real sshd. */
+import { execFileSync } from "node:child_process";
 import { readFileSync, statSync, truncateSync } from "node:fs";
 import { CommandFailed, HostUnreachable } from "../../core/engine/errors";
+import { readShellText } from "../../core/host/script";
 import { execInlineScript } from "./inline-script";
 import { captureRejection } from "./rejection";
 import { setUpSshFixture } from "./ssh-fixture";
@@ -33,6 +35,14 @@ test("an append does not count if the file lacks the expected size afterwards", 
   await scene.zk1.append(file, "first\n");
   truncateSync(file);
   await expect(scene.zk1.append(file, "second\n")).rejects.toMatchObject({ code: "append-not-stored" });
+});
+
+test("a fake dd that truncates its output unless told not to, as that of uutils does, keeps the file", () => {
+  const file = scene.path("uutils.jsonl");
+  const fakeDd = `dd() { case "$*" in *notrunc*) ;; *) : >${file} ;; esac; command dd "$@"; }`;
+  const script = readShellText(`${__dirname}/../../core/host/ssh/scripts/append.sh`);
+  execFileSync("sh", ["-c", `${fakeDd}\n${script}`], { input: `${file}\n\n\nentry\n` });
+  expect(readFileSync(file, "utf8")).toBe("entry\n");
 });
 
 test("after a lost connection, the next append reconnects", async () => {

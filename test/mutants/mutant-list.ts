@@ -1,4 +1,5 @@
 /** Deliberate bugs that the tests must catch. `npm run mutants` inserts them one at a time; see `main.ts`. */
+import { findReachable } from "../../core/host/reachable";
 export interface Mutant {
   readonly name: string;
   /** The source file to change, relative to the checkout. */
@@ -629,7 +630,29 @@ const EQUAL_DATA_MUTANTS: readonly Mutant[] = [
   },
 ];
 
+const SWEEP_TESTS = "test/unit/model/unobserved.test.ts";
+
+const UNOBSERVED_MUTANTS: readonly Mutant[] = [
+  {
+    name: "unobserved: a server that cannot be inspected has no clients",
+    file: "core/zookeeper/observation/clients.ts",
+    text: '!seen || seen.process.state === "known"',
+    instead: 'seen?.process.state === "known"',
+    caughtBy: SWEEP_TESTS,
+    title: "list-stored-files",
+  },
+  {
+    name: "unobserved: one lost connection counts as a host that is down",
+    file: "core/host/reachable.ts",
+    text: " || (await findReachable([host])).size > 0",
+    instead: "",
+    caughtBy: SWEEP_TESTS,
+    title: "list-affected-services",
+  },
+];
+
 export const MUTANTS: readonly Mutant[] = [
+  ...UNOBSERVED_MUTANTS,
   ...EQUAL_DATA_MUTANTS,
   ...TRUST_MUTANTS,
   ...DATA_LOSS_MUTANTS,

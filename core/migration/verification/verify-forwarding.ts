@@ -40,7 +40,7 @@ export async function verifyForwarding(
 ): Promise<Finding[]> {
   const { args, history } = context;
   if (history.finalized || !history.isSettledOn(history.active)) return [];
-  const { kept, missing, unwanted } = await findForwardingDrift(context);
+  const { kept, missing, unwanted, unobserved } = await findForwardingDrift(context);
   const move = findForwardingPair(context);
   // A destination that does not serve has a finding of its own.
   const working = kept.filter(
@@ -50,6 +50,7 @@ export async function verifyForwarding(
   const isRepointed = !args.consumers.some(({ name }) => history.awaitsRepointing(name));
   return [
     ...(move ? await Promise.all(missing.map((server) => describeMissingForwarding(move, server))) : []),
+    ...unobserved.map((problem) => toFinding("warning", problem)),
     ...(isRepointed ? unwanted : []).map(({ name }) =>
       createFinding(
         "warning",

@@ -15,7 +15,7 @@ import { observeOnce, prefetch } from "../../../engine/observation";
 import { advise, UP } from "../../../engine/remedy";
 import type { Route } from "../../../engine/route";
 import { isPortFiltered } from "../../../host/firewall/port-filter";
-import { checkUnlessDown, findReachable, requireAnyAnswer } from "../../../host/reachable";
+import { checkAnswered, checkUnlessDown, findReachable, requireAnyAnswer } from "../../../host/reachable";
 import { formatClient, type Client } from "../../../zookeeper/observation/clients";
 import { hasLeader } from "../../../zookeeper/protocol/srvr";
 import { probePort } from "../../../zookeeper/protocol/try-port";
@@ -177,13 +177,15 @@ export interface ForwardingDrift {
   /** The servers whose hosts lack some part of the forwarding, or have an outdated destination or limit. */
   readonly missing: readonly Server[];
   readonly unwanted: readonly Server[];
+  /** One for each host that is up, but did not answer. */
+  readonly unobserved: readonly Problem[];
 }
 
 /** Compares the reachable hosts with a settled migration. Never contacts the hosts of a finalized one. */
 export async function findForwardingDrift(context: MigrationContext): Promise<ForwardingDrift> {
   const { runtime, history } = context;
   const hasForwarded = !history.finalized && history.runs.some(({ plan }) => plan.route?.forwards);
-  if (!hasForwarded) return { kept: [], missing: [], unwanted: [] };
+  if (!hasForwarded) return { kept: [], missing: [], unwanted: [], unobserved: [] };
   const move = findForwardingPair(context);
   const classify = async ({
     name,
@@ -200,7 +202,9 @@ export async function findForwardingDrift(context: MigrationContext): Promise<Fo
   const servers = [...runtime.ensemble("source").servers, ...runtime.ensemble("target").servers];
   const kinds = await observeOnce(() => askEach(servers, classify, RETHROW_FAILED));
   const select = (kind: keyof ForwardingDrift) => selectConfirmed(kinds, (observed) => observed === kind);
-  return { kept: select("kept"), missing: select("missing"), unwanted: select("unwanted") };
+  const problems = kinds.map(([{ host }, kind]) => checkAnswered(host, "its forwarding", kind));
+  const unobserved = (await Promise.all(problems)).flat();
+  return { kept: select("kept"), missing: select("missing"), unwanted: select("unwanted"), unobserved };
 }
 
 /** If no address that the last move has forwarded leads to a server, names the hosts that are down or cut off. */

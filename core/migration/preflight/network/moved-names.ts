@@ -62,9 +62,8 @@ export async function checkNamesForMove(context: MigrationContext): Promise<Prob
 export async function describeBlockingNames(context: MigrationContext): Promise<Finding[]> {
   const { runtime, args, history } = context;
   if (history.finalized) return [];
-  const sides = listMovedNames(args).length > 0 ? (["source", "target"] as const) : [];
   const problems = await Promise.all([
-    ...sides.map((side) => checkPeerNames(runtime.ensemble(side))),
+    ...(["source", "target"] as const).map((side) => checkPeerNames(runtime.ensemble(side))),
     checkConsumerNames({ ...context, args: { ...args, active: getOppositeSide(history.active) } }),
   ]);
   return formatProblems(problems.flat()).map((text) => ({ level: "warning", text }));

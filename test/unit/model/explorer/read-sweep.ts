@@ -53,7 +53,7 @@ const simulate = createSimulator({ property: "no crash" });
 
 const INJECTED_REASON = "injected failure";
 const ADMITS_FAILURE = new RegExp(
-  `${INJECTED_REASON}|could not (be checked|check|look)|whoever else uses|: unreachable`,
+  `${INJECTED_REASON}|could not (be checked|check|look)|whoever else uses|: unreachable|does not answer in time`,
 );
 
 async function sweepHazard(

@@ -1,0 +1,39 @@
+import { ask, askEach, RETHROW_FAILED, reportUnknown, runOrSkip } from "../../../core/engine/ask";
+import { CommandFailed, formatProblem, HostUnreachable, LoginFailed } from "../../../core/engine/errors";
+
+const DOWN = new HostUnreachable("zk1", { code: "ssh-unreachable", reason: "no route", fix: "Start it." });
+const SLOW = new HostUnreachable("zk1", {
+  code: "command-timeout",
+  reason: "too slow",
+  fix: "Check the load.",
+});
+const REKEYED = new LoginFailed("zk1", {
+  code: "other-key",
+  where: "zk1",
+  message: "it has another key.",
+  fix: "Verify it.",
+});
+const FULL = new CommandFailed("zk1", "dd", { code: 1, output: "No space left on device" });
+
+test.each([
+  ["unreachable", DOWN, "zk1: its files could not be checked: no route. Start it."],
+  ["timeout", SLOW, "too slow. Check the load."],
+  ["login", REKEYED, "zk1: it has another key. Verify it."],
+  ["failed", FULL, "Free some disk space on zk1. Then run the same command again."],
+])("an answer keeps the cause %s, and the refusal has its advice", async (cause, error, text) => {
+  const answers = await askEach([{ name: "zk1" }], () => Promise.reject(error));
+  expect(answers).toMatchObject([[{ name: "zk1" }, { state: "unknown", cause }]]);
+  expect(reportUnknown(answers, "its files").map(formatProblem)).toEqual([expect.stringContaining(text)]);
+});
+
+test("a bug is always thrown, and a failed command if the caller asks for that", async () => {
+  await expect(ask(Promise.reject(new TypeError()))).rejects.toThrow(TypeError);
+  await expect(ask(Promise.reject(FULL), RETHROW_FAILED)).rejects.toBe(FULL);
+});
+
+test("skipped work is logged with its reason", async () => {
+  const log = jest.fn();
+  await runOrSkip("cleaning zk1", Promise.reject(DOWN), log);
+  await runOrSkip("cleaning zk2", Promise.resolve(), log);
+  expect(log.mock.calls).toEqual([["Skipped cleaning zk1: no route."]]);
+});
