@@ -141,7 +141,7 @@ test("a plan that Alice has saved is applied by Bob in his own folder, and ends 
 
   const output = await runCommands(bob, commands.slice(apply));
   expect(output).toMatch(/continuing the standby.*DONE +the target is active.*^OK +the target serves/ms);
-  expect(await standbyOutput).toMatch(/taken over|nothing to prepare/);
+  expect(await standbyOutput).toMatch(/the cutover is done/);
   // The load starts only now, because it grows this small tree enough to outdate the saved plan.
   await stage.startLoad({ inserts: 0 });
   await stage.expectNoWritesLost("new");

@@ -2,12 +2,14 @@
  * Tests `standby` before a migration to 3.9 and before its rollback, with the real Pulumi CLI and a client that knows only
  * the source's addresses. test/unit/model/standby.test.ts has what happens over days: other runs, elections and reboots.
  */
-import { mkdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from "node:fs";
 import { join, posix } from "node:path";
 import { parse, stringify } from "yaml";
 import type { MigrationStatus } from "../../../core/operations/migration/migration-status";
 import { buildInitOptions, STACK_CONFIG, STACK_NAME } from "../../lab/stack-config";
 import { StandbyProcess } from "../../lab/standby";
+import { TerminalRun } from "../../lab/terminal";
+import { pollUntil } from "../../lab/wait";
 import { expectRefusal, expectSuccess } from "../harness/expect";
 import { useStage } from "../harness/stage";
 
@@ -17,6 +19,9 @@ const setActiveSide = (active: "source" | "target") =>
 
 let standby: StandbyProcess;
 afterAll(() => standby?.kill());
+
+const readLog = () =>
+  readFileSync(join(stage.pulumi.reports, "progress.log"), { encoding: "utf8", flag: "a+" });
 
 const REHEARSED = /zk-old\d has rejoined/;
 const SEEDED = /copy the data of zk-old\d/;
@@ -40,25 +45,64 @@ test("it rehearses the rollback and seeds the target, and status shows the lag",
   );
   expect(standby.output).toMatch(REHEARSED);
   expect(standby.output).toMatch(SEEDED);
+  expect(standby.output).toMatch(/trying the cutover[^]*try the forwarding/);
 
   const status = JSON.parse((await stage.runCli("status", "--json")).stdout) as MigrationStatus;
   expect(status).toMatchObject({ level: "ok", standby: { to: "target", isRunning: true, isReady: true } });
   expect(status.standby?.lagTransactions).toBeLessThan(100);
 });
 
-test("a reviewed up is only the cutover, and ends the standby", async () => {
+test("Ctrl-C in the last checks of up --plan leaves the standby as it was", async () => {
   setActiveSide("target");
-  const preview = expectSuccess(await stage.pulumi.preview());
+  const plan = join(stage.pulumi.folder, "plan.json");
+  const preview = expectSuccess(await stage.pulumi.preview([`--save-plan=${plan}`]));
   expect(preview).toMatch(/Standby +running; the target is \d+ transactions? behind/);
   expect(preview).toMatch(/Forwarding +the old hosts forward/);
   expect(preview).toContain("mntr changes its format");
 
-  const up = expectSuccess(await stage.pulumi.up());
-  expect(up).toMatch(/continuing the standby[^]*DONE +the target is active/);
-  expect(up).not.toMatch(SEEDED);
-  expect(up).not.toMatch(REHEARSED);
-  expect([await standby.done, standby.output]).toEqual([0, expect.stringMatching(/the cutover is done/)]);
+  // The next step waits for three pings of the leader, which leaves the signal time to arrive.
+  const run = stage.pulumi.start(["up", "--yes", "--skip-preview", `--plan=${plan}`]);
+  await pollUntil(
+    "the last checks begin",
+    async () => (readLog().includes("opened during replication") ? undefined : run.output),
+    300_000,
+  );
+  run.interrupt();
+  expect(expectRefusal(await run.done)).toContain(
+    "The standby keeps its copy. To move after all, run pulumi up without --plan.",
+  );
+  expect(readLog()).not.toContain("WRITES");
+  const [report = ""] = readdirSync(stage.pulumi.reports).filter((name) => name.endsWith("-forward.html"));
+  expect(readFileSync(join(stage.pulumi.reports, report), "utf8")).toMatch(
+    /undone: nothing was moved[^]*has the data/,
+  );
+  await standby.waitUntilReady({ times: 2 });
+});
+
+test("the advised up is only the cutover, shows its verdict in 24 rows, and ends the standby", async () => {
+  const up = new TerminalRun(stage.pulumi, ["up", "--yes", "--skip-preview"], { columns: 80, rows: 24 });
+  const code = await up.done.finally(() => up.end());
+  expect([code, up.screen]).toEqual([0, expect.stringMatching(/DONE +the target is active/)]);
+  expect(readLog()).toMatch(
+    /continuing the standby[^]*WRITES PAUSED: ZooKeeper[^]*WRITES RESUMED: ZooKeeper/,
+  );
+  expect(readLog()).not.toMatch(SEEDED);
+  expect(readLog()).not.toMatch(REHEARSED);
+  expect([await standby.done, standby.output]).toEqual([
+    0,
+    expect.stringMatching(/has taken over[^]*the cutover is done: the data is on the target\n/),
+  ]);
+  expect(standby.output).not.toMatch(/lock-held|try again|was lost/);
   await stage.expectNoWritesLost("new");
+});
+
+test("init refuses the stack's name without its file, as in a second folder", async () => {
+  const file = readFileSync(STACK_CONFIG);
+  rmSync(STACK_CONFIG);
+  const { stderr } = await stage
+    .runCli("init", ...buildInitOptions(stage.lab.inventory))
+    .finally(() => writeFileSync(STACK_CONFIG, file));
+  expect(stderr).toMatch(/has resources already, on .*zk-old1 \([\d.]+\).*\[init-stack-in-use\]/);
 });
 
 test("a second stack on the same hosts is refused, and init chooses other ports and directories for it", async () => {
