@@ -1,4 +1,5 @@
-import { listUserPages } from "../../documents";
+import { readFileSync } from "node:fs";
+import { INTERNAL_TERMS, listUserPages } from "../../documents";
 import { extractCodes, findCodes, listMentionedCodes } from "./error-codes";
 
 const defined = findCodes();
@@ -27,4 +28,8 @@ test("codes are found in each form in which they are written, and other words ar
     new TextDecoder("utf-8");
     throw new MigrationError("f-f", "not-one");`;
   expect(extractCodes(source)).toEqual(["a-a", "b-b", "c-c", "d-d", "e-e", "f-f"]);
+});
+
+test.each(listUserPages())("%s uses the operator's words", (page) => {
+  expect(INTERNAL_TERMS.exec(readFileSync(page, "utf8"))?.[0]).toBeUndefined();
 });
