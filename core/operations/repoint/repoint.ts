@@ -11,7 +11,7 @@ import type { Run } from "../../engine/journal";
 import { formatOperation, type ActiveSide } from "../../engine/operation";
 import { describeSteps } from "../../engine/plan-text";
 import { showProgress } from "../../engine/progress";
-import { advise, DESTROY, OR, repair, SAME_COMMAND, setting, UP, type Advice } from "../../engine/remedy";
+import { activate, advise, OR, repair, SAME_COMMAND, setting, UP, type Advice } from "../../engine/remedy";
 import { listSteps } from "../../engine/step";
 import { replaceControlCharacters } from "../../engine/stored-plan";
 import {
@@ -235,9 +235,9 @@ class NotRestarted extends RepointFailed {
   }
 }
 
-/** The advice after a failed repointing, by destination. `pulumi destroy` cannot undo a rollback. */
+/** The advice after a failed repointing, by destination. */
 const RECOVERY_ADVICE: Readonly<Record<ActiveSide, Advice>> = {
-  target: advise`Retry: fix the cause and run ${UP} again. ${OR}Roll back: ${DESTROY}.`,
+  target: advise`Retry: fix the cause and run ${UP} again. ${OR}Roll back: ${activate("source")}.`,
   source: advise`Continue rolling back: fix the cause and run ${SAME_COMMAND} again.
     ${OR}To cancel it: set ${setting("active", "target")} and run ${UP}.`,
 };

@@ -132,7 +132,7 @@ test("after a failed restart or check, ClickHouse stays fenced, both options are
   // Retries with `args`, which has the correct restart command, so that only the check fails.
   const { failed, output } = await retryRepoint();
   expect(output + failed).not.toContain("no such unit");
-  expect(failed).toMatch(/pulumi up.*pulumi destroy.*\[consumer-stays-fenced\]/s);
+  expect(failed).toMatch(/pulumi up.*config set active source.*\[consumer-stays-fenced\]/s);
   expect(await readCommandLog()).toBe("checked\npause-offline\npause-real-time");
   expect(readReports()).toMatchObject([
     { outcome: "not finished", error: expect.stringContaining("[consumer-stays-fenced]") },
