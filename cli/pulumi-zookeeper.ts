@@ -36,7 +36,9 @@ const program = new Command("pulumi-zookeeper")
       write(/^error: unknown command/.test(text) ? `${text}${PULUMI_COMMANDS}\n` : text),
   });
 program.hook("preAction", async (_, command) => {
-  showActivity(process, { isLogged: !PARSED_COMMANDS.includes(command.name()) });
+  // systemd sets this for a service. Nobody watches its journal, where a standby would write for days.
+  const isService = process.env["SYSTEMD_EXEC_PID"] === String(process.pid);
+  showActivity(process, { isLogged: !isService && !PARSED_COMMANDS.includes(command.name()) });
   const { runsPackagedProgram } = await import("../core/configuration/project");
   adviseForOwnProgram(command.name() !== "init" && !runsPackagedProgram());
 });

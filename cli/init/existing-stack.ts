@@ -7,16 +7,19 @@ import { defineProblem, Refusal } from "../../core/engine/errors";
 import { exportStackIfExists } from "../query-pulumi";
 import type { StackFile } from "./stack-file";
 
-/** @throws MigrationError if the stack has resources or settings, or if its state cannot be read */
-export function requireUnusedStack(stack: string, file: StackFile, log: (line: string) => void): void {
+/**
+ * @returns a warning for an empty stack without a file here, which is either another folder's or that of a second try
+ * @throws MigrationError if the stack has resources or settings, or if its state cannot be read
+ */
+export function requireUnusedStack(stack: string, file: StackFile): string[] {
   const state = exportStackIfExists(stack);
   const resources = state === undefined ? [] : listResources(state);
   if (resources.length > 0) throw new Refusal([stackInUseProblem(stack, listHosts(resources))]);
   if (file.isConfigured) throw new Refusal([stackConfiguredProblem(file.path, stack, state !== undefined)]);
-  if (state !== undefined && Object.keys(file.kept).length === 0)
-    log(
-      `warning: the backend has an empty stack ${stack} already. If another folder uses it, choose another --stack.`,
-    );
+  if (state === undefined || Object.keys(file.kept).length > 0) return [];
+  return [
+    `WARNING: the backend had an empty stack ${stack} already. If another folder uses it, delete ${file.path} and run init with another --stack.`,
+  ];
 }
 
 /** The state is read without its secrets, so any part of a resource's inputs may be encrypted. */

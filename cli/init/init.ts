@@ -56,7 +56,7 @@ async function discoverAndWriteStackFile(
   const file = openStackFile(project, options.stack);
   // What can be refused without the hosts' keys is refused before the operator has compared any.
   requirePulumiLogin();
-  requireUnusedStack(options.stack, file, (line) => operator.log(line));
+  const stackWarnings = requireUnusedStack(options.stack, file);
   const release = await findRelease({ ...options, release: await chooseVersion(options, operator) });
   if (options.distribution !== undefined)
     operator.log(verifyLocalArchive(options.distribution, release.distribution.sha512));
@@ -134,6 +134,7 @@ async function discoverAndWriteStackFile(
       ? ["To do before the preview:", ...formatProblems(target.problems).map((line) => `- ${line}`)]
       : []),
     `Wrote ${file.path}. Read it: the commands in it will run as root, unless they use runuser.`,
+    ...stackWarnings,
   ])
     operator.log(line);
   return machines;

@@ -12,6 +12,6 @@ export const ON_DESTROY_FINALIZED = "pulumi destroy would touch no host: it is f
  */
 export function describeDestroy(consumers: readonly string[], uninstalls = false): string {
   const affected = consumers.length > 0 ? `${consumers.join(", ")} and any other client` : "all clients";
-  const rollback = `pulumi destroy would ROLL BACK if the target is active${uninstalls ? ", and uninstall it" : ""}`;
-  return `${rollback}. Rolling back PAUSES WRITES of ${affected}`;
+  const rollback = `pulumi destroy would ROLL BACK an active target${uninstalls ? ", and uninstall it" : ""}`;
+  return `${rollback}. That PAUSES WRITES of ${affected}`;
 }

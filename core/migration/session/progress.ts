@@ -82,8 +82,9 @@ function formatEventsAsLines(write: (line: EventLine) => void): LineProgress {
       isFenced = event.blocksWrites === true;
       // After a finished move, each fenced consumer reports the end of its own pause.
       isResumeDue = isFenced || isFrozen || (isResumeDue && event.phase !== "clean up");
-      isFrozen = false;
-      write({ text: formatPhase(event), at: new Date(), isMarked: isFenced, isPaused: isFenced });
+      isFrozen &&= event.phase === "undo";
+      const isPaused = isFenced || isFrozen;
+      write({ text: formatPhase(event), at: new Date(), isMarked: isPaused, isPaused });
     },
     writes({ state, subject, at }) {
       if (state === "verified" && !isResumeDue) return;

@@ -94,8 +94,6 @@ export interface MigrationStatus {
   readonly ensemble?: EnsembleHealth;
   /** The older data that moves and restores have set aside on the reachable hosts. After finalizing, only on the target's. */
   readonly keptCopies?: readonly KeptCopyOnHost[];
-  /** Set unless the last move has succeeded. A standby's undo restores one of those copies. */
-  readonly mayNeedKeptCopies?: boolean;
   /** Who could not write during the last finished move, and for how long. Absent once the migration is finalized. */
   readonly pauses?: readonly Pause[];
   readonly findings: readonly Finding[];
@@ -111,7 +109,6 @@ type ServersStatus = Pick<
   | "rollback"
   | "ensemble"
   | "keptCopies"
-  | "mayNeedKeptCopies"
   | "pauses"
   | "findings"
 >;
@@ -199,7 +196,6 @@ async function observeAtRest(
   ]);
   // The rollback's trials come last, because the other checks would mistake them for the state of the hosts.
   const ofRollback = ofOldHosts ?? (await observeRollback(context));
-  const lastMove = history.runs.findLast(({ plan }) => plan.operation.kind === "move");
   const findings = [
     ...ofConsumers,
     ...ofServers.findings,
@@ -213,7 +209,6 @@ async function observeAtRest(
     ...ofServers,
     ...ofRollback,
     keptCopies,
-    mayNeedKeptCopies: !history.finalized && lastMove?.outcome !== "done",
     pauses: listLastPauses(history),
     findings,
   };
@@ -454,15 +449,14 @@ export function formatStatusRows(status: Omit<ServersStatus, "serving">): Row[] 
     ...(ensemble ? formatEnsembleRows(ensemble) : []),
     ...(standby ? [formatStandbyRow(standby)] : []),
     ...(rollback ? [formatRollbackRow(rollback)] : []),
-    ...(keptCopies.length > 0
-      ? [formatKeptCopiesRow(keptCopies, status.mayNeedKeptCopies === true || findings.length > 0)]
-      : []),
+    ...(keptCopies.length > 0 ? [formatKeptCopiesRow(keptCopies, !ensemble || findings.length > 0)] : []),
     ...findings.map(({ level, text }): Row => [capitalize(level), text]),
   ];
 }
 
+/** Until finalizing, an undo may need a copy. After a restore or an accepted loss, one may have writes that exist nowhere else. */
 function formatKeptCopiesRow(copies: readonly KeptCopyOnHost[], mayBeNeeded: boolean): Row {
   const size = formatMegabytes(copies.reduce((sum, { bytes }) => sum + bytes, 0));
-  const advice = mayBeNeeded ? "keep them for now" : "no command needs them";
+  const advice = mayBeNeeded ? "keep them for now" : "delete if you miss no data";
   return ["Kept copies", `${copies.length} × ${BACKUP_PREFIX}…, ${size} MB; ${advice}`];
 }

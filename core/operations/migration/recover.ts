@@ -153,7 +153,10 @@ export async function requireWritesResumed(session: MigrationSession, confirms: 
   const consumers = args.consumers.map(({ name }) => name);
   const pause = findWritePauseInJournal(context.history, consumers, args.abandonedConsumers);
   if (pause && !pause.isUncertain) problems.push(`${pause.headline}.`);
-  if (problems.length === 0) return;
+  if (problems.length === 0) {
+    if (confirms) progress.writes?.({ state: "resumed", subject: `clients of the ${side}`, at: new Date() });
+    return;
+  }
   throw new MigrationError("writes-not-recovered", problems.join("\n"), {
     advice: advise`${"\n"}The recover command only ends an interrupted cutover, and does not switch consumers to another ensemble. Fix what is listed above, and run ${UP} to finish the rest.`,
   });

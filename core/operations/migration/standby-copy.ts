@@ -8,7 +8,9 @@ import { isAppendedStep } from "../../engine/undo";
 import type { OperationRun } from "../../migration/state/history";
 import { isDivergence } from "../../zookeeper/relay/diverged";
 import { cutover } from "../../zookeeper/steps/cutover/cutover";
+import { keepSessions } from "../../zookeeper/steps/cutover/keep-sessions";
 import { replicate } from "../../zookeeper/steps/cutover/replicate";
+import { restoreTimeouts } from "../../zookeeper/steps/cutover/timeout-steps";
 
 /**
  * Whether a failed move that has continued a standby undoes only its own steps. A wrong answer cannot lose data, because the
@@ -18,10 +20,11 @@ export function canKeepStandby(run: OperationRun<Move>, error: MigrationError): 
   if (!isStandbyUntouched(run) || cutover.findResult(run)) return false;
   if (isCancellation(error)) return true;
   if (!(error instanceof StepFailed) || isCopyOutdated(error)) return false;
-  const { kind, role } = error.failed;
-  // A rollback may be urgent, and only without its standby can the next attempt leave out a broken host.
-  if (run.plan.operation.to === "source") return role === "check" || role === "verify";
-  return kind !== replicate.kind;
+  const { kind } = error.failed;
+  // A rollback may be urgent, and only without its standby can the next attempt leave out a broken old host.
+  if (run.plan.operation.to === "source" && kind === cutover.kind)
+    return /^cutover-(too-slow|aborted)$/.test(error.code);
+  return ![replicate, keepSessions, restoreTimeouts].some((step) => step.kind === kind);
 }
 
 /** False without a standby, and if the move had to complete or repeat the standby's steps. */

@@ -50,7 +50,7 @@ import { checkBeforeActions, checkMigration } from "./checks";
 import { runPlanIfDue } from "./move";
 import { undoToleratingDestinationFailures, withMoveRecovery } from "./move-recovery";
 import { previewMigration } from "./preview";
-import { notLiveProblem, planLiveRollback, runCutoverTrial } from "./trial";
+import { notLiveProblem, planLiveRollback, planTrialCleanUp, runCutoverTrial } from "./trial";
 
 const LOG_INTERVAL_MS = 60_000;
 /** The time between two attempts. It is well below the two minutes for which a 3.4 replica keeps its sessions. */
@@ -134,6 +134,7 @@ export async function discardStandby(args: MigrationArgs, caller: Caller): Promi
     if (!standby) return caller.log(NO_STANDBY_MESSAGE);
     const { to } = standby.plan.operation;
     await undoToleratingDestinationFailures(session, standby, { to });
+    await runPlanIfDue(session, planTrialCleanUp);
     await requireOutcomeVerified(session);
     caller.log(`the standby is discarded: the ${to} no longer replicates`);
   });
@@ -211,13 +212,13 @@ async function prepareAndReplicate(session: MigrationSession, state: StandbyStat
   const { args, history } = context;
   await checkBeforeActions(context, [{ kind: "move", to: args.active }]);
   const { standby } = history;
-  if (standby && toGoal(args).isStillWanted(standby)) await resumeStandby(session, state);
-  else await beginStandby(session, state);
+  const isNew = !standby || !toGoal(args).isStillWanted(standby);
+  await (isNew ? beginStandby : resumeStandby)(session, state);
   state.phase = "replicating";
   const relay = requireRelay(session);
   try {
     await relay.extendTimeouts();
-    await reportReadiness(session, relay, state);
+    await reportReadiness(session, relay, state, isNew);
     return await keepReplicating(session, relay);
   } catch (error) {
     // The repeated replicate step fails with this error, which journals it and undoes the standby.
@@ -226,16 +227,27 @@ async function prepareAndReplicate(session: MigrationSession, state: StandbyStat
   }
 }
 
-/** Runs the trial once for each set of arguments. A standby that has been ready keeps replicating if a later trial fails. */
-async function reportReadiness(session: MigrationSession, relay: Relay, state: StandbyState): Promise<void> {
+/**
+ * Runs the trial once for each copy and set of arguments. A failure ends only the first attempt at a new standby of a migration,
+ * which somebody is watching. Any other keeps replicating, because its copy may be all that protects the data.
+ */
+async function reportReadiness(
+  session: MigrationSession,
+  relay: Relay,
+  state: StandbyState,
+  isNew: boolean,
+): Promise<void> {
   const { args, progress } = session;
   const fingerprint = computeFingerprint(args);
-  const failure = fingerprint === state.provenArguments ? undefined : await runCutoverTrial(session, relay);
-  if (failure && state.provenArguments === undefined) {
+  if (!isNew && fingerprint === state.provenArguments)
+    return progress.log("replicating again; the checks were not repeated");
+  const failure = await runCutoverTrial(session, relay, { wasPreviewed: isNew });
+  if (failure && isNew && args.active === "target" && state.provenArguments === undefined) {
     state.phase = "failed";
     throw failure;
   }
-  if (failure) return progress.log(failure.message);
+  if (failure)
+    return progress.log(`${failure.message}\nstill replicating; press Ctrl-C before you start standby again`);
   state.provenArguments = fingerprint;
   const to = args.active;
   progress.log(

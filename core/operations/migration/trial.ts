@@ -13,9 +13,10 @@ import { observeOnce } from "../../engine/observation";
 import type { ActiveSide } from "../../engine/operation";
 import { showProgress } from "../../engine/progress";
 import { activate, advise, SAME_COMMAND } from "../../engine/remedy";
-import type { Plan } from "../../engine/step";
+import { BEST_EFFORT, type Plan } from "../../engine/step";
 import { undoRun } from "../../engine/undo";
 import { selectTrialStages } from "../../migration/plan/standby";
+import { findForwardingDrift } from "../../migration/preflight/forwarding/forwarding";
 import { prepareMigration } from "../../migration/prepare/migration";
 import { planRollback } from "../../migration/prepare/rollback";
 import { createStepDescriber } from "../../migration/session/check-run";
@@ -27,19 +28,31 @@ import { getRecordedEnsemble } from "../../migration/state/sides";
 import { isDivergence } from "../../zookeeper/relay/diverged";
 import type { Relay } from "../../zookeeper/relay/relay";
 import { tryCutover } from "../../zookeeper/steps/cutover/cutover";
+import { removeForwardingStep } from "../../zookeeper/steps/forwarding/steps";
+import { previewMigration } from "./preview";
 
 /**
  * @param session its argument `active` is the side that replicates
+ * @param options.wasPreviewed whether the checks of a preview have just passed
  * @returns the error `trial-failed` if the cutover would not reach its pause
  * @throws MigrationError if the ensembles have diverged, or the lock is lost
  */
 export async function runCutoverTrial(
   session: MigrationSession,
   relay: Relay,
+  { wasPreviewed }: { readonly wasPreviewed: boolean },
 ): Promise<MigrationError | undefined> {
   try {
     session.progress.log("trying the cutover up to its pause (writes continue)");
     session.progress.announce?.("checking the hosts");
+    if (!wasPreviewed) {
+      const preview = await previewMigration(
+        session.args,
+        { ...session.progress, urns: [] },
+        { runsCheckSteps: false },
+      );
+      if ("problems" in preview) throw new Refusal(preview.problems);
+    }
     const context = await session.readContext();
     const move = await observeOnce(() => planCutover(context));
     await executeAndUndo(session, { ...move, stages: selectTrialStages(move) }, () => {
@@ -58,7 +71,7 @@ export async function runCutoverTrial(
     if (!(error instanceof MigrationError) || isDivergence(error) || session.lost.aborted) throw error;
     return new MigrationError(
       "trial-failed",
-      `${error.message}\nNOT READY: the cutover would fail at this check. The copy is kept.`,
+      `${error.message}\nNOT READY: the cutover would fail at this check. The copy is kept, but goes out of date while no standby runs.`,
       {
         cause: error,
         advice: advise`Fix the cause, and run ${SAME_COMMAND} again. If you change a setting, first apply it with pulumi up,
@@ -66,6 +79,17 @@ export async function runCutoverTrial(
       },
     );
   }
+}
+
+/** @returns undefined unless an interrupted trial has left its forwarding prepared */
+export async function planTrialCleanUp(context: MigrationContext): Promise<Plan | undefined> {
+  const steps = (await findForwardingDrift(context)).unwanted.map(removeForwardingStep);
+  if (steps.length === 0) return undefined;
+  return {
+    title: "clean up after the trial",
+    operation: { kind: "maintenance" },
+    stages: [{ phase: "clean up", steps, quorum: BEST_EFFORT }],
+  };
 }
 
 async function planCutover(context: MigrationContext): Promise<Plan> {

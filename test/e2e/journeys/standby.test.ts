@@ -76,7 +76,11 @@ test("Ctrl-C in the last checks of up --plan leaves the standby as it was", asyn
   expect(readFileSync(join(stage.pulumi.reports, report), "utf8")).toMatch(
     /undone: nothing was moved[^]*has the data/,
   );
-  await standby.waitUntilReady({ times: 2 });
+  await pollUntil(
+    "the standby continues",
+    async () => (standby.output.includes("replicating again") ? undefined : standby.output),
+    300_000,
+  );
 });
 
 test("the advised up is only the cutover, shows its verdict in 24 rows, and ends the standby", async () => {

@@ -8,17 +8,16 @@ const MISSING = { status: 255, stderr: "error: no stack named 'production' found
 const SECRET = { "4dabf18193072939515e22adb298388d": "1b47061264138c4ac30d75fd1eb44270", ciphertext: "v1:x" };
 const toExport = (deployment: object) => ({ status: 0, stdout: JSON.stringify({ deployment }) });
 
-/** @returns the lines that were logged */
+/** @returns the warnings */
 function checkStack(answer: object, isConfigured = false): string[] {
   jest.mocked(runPulumi).mockReturnValue(answer as ReturnType<typeof runPulumi>);
   const project = { name: "zk", packageDirectory: "." };
-  const lines: string[] = [];
-  requireUnusedStack(
-    "production",
-    { path: "Pulumi.production.yaml", project, kept: {}, isConfigured },
-    (line) => lines.push(line),
-  );
-  return lines;
+  return requireUnusedStack("production", {
+    path: "Pulumi.production.yaml",
+    project,
+    kept: {},
+    isConfigured,
+  });
 }
 
 test("init accepts a new stack, and warns of an empty one that this folder has not created", () => {

@@ -19,7 +19,6 @@ import {
   chooseRepointRoute,
 } from "../../../core/migration/state/route";
 import { parseMigration } from "../inputs";
-import type { Route } from "../../../core/engine/route";
 import { predictSourceState } from "../../../core/migration/review/report-facts";
 
 const buildArgs = (strategy: unknown, more = {}) =>

@@ -95,6 +95,7 @@ export async function runStandbyUntilReady(
   const killed = new Error("the process is killed here");
   const log = (line: string) => {
     command.log?.(line);
+    if (line.includes("NOT READY")) throw new Error(line);
     if (line.startsWith("ready: ") && --times === 0) throw killed;
   };
   const loadArgs = async () => configure(getMigrationArgs(command));

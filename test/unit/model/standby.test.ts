@@ -292,6 +292,9 @@ describe("with a consumer", () => {
       /verify app before the move: false[^]*NOT READY.*trial-failed/,
     );
     expect(await runPulumiUp(cluster, { ...command, configure })).toContain("The standby keeps its copy");
+    await expect(runStandbyUntilReady(cluster, { ...command, configure })).rejects.toThrow(
+      "still replicating",
+    );
     const trial = await capture(runStandbyUntilReady, cluster, command);
     expect(trial).toMatch(/app health[^]*try the forwarding[^]*succeeded$/);
     expect(trial).not.toContain("app pause");
@@ -301,12 +304,17 @@ describe("with a consumer", () => {
     expect(listViolationsAfterFinish(cluster, command, before)).toEqual([]);
   });
 
-  test("a standby that is killed during its trial can be cut over to", async () => {
+  test("a standby that is killed during its trial can be cut over to, or discarded without a trace", async () => {
     const before = await prepareCluster(scenario);
     const cluster = copyCluster(before);
     let killed: Cluster | undefined;
     const log = (line: string) => /try the forwarding/.test(line) && (killed = copyCluster(cluster));
     await runStandbyUntilReady(cluster, { ...command, log });
+    const discarded = copyCluster(killed!);
+    await runInVirtualTime(discarded, undefined, () =>
+      discardStandby(buildCommandArgs(command), { log: () => undefined }),
+    );
+    expect(discarded.servers.filter(({ forwarding }) => forwarding)).toEqual([]);
     expect(await capture(runPulumiUp, killed!, command)).not.toMatch(/FAILED|copy the data of/);
     expect(listViolationsAfterFinish(killed!, command, before)).toEqual([]);
   });

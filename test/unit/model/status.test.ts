@@ -109,7 +109,7 @@ test("status counts the copies on both sides once a move has succeeded, and repe
   const status = await driver.status();
   expect(status.keptCopies).toContainEqual(expect.objectContaining({ host: "zk-old1" }));
   expect(formatStatus(status, { columns: 80, rows: 24 })).toMatch(
-    /^OK [^]*\nKept copies .*no command needs them$/,
+    /^OK [^]*\nKept copies .*keep them for now$/,
   );
   expect(formatStatus(status, { columns: 80, rows: 4 })).toMatch(/^OK [^]*\nOK +the source serves$/);
 });

@@ -133,7 +133,7 @@ export class ModelDriver implements Driver {
       const log = (line: string) => {
         caller.log(line);
         this.runningStandby ??= /^ready: the (\w+)/.exec(line)?.[1] as ActiveSide | undefined;
-        if (this.runningStandby || line.startsWith("waiting: ")) operator.kill();
+        if (this.runningStandby || /^waiting: |NOT READY/.test(line)) operator.kill();
       };
       return runStandby(() => loadStackMigration({}, { mustBeRecorded: true }), { ...caller, log }, { to });
     }, interrupt);
