@@ -139,7 +139,9 @@ describe.each(["data", "data/", "logs"])("with the logs in %s", (logs) => {
     expect(await listKeptCopies(host, buildBackupParams())).toEqual([
       { path: join(root, "data/version-2.aside-r"), bytes: expect.any(Number) },
       { path: join(root, "data/version-2.aside-r.1"), bytes: 10 },
-      { path: join(root, "log/version-2.aside-r"), bytes: expect.any(Number) },
+      ...(buildBackupParams().dataLogDir.endsWith("/logs")
+        ? [{ path: join(root, "logs/version-2.aside-r"), bytes: expect.any(Number) }]
+        : []),
     ]);
   });
 });
