@@ -52,7 +52,9 @@ export function trackJournal(
 export function updateKnownEntries(known: KnownJournal, entries: readonly Entry[]): void {
   if (known.entries.length > 0 && entries.at(-1) !== known.entries.at(-1)) {
     const times = new Set(known.entries.map(({ at }) => at));
-    known.isOvertaken ||= entries.some(({ at }) => !times.has(at));
+    const foreign = entries.filter(({ at }) => !times.has(at));
+    known.isOvertaken ||= foreign.length > 0;
+    known.hasForeignPlan ||= foreign.some((entry) => entry.event === "begin" && "to" in entry.plan.operation);
   }
   known.entries = entries;
 }

@@ -19,6 +19,8 @@ export interface KnownJournal extends RequestedState {
   entries: readonly Entry[];
   /** Whether another process has written to the journal since this one first read it. */
   isOvertaken?: boolean;
+  /** Whether such a process has also planned a move or a repointing, perhaps from newer arguments. */
+  hasForeignPlan?: boolean;
   /** Absent while a session runs, and after one that has succeeded and so has verified its outcome. */
   observed?: ObservedWrites;
 }

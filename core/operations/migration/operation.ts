@@ -112,7 +112,7 @@ async function concludeFailure(
 
   // A consumer that has failed by itself stays paused, as `onFailure` asks.
   const mayHaveLeftPause =
-    isConnectionFailure(error) || (recovery.mayHavePinned && !isCausedBy(error, RepointFailed));
+    isConnectionFailure(error) || (recovery.mayHavePinned && !(error instanceof RepointFailed));
   let failure = error;
   if (mayHaveLeftPause && (await withKnownHistory(args, isCutoverUnfinished)))
     failure = await recoverFromFailure(args, recovery, error);
@@ -141,18 +141,19 @@ async function recoverFromFailure(
   // An operator who has to decide something must not wait for the question.
   const timeoutMs = isCausedBy(error, Refusal, DecisionRequiredError) ? 0 : RECOVERY_TIMEOUT_MS;
   const outcome = await ask(recoverUnattended(args, caller, { timeoutMs }));
+  const isFinal = outcome.state === "known" || !isWorthRetrying(outcome.error);
+  if (isFinal) await handOverMissedHosts(args, recovery);
   if (outcome.state === "known") {
-    await handOverMissedHosts(args, recovery);
     const side = await withKnownHistory(args, ({ history }) => history.active);
     const cause = findFirstFailure(error);
     return new RunFailedError("cutover-recovered", {
-      facts: `${cause.message}\nThe cutover was then ${side === args.active ? "finished" : "undone"}, and the ${side} has the data.`,
+      facts: `${cause.message}\nThe cutover was then recovered, and the ${side} has the data.`,
       advice: advise`To finish this run, run ${SAME_COMMAND} again.`,
       cause,
     });
   }
   const last = outcome.error;
-  if (!isWorthRetrying(last))
+  if (isFinal)
     return new MigrationError(last.code, `${findFirstFailure(error).message}\n${last.message}`, {
       cause: last,
     });

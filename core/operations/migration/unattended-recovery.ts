@@ -5,7 +5,7 @@ import { ask, askEach, isConfirmed, selectUnconfirmed } from "../../engine/ask";
 import { HostUnreachable, MigrationError } from "../../engine/errors";
 import { showProgress } from "../../engine/progress";
 import { advise, repair } from "../../engine/remedy";
-import { Deadline, formatMs } from "../../host/deadline";
+import { Deadline } from "../../host/deadline";
 import { pingScript } from "../../host/reachable";
 import { hasYieldingOwner, LockHeld, LockLost, LockUnavailable } from "../../journal/lock";
 import {
@@ -75,7 +75,7 @@ export async function recoverUnattended(
     const hostReturned = rejectWhenHostReturns(args, watching.signal, (names) =>
       showProgress(
         caller,
-        `recovery: waiting for ${names.join(", ")}, for up to ${formatMs(Math.ceil(deadline.remaining() / 1000) * 1000)}`,
+        `recovery: waiting for ${names.join(", ")} (${Math.ceil(deadline.remaining() / 1000)} s left)`,
       ),
     );
     hostReturned.catch(() => undefined);
@@ -132,14 +132,18 @@ export function isWorthRetrying(error: MigrationError): boolean {
 async function recoverOnce(session: MigrationSession): Promise<void> {
   const { args } = session;
   if (!(await settleInterruptedCutover(session))) await completeCutover(session);
-  for (const consumer of listPausedConsumers(await session.readContext()))
-    await repointInOrder(session, { consumer, migration: args, to: args.active });
+  const context = await session.readContext();
+  const { active } = context.history;
+  for (const consumer of listPausedConsumers(context))
+    await repointInOrder(session, { consumer, migration: { ...args, active }, to: active });
 }
 
 /** Lists the consumers that this run's cutover has left paused. After another run, its arguments may be out of date. */
 export function listPausedConsumers({ args, history }: MigrationContext): MigrationArgs["consumers"] {
-  const move = history.isSettledOn(args.active) ? history.findLastMoveTo(args.active) : undefined;
-  if (!move || !arm.isIn(move.plan) || getProcessState().journals.get(getMigrationId(args))?.isOvertaken)
+  const { active } = history;
+  const isWanted = active === args.active || (active === "source" && args.onFailure === "rollBack");
+  const move = isWanted && history.isSettledOn(active) ? history.findLastMoveTo(active) : undefined;
+  if (!move || !arm.isIn(move.plan) || getProcessState().journals.get(getMigrationId(args))?.hasForeignPlan)
     return [];
   const fenced = listFencedConsumers(history);
   return args.consumers.filter(

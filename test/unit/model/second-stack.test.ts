@@ -140,6 +140,14 @@ describe("after an interrupted move was given up, and its source has moved elsew
   });
 });
 
+test("the start that an undo has deferred is refused once another stack has migrated that source for good", async () => {
+  const undone =
+    "default; up; up active=target @ intent tail#1 @ kill; cut-ssh zk-old2; recover-writes; repair zk-old2";
+  const stack = await open(`${undone}; second rival; second rival finalized=true`);
+  expect(await run(stack, "recover-writes")).toContain("[migration-superseded]");
+  expect(getMembers(stack.driver.cluster, "source").filter(({ process }) => process)).toEqual([]);
+});
+
 describe("the stack that manages the source of an open migration", () => {
   const LEFT = `${MIGRATED}; up finalized=true; up source=false; second onward forwarding=false`;
 

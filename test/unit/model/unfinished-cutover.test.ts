@@ -36,7 +36,9 @@ const listFences = ({ driver }: Simulation) =>
 
 test("the run releases the pins whose answers were lost, once SSH is back", async () => {
   const { stack, error } = await fail(`${AT_PIN} @ drop-ssh 33 zk-old1 zk-old2`);
-  expect(error).toMatch(/\[cutover-not-released\]\nThe cutover was then undone.*\nWrites are not paused.$/);
+  expect(error).toMatch(
+    /\[cutover-not-released\]\nThe cutover was then recovered.*\nWrites are not paused.$/,
+  );
   expect([describeWrites(stack), stack.driver.recoveries.size]).toEqual(["source", 0]);
 });
 
@@ -65,7 +67,7 @@ test("a commit is withdrawn if the target's hosts answer, but cannot open their 
     return exec.call(this, script, params);
   });
   const { stack, error } = await fail("up active=target");
-  expect([error, describeWrites(stack)]).toEqual([expect.stringContaining("was then undone"), "source"]);
+  expect([error, describeWrites(stack)]).toEqual([expect.stringContaining("was then recovered"), "source"]);
 });
 
 test("a target that is lost for good at the commit does not block the rollback", async () => {
@@ -122,4 +124,37 @@ test("the last lines name the old addresses if only the new ones serve", async (
   expect(error).toMatch(
     /WRITES ARE PAUSED for the clients of \S+, \S+, \S+: the target serves only at its own/,
   );
+});
+
+test("asking for the source again does not kill it while the target runs out of reach", async () => {
+  const { stack } = await fail(`${AT_COMMIT} @ cut-ssh ${NEW_HOSTS}`);
+  expect(await run(stack, "up active=source")).toContain("[destination-not-opened]");
+  expect(listFences(stack)).toEqual(["pinned", "pinned", "pinned"]);
+});
+
+test("the cutover of an automatic rollback is recovered too, and its consumer resumed", async () => {
+  const stack = await simulate(parseSequence("consumer=true forwarding=false; up"));
+  const userCommand = Reflect.get(ModelHost.prototype, "userCommand");
+  const { ledger, cluster } = stack.driver;
+  let hasFailed = false;
+  jest.spyOn(ModelHost.prototype, "userCommand").mockImplementation(async function (
+    this: ModelHost,
+    command,
+    options,
+  ) {
+    const isOnTarget = ledger.side === "target" && this.name === cluster.consumer.name;
+    if (isOnTarget && !hasFailed) {
+      hasFailed = true;
+      return { code: 1, stdout: "", stderr: "broken" };
+    }
+    return userCommand.call(this, command, options);
+  });
+  const configuration = { ...stack.configuration, active: "target" as const, onFailure: "rollBack" };
+  let hasDropped = false;
+  const { error } = await stack.driver.up({ configuration }, (point) => {
+    if (!hasFailed || hasDropped || !point.startsWith("intent commit")) return undefined;
+    hasDropped = true;
+    return { name: "drop-ssh", args: ["33", "zk-old1", "zk-old2"] };
+  });
+  expect([error, describeWrites(stack)]).toEqual([expect.stringContaining("[cutover-recovered]"), "source"]);
 });

@@ -114,7 +114,12 @@ export async function observeClaims({ runtime, args, history }: MigrationContext
     if (!overlap) return [];
     if (readSituation(other.history).state !== "finalized")
       return claimedProblem(other, overlap, since !== undefined);
-    return since === undefined ? [] : supersededProblem(other, overlap);
+    // Even an undone move may have deferred the start of a server, which the other migration has since stopped for good.
+    const hasLeftSince =
+      overlap.otherSide === "source" &&
+      routes.some(movesWholeEnsemble) &&
+      history.runs.some(({ begun }) => begun < move.begun);
+    return since !== undefined || hasLeftSince ? supersededProblem(other, overlap) : [];
   });
   return { conflicts, problems: [...conflicts, ...failures], unread };
 }

@@ -12,7 +12,7 @@ import { askEach, listEvidence, selectConfirmed } from "../../../engine/ask";
 import { runUntilEnough } from "../../../engine/enough";
 import { MigrationError } from "../../../engine/errors";
 import type { Run } from "../../../engine/journal";
-import { advise, repair } from "../../../engine/remedy";
+import { advise, repair, SAME_COMMAND } from "../../../engine/remedy";
 import type { Step } from "../../../engine/step";
 import { clientPauseSchema } from "../../../engine/timeline";
 import { formatMs } from "../../../host/deadline";
@@ -70,7 +70,7 @@ export class DestinationNotOpened extends MigrationError {
     const hosts = listServerNames({ servers: [...failures.keys()] });
     const reasons = [...failures.values()].map(({ text }) => text);
     super("destination-not-opened", [`the ${side} could not be opened to clients.`, ...reasons].join("\n"), {
-      advice: advise`${"\n"}Repair ${repair(hosts, hosts.join(", "))}.`,
+      advice: advise`${"\n"}Repair ${repair(hosts, hosts.join(", "))}, and run ${SAME_COMMAND} again.`,
     });
   }
 }
