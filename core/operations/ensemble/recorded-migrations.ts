@@ -104,8 +104,8 @@ export async function findMissingWrites(
   statuses: readonly ServerStatus[],
 ): Promise<Loss | undefined> {
   const { arrived, finalized } = await findRecordedMigrations(runtime, false);
-  const { problems, loss } = await checkBaseline(runtime, statuses, arrived ?? finalized);
-  return problems.some(areWritesMissing) ? loss : undefined;
+  const { losses, loss } = await checkBaseline(runtime, statuses, arrived ?? finalized);
+  return losses.some(areWritesMissing) ? loss : undefined;
 }
 
 async function describeLosses(
@@ -113,8 +113,9 @@ async function describeLosses(
   statuses: readonly ServerStatus[],
   migration: FoundMigration | undefined,
 ): Promise<Finding[]> {
-  const { problems, loss } = await checkBaseline(runtime, statuses, migration);
-  return problems.map((problem) => {
+  const { losses, unobserved = [], loss } = await checkBaseline(runtime, statuses, migration);
+  return [...losses, ...unobserved].map((problem) => {
+    if (unobserved.includes(problem)) return toFinding("unknown", problem);
     const { fix, remedies = [] } = problem;
     const advice = advise`${{ fix, remedies }} ${OR}Or give up those copies. ${runtime.consent.offer(loss)}`;
     return toFinding("critical", areWritesMissing(problem) ? { ...problem, ...advice } : problem);
@@ -129,7 +130,7 @@ async function checkBaseline(
   const target = runtime.ensemble("target");
   const baseline = migration ? await findEnsembleBaseline(runtime, migration) : {};
   return {
-    problems: await checkDataIntact(target, statuses, baseline),
+    ...(await checkDataIntact(target, statuses, baseline)),
     loss: describeMissingWrites(target, baseline, migration?.history.lastMoveId),
   };
 }

@@ -4,10 +4,19 @@
  * Clients are identified from the sockets of each server's process, because `cons` is not allowed everywhere and covers
  * only one port. The server's own connection count then shows whether the list is complete.
  */
-import { ask, askEach, assumeIfUnknown, isConfirmed, listEvidence } from "../../engine/ask";
+import {
+  ask,
+  askEach,
+  assumeIfUnknown,
+  CAUSES,
+  isConfirmed,
+  isFailedRequest,
+  listEvidence,
+} from "../../engine/ask";
 import { ABSENT, getKnownValue, knownFact, unknownFact, type Fact } from "../../engine/fact";
 import { isLoopback } from "../../host/addresses";
 import type { Host } from "../../host/contract";
+import { checkAnswered } from "../../host/reachable";
 import { listTcpConnections, type TcpConnection } from "../../host/sockets";
 import { listClientPorts, parseClientPorts } from "../config/client-ports";
 import { formatAnswer, RESERVED_ADDRESS } from "../protocol/srvr";
@@ -33,7 +42,7 @@ export interface Clients {
   readonly named: readonly Client[];
   /**
    * By server name, how many more connections the server counts than were identified. The fact is absent if the counts
-   * agree, and unknown for a host whose processes could not be listed.
+   * agree, and unknown for a host whose processes could not be listed. It is a `FailedRequest` only for a server whose host is up.
    */
   readonly unnamed: ReadonlyMap<string, Fact<number>>;
 }
@@ -72,14 +81,20 @@ export async function observeClients(
   const isClosed = new Set(closed.flat());
   const named = identified.filter((client) => !isClosed.has(client));
   const unnamed = new Map<string, Fact<number>>();
-  for (const [{ server }, count] of counts)
-    unnamed.set(server.name, count.state === "known" ? count.value.unnamed : count);
+  for (const [{ server }, count] of counts) {
+    if (count.state === "known") unnamed.set(server.name, count.value.unnamed);
+    else if ((await checkAnswered(server.host, "its clients", count)).length > 0)
+      unnamed.set(server.name, count);
+    else unnamed.set(server.name, unknownFact(`that ${CAUSES[count.cause]}`));
+  }
   const unreachable: string[] = [];
   for (const { host, programs } of scans) {
     if (programs.state === "known") continue;
     if (programs.cause !== "failed") unreachable.push(host);
     const isConnected = named.some(({ origin, program }) => origin === host && !program);
-    if (isConnected || programs.cause === "failed") unnamed.set(host, programs);
+    if (isFailedRequest(unnamed.get(host) ?? ABSENT) || (!isConnected && programs.cause !== "failed"))
+      continue;
+    unnamed.set(host, unknownFact(`that its processes cannot be listed: ${programs.reason}`));
   }
   return { named, unnamed, unreachable };
 }

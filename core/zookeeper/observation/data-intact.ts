@@ -13,29 +13,32 @@ import { formatServers, type Ensemble, type ServerStatus } from "../server/ensem
 import { servesOtherTree, type DataBaseline } from "../server/lineage";
 import { checkNoMemberAheadOfLeader, toMemberData, type MemberData } from "../server/member-data";
 
-/** Reports nothing if no server serves. A rollback then judges the files when it chooses its donor. */
+/**
+ * Reports nothing if no server serves. A rollback then judges the files when it chooses its donor.
+ * @returns the proven losses, and the hosts whose unreadable files may hide one
+ */
 export async function checkDataIntact(
   ensemble: Ensemble,
   statuses: readonly ServerStatus[],
   baseline: DataBaseline,
-): Promise<Problem[]> {
+): Promise<{ readonly losses: Problem[]; readonly unobserved?: Problem[] }> {
   const serving = statuses.filter(hasLeader);
   const zxid = findHighestZxid(serving);
-  if (zxid === undefined) return [];
+  if (zxid === undefined) return { losses: [] };
   if (zxid < (baseline.zxid ?? 0n)) {
     const found = `at zxid ${formatZxid(zxid)}, although it had acknowledged ${formatZxid(baseline.zxid ?? 0n)}`;
-    return [writesMissingProblem(ensemble, serving, found)];
+    return { losses: [writesMissingProblem(ensemble, serving, found)] };
   }
-  if (!baseline.seed && serving.length === statuses.length) return [];
+  if (!baseline.seed && serving.length === statuses.length) return { losses: [] };
   const voting = statuses.filter(({ server }) => !server.observer);
   const answers = await askEach(voting, observeFiles);
   const voters = answers.map(([, files]) => assumeIfUnknown(files, undefined));
   if (servesOtherTree(voters, ensemble.quorum, baseline))
-    return [writesMissingProblem(ensemble, serving, "a tree that began empty after the move")];
+    return { losses: [writesMissingProblem(ensemble, serving, "a tree that began empty after the move")] };
   const members = voters.flatMap((voter) => (voter ? toMemberData(voter.name, voter) : []));
-  const unobserved = reportUnknown(answers, "its data files");
   const mayBeEmptied = members.length === 0 || servesOtherTree(voters, members.length, baseline);
-  return mayBeEmptied && unobserved.length > 0 ? unobserved : checkNoSurvivorAhead(ensemble, members);
+  const unobserved = mayBeEmptied ? reportUnknown(answers, "its data files") : [];
+  return { losses: await checkNoSurvivorAhead(ensemble, members), unobserved };
 }
 
 /** Whether the problem of {@link checkDataIntact} is one that the user can accept. */

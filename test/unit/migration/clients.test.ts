@@ -80,7 +80,7 @@ test("a consumer in a container is recognised behind the NAT of a host that is d
 });
 
 test.each([
-  ["source", "zk-old1", "10.0.0.11:2181", ["host-not-observed"]],
+  ["source", "zk-old1", "10.0.0.11:2181", ["clients-unknown"]],
   ["target", "zk-new1", "10.0.0.21:2181", []],
 ] as const)(
   "a connection to the %s from a consumer's unreachable host is nobody's, and blocks only a move forward",

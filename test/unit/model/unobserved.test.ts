@@ -7,6 +7,8 @@ import { createSimulator } from "./explorer/simulation";
 
 test.each([
   ["list-stored-files", "destroy: an ensemble with a client"],
+  ["list-files", "recover: hosts on which clients have written"],
+  ["read-sockets", "destroy: undeclared client"],
   ["list-rules", "rollback: allow-list on the old hosts only"],
   ["list-forwarded-clients", "finalizing: a client came 10 s ago"],
   ["list-affected-services", "migration: the stop command stops other services"],

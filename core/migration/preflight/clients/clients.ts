@@ -118,7 +118,7 @@ export function checkForeignClients(
 }
 
 /**
- * Refuses clients that the move would disconnect. An unknown connection count blocks a migration, but not a rollback.
+ * Refuses clients that the move would disconnect. A server that hangs or whose host is down blocks a migration, but not a rollback.
  */
 export function checkDisconnectedClients(
   { foreign, unnamed }: OtherClients,
@@ -139,8 +139,10 @@ export function checkDisconnectedClients(
       consumer's runAs to its Unix user. Otherwise stop it, or ${accept} it off.`,
   }));
   const ofUnnamed = [...unnamed].flatMap(([where, more]): Problem[] => {
+    // A rollback leaves out a broken host of the source.
+    if (isFailedRequest(more) && (side === "target" || !isRollback))
+      return [offerCuttingOff(unobservedProblem(where, "its clients", more))];
     if (more.state === "absent" || (more.state === "unknown" && isRollback)) return [];
-    if (isFailedRequest(more)) return [offerCuttingOff(unobservedProblem(where, "its clients", more))];
     const found =
       more.state === "known"
         ? `that it counts ${formatConnectionCount(more.value)} more than its host shows`

@@ -254,12 +254,12 @@ async function findRepairObstacles({ from, to }: EnsemblePair, server: Server): 
       ),
     ];
   // A host that has lost even the forwarding's files was probably reinstalled, and may have lost its allow-list too.
-  if (state !== "none") return [];
-  const [filtered, open] = await Promise.all([
-    selectByFilter([...from.servers, ...(to.side === "source" ? to.servers : [])], true),
-    selectByFilter([server], false),
-  ]);
-  if (filtered.servers.length === 0 || open.servers.length === 0) return [];
+  if (state !== "none" || (await isPortFiltered(server.host, from.clientPort))) return [];
+  const filtered = await selectByFilter(
+    to.side === "source" ? [...from.servers, ...to.servers] : from.servers,
+    true,
+  );
+  if (filtered.servers.length === 0) return [];
   return [
     unsafeRepairProblem(
       server.name,

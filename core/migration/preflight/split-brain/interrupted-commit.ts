@@ -67,16 +67,16 @@ export async function findCommitToWithdraw(
     observePin(context, from, run),
     to.selectServers(started).status({ quick: true }),
   ]);
-  const loss = await checkDataIntact(to, destination, readCopiedBaseline(run));
+  const { losses } = await checkDataIntact(to, destination, readCopiedBaseline(run));
   // Neither outcome can be shown to be safe, and a withdrawal would give up the only ensemble within reach.
-  if (pin.unconfirmed && pin.serving.length === 0 && loss.length === 0) {
+  if (pin.unconfirmed && pin.serving.length === 0 && losses.length === 0) {
     if (pin.hasSentClientsOn || (await hasOpenServer(context, to))) return undefined;
     const problems = checkUnconfirmedPinAccepted(context, from, { hosts: pin.unconfirmed, run: run.id });
     if (problems.length > 0) throw new Refusal(problems);
     return undefined;
   }
   const isUnfit =
-    cannotOpen || loss.length > 0 || (args.active === from.side && !destination.some(hasLeader));
+    cannotOpen || losses.length > 0 || (args.active === from.side && !destination.some(hasLeader));
   if (pin.serving.length === 0 && !pin.writes && !isUnfit) return undefined;
 
   if (!pin.hasSentClientsOn && (await hasNeverOpened(to, destination, run)) && (await hasKeptData(from, run)))

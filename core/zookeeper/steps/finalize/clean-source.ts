@@ -70,10 +70,9 @@ async function requireTargetHasData({
   const target = runtime.ensemble("target");
   const statuses = await target.status();
   const baseline = { zxid: BigInt(zxid), seed: seed && { ...seed, zxid: BigInt(seed.zxid) } };
-  const problems = statuses.some(hasLeader)
-    ? await checkDataIntact(target, statuses, baseline)
-    : [targetDownProblem(target)];
-  if (problems.length > 0) throw new Refusal(problems);
+  if (!statuses.some(hasLeader)) throw new Refusal([targetDownProblem(target)]);
+  const { losses, unobserved = [] } = await checkDataIntact(target, statuses, baseline);
+  if (losses.length + unobserved.length > 0) throw new Refusal([...losses, ...unobserved]);
 }
 
 const targetDownProblem = defineProblem("target-down-before-cleanup", (target: Ensemble) => ({

@@ -331,6 +331,13 @@ export const HAZARDS: readonly Hazard[] = [
     reports: /writes-would-be-replaced/,
   },
   {
+    name: "destroy: undeclared client, no forwarding",
+    opening: "forwarding=false; up active=target",
+    prepare: connectTo("target"),
+    command: "destroy",
+    reports: /foreign-clients/,
+  },
+  {
     name: "destroy: peer names moved",
     opening: "names=peers; up active=target; move-names",
     command: "destroy",
@@ -367,6 +374,13 @@ export const HAZARDS: readonly Hazard[] = [
     opening: `${MIGRATED}; wipe ${NEW}`,
     command: "recover",
     reports: /acknowledged-writes-missing/,
+  },
+  {
+    name: "recover: hosts on which clients have written since the pin are down",
+    opening: `${PINNED}; enable zk-old1 zk-old2`,
+    later: "power-off zk-old1 zk-old2",
+    command: "recover",
+    reports: /pin-unconfirmed/,
   },
   {
     name: "recover: no server runs",

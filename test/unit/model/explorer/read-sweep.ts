@@ -73,15 +73,22 @@ async function sweepHazard(
   );
   const silent: string[] = [];
   for (const fault of faults) {
-    const { hasFailed, text, violation } = await runCommand(start, hazard.command, (host, name) => {
-      if (name === fault.read && fault.hosts.includes(host)) throw createError(host, fault);
-    });
+    const { hasFailed, text, violation, hasRestarted } = await runCommand(
+      start,
+      hazard.command,
+      (host, name) => {
+        if (name === fault.read && fault.hosts.includes(host)) throw createError(host, fault);
+      },
+    );
     const admits = text
       .split("\n")
       .some((line) => !baseline.text.includes(line) && ADMITS_FAILURE.test(line));
     const isAvoided = hazard.needsForwarding && !text.includes("hosts forward their client port");
-    if (violation || !(hasFailed || hazard.reports.test(text) || admits || isAvoided))
-      silent.push(`${fault.read} on ${fault.hosts.join(" ")}, ${fault.mode}: ${violation ?? "silent"}`);
+    const isReported = hasFailed || hazard.reports.test(text) || admits || isAvoided;
+    const where = `${fault.read} on ${fault.hosts.join(" ")}, ${fault.mode}`;
+    if (violation) silent.push(`${where}: ${violation}`);
+    else if (hasRestarted && !baseline.hasRestarted) silent.push(`${where}: a server was stopped or started`);
+    else if (!isReported) silent.push(`${where}: silent`);
   }
   return { runs: faults.length, silent };
 }
@@ -122,6 +129,7 @@ async function runCommand(start: Simulation, command: string, listener: ReadList
     const isNew = start.driver.ledger.violation === undefined;
     return {
       hasFailed: end === "failed",
+      hasRestarted: driver.restarters.length > 0,
       text,
       violation: isNew ? driver.ledger.violation?.summary : undefined,
     };
