@@ -74,6 +74,23 @@ test("destroy is refused if the whole directory is gone", async () => {
 });
 
 test.each([
+  ["a rollback", `${MIGRATED}; up active=source`],
+  ["deferred steps", `${MIGRATED}; power-off zk-new2; up active=source; repair zk-new2`],
+  ["an undone move", "default; up; up active=target @ intent tail#1 @ kill; recover-writes"],
+])(
+  "journals that end with %s are refused after a later migration, even while the target is down",
+  async (_, opening) => {
+    const stack = await simulate(parseSequence(opening));
+    const restore = saveJournals(stack);
+    expect(await run(stack, "up active=target")).toBe("");
+    restore();
+    await run(stack, "break zk-new1 zk-new2");
+    for (const command of ["recover-writes", "destroy", "up active=source"])
+      expect(await run(stack, command)).toContain(REFUSED);
+  },
+);
+
+test.each([
   [MIGRATED, "source"],
   [`${MIGRATED}; up active=source`, "target"],
 ])("journals that end after %s are refused after a move to the %s", async (opening, side) => {

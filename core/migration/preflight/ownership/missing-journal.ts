@@ -2,36 +2,49 @@
 import { getOppositeSide } from "../../../engine/advice";
 import { askEach, selectConfirmed } from "../../../engine/ask";
 import { defineProblem, Refusal } from "../../../engine/errors";
+import type { Run } from "../../../engine/journal";
+import { listSteps } from "../../../engine/step";
 import { getMigrationDirectory } from "../../../journal/state-directory";
+import { isSourceRetired } from "../../state/args";
 import type { MigrationContext } from "../../state/context";
 import { BUILT_IN_ZNODE_COUNT } from "../data/check-unused";
 
 /** @throws Refusal if Pulumi's state or the servers show a move that the journal lacks */
 export async function requireMovesJournaled(context: MigrationContext): Promise<void> {
   const { runtime, args, history } = context;
-  if (history.finalized) return;
-  const hasMove = history.runs.some(
-    ({ plan: { operation } }) => operation.kind === "move" && !operation.standby,
-  );
-  if (args.isMovedInState && !hasMove) throw new Refusal([journalLacksMoveProblem(runtime.migration)]);
-  if (!(await hasLeftActiveSide(context))) return;
-  const evidence = `the ${history.active} is disabled and the ${getOppositeSide(history.active)} serves znodes`;
-  throw new Refusal([journalLacksMoveProblem(runtime.migration, evidence)]);
+  // `retired-source.ts` judges a journal whose old hosts are gone.
+  if (history.finalized || isSourceRetired(args)) return;
+  const { activeSide, lastMoveId } = args.stored ?? {};
+  // `check` gets no outputs, so it knows only the side.
+  const isStoredMove = ({ id, plan }: Run) =>
+    lastMoveId ? id === lastMoveId : plan.operation.kind === "move";
+  if ((lastMoveId || activeSide === "target") && !history.runs.some(isStoredMove))
+    throw new Refusal([journalLacksMoveProblem(runtime.migration)]);
+  if (await hasLeftActiveSide(context))
+    throw new Refusal([
+      journalLacksMoveProblem(runtime.migration, `a move has disabled the ${history.active}`),
+    ]);
 }
 
-async function hasLeftActiveSide({ runtime, history }: MigrationContext): Promise<boolean> {
-  if (history.pendingMove || history.deferred.length > 0) return false;
+async function hasLeftActiveSide({ runtime, args, history }: MigrationContext): Promise<boolean> {
+  if (history.pendingMove) return false;
   const active = runtime.ensemble(history.active);
-  const disabled = await askEach(active.servers, (server) => server.isDisabled());
+  // A server that has missed the last move is still disabled by the one before.
+  const missed = listSteps({ stages: history.deferred }).map(({ host }) => host);
+  const disabled = await askEach(
+    active.servers,
+    async (server) => !missed.includes(server.name) && server.isDisabled(),
+  );
   const enabled = selectConfirmed(disabled, (isDisabled) => !isDisabled);
   if (selectConfirmed(disabled).length === 0 || active.includesQuorum(enabled)) return false;
+  if (args.stored?.activeSide === getOppositeSide(active.side)) return true;
   const statuses = await runtime.ensemble(getOppositeSide(active.side)).status();
   return statuses.some(({ answer }) => answer?.kind === "serving" && answer.nodeCount > BUILT_IN_ZNODE_COUNT);
 }
 
 export const journalLacksMoveProblem = defineProblem(
   "journal-lacks-move",
-  (migration: string, evidence: string = "Pulumi's state has the data on the target") => ({
+  (migration: string, evidence: string = "Pulumi's state records a move") => ({
     where: getMigrationDirectory(migration),
     message: `${evidence}, but no host's journal has that move. Going by the journal could stop the only ensemble that has the data.`,
     fix:
