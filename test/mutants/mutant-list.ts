@@ -1,5 +1,4 @@
 /** Deliberate bugs that the tests must catch. `npm run mutants` inserts them one at a time; see `main.ts`. */
-import { findReachable } from "../../core/host/reachable";
 export interface Mutant {
   readonly name: string;
   /** The source file to change, relative to the checkout. */
@@ -117,8 +116,8 @@ const COMMIT_MUTANTS: readonly Mutant[] = [
   {
     name: "commit: one closed server counts as a closed destination",
     file: "core/migration/preflight/split-brain/interrupted-commit.ts",
-    text: "closed.every(Boolean)",
-    instead: "closed.some(Boolean)",
+    text: "possiblyOpen.length > 0",
+    instead: "possiblyOpen.length === statuses.length",
     caughtBy: "test/unit/model/interrupted-commit.test.ts",
     title: "a single target server is open",
   },
@@ -726,8 +725,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "the refusal of an unreachable old host hides that it is too early to finalize",
     file: "core/migration/session/retired-source.ts",
-    text: "readSituation(history, consumers)",
-    instead: "readSituation(history, consumers.slice(0, 0))",
+    text: "readSituation(history.value, consumers)",
+    instead: "readSituation(history.value, consumers.slice(0, 0))",
     caughtBy: "test/unit/model/stack-operations.test.ts",
     title: "refused for both reasons at once",
   },
@@ -1061,8 +1060,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "finalizing ignores forwarded clients",
     file: "core/migration/prepare/finalize.ts",
-    text: "checkNoForwardedClients((await listForwardedClients(context)) ?? [])",
-    instead: "checkNoForwardedClients([])",
+    text: "checkNoForwardedClients(clients)",
+    instead: "checkNoForwardedClients(clients.slice(0, 0))",
     caughtBy: "test/unit/migration/finalize.test.ts",
   },
   {
