@@ -96,6 +96,21 @@ export interface Command {
   readonly expect?: string;
 }
 
+export interface Writers {
+  /**
+   * The commands that stop the jobs that write, in this order, before the write pause begins.
+   */
+  readonly pause?: (string | Command)[];
+  /**
+   * The commands that start those jobs again, run from the last to the first.
+   */
+  readonly resume?: (string | Command)[];
+  /**
+   * The addresses from which writers themselves are connected to ZooKeeper.
+   */
+  readonly addresses?: (string)[];
+}
+
 export interface EnsembleDistribution {
   /**
    * Where each host fetches the release.
@@ -443,21 +458,6 @@ export interface ClickHouseQuery {
   readonly cluster?: string;
 }
 
-export interface ClickHouseWriters {
-  /**
-   * The commands that stop the jobs that write, in this order, before the write pause begins.
-   */
-  readonly pause?: (string | Command)[];
-  /**
-   * The commands that start those jobs again, run from the last to the first.
-   */
-  readonly resume?: (string | Command)[];
-  /**
-   * The addresses from which writers themselves are connected to ZooKeeper.
-   */
-  readonly addresses?: (string)[];
-}
-
 export interface ClickHouse {
   /**
    * What the consumer is.
@@ -507,7 +507,7 @@ export interface ClickHouse {
   /**
    * The jobs that write.
    */
-  readonly writers?: ClickHouseWriters;
+  readonly writers?: Writers;
 }
 
 export interface PegasusShell {
@@ -659,7 +659,7 @@ export interface Kafka {
   /**
    * The jobs that write.
    */
-  readonly writers?: ClickHouseWriters;
+  readonly writers?: Writers;
 }
 
 export interface GenericConsumerFiles {
@@ -765,7 +765,7 @@ export interface GenericConsumer {
   /**
    * The jobs that write.
    */
-  readonly writers?: ClickHouseWriters;
+  readonly writers?: Writers;
 }
 
 export interface MigrationOnCall {

@@ -264,3 +264,6 @@ export function listSteps<StepType = Step>(plan: {
 }): StepType[] {
   return plan.stages.flatMap((stage) => stage.steps);
 }
+
+/** A warning that `pulumi up --plan` compares with the reviewed one, so it must not contain a value that keeps changing. */
+export type ComparedWarning = string;

@@ -5,6 +5,7 @@
 import { z } from "zod";
 import { connectionSchema, hostsSchema, userCommandSchema } from "../../core/arguments/hosts";
 import { getFieldMetadata, listPublicFields } from "../../core/arguments/schema-lookup";
+import { writersSchema } from "../../core/consumers/writers";
 import { migrationSchema, repointSchema } from "../../core/migration/state/schema";
 import {
   componentSchema,
@@ -51,6 +52,7 @@ const TYPE_NAMES: readonly (readonly [unknown, string])[] = [
   [connectionSchema, "Connection"],
   [hostsSchema, "Host"],
   [userCommandSchema, "Command"],
+  [writersSchema, "Writers"],
   [ensembleSchema, "Ensemble"],
   [existingEnsembleSchema, "ExistingEnsemble"],
   [migrationSchema, "Migration"],

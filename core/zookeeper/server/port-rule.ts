@@ -7,7 +7,7 @@
  * survive a reboot.
  */
 import { defineProblem, Refusal, type Problem } from "../../engine/errors";
-import type { Observation } from "../../engine/step";
+import type { ComparedWarning, Observation } from "../../engine/step";
 import type { Endpoint, Host } from "../../host/contract";
 import {
   applyRules,
@@ -79,7 +79,7 @@ export async function checkFirewalls(servers: readonly Server[]): Promise<Proble
 }
 
 /** Warns of the servers that only a firewall rule protects while they replicate. */
-export async function collectReloadWarnings({ servers, inContainers }: Ensemble): Promise<string[]> {
+export async function collectReloadWarnings({ servers, inContainers }: Ensemble): Promise<ComparedWarning[]> {
   const isSupported = await Promise.all(servers.map(({ host }) => host.query(canSurviveReloadScript, {})));
   const exposed = servers.filter((_, index) => inContainers || !isSupported[index]);
   if (exposed.length === 0) return [];

@@ -1,5 +1,6 @@
 /** Compares the session timeouts of the source's clients with the time limit of the write pause. */
 import { ask, askEach, listEvidence, RETHROW_FAILED } from "../../../engine/ask";
+import type { ComparedWarning } from "../../../engine/step";
 import { formatMs } from "../../../host/deadline";
 import { parseCons } from "../../../zookeeper/protocol/four-letter-words";
 import { readLeaderSessions } from "../../../zookeeper/relay/replication-status";
@@ -15,7 +16,7 @@ import type { MigrationFacts } from "../facts";
 export async function warnOfShortSessions(
   { maxPauseSeconds }: MigrationArgs,
   facts: MigrationFacts,
-): Promise<string[]> {
+): Promise<ComparedWarning[]> {
   const neededMs = 3 * maxPauseSeconds * 1000;
   const timeouts = (await readTimeoutsFromCons(facts.source)) ?? (await readTimeoutsFromLeader(facts));
   const consequence = `an aborted cutover may expire sessions whose timeout is under ${formatMs(neededMs)}`;

@@ -4,6 +4,7 @@
  */
 import { isIP } from "node:net";
 import { defineProblem, formatTruncatedList, type Problem } from "../../../engine/errors";
+import type { ComparedWarning } from "../../../engine/step";
 import { getConfiguredSettings } from "../../../zookeeper/config/config-files";
 import { hasReleaseTrait } from "../../../zookeeper/config/releases";
 import { isEnabled } from "../../../zookeeper/config/setting-values";
@@ -18,7 +19,7 @@ type Target = Parameters<typeof hasAuthProvider>[0];
 const MAX_NAMED_ZNODES = 10;
 const NULL_FIELD = "an ACL with a null scheme or id";
 
-export function warnOfSkippedAclValidation(move: ObservedMigration): string[] {
+export function warnOfSkippedAclValidation(move: ObservedMigration): ComparedWarning[] {
   if (!beginsToValidateAcls(move)) return [];
   return [
     `with skipACL, the old servers accept any ACL, but ${move.args.target.version} answers an invalid one with InvalidACL. ` +

@@ -4,6 +4,7 @@
  */
 import { defineProblem, type Problem } from "../../../engine/errors";
 import { getKnownValue } from "../../../engine/fact";
+import type { ComparedWarning } from "../../../engine/step";
 import { findReachedLimits } from "../../../host/firewall/forwarding/limits";
 import { isAuthProviderKey, type Settings } from "../../../zookeeper/config/settings";
 import { formatClient, type Client } from "../../../zookeeper/observation/clients";
@@ -96,7 +97,7 @@ const CLIENT_NAME_VERIFICATION = "ssl.clientHostnameVerification";
  * Warns of what else the target does by client address, and no longer can for forwarded clients.
  * @param settings the target's
  */
-export function warnOfHiddenAddresses(move: EnsemblePair, settings: Settings): string[] {
+export function warnOfHiddenAddresses(move: EnsemblePair, settings: Settings): ComparedWarning[] {
   const { perAddress, total } = getConnectionLimits(move);
   const providers = [...settings].filter(
     ([key, name]) => isAuthProviderKey(key) && !name.startsWith("org.apache.zookeeper."),

@@ -14,6 +14,7 @@ import { isPastPointOfNoReturn } from "../../../engine/execute";
 import { observeOnce, prefetch } from "../../../engine/observation";
 import { advise, UP } from "../../../engine/remedy";
 import type { Route } from "../../../engine/route";
+import type { ComparedWarning } from "../../../engine/step";
 import { isPortFiltered } from "../../../host/firewall/port-filter";
 import { checkAnswered, checkUnlessDown, findReachable, requireAnyAnswer } from "../../../host/reachable";
 import { formatClient, type Client } from "../../../zookeeper/observation/clients";
@@ -290,7 +291,7 @@ async function selectByFilter(servers: readonly Server[], limitsClients: boolean
 
 type BothEnsembles = Pick<ObservedMigration, "source" | "target">;
 
-export async function warnOfUnfilteredTarget(ensembles: BothEnsembles): Promise<string[]> {
+export async function warnOfUnfilteredTarget(ensembles: BothEnsembles): Promise<ComparedWarning[]> {
   const gap = await ask(describeUnfilteredTarget(ensembles));
   if (gap.state === "unknown")
     return [

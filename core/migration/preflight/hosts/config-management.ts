@@ -5,6 +5,7 @@
 import { askEach, assumeIfUnknown, isConfirmed } from "../../../engine/ask";
 import { getKnownValue } from "../../../engine/fact";
 import { groupBy } from "../../../engine/group-by";
+import type { ComparedWarning } from "../../../engine/step";
 import { defineScript, type ScriptOutput } from "../../../host/script";
 import type { RuntimeContext } from "../../../zookeeper/steps/definition/runtime";
 import type { MigrationFacts } from "../facts";
@@ -19,7 +20,7 @@ export async function warnOfConfigManagement(
   runtime: RuntimeContext,
   { ensemble, consumers }: Pick<MigrationFacts, "ensemble" | "consumers">,
   stopsSource: boolean,
-): Promise<string[]> {
+): Promise<ComparedWarning[]> {
   const edited = consumers.flatMap(({ files = [] }) => files.filter(({ content }) => content));
   const stopped = ensemble.servers.map(({ server, seen }) => ({
     host: server.name,

@@ -4,6 +4,7 @@
  */
 import { askEach } from "../../../engine/ask";
 import { groupBy } from "../../../engine/group-by";
+import type { ComparedWarning } from "../../../engine/step";
 import { defineScript } from "../../../host/script";
 import { getVersionDir } from "../../../zookeeper/server/data/data-directory";
 import type { Ensemble, Server } from "../../../zookeeper/server/ensemble";
@@ -24,7 +25,7 @@ export const listScheduledJobsScript = defineScript<{ dataDir: string; dataLogDi
 }));
 
 /** One warning for each distinct finding. Only file names are quoted, because a job's command may contain secrets. */
-export async function warnOfScheduledJobs({ servers }: Ensemble): Promise<string[]> {
+export async function warnOfScheduledJobs({ servers }: Ensemble): Promise<ComparedWarning[]> {
   const answers = await askEach(servers, findJobsTouchingData);
   const findings = answers.flatMap(([{ name }, jobs]) => {
     if (jobs.state === "unknown")

@@ -8,6 +8,7 @@
 import { ask, assumeIfUnknown, checkEach } from "../../../engine/ask";
 import { defineProblem, type Problem } from "../../../engine/errors";
 import { getKnownValue } from "../../../engine/fact";
+import type { ComparedWarning } from "../../../engine/step";
 import { DialFailed } from "../../../host/contract";
 import { type EnsembleFacts } from "../../../zookeeper/observation/observe";
 import { hasLeader } from "../../../zookeeper/protocol/srvr";
@@ -35,7 +36,7 @@ export async function checkLostMembers(source: Ensemble, facts: EnsembleFacts): 
 }
 
 /** Returns the warnings for the preview: what happens if a lost host comes back, and what a rollback does. */
-export function warnOfLostMembers(source: Ensemble): string[] {
+export function warnOfLostMembers(source: Ensemble): ComparedWarning[] {
   if (source.lost.length === 0) return [];
   const lost = formatServers({ servers: source.lost });
   return [

@@ -1,6 +1,7 @@
 /** Examines the addresses at which the members of a quorum reach each other. */
 import { askEach, listEvidence, warnOfUnknown } from "../../../engine/ask";
 import { defineProblem, type Problem } from "../../../engine/errors";
+import type { ComparedWarning } from "../../../engine/step";
 import { findAddressesNear, isLoopback, readInterfaces, resolveNames } from "../../../host/addresses";
 import { normalizeServerId, parseMembers } from "../../../zookeeper/config/members";
 import { hasReleaseTrait } from "../../../zookeeper/config/releases";
@@ -46,7 +47,7 @@ const announcesLoopbackProblem = defineProblem(
 );
 
 /** Warns if the new quorum would leave the old quorum's network, which is often the private one. */
-export async function warnOfOtherNetwork({ ensemble, target }: MigrationFacts): Promise<string[]> {
+export async function warnOfOtherNetwork({ ensemble, target }: MigrationFacts): Promise<ComparedWarning[]> {
   const quorumHosts = listQuorumHosts(ensemble);
   const answers = await askEach(target.servers, async ({ host, name, address }) => {
     const [interfaces, resolved] = await Promise.all([

@@ -4,6 +4,7 @@
  */
 import { askEach, checkEach, selectUnconfirmed } from "../../../engine/ask";
 import { defineProblem, type Problem } from "../../../engine/errors";
+import type { ComparedWarning } from "../../../engine/step";
 import { toRecordedAddress } from "../../../host/addresses";
 import { findBridgedPeersScript, hasSystemdScript } from "../../../host/firewall/forwarding";
 import { chooseMark, findMarkSensitiveRule } from "../../../host/firewall/marks";
@@ -145,7 +146,7 @@ const cannotForwardProblem = defineProblem("forwarding-not-possible", (where: st
 }));
 
 /** Warns about hosts without systemd, where nothing restores the forwarding after a reboot. */
-export async function collectRebootWarnings({ servers }: Ensemble): Promise<string[]> {
+export async function collectRebootWarnings({ servers }: Ensemble): Promise<ComparedWarning[]> {
   const without = selectUnconfirmed(await askEach(servers, ({ host }) => host.query(hasSystemdScript, {})));
   if (without.length === 0) return [];
   return [
