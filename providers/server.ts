@@ -12,6 +12,7 @@ import { setProgressSink, type ProgressLine } from "../core/migration/session/pr
 import { repointLifecycle } from "./consumer-repoint";
 import { getResourceName, getSelfUrn, type Lifecycle, type Properties } from "./lifecycle/lifecycle";
 import { createCommandContext, serveLifecycle } from "./lifecycle/serve";
+import { ClosingBlock } from "./process/closing-block";
 import { watchForEngineCancel } from "./process/engine-cancel";
 import { createEngineLog, getEngineAddress } from "./process/engine-log";
 import { watchForEngineExit } from "./process/engine-watchdog";
@@ -37,8 +38,11 @@ const deduplicateError = createErrorDeduplicator();
 const suppressEcho = filterEchoedErrors(console);
 const statusLine = columns === undefined ? undefined : StatusLine.open(columns);
 const reviews = new ReviewBlock();
+const closing = new ClosingBlock((line) => log.write(line));
 const showLine = ({ isPaused, ...line }: ProgressLine) => {
-  log.write(line.passing ? line : reviews.place({ ...line, text: wrapToTerminal(line.text) }));
+  const placed = line.passing ? line : reviews.place({ ...line, text: wrapToTerminal(line.text) });
+  if (statusLine) closing.show(placed);
+  else log.write(placed);
   if (isPaused !== undefined) statusLine?.update(line.urn, { isPaused });
 };
 const verdicts = new HeldVerdicts(showLine);
@@ -70,6 +74,7 @@ if (engine !== undefined) {
     process.once(signal, () => {
       if (state.isBusy) verdicts.fail();
       verdicts.release();
+      closing.flush();
       void logToEngineAndExit(log, 130);
     });
 }
@@ -101,7 +106,10 @@ function withLogFlush(lifecycle: Lifecycle): Lifecycle {
   return {
     check: withFlushAndFormattedErrors(async (olds: Properties, news: Properties) => {
       const { inputs, failures } = await review(news, () => check(olds, news));
-      if (failures.length > 0) verdicts.fail();
+      if (failures.length > 0) {
+        verdicts.fail();
+        closing.flush(getSelfUrn(news));
+      }
       const reasons = new Set(failures.map(({ reason }) => formatError(reason, news)));
       return { inputs, failures: [...reasons].map((reason) => ({ property: "", reason })) };
     }),
@@ -133,6 +141,7 @@ function formatError(text: string, properties: Properties): string {
 
 function rethrowFormatted(error: unknown, properties: Properties): never {
   verdicts.fail();
+  closing.flush(getSelfUrn(properties));
   if (error instanceof MigrationError) error.stack = error.message = formatError(error.message, properties);
   else if (error instanceof Error && "reasons" in error)
     error.reasons = [formatError(error.message, properties)];

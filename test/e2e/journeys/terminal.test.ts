@@ -62,8 +62,18 @@ async function holdAtPause(): Promise<Hold> {
   return lastHold;
 }
 
-function startInTerminal(args: readonly string[], columns = 100): TerminalRun {
-  run = new TerminalRun(stage.pulumi, args, { columns, rows: ROWS });
+/** Waits until the detached processes of killed runs have resumed the writers this many times. */
+async function awaitBackgroundRecovery(hold: Hold, times: number): Promise<void> {
+  await hold.release();
+  const observeLog = async () => {
+    const log = readFileSync(join(stage.pulumi.reports, "progress.log"), "utf8");
+    return log.match(/WRITES RESUMED: clients of the source/g)?.length === times ? undefined : log;
+  };
+  await pollUntil("the writers are resumed", observeLog, 120_000);
+}
+
+function startInTerminal(args: readonly string[], columns = 100, rows = ROWS): TerminalRun {
+  run = new TerminalRun(stage.pulumi, args, { columns, rows });
   return run;
 }
 
@@ -75,9 +85,9 @@ async function expectRunSucceeds(started: TerminalRun): Promise<TerminalRun> {
 const runInTerminal = (args: readonly string[], columns?: number) =>
   expectRunSucceeds(startInTerminal(args, columns));
 
-function startInTerminalWithEventLog(args: readonly string[]): TerminalRun {
+function startInTerminalWithEventLog(args: readonly string[], columns?: number, rows?: number): TerminalRun {
   rmSync(events, { force: true });
-  return startInTerminal([...args, "--event-log", events]);
+  return startInTerminal([...args, "--event-log", events], columns, rows);
 }
 
 /** Replays the recorded events at each terminal width, and returns the finished runs. */
@@ -142,6 +152,7 @@ test("^C in the pause reports that writes are paused, and how to continue", asyn
       /pulumi config set active source && pulumi up/,
     ],
   );
+  await awaitBackgroundRecovery(hold, 1);
 });
 
 test("a second operator is refused, and the provider exits if only the CLI is killed", async () => {
@@ -163,24 +174,18 @@ test("a second operator is refused, and the provider exits if only the CLI is ki
     PROVIDER_EXIT_TIMEOUT_MS,
   );
   await up.done;
+  await awaitBackgroundRecovery(hold, 2);
 });
 
 test("the same command continues, and ends with a status summary", async () => {
   expectSuccess(await stage.pulumi.run(["cancel", "--yes"]));
-  // An import drops the pending operations. Pulumi prints its diagnostics in random order, and its long warning about
-  // them could push the summary off the screen.
-  const state = join(directory, "state.json");
-  for (const verb of ["export", "import"])
-    expectSuccess(await stage.pulumi.run(["stack", verb, "--file", state]));
-  const up = await expectRunSucceeds(startInTerminalWithEventLog(["up", "--yes", "--skip-preview"]));
-  expectScreensMatch(
-    [up, ...(await replayEventsAtAllWidths())],
-    [
-      /DONE +the target is active; writes were paused for (at most )?[\d.]+ s/,
-      /WRITES RESUMED: clickhouse/,
-      /Rollback +pulumi config set active source && pulumi up/,
-    ],
-  );
+  const up = await expectRunSucceeds(startInTerminalWithEventLog(["up", "--yes", "--skip-preview"], 80, 24));
+  expect(up.screen).toMatch(/DONE +the target is active/);
+  expectScreensMatch(await replayEventsAtAllWidths(), [
+    /DONE +the target is active; writes were paused for (at most )?[\d.]+ s/,
+    /WRITES RESUMED: clickhouse/,
+    /Rollback +pulumi config set active source && pulumi up/,
+  ]);
   expect(up.fullOutput).not.toMatch(/^ (\d+:\d\d|WRITES PAUSED for) /m);
   const [, shown] = /writes were paused for (?:at most )?([\d.]+) s/.exec(up.fullOutput) ?? [];
   expect((await stage.pulumi.outputs())["writePauseSeconds"]).toEqual({ clickhouse: Number(shown) });
