@@ -218,7 +218,7 @@ async function prepareAndReplicate(session: MigrationSession, state: StandbyStat
   const relay = requireRelay(session);
   try {
     await relay.extendTimeouts();
-    await reportReadiness(session, relay, state, isNew);
+    await reportReadiness(session, state, isNew);
     return await keepReplicating(session, relay);
   } catch (error) {
     // The repeated replicate step fails with this error, which journals it and undoes the standby.
@@ -233,7 +233,6 @@ async function prepareAndReplicate(session: MigrationSession, state: StandbyStat
  */
 async function reportReadiness(
   session: MigrationSession,
-  relay: Relay,
   state: StandbyState,
   isNew: boolean,
 ): Promise<void> {
@@ -241,7 +240,7 @@ async function reportReadiness(
   const fingerprint = computeFingerprint(args);
   if (!isNew && fingerprint === state.provenArguments)
     return progress.log("replicating again; the checks were not repeated");
-  const failure = await runCutoverTrial(session, relay, { wasPreviewed: isNew });
+  const failure = await runCutoverTrial(session, requireRelay(session), { wasPreviewed: isNew });
   if (failure && isNew && args.active === "target" && state.provenArguments === undefined) {
     state.phase = "failed";
     throw failure;

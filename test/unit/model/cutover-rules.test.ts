@@ -2,7 +2,10 @@
  * The safety rules of the cutover that the operator's process keeps, numbered as in docs/internals/cutover.md. The rules that the hosts
  * keep are in `test/contract/fence.test.ts`. `npm run mutants` removes each rule, and expects its test to fail.
  */
-import { runPulumiUp, runStatus } from "./operator";
+import { runPulumiUp, runStandbyUntilReady, runStatus } from "./operator";
+import { reconstructRuns } from "../../../core/engine/journal";
+import { parseJournalEntry } from "../../../core/engine/read-entry";
+import { listPauses } from "../../../core/report/pauses";
 import { prepareCluster, SCENARIOS, type Scenario } from "./scenarios";
 import { setMaxListeners } from "node:events";
 import { HostUnreachable } from "../../../core/engine/errors";
@@ -33,6 +36,7 @@ import {
   readJournal,
   SERVER_CONFIG,
   type Cluster,
+  type ServerMachine,
 } from "./cluster";
 import { appendToLog, createTxn, encodeInt } from "./data-files";
 import { applyEvent } from "./explorer/events";
@@ -261,7 +265,7 @@ describe("slow disks", () => {
   const delay = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
   test("on a majority prevent the freeze", async () => {
-    const { up, listViolations } = await setUp();
+    const { cluster, up, listViolations } = await setUp();
     const scripts = new Set<unknown>();
     const failure = await up((script, host) => {
       scripts.add(script);
@@ -269,6 +273,9 @@ describe("slow disks", () => {
     });
     expect(failure).toMatch(/zk-old2: a round trip with fsync takes over 3 s.*\[cutover-too-slow\]/s);
     expect([scripts.has(freezeScript), listViolations("source")]).toEqual([false, []]);
+    expect(await runStandbyUntilReady(cluster, { ...LIVE, active: "target" })).toMatch(
+      /cutover-too-slow.*NOT READY/s,
+    );
   });
 
   test.each([
@@ -393,6 +400,50 @@ test("rule 9: an election just before the freeze aborts the attempt", async () =
   expect(lines).toContainEqual(expect.stringMatching(/cutover aborted.*in epoch 2, but epoch 1/s));
 });
 
+/** Makes the leader log the creation of session 99, which no follower receives. */
+function logUnsentProposal(leader: ServerMachine): void {
+  const { openLog } = leader.process!;
+  const request = { session: 99n, cxid: 0, type: OpCode.createSession, body: encodeInt(30_000) };
+  const proposal = createTxn(request, getReportedZxid(leader.process!) + 1n);
+  leader.disk.updateOpenLog(openLog!, { content: appendToLog(leader.disk.read(openLog!)!, proposal) });
+}
+
+/** Brings the old leader back as a sync would leave it. */
+function returnWithTruncatedLog(cluster: Cluster, leader: ServerMachine): void {
+  const log = leader.disk
+    .list(`${LAYOUTS.source.dataLogDir}/version-2`)
+    .find((name) => name.startsWith("log."));
+  const path = `${LAYOUTS.source.dataLogDir}/version-2/${log}`;
+  leader.disk.updateOpenLog(path, { content: getMembers(cluster, "source")[0]!.disk.read(path) });
+  endAllFaults(cluster);
+}
+
+test("a standby outlives three aborted attempts, but is copied again if an election has dropped the last tail", async () => {
+  const { cluster, lines, up, listUnfinished } = await setUp();
+  const command = { ...LIVE, active: "target" } as const;
+  expect(await runStandbyUntilReady(cluster, command)).toBeUndefined();
+  const leader = getLeader(cluster, "source")!;
+  let attempts = 0;
+  const failure = await up((script, host) => {
+    if (script === freezeScript && host === leader.name && ++attempts === 3) logUnsentProposal(leader);
+    if (script === pinScript) loseMessage(host);
+  });
+  expect(failure).toMatch(/cutover-aborted.*The standby keeps its copy/s);
+  expect(getLeader(cluster, "target")!.process!.tree.sessions.has(99n)).toBe(true);
+  const entries = readJournal(leader)
+    .split("\n")
+    .flatMap((line) => parseJournalEntry(line, "") ?? []);
+  expect(listPauses(reconstructRuns(entries).slice(0, 1)).map(({ name }) => name)).toEqual(
+    Array(3).fill("ZooKeeper"),
+  );
+
+  createPowerOffFault(leader.name).begin(cluster, "source");
+  returnWithTruncatedLog(cluster, leader);
+  expect((await up()) ?? listUnfinished("target")).toEqual([]);
+  expect(lines).toContain("the earlier copy is out of date: copying the data again");
+  expect(getLeader(cluster, "target")!.process!.tree.sessions.has(99n)).toBe(false);
+});
+
 test("rule 10: the target is not used if an election has dropped the tail that it got", async () => {
   const { cluster, up, listViolations, listUnfinished } = await setUp();
   const leader = getLeader(cluster, "source")!;
@@ -400,11 +451,7 @@ test("rule 10: the target is not used if an election has dropped the tail that i
   const failure = await up((script, host) => {
     if (script === freezeScript && phase === "before") {
       phase = "frozen";
-      // The leader has logged a proposal that no follower has received.
-      const { openLog } = leader.process!;
-      const request = { session: 99n, cxid: 0, type: OpCode.createSession, body: encodeInt(30_000) };
-      const proposal = createTxn(request, getReportedZxid(leader.process!) + 1n);
-      leader.disk.updateOpenLog(openLog!, { content: appendToLog(leader.disk.read(openLog!)!, proposal) });
+      logUnsentProposal(leader);
     }
     if (script !== pinScript || phase === "elected") return;
     if (host === leader.name) {
@@ -416,13 +463,8 @@ test("rule 10: the target is not used if an election has dropped the tail that i
   expect(failure).toMatch(/from an aborted cutover.*\[live-diverged\]/s);
   expect(listViolations("source")).toEqual([]);
 
-  // The next run seeds the target again. The old leader returns with its log truncated, as after a sync.
-  const log = leader.disk
-    .list(`${LAYOUTS.source.dataLogDir}/version-2`)
-    .find((name) => name.startsWith("log."));
-  const path = `${LAYOUTS.source.dataLogDir}/version-2/${log}`;
-  leader.disk.updateOpenLog(path, { content: getMembers(cluster, "source")[0]!.disk.read(path) });
-  endAllFaults(cluster);
+  // The next run seeds the target again.
+  returnWithTruncatedLog(cluster, leader);
   expect((await up()) ?? listUnfinished("target")).toEqual([]);
   expect(getLeader(cluster, "target")!.process!.tree.sessions.has(99n)).toBe(false);
 });
