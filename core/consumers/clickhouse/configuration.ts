@@ -8,7 +8,7 @@
 import { z } from "zod";
 import { EditError } from "../../editors/errors";
 import { ask } from "../../engine/ask";
-import { MigrationError } from "../../engine/errors";
+import type { MigrationError } from "../../engine/errors";
 import type { Host } from "../../host/contract";
 import { readInterruptedWriteContent } from "../../journal/in-place";
 import { readOriginal } from "../../journal/originals";

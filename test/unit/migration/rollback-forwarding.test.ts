@@ -58,6 +58,13 @@ describe("the unit of a new server", () => {
     expect(await findObstacle()).toBe(code);
   });
 
+  test("a supervisor that cannot be determined rules out the forwarding", async () => {
+    fake.runtime.host("zk-new2").on(findSupervisorScript, () => {
+      throw new CommandFailed("zk-new2", "sh", { code: 1, output: "Input/output error" });
+    });
+    expect(await findObstacle()).toBe("rollback-forwarding-unchecked");
+  });
+
   test("cannot be read", async () => {
     fakeUnit(() => {
       throw new CommandFailed("zk-new2", "systemctl", { code: 1, output: "Failed to connect to bus" });

@@ -77,6 +77,8 @@ export async function checkTargetUnitsDoNotFilter({
   runtime,
   targetEnsemble,
 }: ObservedTarget): Promise<Problem[]> {
+  if (targetEnsemble.servers.some(({ seen }) => seen?.supervisor.state === "unknown"))
+    return [uncheckedProblem("a server's supervisor")];
   const problems = await ask(checkUnitsDoNotFilter(runtime.ensemble("target"), targetEnsemble));
   return assumeIfUnknown(problems, [uncheckedProblem("a systemd unit")]);
 }
