@@ -563,7 +563,7 @@ export interface Pegasus {
    */
   readonly stop: string;
   /**
-   * The command that runs Pegasus's shell. Example: `/pegasus/run.sh shell --cluster meta1:34601,meta2:34601`.
+   * The command that runs Pegasus's shell. Example: `cd /pegasus/tools && ./run.sh shell --cluster 192.0.2.41:34601`.
    */
   readonly shell: string | PegasusShell;
   /**
@@ -571,7 +571,7 @@ export interface Pegasus {
    */
   readonly method: "rolling" | "copy" | "recover";
   /**
-   * The znode of the metadata (Pegasus is asked for it if it is left out). Example: `/pegasus/onebox`.
+   * The znode of the metadata (Pegasus is asked for it if it is left out). Example: `/pegasus/lab`.
    */
   readonly clusterRoot?: string;
   /**

@@ -1,6 +1,7 @@
 /** Lists the users' documents, and extracts their commands and programs, so that tests run what a reader would type. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { parse } from "yaml";
 
 /** Lists the README and the English pages that are written for users, relative to the checkout. */
 export function listUserPages(): string[] {
@@ -41,3 +42,20 @@ export function readDocumentedProgram(document: string): string {
 /** The words of the internals, which an operator should not need. Error codes and file names may contain them. */
 export const INTERNAL_TERMS =
   /(?<![\w-])(watchdogs?|pin(s|ned)?|seed(s|ed)?|fence[sd]?|origin|destination)(?![\w-])/i;
+
+/**
+ * Parses the first `yaml` code block of a second-level section.
+ * @param hosts the lab's name or address for each one that the block prints
+ * @throws if there is no such block
+ */
+export function readDocumentedYaml<T = object>(
+  document: string,
+  heading: string,
+  hosts: Readonly<Record<string, string>>,
+): T {
+  const sections = readFileSync(join(__dirname, "..", document), "utf8").split(/^## /m);
+  const [, block] =
+    /^```yaml\n(.*?)^```/ms.exec(sections.find((part) => part.startsWith(`${heading}\n`)) ?? "") ?? [];
+  if (block === undefined) throw new Error(`${document} has no YAML under ${heading}`);
+  return parse(block.replace(/[\w.-]+/g, (word) => hosts[word] ?? word)) as T;
+}

@@ -12,7 +12,7 @@ interface RecognizedProcess {
 export function groupConsumers<Process extends RecognizedProcess>(
   processes: readonly Process[],
 ): Process[][] {
-  const keys = processes.map(({ recognized: { cluster, ...settings } }) =>
+  const keys = processes.map(({ recognized: { cluster, tool: _tool, ...settings } }) =>
     JSON.stringify([settings, cluster?.id]),
   );
   return [...new Set(keys)].flatMap((key) =>

@@ -10,9 +10,16 @@ import { mergeEqualCommands } from "../../core/zookeeper/discovery/complete";
 import { formatSupervisor } from "../../core/zookeeper/discovery/supervisor";
 import { requirePulumiLogin } from "../query-pulumi";
 import { findForwardingObstacle, proposeStrategyWithoutForwarding } from "./choose-strategy";
+import { chooseTool } from "./choose-tool";
 import { requireUnusedStack } from "./existing-stack";
 import { groupConsumers, nameConsumerGroups } from "./group-consumers";
-import { MachineRegistry, requireTcpForwarding, withListenableAddress, type Machine } from "./machines";
+import {
+  MachineRegistry,
+  requireTcpForwarding,
+  withHosts,
+  withListenableAddress,
+  type Machine,
+} from "./machines";
 import { OperatorPrompt } from "./operator";
 import { ensureProject } from "./project";
 import { chooseVersion, findRelease, verifyLocalArchive } from "./release";
@@ -221,7 +228,13 @@ async function buildConsumersConfig(
       const answer = await operator.askForSetting(`consumers.${name}.${key}`, question);
       consumer = setDefaultAtPath(consumer, key.split("."), /^\d+$/.test(answer) ? Number(answer) : answer);
     }
-    named[name] = { kind: args["kind"], ...consumer };
+    const toolArgument = await withHosts(machines, (getHost) => {
+      const members = group.flatMap(({ machine, recognized: { tool } }) =>
+        tool ? { host: getHost(machine.name), tool } : [],
+      );
+      return chooseTool(name, members, operator);
+    });
+    named[name] = { kind: args["kind"], ...consumer, ...toolArgument };
   }
   return named;
 }

@@ -1,10 +1,10 @@
 /** Asks the operator the questions of `init`. Without a terminal, the answers come from the command line. */
 import { createInterface } from "node:readline/promises";
 import { Writable } from "node:stream";
-import { defineProblem, Refusal, type Problem } from "../../core/engine/errors";
+import { defineProblem, formatProblems, Refusal, type Problem } from "../../core/engine/errors";
 
 export class OperatorPrompt {
-  /** A problem for each question that got no answer. */
+  /** A problem for each question that got no valid answer. */
   private readonly unanswered: Problem[] = [];
   private readonly answers: Map<string, string>;
   private readonly asked = new Set<string>();
@@ -43,6 +43,25 @@ export class OperatorPrompt {
     const answer = this.answers.get(key) ?? (await promptUser(`${key}, ${question}: `));
     if (answer === "") this.unanswered.push(answerMissingProblem(key, question));
     return answer;
+  }
+
+  /** Repeats the question until `check` accepts the answer. An invalid answer from the command line is one of the {@link problems}. */
+  async askUntilValid(
+    key: string,
+    question: string,
+    check: (answer: string) => Promise<Problem | undefined>,
+  ): Promise<void> {
+    for (;;) {
+      const answer = await this.askForSetting(key, question);
+      const problem = answer === "" ? undefined : await check(answer);
+      if (!problem) return;
+      if (this.answers.has(key)) return void this.unanswered.push(problem);
+      this.logProblem(problem);
+    }
+  }
+
+  logProblem(problem: Problem): void {
+    this.log(formatProblems([problem]).join("\n"));
   }
 
   /** @returns undefined without a terminal, and `suggested` for an empty answer */

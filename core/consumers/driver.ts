@@ -154,6 +154,20 @@ export interface RecognizedConsumer {
   readonly withoutForwarding?: { readonly args: JsonObject; readonly root?: string };
   /** The arguments that could not be discovered, each with the question to ask the operator. */
   readonly questions?: Readonly<Record<string, string>>;
+  readonly tool?: ConsumerTool;
+}
+
+/** A command that queries the consumer, and need only work on one of its hosts. Its argument is a string, or `{ run, on }`. */
+export interface ConsumerTool {
+  /** The name of the argument. */
+  readonly key: string;
+  /** Asked if no candidate works. */
+  readonly question: string;
+  /** Commands that were derived from the process. They must not be run on any other host. */
+  readonly candidates: readonly string[];
+  /** Runs the command on the process's host, and returns the reason if it does not work. */
+  tryOn(host: Host, command: string): Promise<string | undefined>;
+  toProblem(consumer: string, reason: string): Problem;
 }
 
 /** What distinguishes two clusters that share an ensemble and are run with the same commands. */
@@ -220,6 +234,8 @@ export interface ConsumerDescription {
   readonly found?: readonly string[];
   /** Short phrases that describe what the consumer's clients will notice. They share one row of the preview. */
   readonly impact?: readonly string[];
+  /** Risks that the operator can act on, each shown as a warning of the preview. */
+  readonly warnings?: readonly string[];
   /** The impact in full, which only the plan page and `pulumi-zookeeper plan` show. */
   readonly details?: readonly string[];
   /** How long a server needs to get ready after each new session, beyond its restart. @default 0 */

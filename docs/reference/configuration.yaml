@@ -141,10 +141,10 @@ config:
       configPath: /pegasus/bin/config.ini
       start: /usr/local/bin/start-meta # how you start and stop a meta server on its own host
       stop: /usr/local/bin/stop-meta
-      shell: /pegasus/run.sh shell --cluster meta1:34601,meta2:34601 # on a meta server; { run: ... } on this machine
+      shell: cd /pegasus/tools && ./run.sh shell --cluster 192.0.2.41:34601,192.0.2.42:34601 # on a meta server; { run: ... } on this machine
       after: []
       method: rolling # needs forwarding; or `copy`, with strategy tree; or `recover`, with strategy none
-      clusterRoot: /pegasus/onebox # default: as cluster_info says
+      clusterRoot: /pegasus/lab # default: as cluster_info says
       skipBadNodes: false # `true`: recover without replica servers that do not answer (recover -b)
       skipLostPartitions: false # `true`: recover without partitions that have no replica left (recover -l)
       acceptLost: false # `true`: continue although a recovery cannot restore something, or tables have changed during a copy
@@ -203,7 +203,7 @@ config:
 
   # Migration options.
   pulumi-zookeeper:options:
-    strategy: auto # or `live`, or `snapshot`; see docs/concepts/how-it-works.md. For Pegasus: { kind: tree, roots: [/pegasus/onebox] } or { kind: none }
+    strategy: auto # or `live`, or `snapshot`; see docs/concepts/how-it-works.md. For Pegasus: { kind: tree, roots: [/pegasus/lab] } or { kind: none }
     onFailure: stop # `rollBack`: if a consumer or check fails after the move, roll back at once
     maxPauseSeconds: 3 # a live cutover that takes longer is aborted, and the source resumes
     forwardClientPort: auto # where possible, the old addresses keep working for every client; see docs/guides/forwarding.md

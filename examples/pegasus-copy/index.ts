@@ -20,7 +20,7 @@ const migration = new ZkDataMigration("data", {
     stop: "/opt/zookeeper/bin/zkServer.sh stop",
   },
   target: ensemble,
-  strategy: { kind: "tree", roots: ["/pegasus/onebox"] }, // the source keeps serving its other clients
+  strategy: { kind: "tree", roots: ["/pegasus/lab"] }, // the source keeps serving its other clients
   consumers: {
     pegasus: {
       kind: "pegasus",
@@ -28,7 +28,7 @@ const migration = new ZkDataMigration("data", {
       configPath: "/pegasus/bin/config.ini",
       start: "/usr/local/bin/start-meta",
       stop: "/usr/local/bin/stop-meta",
-      shell: "/pegasus/run.sh shell --cluster pg-meta1:34601,pg-meta2:34601",
+      shell: "cd /pegasus/tools && ./run.sh shell --cluster pg-meta1:34601,pg-meta2:34601",
       method: "copy",
     },
   },

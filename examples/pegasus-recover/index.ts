@@ -28,7 +28,7 @@ const migration = new ZkDataMigration("data", {
       configPath: "/pegasus/bin/config.ini",
       start: "/usr/local/bin/start-meta",
       stop: "/usr/local/bin/stop-meta",
-      shell: "/pegasus/run.sh shell --cluster pg-meta1:34601,pg-meta2:34601",
+      shell: "cd /pegasus/tools && ./run.sh shell --cluster pg-meta1:34601,pg-meta2:34601",
       method: "recover",
       acceptLost: false, // the preview refuses if a recovery would lose something, and lists it
       // If no meta server can run any more, list every replica server:

@@ -41,13 +41,14 @@ export class PegasusCluster {
   private constructor(
     readonly metas: readonly string[],
     readonly replicas: readonly string[],
+    private readonly release: Release,
   ) {}
 
-  static async create(): Promise<PegasusCluster> {
+  static async create(release: Release = "2.5"): Promise<PegasusCluster> {
     await bundlePegasus();
     const ports = await Promise.all(Array.from({ length: 5 }, allocatePort));
-    const [a, b, ...rest] = ports.map((port) => `localhost:${port}`);
-    return new PegasusCluster([a ?? "", b ?? ""], rest);
+    const [a, b, ...rest] = ports.map((port) => `${release === "2.6" ? "localhost" : "127.0.0.1"}:${port}`);
+    return new PegasusCluster([a ?? "", b ?? ""], rest, release);
   }
 
   /** Starts meta server 0 or 1 with a config.ini of its own. */
@@ -76,7 +77,7 @@ export class PegasusCluster {
       "[http]",
       `enable_http_server = ${options.http ?? true}`,
       "[stand_in]",
-      `release = ${options.release ?? "HEAD"}`,
+      `release = ${options.release ?? this.release}`,
       "unknown_replica_fatal_ms = 400",
       "all_reported_after_ms = 0",
     ]);
@@ -93,6 +94,7 @@ export class PegasusCluster {
       `fd_lease_seconds = ${leaseSeconds}`,
       "config_sync_interval_ms = 500",
       "[stand_in]",
+      `release = ${this.release}`,
       "next_meta_after_ms = 70",
     ]);
   }
@@ -107,13 +109,14 @@ export class PegasusCluster {
       `fd_beacon_interval_seconds = ${3 * scale}`,
       `fd_lease_seconds = ${20 * scale}`,
       "[stand_in]",
+      `release = ${this.release}`,
       `next_meta_after_ms = ${1000 * scale}`,
     ]);
   }
 
   /** Runs one shell command in the cluster's directory. */
-  runShell(command: string, release: "HEAD" | "2.5" = "HEAD"): Promise<ShellRun> {
-    return this.spawnShell(command, this.buildShellArgs(release));
+  runShell(command: string): Promise<ShellRun> {
+    return this.spawnShell(command, this.buildShellArgs());
   }
 
   /** Like {@link runShell}, but the shell knows every meta server and may pick one that is stopped. */
@@ -122,6 +125,8 @@ export class PegasusCluster {
       join(PEGASUS_BUNDLE_DIR, "shell.cjs"),
       "--cluster",
       this.metas.join(","),
+      "--release",
+      this.release,
     ]);
   }
 
@@ -158,10 +163,10 @@ export class PegasusCluster {
   }
 
   /** Passes only the running meta servers to the shell, because it may hang when it picks a stopped server. */
-  private buildShellArgs(release: "HEAD" | "2.5"): string[] {
+  private buildShellArgs(): string[] {
     const running = [...this.running].map(({ address }) => address);
     const metas = this.metas.filter((address) => running.includes(address));
-    return [join(PEGASUS_BUNDLE_DIR, "shell.cjs"), "--cluster", metas.join(","), "--release", release];
+    return [join(PEGASUS_BUNDLE_DIR, "shell.cjs"), "--cluster", metas.join(","), "--release", this.release];
   }
 
   private spawnServer(

@@ -3,7 +3,7 @@
  * order, because each starts from the state that the previous test left. The recordings `exp_*` and `method_A*` show
  * the real failures.
  */
-import { rmSync } from "node:fs";
+import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { classifyRecovery } from "../../core/consumers/pegasus/read/findings";
 import { readGetMetaLevel, readSetMetaLevel } from "../../core/consumers/pegasus/read/meta-level";
@@ -19,6 +19,7 @@ import {
   isLeading,
   openPegasusFixture,
 } from "./pegasus-fixture";
+import { callServer } from "../lab/pegasus/server/protocol";
 
 jest.setTimeout(60_000);
 
@@ -30,7 +31,7 @@ let backup: StandIn;
 let replicas: readonly StandIn[];
 
 beforeAll(async () => {
-  scene = await openPegasusFixture();
+  scene = await openPegasusFixture("2.6");
   ({ cluster, hosts, primary, backup, replicas } = scene);
 });
 afterAll(() => scene?.close());
@@ -54,7 +55,8 @@ describe("how the real servers failed", () => {
 
   test("with one of two metas stopped, some shell commands pick that meta and fail", async () => {
     await cluster.stop(backup);
-    cluster.readOrWriteFile("config.ini", "[stand_in]\nseed = 1\ntime_scale = 0.01\n");
+    mkdirSync(join(cluster.folder, "src/shell"), { recursive: true });
+    cluster.readOrWriteFile("src/shell/config.ini", "[stand_in]\nseed = 1\ntime_scale = 0.01\n");
     const answers = [];
     for (let tried = 0; tried < 24; tried++)
       answers.push(
@@ -218,6 +220,35 @@ describe("how the real servers failed", () => {
     expect(isFullyReplicated((await fetchView(primary))!)).toBe(false);
   });
 });
+
+test.each([
+  ["2.3", "crashes"],
+  ["2.5", "succeeds"],
+] as const)(
+  "on %s, a recovery %s if a table was created with an env and one server has restarted",
+  async (release, outcome) => {
+    const other = await PegasusCluster.create(release);
+    try {
+      const first = other.startMeta(0, { hosts, root: `/${release}/old` });
+      const servers = [0, 1, 2].map((index) => other.startReplica(index));
+      await waitForValue("a leader", () => isLeading(other, first));
+      await runShellCommand(other, "create t1 -p 4 -e rocksdb.usage_scenario=normal", String);
+      await waitUntilHealthy(first);
+      await Promise.all([other.stop(first), other.stop(servers[0]!)]);
+      const restarted = other.startReplica(0);
+      const meta = other.startMeta(0, { hosts, root: `/${release}/new`, recover: true });
+      await waitForValue("the restart", () => httpGet(restarted.address, "/version"));
+      await waitForValue("waiting for recovery", () =>
+        /administrator should recover/.test(other.readLog(meta)),
+      );
+      const request = { nodes: other.replicas, skipBadNodes: false, skipLostPartitions: false };
+      const { err } = await callServer(meta.address, "start-recovery", request);
+      expect(err === "ERR_OK" ? err : await meta.ended).toBe(outcome === "crashes" ? 134 : "ERR_OK");
+    } finally {
+      await other.remove();
+    }
+  },
+);
 
 /** Asks over HTTP, because a meta server that waits for `recover` answers nothing else. */
 function waitForBeacons(): Promise<unknown> {

@@ -5,8 +5,7 @@
  * The shape is the lines, tables, columns, keys and status. Addresses, times, counts and versions are masked, and the
  * space between columns is reduced. For the failures, see pegasus-fake-failures.test.ts.
  */
-import { readClusterInfo } from "../../core/consumers/pegasus/read/cluster-info";
-import { parseShellOutput, type ShellRun } from "../../core/consumers/pegasus/read/shell";
+import type { ShellRun } from "../../core/consumers/pegasus/read/shell";
 import {
   listRecordings,
   readRecordedHttpReply,
@@ -14,18 +13,17 @@ import {
   readRecordedText,
   readRunWithSeparateStreams,
 } from "../unit/pegasus/recorded";
-import { PegasusCluster, httpGet, waitForValue } from "./pegasus-cluster";
+import { httpGet } from "./pegasus-cluster";
 import { type PegasusFixture, openPegasusFixture } from "./pegasus-fixture";
 
 jest.setTimeout(30_000);
 
 let scene: PegasusFixture;
-beforeAll(async () => {
-  scene = await openPegasusFixture();
-});
-afterAll(() => scene?.close());
 
-describe("the shape of every answer", () => {
+describe("the shape of every answer of 2.6", () => {
+  beforeAll(async () => void (scene = await openPegasusFixture("2.6")));
+  afterAll(() => scene?.close());
+
   const toCase = (name: string, command: string) => [name, command] as const;
 
   test.each([
@@ -156,27 +154,28 @@ describe("the shape of every answer", () => {
     const owners = await Promise.all(queue.map((name) => scene.readZnode(`${lock}/${name}`)));
     expect(owners).toEqual(scene.cluster.metas);
   });
+});
 
-  test("2.5: no atomic_idempotent, balance operations on one line, ip:port", async () => {
-    const other = await PegasusCluster.create();
-    try {
-      const meta = other.startMeta(0, { hosts: scene.hosts, root: "/pegasus/older", release: "2.5" });
-      await waitForValue(
-        "a leader",
-        async () =>
-          (await httpGet(meta.address, "/version")) && /start meta_service succeed/.test(other.readLog(meta)),
-      );
-      const ls = await other.runShell("ls", "2.5");
-      expect(ls.stdout).toMatch(/^app_id .* envs_count *$/m);
-      const info = parseShellOutput(await other.runShell("cluster_info", "2.5"), readClusterInfo);
-      expect(info).toMatchObject({
-        ok: true,
-        value: { primaryMetaServer: meta.address.replace("localhost", "127.0.0.1") },
+describe("the shape of every answer of 2.5.0", () => {
+  beforeAll(async () => void (scene = await openPegasusFixture("2.5")));
+  afterAll(() => scene?.close());
+
+  test.each(listRecordings("released_"))("%s", async (name) => {
+    const real = readRecordedStreams(name);
+    const command = real.command
+      .replace(/[\d.]{7,}:3480(\d)/g, (_, number: string) => scene.cluster.replicas[Number(number) - 1]!)
+      .replaceAll("192.0.2.41", "127.0.0.1");
+    const normalize = (run: ShellRun) =>
+      normalizeShellOutput({
+        ...run,
+        stdout: run.stdout.replace(/^The (config file|cluster name) is: .*/gm, "$1"),
       });
-      expect(listJsonKeys(await scene.readZnode("/pegasus/older/apps/1/0"))).not.toContain("hp_primary");
-    } finally {
-      await other.remove();
-    }
+    expect(normalize(await scene.cluster.runShell(command))).toEqual(normalize(real));
+  });
+
+  test("servers are known only by address", async () => {
+    expect((await scene.cluster.runShell("cluster_info\nnodes")).stdout).not.toContain("localhost");
+    expect(listJsonKeys(await scene.readZnode("/pegasus/onebox/apps/1/0"))).not.toContain("hp_primary");
   });
 });
 
@@ -194,12 +193,12 @@ function maskVariableText(text: string): string {
   return text
     .replace(/\u001b\[[0-9;]*m/g, "")
     .replace(/^W[\d-]+ [\d:.]+ \(\d+ \d+\) /gm, "W ")
-    .replace(/\d+\.\d+\.\d+-(?:SNAPSHOT|stand-in)/g, "VERSION")
+    .replace(/\d+\.\d+\.\d+-(?:SNAPSHOT|stand-in)|\b2\.5\.0\b/g, "VERSION")
     .replace(/"build_type": "[^"]*"/g, '"build_type": "BUILD"')
-    .replace(/\((?:[0-9a-f]{40}|stand-in)\) \S+$/gm, "(COMMIT) BUILD")
+    .replace(/\((?:[0-9a-f]{8,}|stand-in)\) [\w-]+/g, "(COMMIT) BUILD")
     .replace(/"(?:[0-9a-f]{40}|stand-in)"/g, '"COMMIT"')
     .replace(/\d{4}-\d\d-\d\d[_ ]\d\d:\d\d:\d\d(?:\.\d+)?/g, "TIME")
-    .replace(/(?:pg-\w+|localhost|127\.0\.\d\.\d+):\d+/g, "ADDRESS")
+    .replace(/(?:pg-\w+|localhost|192\.0\.2\.41|127\.0\.\d\.\d+):\d+/g, "ADDRESS")
     .replace(/'[^']*pegasus_shell\.data\/log'/g, "'PATH'")
     .replace(/\d+\.\d\d/g, "N")
     .replace(/\d+/g, "N")

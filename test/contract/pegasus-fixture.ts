@@ -4,6 +4,7 @@
  */
 import { parseShellOutput, type Reader } from "../../core/consumers/pegasus/read/shell";
 import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
+import type { Release } from "../lab/pegasus/server/config";
 import { callServer, type ClusterView } from "../lab/pegasus/server/protocol";
 import { PegasusCluster, type StandIn, waitForValue } from "./pegasus-cluster";
 import { createLoopbackDialler, startZooKeeper } from "./zookeeper";
@@ -21,13 +22,13 @@ export interface PegasusFixture {
   close(): Promise<void>;
 }
 
-export async function openPegasusFixture(): Promise<PegasusFixture> {
+export async function openPegasusFixture(release: Release): Promise<PegasusFixture> {
   const zookeeper = await startZooKeeper("3.7.1", { settings: ["minSessionTimeout=400"] });
   const hosts = `127.0.0.1:${zookeeper.port}`;
   const client = await connectZooKeeper({ host: createLoopbackDialler(), port: zookeeper.port });
   const readZnode = async (path: string) => (await client.getData(path)).data?.toString() ?? "";
   const listChildren = async (path: string) => (await client.getChildren(path)).children.sort();
-  const cluster = await PegasusCluster.create();
+  const cluster = await PegasusCluster.create(release);
   const close = async () => {
     await cluster.remove();
     await client.close();

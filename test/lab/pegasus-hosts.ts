@@ -1,13 +1,15 @@
 /**
- * Puts the Pegasus stand-in (test/lab/pegasus) on its own hosts, at the paths of the real one. Program, config.ini and shell
- * are below /pegasus, and one script starts and stops the server.
+ * Puts the Pegasus stand-in (test/lab/pegasus) on its own hosts, laid out as in Pegasus's deployment guide: the server and
+ * config.ini in /pegasus/bin, the separate package with the shell in /pegasus/tools, and addresses in `server_list`. Paths and
+ * commands are those that docs/guides/pegasus.md and the examples print.
  *
  * config.ini shortens the lease to 3 s and the grace period to 4 s, so that waits of half a minute on a real cluster
  * take seconds. Without a supervisor, a server that exits stays down until it is started again; the reason for the exit
  * is in /pegasus/bin/stdout.log.
  */
-import { symlinkSync } from "node:fs";
+import { readFileSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
+import { readDocumentedYaml } from "../documents";
 import type { Disk } from "./disk";
 import * as layout from "./layout";
 import { callServer, type Calls, type Reply } from "./pegasus/server/protocol";
@@ -15,8 +17,10 @@ import { pollUntil } from "./wait";
 
 export const PEGASUS_HOME = "/pegasus";
 export const PEGASUS_CONFIG = `${PEGASUS_HOME}/bin/config.ini`;
-/** Path of the script that starts the Pegasus shell. Like the real run.sh, it takes `shell --cluster …`. */
-export const PEGASUS_RUN = `${PEGASUS_HOME}/run.sh`;
+export const PEGASUS_GUIDE = "docs/guides/pegasus.md";
+const PEGASUS_TOOLS = `${PEGASUS_HOME}/tools`;
+/** The command that starts the Pegasus shell, before `shell --cluster …`. */
+export const PEGASUS_RUN = `cd ${PEGASUS_TOOLS} && ./run.sh`;
 export const PEGASUS_SERVICE = "/usr/local/bin/pegasus-service";
 export const PEGASUS_ROOT = "/pegasus/lab";
 /** Seeds the Pegasus shell's pseudo-random choice of which meta server to contact. */
@@ -42,24 +46,38 @@ export function installPegasus(
   const bin = join(__dirname, "pegasus/bin");
   disk.makeDirectory(`${PEGASUS_HOME}/bin`);
   symlinkSync(join(bin, "pegasus_server"), disk.resolvePath(`${PEGASUS_HOME}/bin/pegasus_server`));
-  symlinkSync(join(bin, "run.sh"), disk.resolvePath(PEGASUS_RUN));
-  disk.write(PEGASUS_CONFIG, renderConfigIni(spec, allHosts));
-  disk.write(`${PEGASUS_HOME}/config.ini`, SHELL_CONFIG);
+  const runScript = readFileSync(join(bin, "run.sh"), "utf8").replace(/^code=.*/m, `code='${bin}'`);
+  disk.write(`${PEGASUS_TOOLS}/run.sh`, runScript, 0o755);
+  disk.write(PEGASUS_CONFIG, renderConfigIni(allHosts));
+  disk.write(`${PEGASUS_TOOLS}/src/shell/config.ini`, SHELL_CONFIG);
   disk.write(PEGASUS_SERVICE, SERVICE_SCRIPT.replaceAll("@ROLE@", role), 0o755);
+  for (const verb of ["start", "stop"])
+    disk.write(`/usr/local/bin/${verb}-${role}`, `#!/bin/sh\nexec ${PEGASUS_SERVICE} ${verb}\n`, 0o755);
   disk.addBootScript(
     "pegasus",
     role === "meta" ? META_BOOT_SCRIPT : `#!/bin/sh\nexec ${PEGASUS_SERVICE} start\n`,
   );
 }
 
-/** Formats the meta servers for the shell's `--cluster` option, such as `pg-meta1:34601,pg-meta2:34601`. */
+/** Formats the meta servers for `server_list` and the shell's `--cluster` option, by address. */
 export function formatMetaServerList(
-  hosts: readonly { readonly name: string; readonly role: layout.Role }[],
+  hosts: readonly { readonly address: string; readonly role: layout.Role }[],
 ): string {
   return hosts
     .filter((host) => host.role === "pegasus-meta")
-    .map((host) => `${host.name}:${layout.PEGASUS_META_PORT}`)
+    .map((host) => `${host.address}:${layout.PEGASUS_META_PORT}`)
     .join(",");
+}
+
+/** Returns the consumer that the guide prints, with the addresses of these meta servers instead of its own. */
+export function readGuideConsumer(metas: readonly { readonly address: string }[]): object {
+  const addresses = Object.fromEntries(metas.map(({ address }, index) => [`192.0.2.${41 + index}`, address]));
+  const stack = readDocumentedYaml<Record<string, { pegasus: object }>>(
+    PEGASUS_GUIDE,
+    "Declare the cluster",
+    addresses,
+  );
+  return stack["pulumi-zookeeper:consumers"]!.pegasus;
 }
 
 /** Waits until every partition of every table has its three replicas, and makes the lab's own table the first time. */
@@ -114,7 +132,7 @@ function listMetaAddresses(metas: readonly layout.HostSpec[]): string[] {
 }
 
 /** The file imitates real configurations, with several comment styles, uneven spacing and irrelevant sections. */
-function renderConfigIni(spec: layout.HostSpec, allHosts: readonly layout.HostSpec[]): string {
+function renderConfigIni(allHosts: readonly layout.HostSpec[]): string {
   return `; 配置文件 of the lab's Pegasus stand-in
 [apps..default]
 run = true
@@ -131,7 +149,7 @@ name = replica
 ports = ${layout.PEGASUS_REPLICA_PORT}
 
 [network]
-  explicit_host_address = ${spec.name}
+  primary_interface =
 
 [core]
   data_dir = ${PEGASUS_HOME}/data

@@ -8,13 +8,7 @@ import { stringify } from "yaml";
 import { ENSEMBLE_FILES } from "./clickhouse-config";
 import type { Inventory, InventoryHost } from "./inventory";
 import * as layout from "./layout";
-import {
-  formatMetaServerList,
-  PEGASUS_CONFIG,
-  PEGASUS_ROOT,
-  PEGASUS_RUN,
-  PEGASUS_SERVICE,
-} from "./pegasus-hosts";
+import { PEGASUS_ROOT, readGuideConsumer } from "./pegasus-hosts";
 import { getSecureTargetArgs } from "./security";
 import { SOURCE_LAYOUTS } from "./source-layouts";
 import { HAS_SINGLE_ID } from "./user-namespace";
@@ -122,13 +116,8 @@ function buildConsumerConfig(
     ...(options.withLoad ? { writers: buildLoadWritersConfig(ENSEMBLE_FILES[servers.layout]) } : {}),
   };
   const pegasus = {
-    kind: "pegasus",
+    ...readGuideConsumer(Object.values(hosts).filter(({ role }) => role === "pegasus-meta")),
     metas: selectHostsByRole("pegasus-meta"),
-    configPath: PEGASUS_CONFIG,
-    start: `${PEGASUS_SERVICE} start`,
-    stop: `${PEGASUS_SERVICE} stop`,
-    shell: `${PEGASUS_RUN} shell --cluster ${formatMetaServerList(Object.values(hosts))}`,
-    method: "copy",
   };
   switch (scenario) {
     case "clickhouse":
@@ -138,7 +127,7 @@ function buildConsumerConfig(
     case "pegasus":
     case "pegasus-single":
       return {
-        consumers: { pegasus },
+        consumers: { pegasus: { ...pegasus, method: "copy" } },
         options: { strategy: { kind: "tree", roots: [PEGASUS_ROOT] } },
       };
     case "full":

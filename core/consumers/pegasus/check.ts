@@ -1,8 +1,10 @@
 /** Preflight checks for a Pegasus cluster, and its description in the preview. Pure. */
 import { defineProblem, type Problem } from "../../engine/errors";
+import { getUnknownReason } from "../../engine/fact";
 import { formatStrategy, movesWholeEnsemble, type Route } from "../../engine/route";
 import { isAtOrBelow } from "../../zookeeper/protocol/znode-path";
 import type { PegasusArgs } from "./args";
+import { checkMetasMatch, checkOneMetaOnHost } from "./check-declaration";
 import {
   checkConfigEditable,
   isRecoveryEnabled,
@@ -13,7 +15,8 @@ import {
   readZooKeeperSettings,
 } from "./config";
 import type { ClusterState, MetaFacts, PegasusFacts, PegasusMove } from "./observe";
-import { findUnhealthyTables } from "./read/findings";
+import { findClusterDifferences, findUnhealthyTables } from "./read/findings";
+import { checkReleaseSupported, describeRecoveryRisk } from "./release";
 import { AUTO_RESTART_TIMEOUT_SECONDS } from "./restart-command";
 
 /**
@@ -43,11 +46,12 @@ export function checkPegasus(move: PegasusMove, healthMatters: boolean): Problem
     ...checkNotLeftBehind(move),
     ...checkNoStrayMetas(move),
     ...facts.metas.flatMap((meta) => checkSafeToRestart(move, meta)),
-    ...(healthMatters && !facts.silentReplicaServers ? checkHealth(consumer, facts) : []),
+    ...(healthMatters ? checkReleaseSupported(consumer, facts) : []),
+    ...checkCluster(move, healthMatters),
     ...(staleHosts
       ? []
       : [
-          ...checkAllMetasDeclared(move),
+          ...checkReleaseCanRecover(move),
           ...checkRecoveryCanFinish(move),
           ...checkRecoveryLosses(consumer, facts),
         ]),
@@ -315,20 +319,45 @@ const DAMAGED_METADATA_ADVICE =
   "If the metadata in ZooKeeper is damaged, stop every meta server, set method: recover, and list every replica " +
   "server in replicaServers.";
 
+/** Judges the cluster's health only once the declaration is known to fit it, so that a typo never looks like damage. */
+function checkCluster({ consumer, facts, staleHosts }: PegasusMove, healthMatters: boolean): Problem[] {
+  const { metas, cluster, shellFailure, otherMetas = [] } = facts;
+  const lacksMetas = facts.silentReplicaServers !== undefined && !staleHosts;
+  const hasUndeclaredLeader = cluster?.info.primaryMetaServer !== undefined && cluster.primary === undefined;
+  if (!healthMatters && !lacksMetas && !hasUndeclaredLeader) return [];
+  const files = metas.flatMap((meta) =>
+    meta.config ? { meta, serverList: readServerList(meta.config) } : [],
+  );
+  // `checkMeta` reports a host whose file was not read.
+  if (files.length < metas.length) return [];
+  const sharedHosts = files.flatMap(({ meta, serverList }) => checkOneMetaOnHost(meta, serverList));
+  if (sharedHosts.length > 0) return sharedHosts;
+  // Without a leader to ask, only the lock's queue and config.ini can reveal a meta server that `metas` omits.
+  if (otherMetas.length > 0) return [undeclaredMetaRunsProblem(consumer.name, otherMetas)];
+  const listed = cluster?.info ?? { metaServers: files.flatMap(({ serverList }) => serverList) };
+  const mismatches = listed.metaServers.length > 0 ? checkMetasMatch(consumer.name, metas, listed) : [];
+  if (mismatches.length > 0) return mismatches;
+  if (!cluster && shellFailure !== undefined) return [shellFailedProblem(consumer.name, shellFailure)];
+  return lacksMetas ? [] : checkHealth(consumer, facts);
+}
+
+export const shellFailedProblem = defineProblem("pegasus-shell-failed", (name: string, reason: string) => ({
+  where: `consumers.${name}.shell`,
+  message: `this command does not give a working Pegasus shell: ${reason}.`,
+  fix: "Write it as `cd DIRECTORY && ./run.sh shell --cluster ADDRESS:PORT,…`, with the directory of Pegasus's tools (docs/guides/pegasus.md).",
+}));
+
+const notAnsweringProblem = defineProblem("pegasus-not-answering", (where: string, facts: PegasusFacts) => ({
+  where,
+  message: `Pegasus's shell did not reach a meta server that leads: ${facts.silent ?? facts.envsUnread ?? "no answer"}.`,
+  fix: facts.areMetasDown
+    ? `Check that metas and configPath are those of the meta servers, and start them. ${DAMAGED_METADATA_ADVICE}`
+    : "Check that the --cluster of the argument shell lists this cluster's meta servers. If it does, their logs say why none answers.",
+}));
+
 function checkHealth(consumer: PegasusArgs, facts: PegasusFacts): Problem[] {
-  if (!facts.cluster || facts.envsUnread !== undefined) {
-    return [
-      {
-        code: "pegasus-not-answering",
-        where: consumer.name,
-        message: `Pegasus's shell did not reach a meta server that leads: ${facts.silent ?? facts.envsUnread ?? "no answer"}.`,
-        fix:
-          "Repair the cluster, or correct the argument shell. It must be the full command that opens Pegasus's shell, including --cluster. " +
-          DAMAGED_METADATA_ADVICE,
-      },
-    ];
-  }
-  return findHealthProblems(facts.cluster, Object.keys(consumer.metas)).map((found) => ({
+  if (!facts.cluster || facts.envsUnread !== undefined) return [notAnsweringProblem(consumer.name, facts)];
+  return findHealthProblems(facts.cluster).map((found) => ({
     code: "pegasus-unhealthy",
     where: consumer.name,
     message:
@@ -340,45 +369,33 @@ function checkHealth(consumer: PegasusArgs, facts: PegasusFacts): Problem[] {
   }));
 }
 
-/**
- * Lists the health problems that prevent a move; empty if the cluster is healthy.
- * @param metas the short names of the meta hosts
- */
-export function findHealthProblems(cluster: ClusterState, metas: readonly string[]): string[] {
+/** Lists the health problems that prevent a move; empty if the cluster is healthy. */
+export function findHealthProblems(cluster: ClusterState): string[] {
   return [
-    ...(cluster.primary === undefined
-      ? [
-          `the primary meta is ${cluster.info.primaryMetaServer ?? "not known"}, which is not in metas (${metas.join(", ")})`,
-        ]
-      : []),
-    ...(cluster.info.metaServers.length === metas.length
-      ? []
-      : [
-          `${cluster.info.metaServers.length} meta servers (${cluster.info.metaServers.join(", ")}), while metas names ${metas.length}`,
-        ]),
+    ...findClusterDifferences(cluster.info),
     ...cluster.nodes.filter((node) => !node.alive).map((node) => `replica server ${node.address} is UNALIVE`),
     ...findUnhealthyTables(cluster.apps),
   ];
 }
 
-/**
- * Without a leader to ask, only config.ini and the lock's queue can reveal a meta server that `metas` omits. That server
- * would keep leading on the ensemble being left, beside the recovered cluster.
- */
-function checkAllMetasDeclared({ consumer, facts }: PegasusMove): Problem[] {
-  if (!facts.silentReplicaServers) return [];
-  const { metas, otherMetas = [] } = facts;
-  if (otherMetas.length > 0) return [undeclaredMetaRunsProblem(consumer.name, otherMetas)];
-  return metas.flatMap(({ name, config }) => {
-    const listed = config ? readServerList(config) : [];
-    if (listed.length <= metas.length) return [];
-    return {
-      code: "pegasus-meta-undeclared",
-      where: `${name}:${consumer.configPath}`,
-      message: `server_list names ${listed.length} meta servers (${listed.join(", ")}), while metas names ${metas.length}. One that is left out could lead a second cluster.`,
-      fix: `Add the others to consumers.${consumer.name}.metas. If one is gone for good, keep it switched off, and remove it from server_list.`,
-    };
-  });
+/** Refuses a recovery that may crash, as long as the metadata can be copied instead. Otherwise the preview warns. */
+function checkReleaseCanRecover({ consumer, facts }: PegasusMove): Problem[] {
+  const risk = describeRecoveryRisk(consumer, facts);
+  if (risk === undefined || !facts.cluster || facts.recoveryLosses === undefined) return [];
+  const unknown = getUnknownReason(facts.release);
+  return [
+    {
+      code: "pegasus-recovery-needs-newer-release",
+      where: `consumers.${consumer.name}.method`,
+      message: `${risk}${unknown === undefined ? "" : ` (${unknown})`}.`,
+      fix: `The metadata is intact, so set method: copy and strategy: { kind: tree, roots: [${getClusterZnodes(consumer, facts)?.root}] }.`,
+    },
+  ];
+}
+
+export function collectPegasusWarnings({ consumer, facts }: PegasusMove): string[] {
+  const risk = describeRecoveryRisk(consumer, facts);
+  return risk === undefined ? [] : [`${risk}. Restart every replica server first`];
 }
 
 export const undeclaredMetaRunsProblem = defineProblem(
@@ -397,6 +414,7 @@ function checkRecoveryCanFinish({ consumer, facts }: PegasusMove): Problem[] {
   const level = facts.cluster?.info.level ?? "steady";
   const silent = skipBadNodes ? [] : (facts.silentReplicaServers ?? []);
   return [
+    ...(facts.unresolvedServers ?? []),
     ...(level === "steady" || level === "lively" ? [] : [levelTooLowProblem(name, level)]),
     ...(silent.length > 0 ? [silentReplicaServersProblem(name, silent)] : []),
   ];
@@ -438,11 +456,11 @@ export function formatRecoveryImpact(consumer: PegasusArgs, facts: PegasusFacts)
   return [
     ...(facts.silentReplicaServers
       ? [
-          "NOT CHECKED without a meta server: that replicaServers is complete, that every table comes back, and that shell works",
+          "NOT CHECKED without a meta server: that replicaServers is complete, and that every table comes back",
           ...(facts.otherMetas
             ? []
             : ["NOT CHECKED without the old ensemble: that no other meta server holds the lock there"]),
-          "the damaged metadata is not read: tables get the envs that an earlier move has saved, or else those with which they were created",
+          "the damaged metadata is not read: tables get the envs that an earlier move has saved, or else at most those with which they were created",
           "the level becomes steady; no meta server is started on the damaged metadata again",
         ]
       : [

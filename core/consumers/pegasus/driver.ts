@@ -11,6 +11,7 @@ import {
 import { pegasusSchema, type PegasusArgs } from "./args";
 import {
   checkPegasus,
+  collectPegasusWarnings,
   describeImpact,
   describePegasus,
   formatCrashImpact,
@@ -30,8 +31,10 @@ import {
   type PegasusMove,
 } from "./observe";
 import { planFence, planPreflight, planRepoint } from "./plan";
+import { listAliveAddresses } from "./read/nodes";
 import { isMeta, recognizeMetaServer } from "./recognize";
 import type { ClusterRecord } from "./record";
+import { formatRelease, observeRelease } from "./release";
 import { checkNoMetaOnDestination } from "./steps/check-no-meta-on-destination";
 import { clearRoot } from "./steps/clear-root";
 import { copyAgain } from "./steps/copy-again";
@@ -106,7 +109,13 @@ export const pegasus = {
     const strayMetas = isRepointed
       ? await findMetasOnAbandonedEnsemble(runtime, reachable, toDestinationEnsemble(context))
       : undefined;
-    return { ...facts, strayMetas, excludedPaths: listLockQueuePaths(consumer, facts) };
+    const nodes = facts.areMetasDown && consumer.method === "recover" ? facts.record?.nodes : undefined;
+    // The release is not read while the clients of a fenced cluster wait.
+    const release =
+      operation === "move" && facts.fencedBy === undefined
+        ? await observeRelease(runtime, facts.shell, listAliveAddresses(nodes ?? []))
+        : undefined;
+    return { ...facts, ...release, strayMetas, excludedPaths: listLockQueuePaths(consumer, facts) };
   },
   check: checkPegasus,
   planPreflight: (move) => planPreflight(fillMissingFacts(move)),
@@ -120,7 +129,9 @@ export const pegasus = {
     const filled = fillMissingFacts(move);
     return {
       found: describePegasus(filled),
+      warnings: collectPegasusWarnings(filled),
       impact: [
+        ...(filled.facts.release ? [formatRelease(filled.facts.release)] : []),
         ...describeImpact(filled),
         ...formatRecoveryImpact(filled.consumer, filled.facts),
         formatCrashImpact(filled),
@@ -152,7 +163,7 @@ function findLastClusterRecord(
   // Once the cluster is no longer fenced, its metadata has been rebuilt, or the damage has to be declared again.
   const record = fencedBy === undefined ? { ...recorded, isDamaged: undefined } : recorded;
   if (!last.stands) return { ...record, older: true };
-  const stop = findLastResult(getStopStepId(record.primary));
+  const stop = findLastResult(getStopStepId(name, record.primary));
   return {
     ...record,
     stoppedAt: record.stoppedAt ?? (stop?.stands ? stopMeta.parseResult(stop).stoppedAt : undefined),

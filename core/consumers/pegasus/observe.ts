@@ -9,7 +9,6 @@ import { MigrationError, type Problem } from "../../engine/errors";
 import type { Route } from "../../engine/route";
 import type { Host } from "../../host/contract";
 import { joinHostAndPort } from "../../host/host-and-port";
-import { defineScript } from "../../host/script";
 import { isAcceptingConnections } from "../../host/sockets";
 import { checkReplaceable } from "../../journal/replaceable";
 import { getHostAddress } from "../../zookeeper/config/args";
@@ -17,14 +16,7 @@ import type { Ensemble } from "../../zookeeper/server/ensemble";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { ConsumerMove } from "../driver";
 import type { PegasusArgs } from "./args";
-import {
-  DEFAULT_META_PORT,
-  readClusterRoot,
-  readExplicitHostAddress,
-  readLockPath,
-  readLockQueuePath,
-  readMetaPort,
-} from "./config";
+import { DEFAULT_META_PORT, readClusterRoot, readLockPath, readLockQueuePath, readMetaPort } from "./config";
 import { computeLeaseWindow, observeLeases, readLeaseSettings, type LeaseWindow } from "./leases";
 import { checkRequiredTools, hasPendingRestart } from "./meta-service";
 import { findResurrectedTables, isDropped, observeMetadata, observeOtherMetas } from "./metadata";
@@ -32,7 +24,9 @@ import { formatShellFailure } from "./read/answer";
 import { CLUSTER_STATE_QUERY, type Cluster } from "./read/cluster";
 import { listAliveEndpoints, type ReplicaServer } from "./read/nodes";
 import type { ClusterRecord } from "./record";
+import type { ReleaseFacts } from "./release";
 import { areAllMetasDown } from "./running-metas";
+import { observeMetaNames, resolveReplicaServers } from "./server-names";
 import { queryShell, toShellLocation, type ShellLocation } from "./shell";
 import { observeSettings } from "./table-settings";
 
@@ -57,13 +51,15 @@ export interface ClusterState extends Cluster {
   readonly primary?: string;
 }
 
-export interface PegasusFacts {
+export interface PegasusFacts extends ReleaseFacts {
   readonly metas: readonly MetaFacts[];
   readonly shell: ShellLocation;
   /** Absent when no meta leads, or the shell does not work. */
   readonly cluster?: ClusterState;
   /** Why there is no {@link cluster}. */
   readonly silent?: string;
+  /** Whether no meta server runs, although no move has stopped them. @default false */
+  readonly areMetasDown?: boolean;
   /**
    * Set if the leading meta did not return the tables' envs. The query is a trial, so that a failure shows before the
    * fence.
@@ -81,6 +77,8 @@ export interface PegasusFacts {
   readonly record?: ClusterRecord;
   /** Set if such a recovery begins. Lists the declared replica servers that accept no connection. */
   readonly silentReplicaServers?: readonly string[];
+  /** For such a recovery, a problem for each name in `replicaServers` that has no usable address. */
+  readonly unresolvedServers?: readonly Problem[];
   /** For such a recovery, the meta servers outside `metas` that queue for the lock on `from`; undefined if unknown. */
   readonly otherMetas?: readonly string[];
   /** The id of the move that left the cluster fenced; absent if the cluster is not fenced. */
@@ -120,10 +118,14 @@ export async function observePegasus(
   const configured = metas.find((meta) => meta.config);
   const config = configured?.config;
   const lease = readLeaseSettings(config);
-  const declared =
-    !seen && fencedBy === undefined && !unfencedMove && config
-      ? await findDeclaredReplicaServers(runtime, consumer, metas)
+  const areMetasDown =
+    !seen && fencedBy === undefined && isConfirmed(await ask(areAllMetasDown(runtime, metas), RETHROW_FAILED));
+  // A meta that runs but does not answer is no reason to rely on `replicaServers`, because `shell` may simply be wrong.
+  const resolved =
+    areMetasDown && !unfencedMove && configured && consumer.method === "recover" && consumer.replicaServers
+      ? await resolveReplicaServers(runtime.host(configured.name), consumer)
       : undefined;
+  const declared = resolved?.addresses.map((address) => ({ address, alive: true }));
   const nodes = seen?.nodes ?? declared;
   const leases =
     nodes && configured ? await observeLeases(runtime.host(configured.name), nodes, lease) : [lease];
@@ -153,7 +155,9 @@ export async function observePegasus(
     cluster: seen,
     silent: typeof cluster === "string" ? cluster : undefined,
     envsUnread: typeof settings === "string" ? settings : undefined,
+    areMetasDown,
     leaseWindow,
+    unresolvedServers: resolved?.problems,
     silentReplicaServers:
       declared && configured && (await listSilentServers(runtime.host(configured.name), declared)),
     otherMetas:
@@ -187,20 +191,6 @@ const DECLARED_RECORD = {
   freezed: false,
 } as const;
 
-/**
- * Returns the servers in `replicaServers` if a recovery has to rely on them. A meta that runs but does not answer is not
- * enough, because the argument `shell` may simply be wrong.
- */
-async function findDeclaredReplicaServers(
-  runtime: RuntimeContext,
-  { method, replicaServers }: PegasusArgs,
-  metas: readonly MetaFacts[],
-): Promise<ReplicaServer[] | undefined> {
-  if (method !== "recover" || !replicaServers) return undefined;
-  if (!isConfirmed(await ask(areAllMetasDown(runtime, metas), RETHROW_FAILED))) return undefined;
-  return replicaServers.map((address) => ({ address, alive: true }));
-}
-
 async function listSilentServers(host: Host, servers: readonly ReplicaServer[]): Promise<string[]> {
   const silent = listAliveEndpoints(servers).map(async ({ address, port }) =>
     (await isAcceptingConnections({ host, address, port }, 3000)) ? [] : [joinHostAndPort(address, port)],
@@ -217,34 +207,28 @@ export function observeMetas(runtime: RuntimeContext, consumer: PegasusArgs): Pr
   return Promise.all(listHostNames(consumer.metas).map((name) => observeMeta(runtime, consumer, name)));
 }
 
-export const readHostNames = defineScript(__dirname, "scripts/read-host-names.sh").returning(({ stdout }) =>
-  stdout.split("\n").map((line) => line.trim()),
-);
-
 async function observeMeta(runtime: RuntimeContext, consumer: PegasusArgs, name: string): Promise<MetaFacts> {
   const address = getHostAddress(consumer.metas, name);
   try {
     const host = runtime.host(name);
-    const [config, fileProblems, toolProblems, hostNames] = await Promise.all([
+    const [config, fileProblems, toolProblems] = await Promise.all([
       host.readFile(consumer.configPath),
       checkReplaceable(host, consumer.configPath),
       checkRequiredTools(host),
-      host.query(readHostNames, {}),
     ]);
     const port = config ? readMetaPort(config) : DEFAULT_META_PORT;
-    const names = [name, address, config && readExplicitHostAddress(config), ...hostNames].flatMap(
-      (hostName) => hostName || [],
-    );
-    const obstacles = [...fileProblems, ...toolProblems];
-    const isComingBack = await hasPendingRestart({ runtime, host, args: { port } });
+    const [names, isComingBack] = await Promise.all([
+      observeMetaNames(host, { port, config, shell: consumer.shell }),
+      hasPendingRestart({ runtime, host, args: { port } }),
+    ]);
     return {
       name,
       address,
       config,
-      obstacles,
+      obstacles: [...fileProblems, ...toolProblems],
       port,
       isComingBack,
-      names: names.map((hostName) => joinHostAndPort(hostName, port)),
+      names,
     };
   } catch (error) {
     if (!(error instanceof MigrationError)) throw error;

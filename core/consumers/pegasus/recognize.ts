@@ -1,36 +1,46 @@
 /** Recognizes a Pegasus meta server among the clients of an ensemble, for `init`. */
 import { posix } from "node:path";
-import { getIniValue } from "../../editors/ini/parse-ini";
-import { decodeText } from "../../editors/text";
+import { ask } from "../../engine/ask";
+import { Refusal } from "../../engine/errors";
 import { getKnownValue } from "../../engine/fact";
 import type { Host } from "../../host/contract";
 import type { Program } from "../../host/programs";
+import { quoteCommand } from "../../host/quote";
 import { defineScript } from "../../host/script";
 import { findProcessOwner, quoteCommandAs } from "../../zookeeper/discovery/process-owner";
 import { buildSupervisorCommands, findSupervisor } from "../../zookeeper/discovery/supervisor";
 import type { RecognizedConsumer } from "../driver";
-import { parseChroot, readClusterRoot, readZooKeeperSettings } from "./config";
+import { shellFailedProblem } from "./check";
+import { checkOneMetaOnHost } from "./check-declaration";
+import { parseChroot, readClusterRoot, readMetaPort, readServerList, readZooKeeperSettings } from "./config";
+import { formatShellFailure } from "./read/answer";
+import { CLUSTER_INFO } from "./read/cluster-info";
+import { parseShellOutput } from "./read/shell";
+import { observeMetaNames } from "./server-names";
+import { restrictCommandToMetas, runShell } from "./shell";
 
 /** Matches `pegasus_server config.ini -app_list meta`. No other Pegasus role connects to ZooKeeper. */
 export function isMeta({ name, args }: Program): boolean {
   return name === "pegasus_server" || args.includes("-app_list");
 }
 
+/** @throws Refusal if the host has several meta servers of the cluster */
 export async function recognizeMetaServer(
   program: Program,
   host: Host,
 ): Promise<RecognizedConsumer | undefined> {
   const file = program.args.find((arg) => arg.endsWith(".ini"));
   if (!isMeta(program) || file === undefined) return undefined;
-  const { path, script } = await host.query(findMetaFiles, { pid: program.pid, config: file });
+  const owner = (await findProcessOwner(host, program.pid)) ?? "";
+  const { path, tools } = await host.query(findMetaFiles, { pid: program.pid, config: file, owner });
   const config = path === undefined ? undefined : await host.readFile(path);
   if (path === undefined || !config) return undefined;
-  const metas = getIniValue(decodeText(config).text, "meta_server", "server_list")?.replaceAll(" ", "");
+  const [metas, port] = [readServerList(config), readMetaPort(config)];
+  const names = await observeMetaNames(host, { port, config, shell: "" });
+  const problems = checkOneMetaOnHost({ name: host.name, port, names }, metas);
+  if (problems.length > 0) throw new Refusal(problems);
   const supervisor = getKnownValue(await findSupervisor(host, program.pid));
   const { start, stop } = supervisor ? buildSupervisorCommands(supervisor) : {};
-  const owner = await findProcessOwner(host, program.pid);
-  const shell =
-    owner && script && metas && quoteCommandAs(owner, [posix.normalize(script), "shell", "--cluster", metas]);
   const chroot = parseChroot(readZooKeeperSettings(config).hostsList);
   const root = posix.resolve(`${chroot}${readClusterRoot(config)}`);
   return {
@@ -39,22 +49,49 @@ export async function recognizeMetaServer(
       kind: "pegasus",
       configPath: posix.normalize(path),
       ...(start && stop && { start, stop }),
-      ...(shell && { shell }),
       method: "rolling",
     },
     withoutForwarding: { args: { method: "copy" }, root: root === "/" ? undefined : root },
-    cluster: { id: metas?.split(",").sort().join(",") },
+    cluster: { id: metas.toSorted().join(",") },
     questions: {
       ...(!supervisor && {
         start: "the command that starts a meta server on its own host",
         stop: "the command that stops a meta server on its own host",
       }),
-      ...(!shell && { shell: "the command that runs Pegasus's shell on a meta's host, with --cluster" }),
+    },
+    tool: {
+      key: "shell",
+      question: `the command that runs Pegasus's shell on a meta's host, such as: ${buildShellCommand("root", "DIRECTORY", metas)}`,
+      candidates: tools.map((directory) => buildShellCommand(owner, directory, metas)),
+      tryOn: (connected, command) => tryShell(connected, command, config),
+      toProblem: shellFailedProblem,
     },
   };
 }
 
-const findMetaFiles = defineScript<{ pid: number; config: string }>(
+/** Up to Pegasus 2.5, run.sh looks for its files in the working directory. */
+function buildShellCommand(user: string, directory: string, metas: readonly string[]): string {
+  const run = quoteCommandAs(user, ["./run.sh", "shell", "--cluster", metas.join(",")]);
+  return `${quoteCommand(["cd", posix.normalize(directory)])} && ${run}`;
+}
+
+/** Asks only the meta server on this host, which is known to run. Returns the reason if the command does not work. */
+async function tryShell(host: Host, shell: string, config: Buffer): Promise<string | undefined> {
+  const names = await observeMetaNames(host, { port: readMetaPort(config), config, shell });
+  const shellCommand = restrictCommandToMetas(shell, { asked: [{ names }], others: [] });
+  const run = await ask(
+    host.exec(runShell, { shellCommand, input: CLUSTER_INFO.command }, { accept: "any" }),
+  );
+  if (run.state === "unknown") return run.reason;
+  const answer = parseShellOutput(run.value, CLUSTER_INFO.read);
+  if (!answer.ok) return formatShellFailure(answer.failure);
+  const { metaServers } = answer.value;
+  const expected = [...names, ...readServerList(config)];
+  if (metaServers.some((server) => expected.includes(server))) return undefined;
+  return `it reaches another cluster, with the meta servers ${metaServers.join(", ")}`;
+}
+
+const findMetaFiles = defineScript<{ pid: number; config: string; owner: string }>(
   __dirname,
   "scripts/find-meta-files.sh",
-).returning((output) => ({ path: output.first("config"), script: output.first("script") }));
+).returning((output) => ({ path: output.first("config"), tools: output.all("tools") }));

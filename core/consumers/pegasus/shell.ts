@@ -34,7 +34,7 @@ export interface MetaEndpoint {
   /** The name of the meta's host. */
   readonly name: string;
   readonly port: number;
-  /** Every `host:port` by which `--cluster` may refer to this meta. */
+  /** Every `host:port` by which Pegasus or `--cluster` may refer to this meta. */
   readonly names: readonly string[];
 }
 
@@ -69,8 +69,6 @@ interface ShellQuery<T> {
   readonly read: Reader<T>;
   /** How long the shell may run. @default 100 */
   readonly timeoutSeconds?: number;
-  /** Content of a file that the command reads, under the name `FILE`. It is removed afterwards. */
-  readonly file?: string;
   /** The host of the only meta to query. A backup forwards the query to the leader. @default any running meta */
   readonly through?: string;
 }
@@ -107,19 +105,22 @@ export async function queryShellOnce<T>(
     asked,
     others: metas.filter((meta) => !asked.includes(meta)),
   });
-  const { command: input, file, timeoutSeconds = SHELL_TIMEOUT_SECONDS } = question;
-  const params = { shellCommand, input, hasFile: file !== undefined, fileContent: file };
-  return parseShellOutput(
-    await runPegasusShellScript(runtime, place, { params, timeoutSeconds }),
-    question.read,
-  );
+  return runShellQuery(runtime, { ...place, run: shellCommand }, question);
+}
+
+/** Runs the shell with its `--cluster` unchanged, even if no meta runs. */
+export async function runShellQuery<T>(
+  runtime: RuntimeContext,
+  place: ShellLocation,
+  { command: input, read, timeoutSeconds = SHELL_TIMEOUT_SECONDS }: ShellQuery<T>,
+): Promise<ShellAnswer<T>> {
+  const params = { shellCommand: place.run, input };
+  return parseShellOutput(await runPegasusShellScript(runtime, place, { params, timeoutSeconds }), read);
 }
 
 interface ShellParams {
   readonly shellCommand: string;
   readonly input: string;
-  readonly hasFile: boolean;
-  readonly fileContent?: string;
 }
 
 export const runShell = defineScript<ShellParams>(__dirname, "scripts/run-shell.sh", {
@@ -127,6 +128,11 @@ export const runShell = defineScript<ShellParams>(__dirname, "scripts/run-shell.
 }).returning<RunResult>(({ code, stdout, stderr }) => ({ code, stdout, stderr }));
 
 const CLUSTER = /(--cluster(?:=|\s+)["']?)([\w.,:[\]-]+)/g;
+
+/** Returns the entries of the command's `--cluster` list. */
+export function listClusterOption(run: string): string[] {
+  return [...run.matchAll(CLUSTER)].flatMap(([, , list = ""]) => list.split(","));
+}
 
 /**
  * Reduces the command's `--cluster` list to the metas that are asked, which also drops a lost meta that is no longer

@@ -1,6 +1,6 @@
 /** The consumers' small scripts and their parsers, run by this machine's shell. */
 import { execFileSync } from "node:child_process";
-import { closeSync, existsSync, mkdirSync, mkdtempSync, openSync, rmSync, writeFileSync } from "node:fs";
+import { closeSync, mkdirSync, mkdtempSync, openSync, rmSync, writeFileSync } from "node:fs";
 import { hostname, tmpdir } from "node:os";
 import { join } from "node:path";
 import { findStatusFile } from "../../../core/consumers/clickhouse/identify-cluster";
@@ -8,7 +8,7 @@ import { findMergedConfig } from "../../../core/consumers/clickhouse/loaded-conf
 import { listFiles } from "../../../core/consumers/clickhouse/observe";
 import { findService } from "../../../core/consumers/clickhouse/recognize";
 import { readInstalledVersion } from "../../../core/consumers/clickhouse/version";
-import { readHostNames } from "../../../core/consumers/pegasus/observe";
+import { readHostNames } from "../../../core/consumers/pegasus/server-names";
 import { runShell } from "../../../core/consumers/pegasus/shell";
 import { hasExited } from "../../../core/consumers/steps/old-sessions";
 import { renderCommand } from "../../../core/host/script";
@@ -82,15 +82,18 @@ describe("Pegasus", () => {
   });
 
   test("pipes the input to the user's shell command unchanged, also on the operator's machine", async () => {
-    const params = { shellCommand: "cat | cat # a comment", input: "use 't$1'\nls \\n FILE", hasFile: false };
+    const params = { shellCommand: "cat | cat # a comment", input: "use 't$1'\nls \\n" };
     expect((await host.exec(runShell, params)).stdout).toBe(`${params.input}\n`);
     expect(String(execFileSync("sh", ["-c", renderCommand(runShell, params)]))).toBe(`${params.input}\n`);
   });
 
-  test.each(["a:1\nb:1", ""])("passes the content %j in a temporary file", async (fileContent) => {
-    const shellCommand = '{ read -r path; echo "$path"; cat "$path"; }';
-    const { stdout } = await host.exec(runShell, { shellCommand, input: "FILE", hasFile: true, fileContent });
-    const [path = "", ...lines] = stdout.split("\n");
-    expect([existsSync(path), lines.join("\n")]).toEqual([false, fileContent]);
+  test.each([
+    "cd / && cat",
+    "cd /; cat",
+    "false || cat",
+    "# a comment\nexport A=1\nexec cat\n",
+    "true & cat",
+  ])("the whole command %j gets the input", async (shellCommand) => {
+    expect((await host.exec(runShell, { shellCommand, input: "ls" })).stdout).toBe("ls\n");
   });
 });

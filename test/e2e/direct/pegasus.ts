@@ -116,7 +116,7 @@ export class PegasusCluster {
   async runPegasusShell(command: string): Promise<string> {
     const primary = await this.findPrimaryMeta();
     const leading = formatMetaServerList(this.metas.filter(({ name }) => name === primary));
-    return this.runOnHost(primary, `echo "$1" | ${PEGASUS_RUN} shell --cluster ${leading} 2>&1`, command);
+    return this.runOnHost(primary, `echo "$1" | (${PEGASUS_RUN} shell --cluster ${leading}) 2>&1`, command);
   }
 
   /** Sets timers in the config.ini of every server, and restarts all servers. */

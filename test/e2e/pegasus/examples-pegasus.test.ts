@@ -1,5 +1,4 @@
-/** Runs examples/pegasus-copy and examples/pegasus-recover against the fake Pegasus. */
-import { PEGASUS_ROOT } from "../../lab/pegasus-hosts";
+/** Runs examples/pegasus-copy and examples/pegasus-recover against the fake Pegasus, with their consumers as printed. */
 import { PegasusCluster } from "../direct/pegasus";
 import { useExamples } from "../harness/example";
 import { useStage } from "../harness/stage";
@@ -13,15 +12,6 @@ describe.each([
 
   test(`migrates, and pulumi ${rollback} rolls back`, async () => {
     const example = await installExample(`pegasus-${method}`);
-    const { start, stop, shell } = (
-      stage.buildConfig()["consumers"] as Record<string, Record<string, string>>
-    )["pegasus"]!;
-    example.edit({
-      "/usr/local/bin/start-meta": start!,
-      "/usr/local/bin/stop-meta": stop!,
-      "/pegasus/run.sh shell --cluster pg-meta1:34601,pg-meta2:34601": shell!,
-      ...(method === "copy" && { "/pegasus/onebox": PEGASUS_ROOT }),
-    });
     const pegasus = new PegasusCluster(stage.lab);
     const before = await pegasus.readStateOnceHealthy();
 

@@ -1,8 +1,8 @@
 /**
- * Follows Pegasus's published procedure `copy` through Pulumi, including the clean-up of its last step. The second test
- * continues from the state that the first one left.
+ * Follows Pegasus's published procedure `copy` through Pulumi, including the clean-up of its last step. Each test
+ * continues from the state that the previous one left.
  */
-import { PEGASUS_ROOT } from "../../lab/pegasus-hosts";
+import { PEGASUS_CONFIG, PEGASUS_ROOT } from "../../lab/pegasus-hosts";
 import { pollUntil } from "../../lab/wait";
 import { PegasusCluster } from "../direct/pegasus";
 import { expectSuccess } from "../harness/expect";
@@ -16,6 +16,7 @@ test("a move is previewed, killed while the meta servers are stopped, resumed an
   stage.configure();
 
   const review = expectSuccess(await stage.pulumi.preview()) + (await stage.readPlan());
+  expect(review).toContain("Pegasus 2.5.0");
   expect(review).toContain("3 tables, 16 partitions: stat, temp, t1");
   expect(review).toContain(`-  hosts_list = ${pegasus.getConnectString("old")}`);
   expect(review).toContain(`+  hosts_list = ${pegasus.getConnectString("new")}`);
@@ -47,4 +48,14 @@ test("a second move succeeds, and finalizing dumps and deletes the old root", as
   expect(await pegasus.listChildren("old", "/pegasus")).toEqual([]);
   expect((await stage.lab.host(host).exec(["zcat", dump])).stdout).toContain(`"${PEGASUS_ROOT}/apps/3/0"`);
   await pegasus.expectHealthyOnEnsemble("new", before);
+});
+
+test("status notices that a deployment tool has put the old hosts_list back", async () => {
+  const edit = `s/hosts_list = .*/hosts_list = ${new PegasusCluster(stage.lab).getConnectString("old")}/`;
+  await stage.lab.host("pg-meta2").exec(["sed", "-i", edit, PEGASUS_CONFIG]);
+
+  const { code, stdout } = await stage.runCli("status");
+
+  expect(stdout).toMatch(/pg-meta2\S* was changed since it was repointed/);
+  expect(code).not.toBe(0);
 });

@@ -4,7 +4,8 @@
  */
 import { connectZooKeeper } from "../../../core/zookeeper/protocol/client/connect";
 import { createNamespace, removeTree } from "../../../core/zookeeper/tree";
-import { PEGASUS_ROOT, PEGASUS_SERVICE } from "../../lab/pegasus-hosts";
+import { readDocumentedYaml } from "../../documents";
+import { PEGASUS_GUIDE, PEGASUS_ROOT, PEGASUS_SERVICE } from "../../lab/pegasus-hosts";
 import { readLossTokens } from "../../loss-tokens";
 import { createLabHostDialler } from "../direct/dial";
 import { PegasusCluster } from "../direct/pegasus";
@@ -37,10 +38,13 @@ test("with onFailure: rollBack, a recovery stops at its loss, and the token that
     `${PEGASUS_SERVICE} stop; ${removeReplica}; ${PEGASUS_SERVICE} start`,
   );
   expect(damaged).toMatchObject({ code: 0 });
-  const replicaServers = pegasus.replicaServers.map(({ name }) => `${name}:34801`);
+  const names = Object.fromEntries(
+    pegasus.replicaServers.map(({ name }, index) => [`replica${index + 1}`, name]),
+  );
+  const documented = readDocumentedYaml(PEGASUS_GUIDE, "If the metadata is damaged", names);
   const runUp = (options: object) => {
     stage.configure((config) => {
-      configureRecovery(config, { replicaServers, acceptLost: true });
+      configureRecovery(config, documented);
       Object.assign(config.options, { onFailure: "rollBack", ...options });
     });
     return stage.pulumi.up();

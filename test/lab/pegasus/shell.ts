@@ -13,8 +13,8 @@ const readOptionValue = (...names: readonly string[]) => {
   return index < 0 ? undefined : words[index + 1];
 };
 
-/** The real shell looks for its configuration at the same path. */
-const CONFIG = "config.ini";
+/** The real run.sh looks for the shell's configuration at the same path. */
+const CONFIG = "src/shell/config.ini";
 
 const release = readOptionValue("--release") ?? process.env["PEGASUS_STAND_IN_RELEASE"];
 void runShell(

@@ -1,12 +1,14 @@
 /** Tests a recovery that begins while no meta server runs, and the checks that refuse a recovery that cannot finish. */
 import { pegasus } from "../../../core/consumers/pegasus/driver";
 import { observeMetadata, observeOtherMetas } from "../../../core/consumers/pegasus/metadata";
+import { runShell } from "../../../core/consumers/pegasus/shell";
 import type { ConsumerHistory } from "../../../core/consumers/driver";
 import { listSteps, type JsonObject } from "../../../core/engine/step";
 import { DialFailed } from "../../../core/host/contract";
 import { createFixedHttpStream } from "../clickhouse/fake-server";
 import { fakeConsumerMove, NEVER_MOVED } from "../consumers/fake-move";
 import { FakeRuntime } from "../runtime";
+import { fakeNameResolution } from "../sockets";
 import { CONFIG_PATH, fakeMeta, type FakeShell } from "./fake-meta";
 import { buildRecordedClusterOutput } from "./recorded";
 import { buildPegasusArgs, createPegasusStepContext, handlers, RECORD } from "./step-context";
@@ -25,6 +27,10 @@ const DECLARED = { replicaServers: ["r1:34801", "r2:34801", "r3:34801"], acceptL
 interface Situation {
   /** The shell of running meta servers. @default none runs */
   readonly shell?: FakeShell;
+  readonly isShellMissing?: boolean;
+  readonly release?: string;
+  /** What the name r3 resolves to. */
+  readonly r3?: readonly string[];
   readonly config?: string;
   readonly silentServer?: string;
   readonly otherMetas?: string[];
@@ -50,7 +56,10 @@ async function observeMove(
   const runtime = new FakeRuntime(METAS);
   for (const host of runtime.hosts.values()) {
     host.files.set(CONFIG_PATH, Buffer.from(config));
-    fakeMeta(host, { isRunning: shell !== undefined, shell });
+    fakeMeta(host, { isRunning: shell !== undefined, shell, release: more.release });
+    if (more.isShellMissing)
+      host.on(runShell, () => ({ code: 127, stdout: "", stderr: "run.sh: not found" }));
+    fakeNameResolution(host, { r1: "192.0.2.51", r2: "192.0.2.52", r3: more.r3 ?? "192.0.2.53" });
     host.dial = async (_port, address) => {
       if (address === silentServer)
         throw new DialFailed(host.name, "unanswered", { reason: "no answer", fix: "" });
@@ -71,7 +80,9 @@ const findRecord = (record: object | undefined) => (step: string) =>
   step === "record pegasus" ? { result: record as JsonObject, stands: true } : undefined;
 
 const fakeShellAtLevel = (level: string) => () =>
-  buildRecordedClusterOutput("shell_cluster_info.txt", "shell_nodes_d.txt").replace(": steady", `: ${level}`);
+  buildRecordedClusterOutput("shell_cluster_info.txt", "shell_nodes_d.txt")
+    .replace(": steady", `: ${level}`)
+    .replaceAll(":34602", ":34601");
 
 test.each<[string, object, Situation, string[]]>([
   ["with replicaServers", DECLARED, {}, []],
@@ -89,16 +100,40 @@ test.each<[string, object, Situation, string[]]>([
     { otherMetas: ["m3:34601"] },
     ["pegasus-undeclared-meta-runs"],
   ],
-  ["with every meta server of server_list", DECLARED, { config: withServerList("m1:1, m2:1") }, []],
+  [
+    "with every meta server of server_list",
+    DECLARED,
+    { config: withServerList("pg-meta1:34601, pg-meta2:34601") },
+    [],
+  ],
   [
     "without a meta server of server_list",
     DECLARED,
-    { config: withServerList("m1:1,m2:1,m3:1") },
-    ["pegasus-meta-undeclared", "pegasus-meta-undeclared"],
+    { config: withServerList("pg-meta1:34601,pg-meta2:34601,m3:34601") },
+    ["pegasus-meta-undeclared"],
   ],
   ["with running meta servers and a wrong shell", DECLARED, { shell: () => "" }, ["pegasus-not-answering"]],
-  ["with a silent replica server", DECLARED, { silentServer: "r2" }, ["pegasus-replica-server-silent"]],
-  ["with a skipped replica server", { ...DECLARED, skipBadNodes: true }, { silentServer: "r2" }, []],
+  [
+    "with stopped meta servers and a missing shell",
+    DECLARED,
+    { isShellMissing: true },
+    ["pegasus-shell-failed"],
+  ],
+  ["with an unknown name", DECLARED, { r3: [] }, ["pegasus-replica-server-unresolved"]],
+  ["with a name for loopback", DECLARED, { r3: ["127.0.1.1"] }, ["pegasus-replica-server-unresolved"]],
+  [
+    "with an ambiguous name",
+    DECLARED,
+    { r3: ["192.0.2.53", "192.0.2.54"] },
+    ["pegasus-replica-server-unresolved"],
+  ],
+  [
+    "with a silent replica server",
+    DECLARED,
+    { silentServer: "192.0.2.52" },
+    ["pegasus-replica-server-silent"],
+  ],
+  ["with a skipped replica server", { ...DECLARED, skipBadNodes: true }, { silentServer: "192.0.2.52" }, []],
   ["with another clusterRoot", { ...DECLARED, clusterRoot: "/pegasus" }, {}, ["pegasus-root-differs"]],
   [
     "without cluster_root",
@@ -125,6 +160,36 @@ test.each<[string, object, Situation, string[]]>([
 ])("the checks of a recovery %s", async (_, args, situation, codes) => {
   expect(pegasus.check(await observeMove(args, situation), true).map(({ code }) => code)).toEqual(codes);
 });
+
+test.each([
+  ["2.0.0", "target", ["pegasus-recovery-needs-newer-release"]],
+  ["2.3.SNAPSHOT", "source", ["pegasus-recovery-needs-newer-release"]],
+  ["custom", "target", ["pegasus-recovery-needs-newer-release"]],
+  ["2.4.0-RC1", "target", []],
+  ["2.10.0", "target", []],
+] as const)(
+  "recovering intact metadata of release %s on the %s has the problems %j",
+  async (release, to, codes) => {
+    const move = await observeMove(DECLARED, {
+      release,
+      to,
+      holdsTables: true,
+      shell: fakeShellAtLevel("steady"),
+    });
+    expect(pegasus.check(move, to === "target").map(({ code }) => code)).toEqual(codes);
+  },
+);
+
+test.each([
+  ["2.3.0", [expect.stringMatching(/Pegasus 2.3.0.*Restart every replica server/)]],
+  ["2.4.0", []],
+])(
+  "recovering damaged metadata of release %s is allowed, with a warning if it may crash",
+  async (release, warnings) => {
+    const move = await observeMove(DECLARED, { release });
+    expect([pegasus.check(move, true), pegasus.describe(move).warnings]).toEqual([[], warnings]);
+  },
+);
 
 test("the preview says what cannot be checked", async () => {
   expect(pegasus.describe(await observeMove(DECLARED)).impact).toContainEqual(

@@ -1,12 +1,12 @@
 /** Fake hosts of meta servers. */
 import { compareFileAge } from "../../../core/consumers/pegasus/loaded-config";
 import { findMissingTools } from "../../../core/consumers/pegasus/meta-service";
-import { readHostNames } from "../../../core/consumers/pegasus/observe";
+import { readHostNames } from "../../../core/consumers/pegasus/server-names";
 import { signalRestart } from "../../../core/consumers/pegasus/restart-command";
 import { runShell } from "../../../core/consumers/pegasus/shell";
 import { fakeSockets } from "../sockets";
 import type { FakeHost } from "../fake-host";
-import { answerReads } from "./recorded";
+import { answerReads, answerServerInfo } from "./recorded";
 
 export const CONFIG_PATH = "/pegasus/config.ini";
 
@@ -16,6 +16,8 @@ export type FakeShell = (input: string, shellCommand: string) => string;
 interface FakeMetaOptions {
   readonly isRunning?: boolean;
   readonly shell?: FakeShell;
+  /** What `server_info` reports. @default "2.5.0" */
+  readonly release?: string;
   /** Returns the outcome of a read from a table. @default "Not found" */
   readonly read?: (table: string) => string;
 }
@@ -23,7 +25,7 @@ interface FakeMetaOptions {
 /** Makes the host act as a meta server. Unless `shell` is given, running Pegasus's shell on the host fails the test. */
 export function fakeMeta(
   host: FakeHost,
-  { isRunning = true, shell = throwOnShellCall, read }: FakeMetaOptions = {},
+  { isRunning = true, shell = throwOnShellCall, read, release }: FakeMetaOptions = {},
 ): void {
   fakeSockets(host, { listener: isRunning ? 7 : undefined });
   host
@@ -34,6 +36,7 @@ export function fakeMeta(
     .on(
       runShell,
       ({ input, shellCommand }) =>
+        answerServerInfo(input, release) ??
         answerReads(input, read) ?? { code: 0, stdout: shell(input, shellCommand), stderr: "" },
     );
 }

@@ -74,9 +74,9 @@ test("copy: blind while every meta runs, then they stop; the primary stops last 
     "read tables of pegasus",
     "record pegasus",
     "blind pegasus",
-    "stop meta m1",
+    "stop meta m1 of pegasus",
     "unlock backups of pegasus",
-    "stop meta m2",
+    "stop meta m2 of pegasus",
   ]);
   expect(formatStepIdsByStage(planRepoint(buildMove("copy", buildFacts("copy"))))).toEqual([
     "meta m1 is down, meta m2 is down",
@@ -106,7 +106,7 @@ test.each(["copy", "recover"] as const)("%s: an offline plan needs no configurat
 });
 
 test.each([
-  ["copy", true, ["stop meta m2", "meta m2 is down"]],
+  ["copy", true, ["stop meta m2 of pegasus", "meta m2 is down"]],
   ["copy", false, []],
   ["recover", true, []],
 ] as const)(
@@ -278,9 +278,15 @@ test.each([false, true])("recover: the summary's edit names hosts_list, restore 
 });
 
 test("a shell that does not return the envs is refused before the fence", () => {
-  const cluster = { primary: "m1", info: { metaServers: ["m1", "m2"] }, nodes: [], apps: [] } as never;
+  const cluster = {
+    primary: "m1",
+    info: { metaServers: ["m1", "m2"], primaryMetaServer: "m1" },
+    nodes: [],
+    apps: [],
+  } as never;
+  const metas = buildFacts("copy").metas.map((meta) => ({ ...meta, names: [meta.name] }));
   const findProblems = (envsUnread?: string) =>
-    checkPegasus(buildMove("copy", { ...buildFacts("copy"), cluster, envsUnread }, {}), true).map(
+    checkPegasus(buildMove("copy", { ...buildFacts("copy"), metas, cluster, envsUnread }, {}), true).map(
       (problem) => problem.message,
     );
   expect(findProblems()).toEqual([]);

@@ -49,7 +49,7 @@ export function readRunWithSeparateStreams(name: string): ReturnType<typeof read
   return { ...run, stdout: run.stdout.replace(STDERR_LINES, ""), stderr };
 }
 
-/** Reads a `*_two_streams.txt` recording, which has separate streams and the commands that were sent. */
+/** Reads a `*_two_streams.txt` or `released_*` recording, which has separate streams and the commands that were sent. */
 export function readRecordedStreams(name: string): ShellRun & { readonly command: string } {
   const match = /^((?:# stdin: .*\n)+)# stdout\n([^]*)# stderr\n([^]*)# exit status: (\d+)\n$/.exec(
     readRecordedText(name),
@@ -118,6 +118,14 @@ export function answerReads(input: string, read = (_table: string) => "Not found
   if (tables.length === 0) return undefined;
   const stderr = `OK\n${tables.map((table) => formatReadOutcome(read(table))).join("")}`;
   return { code: 0, stdout: `${PREAMBLE}dsn exit with code 0\n`, stderr };
+}
+
+const SERVER_INFO = readRecordedStreams("released_server_info_meta.txt");
+
+/** Answers `server_info` for servers of a release up to 2.5. Returns undefined for any other input. */
+export function answerServerInfo(input: string, release = "2.5.0"): ShellRun | undefined {
+  if (!input.startsWith("server_info")) return undefined;
+  return { ...SERVER_INFO, stderr: SERVER_INFO.stderr.replaceAll("2.5.0", release) };
 }
 
 /** The lines that the shell prints before every answer. */

@@ -5,9 +5,9 @@ import { Consent } from "../../../core/engine/consent";
 import { runShell } from "../../../core/consumers/pegasus/shell";
 import type { JsonObject } from "../../../core/engine/step";
 import { FakeRuntime } from "../runtime";
-import { fakeSockets } from "../sockets";
+import { fakeNameResolution, fakeSockets } from "../sockets";
 import { CONFIG_PATH, fakeMeta } from "./fake-meta";
-import { PREAMBLE } from "./recorded";
+import { PREAMBLE, readRecordedStreams } from "./recorded";
 import { createPegasusStepContext, handlers, RECORD } from "./step-context";
 
 jest.mock("../../../core/consumers/pegasus/meta-service", () => ({
@@ -124,18 +124,49 @@ describe("the answer", () => {
   });
 });
 
-test.each([
-  ["the recorded servers that were ALIVE", {}, "r1:1\n"],
-  ["the current replicaServers if no meta server could be asked", { isDeclared: true }, "r7:1\nr8:1\n"],
-])("the node list has %s", async (_, record, fileContent) => {
+test("the node list has the recorded servers that were ALIVE", async () => {
   const nodes = [...buildNodes(1), { address: "r2:1", alive: false }];
+  const { host, recover } = prepareRecovery("ERR_OK", { replicaServers: ["r7:1"] }, { nodes });
+  await recover();
+  expect(host.getCalls(runShell)).toMatchObject([{ input: "recover -s r1:1 -w 100" }]);
+});
+
+test("the current replicaServers are resolved, and replaced by the addresses that the servers use themselves", async () => {
   const { host, recover } = prepareRecovery(
     "ERR_OK",
-    { replicaServers: ["r7:1", "r8:1"] },
-    { ...record, nodes },
+    { replicaServers: ["r7:34801", "192.0.2.58:1"] },
+    { isDeclared: true },
+  );
+  fakeNameResolution(host, { r7: ["2001:db8::57", "192.0.2.57"] });
+  const recovered = {
+    code: 0,
+    stdout: `${PREAMBLE}Recover result: ERR_OK\ndsn exit with code 0\n`,
+    stderr: "",
+  };
+  host.on(runShell, ({ input }) =>
+    input.startsWith("recover") ? recovered : readRecordedStreams("released_own_address.txt"),
   );
   await recover();
-  expect(host.getCalls(runShell)).toMatchObject([{ fileContent }]);
+  expect(host.getCalls(runShell)).toMatchObject([
+    { input: expect.stringContaining("-l 192.0.2.57:34801 ") },
+    { input: "recover -s 192.0.2.41:34801,192.0.2.58:1 -w 100" },
+  ]);
+});
+
+test("a recovery is not run without a replica server whose name no longer resolves", async () => {
+  const { host, recover } = prepareRecovery(
+    "ERR_OK",
+    { replicaServers: ["r7:1", "192.0.2.58:1"] },
+    { isDeclared: true },
+  );
+  await expect(recover()).rejects.toMatchObject({ code: "pegasus-replica-server-unresolved" });
+  expect(host.getCalls(runShell)).toEqual([]);
+});
+
+test("a list that the shell rejects is reported as not sent", async () => {
+  const { host, recover } = prepareRecovery("ERR_OK");
+  host.on(runShell, () => readRecordedStreams("released_recover_by_name.txt"));
+  await expect(recover()).rejects.toMatchObject({ code: "pegasus-recovery-not-sent" });
 });
 
 describe("while the shell hangs", () => {
@@ -151,7 +182,7 @@ describe("while the shell hangs", () => {
   ])("a meta server that %s fails the step, which advises going back", async (_, listener) => {
     await expect(recoverWithFault((host) => fakeSockets(host, { listener }))).rejects.toMatchObject({
       code: "pegasus-meta-ended-in-recovery",
-      message: expect.stringContaining("active source"),
+      message: expect.stringMatching(/active source.*copy or rolling/),
     });
   });
 

@@ -151,7 +151,7 @@ describe("the plan", () => {
       ["rolling", "copy"].map((method) => observeMove({ to: "source" }, { method })),
     );
     expect(pegasus.check(rolling!, false)).toEqual([]);
-    expect(listStepIds(pegasus.planFence(rolling!))).toContain("stop meta pg-meta1");
+    expect(listStepIds(pegasus.planFence(rolling!))).toContain("stop meta pg-meta1 of pegasus");
     expect(pegasus.planFence(rolling!)).toEqual(pegasus.planFence(copy!));
     expect(pegasus.planRepoint(rolling!)).toEqual(pegasus.planRepoint(copy!));
   });

@@ -1,6 +1,7 @@
 /** Builds the context for running one Pegasus step in a test, from the step's params and the consumer's arguments. */
 import { consumerHandlers } from "../../../core/consumers/drivers";
 import { pegasusSchema, type PegasusArgs } from "../../../core/consumers/pegasus/args";
+import { readHostNames } from "../../../core/consumers/pegasus/server-names";
 import type { ActiveSide } from "../../../core/engine/operation";
 import type { JsonObject } from "../../../core/engine/step";
 import type { Ensemble } from "../../../core/zookeeper/server/ensemble";
@@ -47,6 +48,7 @@ export function createPegasusStepContext(runtime: FakeRuntime, kind: string, opt
     args,
   );
   const { host = Object.keys(consumer.metas)[0] ?? "" } = options;
+  for (const meta of runtime.hosts.values()) meta.on(readHostNames, () => [meta.name]);
   runtime.withArguments({
     consumer: () => consumer,
     ensemble: (side) => fakeEnsembleFromConnectString(side, { source, target }[side]),

@@ -15,7 +15,7 @@ import { fakeMeta } from "./fake-meta";
 import { handlers, LEASE, RECORD, createPegasusStepContext } from "./step-context";
 
 const DENIES = { "replica.deny_client_request": "reconfig*write", "replica.slow_query_threshold": "50" };
-const METAS = ["pg-meta1", "pg-meta2"].map((name) => ({ name, port: 34601, names: [`${name}:34601`] }));
+const METAS = ["pg-meta1", "pg-meta2"].map((name, index) => ({ name, port: 34601 + index, names: [] }));
 const SHELL = { run: "run.sh shell", on: "pg-meta1", metas: METAS };
 const PLACE = { consumer: "pegasus", metas: METAS };
 const END = "dsn exit with code 0\n";

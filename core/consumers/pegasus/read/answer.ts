@@ -48,10 +48,15 @@ export class UnreadableAnswer extends MigrationError {
 
 const UNREADABLE_OUTPUT_ADVICE =
   "Check that the Pegasus consumer's argument `shell` passes the shell's output through unchanged, and that Pegasus is " +
-  "2.4 to 2.6";
+  "2.0 or newer";
 
 function describeUnreadableOutput(expected: string, found: string): string {
   return `printed an answer that this program cannot read: it should have ${expected}, but has ${shortenToLine(found)}`;
+}
+
+/** Whether the failure lies with the shell or the command that runs it, and says nothing about the cluster. */
+export function isShellBroken({ kind }: ShellFailure): boolean {
+  return kind !== "server-error" && kind !== "nobody-to-ask";
 }
 
 export function formatShellFailure(failure: ShellFailure): string {

@@ -1,5 +1,5 @@
 /**
- * Reads the output of `recover -f <file>`: the result and every hint.
+ * Reads the output of `recover`: the result and every hint.
  *
  * Always check the hints, even after ERR_OK: a partition with only two of three replicas is just a warning, but may
  * have lost writes. If the shell gave up waiting, the result is unknown and the meta may still be recovering.

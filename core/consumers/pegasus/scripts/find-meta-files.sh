@@ -1,10 +1,16 @@
 #!/bin/sh
-# Prints `config=PATH` for a running meta server's configuration, and `script=PATH` for each run.sh near its working
-# directory. In a release, run.sh is one or two directories above the server's working directory.
+# Prints `config=PATH` for a running meta server's configuration, and `tools=DIRECTORY` for each copy of Pegasus's run.sh near its
+# working directory: in a source tree above it, or in the separate package of tools beside it.
+#
+# The script will be run as `owner`, so it is left out if anybody but that user or root could have written it.
 . ../../../host/print-field.sh
-: "${pid?}" "${config?}"
+: "${pid?}" "${config?}" "${owner?}"
 directory=$(readlink "/proc/$pid/cwd") || exit 1
 case $config in /*) print_field config "$config" ;; *) print_field config "$directory/$config" ;; esac
-for script in "$directory/run.sh" "$directory/../run.sh" "$directory/../../run.sh"; do
-  [ ! -x "$script" ] || print_field script "$script"
+[ -n "$owner" ] || exit 0
+for tools in "$directory" "$directory/.." "$directory/../.." "$directory"/../*tools* "$directory"/../../*tools*; do
+  if [ -f "$tools/run.sh" ] && grep -q pegasus_shell "$tools/run.sh"; then
+    untrusted=$(find "$tools" "$tools/run.sh" -maxdepth 0 '(' -perm /022 -o ! -user root ! -user "$owner" ')') || continue
+    [ -n "$untrusted" ] || print_field tools "$tools"
+  fi
 done

@@ -1,5 +1,6 @@
 /** The step definer, params and accessors shared by all Pegasus steps. */
 import { z } from "zod";
+import { ask, type Answer } from "../../../engine/ask";
 import { HostUnreachable, UnknownHost } from "../../../engine/errors";
 import { nameParam } from "../../../zookeeper/steps/definition/define-step";
 import { createConsumerStepDefiner, type ConsumerStepContext } from "../../define-step";
@@ -7,18 +8,52 @@ import { pegasusSchema, type PegasusArgs } from "../args";
 import type { Meta } from "../meta-service";
 import type { PegasusMove } from "../observe";
 import { recordSchema, requireRecord } from "../record";
+import { observeMetaNames } from "../server-names";
 import { toShellLocation, type MetaEndpoint, type ShellLocation } from "../shell";
 import type { SettingsLocation } from "../table-settings";
 
 const defineStep = createConsumerStepDefiner(pegasusSchema);
 
-/** Defines a step whose failure on a lost meta host says how to continue without that host. */
+/** Defines a step that gets the metas' current names, and whose failure on a lost host says how to continue without it. */
 export const definePegasusStep: typeof defineStep = (definition) =>
   defineStep({
     ...definition,
-    observe: (context) => adviseOnLostHost(context.consumer, definition.observe(context)),
-    apply: (context) => adviseOnLostHost(context.consumer, definition.apply(context)),
+    observe: (context) =>
+      adviseOnLostHost(context.consumer, refreshMetaNames(context).then(definition.observe)),
+    apply: (context) => adviseOnLostHost(context.consumer, refreshMetaNames(context).then(definition.apply)),
   });
+
+/** Names are looked up once for each operation, which its signal identifies, because the steps run against the leases. */
+const namesByOperation = new WeakMap<AbortSignal, Map<string, Promise<Answer<string[]>>>>();
+
+/**
+ * Replaces the names in a step's params, because the declaration or a host's addresses may have changed before a run is resumed.
+ * A host that is unreachable or no longer declared keeps the names from the plan.
+ */
+async function refreshMetaNames<Step extends ConsumerStepContext<PegasusArgs, object>>(
+  context: Step,
+): Promise<Step> {
+  const { runtime, consumer, params } = context;
+  const planned = clusterParams.safeParse(params).data?.metas;
+  if (!planned) return context;
+  const lookups = namesByOperation.get(runtime.ending) ?? new Map<string, never>();
+  namesByOperation.set(runtime.ending, lookups);
+  const lookUp = async ({ name, port }: MetaEndpoint) => {
+    const host = runtime.host(name);
+    return observeMetaNames(host, {
+      port,
+      config: await host.readFile(consumer.configPath),
+      shell: consumer.shell,
+    });
+  };
+  const metas = planned.map(async (meta) => {
+    const key = `${meta.name}:${meta.port}`;
+    if (!lookups.has(key)) lookups.set(key, ask(lookUp(meta)));
+    const names = await lookups.get(key);
+    return names?.state === "known" ? { ...meta, names: names.value } : meta;
+  });
+  return Object.assign(context, { params: { ...params, metas: await Promise.all(metas) } });
+}
 
 /** Every meta's file must be edited, so neither repeating the command nor a rollback works while one is lost. */
 async function adviseOnLostHost<T>({ name, metas }: PegasusArgs, work: Promise<T>): Promise<T> {

@@ -3,13 +3,14 @@
  * level. The step refuses the move, and records nothing, if a copy would overwrite a meta's writes since the last move.
  */
 import { z } from "zod";
-import { MigrationError } from "../../../engine/errors";
+import { MigrationError, Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import type { Host } from "../../../host/contract";
 import { createMigrationDirectory, getMigrationDirectory } from "../../../journal/state-directory";
 import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import { findHealthProblems } from "../check";
+import { checkMetasMatch } from "../check-declaration";
 import { computeLeaseWindow, leaseSchema, observeLeases, readLeaseSettings } from "../leases";
 import { readConfiguredLevel } from "../level";
 import { observeCluster, type ClusterState, type PegasusMove } from "../observe";
@@ -207,7 +208,9 @@ async function buildClusterRecord(context: Recording, cluster: ClusterState): Pr
   } = context;
   const [shell, metas] = [getShellLocation(context), listDeclaredMetas(context)];
   const names = metas.map(({ name }) => name);
-  const problems = strict ? findHealthProblems(cluster, names) : [];
+  const mismatches = strict ? checkMetasMatch(consumer.name, metas, cluster.info) : [];
+  if (mismatches.length > 0) throw new Refusal(mismatches);
+  const problems = strict ? findHealthProblems(cluster) : [];
   if (problems.length > 0) {
     throw new MigrationError(
       "pegasus-unhealthy-at-fence",

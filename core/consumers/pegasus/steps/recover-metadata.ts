@@ -5,7 +5,7 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { DecisionRequiredError, formatActivateCommand } from "../../../engine/advice";
 import type { Loss } from "../../../engine/consent";
-import { MigrationError } from "../../../engine/errors";
+import { MigrationError, Refusal } from "../../../engine/errors";
 import { advise } from "../../../engine/remedy";
 import type { Step } from "../../../engine/step";
 import { findListeners } from "../../../host/sockets";
@@ -15,13 +15,14 @@ import { readMinLiveNodes } from "../config";
 import { stopService } from "../meta-service";
 import { isDropped, readTables, withEnsembleClient } from "../metadata";
 import type { MetaFacts, PegasusMove } from "../observe";
-import { formatShellFailure } from "../read/answer";
+import { formatShellFailure, type ShellFailure } from "../read/answer";
 import { CLUSTER_INFO } from "../read/cluster-info";
 import { classifyRecovery, type RecoveryVerdict } from "../read/findings";
 import { listAliveAddresses } from "../read/nodes";
 import { parseRecoverOutput, type RecoveryHint } from "../read/recover";
 import { requireRecord } from "../record";
-import { queryShell, queryShellOnce } from "../shell";
+import { buildOwnAddressQuery, resolveReplicaServers } from "../server-names";
+import { queryShell, queryShellOnce, runShellQuery } from "../shell";
 import {
   definePegasusStep,
   getMetadataRoot,
@@ -63,12 +64,12 @@ export const recoverMetadata = definePegasusStep({
   role: "copy",
   params,
   describe: ({ consumer }) => ({
-    action: `recover -f <the replica servers>${formatRecoverFlags(consumer)}`,
+    action: `recover -s <the replica servers>${formatRecoverFlags(consumer)}`,
   }),
   observe: createAlwaysApplyObserver("recovered", "not asked by this process"),
   async apply(context) {
-    const nodes = listRecoveryNodes(context);
-    const verdict = await whileMetaRuns(context, (signal) => recoverWithRetries(context, signal));
+    const nodes = await resolveRecoveryNodes(context);
+    const verdict = await whileMetaRuns(context, (signal) => recoverWithRetries(context, nodes, signal));
     switch (verdict.kind) {
       case "complete":
         return { nodes, warnings: await requireLossesAccepted(context, []) };
@@ -135,6 +136,28 @@ function listRecoveryNodes({ consumer, params }: Recovering): readonly string[] 
   return (isDeclared ? consumer.replicaServers : undefined) ?? listAliveAddresses(nodes);
 }
 
+async function resolveRecoveryNodes(context: Recovering): Promise<readonly string[]> {
+  const { host, consumer, runtime } = context;
+  const replicaServers = listRecoveryNodes(context);
+  if (!requireRecord(context.params).isDeclared) return replicaServers;
+  const { addresses, problems } = await resolveReplicaServers(host, {
+    ...consumer,
+    replicaServers: [...replicaServers],
+  });
+  if (problems.length > 0) throw new Refusal(problems);
+  const answer = await runShellQuery(runtime, getShellLocation(context), buildOwnAddressQuery(addresses));
+  if (!answer.ok) throw notSentError(context, answer.failure);
+  return answer.value;
+}
+
+function notSentError({ consumer }: Recovering, failure: ShellFailure): MigrationError {
+  return new MigrationError(
+    "pegasus-recovery-not-sent",
+    `recover: ${formatShellFailure(failure)}. Nothing was sent to the meta server. Correct replicaServers or shell in ` +
+      `consumers.${consumer.name}, and run the same command again.`,
+  );
+}
+
 async function formatFailure(
   context: Recovering,
   verdict: Extract<RecoveryVerdict, { readonly kind: "may-be-tried-again" | "unknown" | "failed" }>,
@@ -195,27 +218,31 @@ async function whileMetaRuns<T>(context: Recovering, work: (signal: AbortSignal)
  * Retries if no reply came and the meta is still waiting, which means that the shell picked a stopped meta. A meta that
  * is already recovering answers ERR_SERVICE_ALREADY_RUNNING.
  */
-async function recoverWithRetries(context: Recovering, signal: AbortSignal): Promise<RecoveryVerdict> {
+async function recoverWithRetries(
+  context: Recovering,
+  nodes: readonly string[],
+  signal: AbortSignal,
+): Promise<RecoveryVerdict> {
   for (let attempt = 1; ; attempt++) {
-    const verdict = await runRecoverCommand(context);
+    const verdict = await runRecoverCommand(context, nodes);
     if (verdict.kind !== "unknown" || attempt === MAX_ATTEMPTS || signal.aborted) return verdict;
     if (!(await isAwaitingRecovery(context)) || signal.aborted) return verdict;
     context.log("recover: no answer came, and the meta still waits for it: asking again");
   }
 }
 
-async function runRecoverCommand(context: Recovering): Promise<RecoveryVerdict> {
+async function runRecoverCommand(context: Recovering, nodes: readonly string[]): Promise<RecoveryVerdict> {
   const { consumer, runtime } = context;
   const answer = await queryShellOnce(runtime, getShellLocation(context), {
-    command: `recover -f FILE -w ${RECOVER_WAIT_SECONDS}${formatRecoverFlags(consumer)}`,
-    file: listRecoveryNodes(context)
-      .map((address) => `${address}\n`)
-      .join(""),
+    // A file with the list would be invisible to a shell that runs in a container or on another host.
+    command: `recover -s ${nodes.join(",")} -w ${RECOVER_WAIT_SECONDS}${formatRecoverFlags(consumer)}`,
     read: parseRecoverOutput,
     timeoutSeconds: RECOVER_WAIT_SECONDS + 30,
   });
   if (answer.ok) return classifyRecovery(answer.value);
   if (answer.failure.kind === "nobody-to-ask") throw metaEndedError(context);
+  if (["refused-locally", "usage", "unknown-command"].includes(answer.failure.kind))
+    throw notSentError(context, answer.failure);
   throw new MigrationError(
     "pegasus-recovery-unanswered",
     `recover: ${formatShellFailure(answer.failure)}. It is unknown whether Pegasus has recovered its metadata. ` +
@@ -226,12 +253,12 @@ async function runRecoverCommand(context: Recovering): Promise<RecoveryVerdict> 
 /** Replica servers that disagree about a table cannot converge without a serving meta, so a retry crashes again. */
 function metaEndedError({ host, params, from, to }: Recovering): DecisionRequiredError {
   const advice = requireRecord(params).isDeclared
-    ? "Compare the .app-info files of their replicas, remove the servers that differ from replicaServers, and run pulumi up."
-    : `Restore the service first, and let them agree: ${formatActivateCommand(from.side)}. Then move to the ${to.side} again.`;
+    ? "Restart every replica server, and run pulumi up. If it crashes again, compare the .app-info files of their replicas, remove the servers that differ from replicaServers, and run pulumi up."
+    : `Restore the service first: ${formatActivateCommand(from.side)}. Then move to the ${to.side} with method: copy or rolling.`;
   return new DecisionRequiredError(
     "pegasus-meta-ended-in-recovery",
     `${host.name}: the meta server has ended while it was to rebuild Pegasus's metadata, so Pegasus serves nothing. ` +
-      "It crashes if the replica servers disagree about a table's name or replica count, and then does so every time. " +
+      "It crashes if the replica servers disagree about a table's name, its replica count or, before Pegasus 2.4, its envs, and then does so every time. " +
       `${advice} If its log shows another cause, fix that and run the same command again.`,
   );
 }

@@ -41,7 +41,7 @@ export function stopMetaStep(
   options: { readonly which: "backup" | "primary"; readonly comesBack?: boolean },
 ): Step {
   const step = stopMeta.step(pegasus, {
-    id: getStopStepId(meta.name),
+    id: getStopStepId(pegasus.consumer.name, meta.name),
     host: meta.name,
     params: { ...toClusterParams(pegasus), ...toOverwritingParams(pegasus), ...options },
     lasting: true,
@@ -51,8 +51,9 @@ export function stopMetaStep(
   return pegasus.facts.record?.isDamaged && !pegasus.facts.cluster ? { ...step, undo: undefined } : step;
 }
 
-export function getStopStepId(meta: string): string {
-  return `stop meta ${meta}`;
+/** Names the consumer, because one move may stop the metas of two clusters on the same host. */
+export function getStopStepId(consumer: string, meta: string): string {
+  return `stop meta ${meta} of ${consumer}`;
 }
 
 /**

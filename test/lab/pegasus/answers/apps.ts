@@ -17,7 +17,7 @@ export function buildAppListTables(
 ): readonly Table[] {
   const listed = view.apps.filter((app) => options.all || app.status === "AVAILABLE");
   const available = listed.filter((app) => app.status === "AVAILABLE");
-  const idempotent = flavour === "shell" && view.release === "HEAD";
+  const idempotent = flavour === "shell" && view.release === "2.6";
   const general: Table = {
     name: "general_info",
     columns: [...GENERAL_INFO_COLUMNS, ...(idempotent ? ["atomic_idempotent"] : [])],

@@ -64,7 +64,7 @@ export function buildNodeTables(
  */
 function formatBalanceOperations({ release, allReported }: ClusterView): string {
   const total = allReported ? 0 : -1;
-  return release !== "HEAD"
+  return release !== "2.6"
     ? `move_pri=0,copy_pri=0,copy_sec=0,total=${total}`
     : `{\n  "copy_pri": 0,\n  "copy_sec": 0,\n  "move_pri": 0,\n  "total": ${total}\n}`;
 }

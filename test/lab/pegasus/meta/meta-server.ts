@@ -199,7 +199,7 @@ export class MetaServer {
     const { config, self } = this.process;
     return {
       release: config.release,
-      metaServers: config.getList("meta_server", "server_list").join(","),
+      metaServers: this.process.metas.join(","),
       primaryMetaServer: self.name,
       zookeeperHosts: config.text("zookeeper", "hosts_list", ""),
       zookeeperRoot: config.text("meta_server", "cluster_root", "/"),

@@ -37,21 +37,25 @@ export async function recoverFromReplicaServers(
   );
   const bad = answers.filter(({ reply }) => reply.err !== "ERR_OK");
   const badHints = bad.map(({ name, reply }) => formatBadNodeHint(name, reply.err, request.skipBadNodes));
-  // Imitate each release: Pegasus 2.5 and older end a bad-node hint with a newline, and 2.6 ("HEAD") does not.
-  const hints = badHints.map((hint) => (release !== "HEAD" ? `${hint}\n` : hint)).join("");
+  // Imitate each release: Pegasus 2.5 and older end a bad-node hint with a newline, and 2.6 does not.
+  const hints = badHints.map((hint) => (release !== "2.6" ? `${hint}\n` : hint)).join("");
   if (bad.length > 0 && !request.skipBadNodes) return { err: "ERR_TRY_AGAIN", hint: hints, apps: [] };
 
   const collected = answers.flatMap(({ name, reply }) =>
     (reply.replicas ?? []).map((replica) => ({ node: resolveNode(name), replica })),
   );
-  abortOnConflictingRecords(collected);
+  abortOnConflictingRecords(collected, release);
   return rebuildApps(collected, request.skipLostPartitions, hints);
 }
 
 /** Like the real server, names no table: the assertion in `server_state::construct_apps` fails to format its message. */
-function abortOnConflictingRecords(collected: readonly CollectedReplica[]): void {
+function abortOnConflictingRecords(collected: readonly CollectedReplica[], release: Release): void {
   const apps = collected.map(({ replica }) => replica.app);
-  const records = new Set(apps.map((app) => `${app.app_id} ${app.app_name} ${app.max_replica_count}`));
+  const records = new Set(
+    apps.map((app) =>
+      JSON.stringify([app.app_id, app.app_name, app.max_replica_count, release === "2.3" && app.envs]),
+    ),
+  );
   if (records.size === new Set(apps.map((app) => app.app_id)).size) return;
   process.stderr.write(
     "terminate called after throwing an instance of 'fmt::v10::format_error'\n  what():  argument not found\n",

@@ -39,6 +39,7 @@ export class ReplicaServer {
         err: "ERR_OK",
         version: getStandInVersion(config.release),
         started: PROCESS_START_TIME,
+        name: this.process.self.name,
       }),
       "query-replicas": () => ({ err: "ERR_OK", replicas: replicas.stored }),
       proposal: (request) => replicas.handleProposal(request),

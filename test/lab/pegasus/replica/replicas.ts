@@ -60,7 +60,7 @@ export class Replicas {
   /**
    * Handles a configuration sync from the meta, like `replica::on_config_sync`:
    * - An inactive replica adopts the meta's configuration of its partition.
-   * - Every replica starts to obey its table's current envs, but keeps its original envs on disk.
+   * - Every replica starts to obey its table's current envs, but keeps its original envs in its record.
    * - Every replica stores its table's current name.
    */
   async applyConfigs(partitions: readonly PartitionRecord[], apps: readonly AppRecord[]): Promise<void> {
@@ -92,6 +92,8 @@ export class Replicas {
       const known = this.replicas.get(config.pid);
       if (known !== undefined && config.ballot < known.stored.ballot) return { err: "ERR_OK" };
       if (type === "ASSIGN_PRIMARY" || type === "UPGRADE_TO_PRIMARY") {
+        if (node.name !== this.self.name)
+          this.log.fatal("assign_primary()", `${node.name} vs ${this.self.name}`);
         const replica = known ?? (config.ballot === 0 ? this.createReplica(app, config) : undefined);
         if (replica !== undefined) await this.becomePrimary(type, replica, config);
       } else if (known !== undefined) await this.changeMembers(type, known, node, app, config);

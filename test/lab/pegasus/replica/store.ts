@@ -29,11 +29,14 @@ export class ReplicaStore {
       });
   }
 
-  /** Replaces the file atomically, so that a power cut leaves the previous state intact. */
+  /** Replaces the file atomically, so that a power cut leaves the previous state intact. Pegasus stores no envs. */
   save(replica: StoredReplica): void {
     const directory = join(this.folder, `${replica.gpid}.pegasus`);
     mkdirSync(directory, { recursive: true });
-    writeFileSync(join(directory, `.${FILE}`), JSON.stringify(replica));
+    writeFileSync(
+      join(directory, `.${FILE}`),
+      JSON.stringify({ ...replica, app: { ...replica.app, envs: {} } }),
+    );
     renameSync(join(directory, `.${FILE}`), join(directory, FILE));
   }
 }

@@ -131,7 +131,7 @@ const OPTIONS: readonly {
 function answerConfigRequest(config: Config, name: string): HttpResult {
   // Pegasus 2.4 reports every option as unknown: its `/config` only knows flags, and none of {@link OPTIONS} was a flag
   // yet.
-  if (config.release === "2.4") return { status: 200, body: `ERR_OBJECT_NOT_FOUND: ${name} is not found` };
+  if (config.release < "2.5") return { status: 200, body: `ERR_OBJECT_NOT_FOUND: ${name} is not found` };
   const known = OPTIONS.find((candidate) => candidate.name === name);
   if (known === undefined) return { status: 200, body: `ERR_OBJECT_NOT_FOUND: '${name}' is not found` };
   const { section, type, description } = known;

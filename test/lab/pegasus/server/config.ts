@@ -8,11 +8,15 @@
 import { readFileSync } from "node:fs";
 import { parseIni } from "../../../../core/editors/ini/parse-ini";
 
-/** The Pegasus release to imitate. 2.4 has the same output as 2.5, but its `/config` knows fewer options. */
-export type Release = "HEAD" | "2.5" | "2.4";
+const RELEASES = ["2.3", "2.4", "2.5", "2.6"] as const;
 
-export function parseRelease(text: string | undefined): Release {
-  return text === "2.5" || text === "2.4" ? text : "HEAD";
+/** The Pegasus release to imitate. README.md lists the differences. */
+export type Release = (typeof RELEASES)[number];
+
+export function parseRelease(text = "2.5"): Release {
+  const release = RELEASES.find((known) => known === text);
+  if (!release) throw new Error(`the stand-in imitates ${RELEASES.join(", ")}, but not ${text}`);
+  return release;
 }
 
 export class Config {
@@ -62,15 +66,15 @@ export class Config {
     return below.sort(([a], [b]) => (a < b ? -1 : 1)).map(([, entries]) => entries);
   }
 
-  /** The Pegasus release to imitate: `[stand_in] release = HEAD | 2.5 | 2.4`. */
+  /** The Pegasus release to imitate: `[stand_in] release`. */
   get release(): Release {
-    return parseRelease(this.text("stand_in", "release", "HEAD"));
+    return parseRelease(this.sections.get("stand_in")?.get("release"));
   }
 }
 
 /** The `-stand-in` suffix keeps the version from being mistaken for that of a real server. */
 export function getStandInVersion(release: Release): string {
-  return `${release === "HEAD" ? "2.6" : release}.0-stand-in`;
+  return `${release}.0-stand-in`;
 }
 
 export const GIT_COMMIT = "stand-in";

@@ -5,7 +5,7 @@
  */
 import { lookup } from "node:dns/promises";
 import { hostname } from "node:os";
-import { Config, getStandInVersion } from "./config";
+import { Config, getStandInVersion, type Release } from "./config";
 import { Log, formatLogPrefix } from "./log";
 import type { Node } from "./records";
 
@@ -14,6 +14,8 @@ export interface StandInProcess {
   readonly log: Log;
   readonly self: Node;
   readonly port: number;
+  /** `server_list`, as {@link resolveServerList} returns it. */
+  readonly metas: readonly string[];
 }
 
 /** @param argv `CONFIG.ini -app_list <role>` */
@@ -42,7 +44,22 @@ export async function initStandInProcess(
   const host = config.text("network", "explicit_host_address", hostname());
   const { address } = await lookup(host, { family: 4 });
   const ip = `${address}:${port}`;
-  return { config, log, port, self: { name: config.release !== "HEAD" ? ip : `${host}:${port}`, ip } };
+  const metas = await resolveServerList(config.getList("meta_server", "server_list"), config.release);
+  return { config, log, port, metas, self: { name: config.release !== "2.6" ? ip : `${host}:${port}`, ip } };
+}
+
+/** Before 2.6, Pegasus resolves a list of servers when it loads it, and prints only the addresses. */
+export async function resolveServerList(
+  servers: readonly string[],
+  release: Release,
+): Promise<readonly string[]> {
+  if (release === "2.6") return servers;
+  return Promise.all(
+    servers.map(async (server) => {
+      const [host = "", port] = server.split(":");
+      return `${(await lookup(host, { family: 4 })).address}:${port}`;
+    }),
+  );
 }
 
 function loadConfigOrAbort(path: string): Config {

@@ -101,7 +101,7 @@ export interface Calls {
   /** Sent by tests to read the `hosts_list` that a meta has loaded. Answered in every phase. */
   loaded: { request: object; reply: { hostsList: string } };
   /** Sent by the shell to any server. */
-  info: { request: object; reply: { version: string; started: string } };
+  info: { request: object; reply: { version: string; started: string; name: string } };
 }
 
 export type Reply<K extends keyof Calls> = { err: ErrorCode; leader?: string } & Partial<Calls[K]["reply"]>;

@@ -56,7 +56,7 @@ export function encodeApp(app: AppRecord, release: Release): string {
     duplicating: app.duplicating ? 1 : 0,
     init_partition_count: app.init_partition_count,
     is_bulk_loading: 0,
-    ...(release !== "HEAD" ? {} : { atomic_idempotent: 0 }),
+    ...(release !== "2.6" ? {} : { atomic_idempotent: 0 }),
   });
 }
 
@@ -92,7 +92,7 @@ export function encodePartition(partition: PartitionRecord, release: Release): s
     last_drops: drops.map(({ ip }) => ip),
     last_committed_decree: partition.last_committed_decree,
     partition_flags: 0,
-    ...(release !== "HEAD"
+    ...(release !== "2.6"
       ? {}
       : {
           hp_primary: primary?.name ?? NO_HOST_PORT,
@@ -116,7 +116,7 @@ export function decodePartition(text: string, release: Release): PartitionRecord
     hp_secondaries?: string[];
     hp_last_drops?: string[];
   };
-  const toNode = (ip: string, name?: string) => ({ ip, name: release === "HEAD" ? (name ?? ip) : ip });
+  const toNode = (ip: string, name?: string) => ({ ip, name: release === "2.6" ? (name ?? ip) : ip });
   const toNodes = (ips: readonly string[], names: readonly string[] = []) =>
     ips.map((ip, index) => toNode(ip, names[index]));
   return {

@@ -6,6 +6,7 @@ import { buildAppDetailTables, buildAppListTables } from "../answers/apps";
 import { buildClusterInfoTable, buildNodeTables } from "../answers/cluster";
 import type { Table } from "../answers/tables";
 import { GIT_COMMIT } from "../server/config";
+import { resolveServerList } from "../server/process";
 import { type ClusterView, callServer } from "../server/protocol";
 import type { PartitionRecord } from "../server/records";
 import { parseOptionSpecs, parseOptions } from "./arguments";
@@ -19,6 +20,7 @@ import {
   printTables,
   fetchClusterView,
 } from "./context";
+import { isValidNode } from "./recover-command";
 
 export async function runClusterInfoCommand(
   context: ShellContext,
@@ -183,44 +185,72 @@ export async function runDddDiagnoseCommand(
   return "done";
 }
 
-export async function runServerInfoCommand(
-  context: ShellContext,
-  words: readonly string[],
-): Promise<Outcome> {
-  const options = parseOptions("server_info", words, parseOptionSpecs("t:type= l:list= r:resolve_ip"));
+/** Knows `server-info`, and `replica.query-compact` for a partition that does not exist. */
+export async function runRemoteCommand(context: ShellContext, words: readonly string[]): Promise<Outcome> {
+  const options = parseOptions("remote_command", words, parseOptionSpecs("t:type= l:list= r:resolve_ip"));
   if (!options.ok) return reportUsageError(options.problem);
-  const wanted = options.values.get("type") ?? "all";
-  const reply = await callMeta(context, "view", { task: "RPC_CM_LIST_NODES" });
-  const servers = [
-    ...context.metas.map((name) => ({ name, role: "meta-server" })),
-    ...listLiveReplicaServers(reply.view),
-  ];
-  const asked = servers.filter(({ role }) => wanted === "all" || wanted === role);
+  const [command, gpid = ""] = options.rest;
+  if (command !== "server-info" && command !== "replica.query-compact") return "usage";
+  const formatNotFound = (server?: string) => `0 processed, 1 not found\n    ${gpid}@${server} : not found`;
+  const listed = options.values.get("list")?.split(",");
+  for (const node of listed ?? []) {
+    if (await isValidNode(context, node)) continue;
+    writeStderr(`parse ${node} as a ip:port node failed\n`);
+    return "done";
+  }
+  const asked =
+    listed?.map((name) => ({ name, role: "user-specified" })) ??
+    (await listServers(context, options.values.get("type")));
   const answers = await Promise.all(
     asked.map(async (server) => ({ ...server, info: await callServer(server.name, "info", {}) })),
   );
   const failed = answers.filter(({ info }) => info.err !== "ERR_OK").length;
+  if (context.release !== "2.6") {
+    writeStderr(`COMMAND: ${options.rest.join(" ")}\n\n`);
+    for (const { name, role, info } of answers) {
+      const message = gpid
+        ? formatNotFound(info.name)
+        : `Pegasus Server ${info.version} (${GIT_COMMIT}) stand-in, Started at ${info.started}`;
+      writeStderr(
+        `CALL [${role}] [${name}] ${info.err === "ERR_OK" ? `succeed: ${message}` : `failed: ${info.err}`}\n`,
+      );
+    }
+    writeStderr(`\nSucceed count: ${answers.length - failed}\nFailed count: ${failed}\n`);
+    return "done";
+  }
   const details = answers.map(({ name, role, info }) => [
     name,
     {
       acked: info.err === "ERR_OK",
-      message: {
-        build_type: "stand-in",
-        git_SHA: GIT_COMMIT,
-        start_time: info.started,
-        version: info.version,
-      },
+      message: gpid
+        ? formatNotFound(info.name)
+        : {
+            build_type: "stand-in",
+            git_SHA: GIT_COMMIT,
+            start_time: info.started,
+            version: info.version,
+          },
       role,
     },
   ]);
   const text = {
-    command: "server-info ",
+    command: `${command} ${gpid}`,
     details: Object.fromEntries(details),
     failed_count: failed,
     succeed_count: answers.length - failed,
   };
   writeStdout(`${JSON.stringify(text, null, 2)}\n`);
   return "done";
+}
+
+async function listServers(context: ShellContext, type = "all") {
+  const metas = (await resolveServerList(context.metas, context.release)).map((name) => ({
+    name,
+    role: "meta-server",
+  }));
+  if (type === "meta-server") return metas;
+  const { view } = await callMeta(context, "view", { task: "RPC_CM_LIST_NODES" });
+  return [...metas, ...listLiveReplicaServers(view)].filter(({ role }) => type === "all" || type === role);
 }
 
 function listLiveReplicaServers(found: ClusterView | undefined): readonly { name: string; role: string }[] {

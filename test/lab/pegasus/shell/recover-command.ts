@@ -1,9 +1,10 @@
 /**
- * `recover`: reads the node list, refuses names that do not resolve before it asks any meta, then waits. It always
+ * `recover`: reads the node list, refuses invalid nodes before it asks any meta, then waits. It always
  * prints the result. With `-o`, everything goes to the file except one line.
  */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { lookup } from "node:dns/promises";
+import { isIPv4 } from "node:net";
 import { parseOptionSpecs, parseOptions } from "./arguments";
 import { type Outcome, type ShellContext, callMeta, writeStderr, writeStdout } from "./context";
 
@@ -76,7 +77,7 @@ async function readNodeListFile(context: ShellContext, file: string): Promise<re
   for (const [index, raw] of readFileSync(file, "utf8").split("\n").entries()) {
     const line = raw.trim();
     if (line === "" || line.startsWith("#") || line.startsWith(";")) continue;
-    if (!(await canResolveNode(line))) {
+    if (!(await isValidNode(context, line))) {
       return printError(
         `parse ${line} at file ${file} line ${index + 1} as ${getNodeAddressFormat(context)} failed`,
       );
@@ -90,19 +91,21 @@ async function parseNodeList(context: ShellContext, list: string): Promise<reado
   const nodes = list.split(",").filter((node) => node !== "");
   if (nodes.length === 0) return printError("can't parse node from node_list_str");
   for (const node of nodes) {
-    if (!(await canResolveNode(node)))
+    if (!(await isValidNode(context, node)))
       return printError(`parse ${node} as a ${getNodeAddressFormat(context)} node failed`);
   }
   return nodes;
 }
 
 function getNodeAddressFormat(context: ShellContext): string {
-  return context.release !== "HEAD" ? "ip:port" : "host:port";
+  return context.release !== "2.6" ? "ip:port" : "host:port";
 }
 
-async function canResolveNode(node: string): Promise<boolean> {
+/** Before 2.6, a node must be given by its address (`rpc_address::from_string_ipv4`). */
+export async function isValidNode({ release }: ShellContext, node: string): Promise<boolean> {
   const host = /^([^:\s]+):\d+$/.exec(node)?.[1];
   if (host === undefined) return false;
+  if (release !== "2.6") return host === "localhost" || isIPv4(host);
   return lookup(host, { family: 4 }).then(
     () => true,
     () => false,

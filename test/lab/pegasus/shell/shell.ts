@@ -2,7 +2,7 @@
  * The stand-in's interactive shell. It reads one command per line from standard input, and answers them one after the
  * other. At the end, its exit code is 0, even if commands failed.
  *
- * Two quirks of the real shell are reproduced, because programs that parse its output must cope with them: every run
+ * Two quirks of the real shell are reproduced, because programs that parse its output must cope with them: every run of 2.6
  * prints two warnings on each stream, and an unknown command aborts (134) in the middle of the help text.
  */
 import { createInterface } from "node:readline";
@@ -19,7 +19,7 @@ import {
   runGetMetaLevelCommand,
   runLsCommand,
   runNodesCommand,
-  runServerInfoCommand,
+  runRemoteCommand,
 } from "./read-commands";
 import { runRecoverCommand } from "./recover-command";
 import {
@@ -81,8 +81,9 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   get_meta_level: { usage: [""], run: runGetMetaLevelCommand },
   server_info: {
     usage: ["[-t all|meta-server|replica-server] [-r|--resolve_ip]"],
-    run: runServerInfoCommand,
+    run: (context, words) => runRemoteCommand(context, [...words, "server-info"]),
   },
+  remote_command: { usage: ["[-l ip:port,ip:port...] <command> [arguments...]"], run: runRemoteCommand },
   recover: {
     usage: [
       "[-f|--node_list_file file_name] [-s|--node_list_str str]",
@@ -103,12 +104,13 @@ const COMMANDS: Readonly<Record<string, Command>> = {
 };
 
 export async function runShell(context: ShellContext, input: NodeJS.ReadableStream): Promise<void> {
-  const warnings = formatStartupWarnings();
+  const warnings = context.release === "2.6" ? formatStartupWarnings() : "";
   writeStderr(warnings);
   writeStdout(warnings);
   writeStdout(`Pegasus Shell ${getStandInVersion(context.release)}\n`);
   writeStdout('Type "help" for more information.\nType "Ctrl-D" or "Ctrl-C" to exit the shell.\n\n');
-  writeStdout("log_dir is not set, use './pegasus_shell.data/log' instead\nThe config file is: config.ini\n");
+  if (context.release === "2.6") writeStdout("log_dir is not set, use './pegasus_shell.data/log' instead\n");
+  writeStdout("The config file is: config.ini\n");
   writeStdout(
     `The cluster name is: ${context.clusterName}\nThe cluster meta list is: ${context.metas.join(",")}\n`,
   );

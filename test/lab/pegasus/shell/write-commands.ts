@@ -107,6 +107,12 @@ export async function runDelAppEnvsCommand(
   if (words.length === 0) return "usage";
   const reply = await callMeta(context, "set-envs", { name: context.currentApp, envs: {}, deleted: words });
   if (reply.err !== "ERR_OK") writeStderr(`del app env failed with err = ${reply.err}\n`);
+  else {
+    const rule = "=".repeat(29);
+    writeStdout(
+      `del app envs succeed\n${rule}\ndeleted keys:\n${words.map((key) => `    ${key}\n`).join("")}${rule}\n`,
+    );
+  }
   return "done";
 }
 

@@ -2,11 +2,12 @@
 import { DEFAULT_META_PORT } from "../../../../core/consumers/pegasus/config";
 import { compareFileAge } from "../../../../core/consumers/pegasus/loaded-config";
 import { findMissingTools } from "../../../../core/consumers/pegasus/meta-service";
-import { readHostNames } from "../../../../core/consumers/pegasus/observe";
+import { readHostNames } from "../../../../core/consumers/pegasus/server-names";
 import { launchRestart, signalRestart } from "../../../../core/consumers/pegasus/restart-command";
 import { runShell } from "../../../../core/consumers/pegasus/shell";
 import {
   answerReads,
+  answerServerInfo,
   buildRecordedClusterOutput,
   PREAMBLE,
   readRecordedShellRun,
@@ -37,8 +38,10 @@ modelScript(launchRestart, ({ cluster, machine }, { restartScript }) => {
 
 modelScript(runShell, ({ cluster }, { shellCommand, input }) => {
   const asked = cluster.replicas.filter(({ name }) => shellCommand.includes(formatMetaAddress(name)));
-  const reads = answerReads(input, () => (asked.some(isReady) ? "Not found" : "ERROR: timeout"));
-  if (reads) return reads;
+  const direct =
+    answerServerInfo(input) ??
+    answerReads(input, () => (asked.some(isReady) ? "Not found" : "ERROR: timeout"));
+  if (direct) return direct;
   const stdout = asked.some(isReady)
     ? answerAsPrimary(cluster, input)
     : formatAnswer("get cluster info failed, error=ERR_HANDLER_NOT_FOUND");
@@ -56,8 +59,8 @@ function answerAsPrimary({ replicas }: Cluster, input: string): string {
   if (!input.startsWith("cluster_info"))
     throw new NotModelled(`the shell's command ${input}`, "scripts/pegasus.ts");
   const fields: Readonly<Record<string, string>> = {
-    meta_servers: replicas.map(({ name }) => formatMetaAddress(name)).join(),
-    primary_meta_server: formatMetaAddress(primary.name),
+    meta_servers: replicas.map(({ address }) => formatMetaAddress(address)).join(),
+    primary_meta_server: formatMetaAddress(primary.address),
     zookeeper_hosts: primary.process!.servers.join(),
     meta_function_level: level,
   };

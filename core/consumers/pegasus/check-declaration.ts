@@ -1,0 +1,72 @@
+/**
+ * Compares the argument `metas` with the meta servers that Pegasus lists. A mismatch says nothing about the cluster's health, but
+ * a meta server that is left out would lead a second cluster on the abandoned ensemble. Pure.
+ */
+import { defineProblem, type Problem } from "../../engine/errors";
+import { splitHostAndPort } from "../../host/host-and-port";
+import type { ClusterInfo } from "./read/cluster-info";
+import type { MetaEndpoint } from "./shell";
+
+/** Refuses a host with several meta servers of one cluster, because a consumer has one file and one pair of commands. */
+export function checkOneMetaOnHost({ name, names }: MetaEndpoint, serverList: readonly string[]): Problem[] {
+  const hostNames = names.map((server) => splitHostAndPort(server)[0]);
+  const local = serverList.filter((server) => hostNames.includes(splitHostAndPort(server)[0]));
+  return local.length > 1 ? [sharedHostProblem(name, local)] : [];
+}
+
+/** Returns at most one problem, because a mismatch usually shows in several ways. */
+export function checkMetasMatch(
+  consumer: string,
+  metas: readonly MetaEndpoint[],
+  { metaServers, primaryMetaServer }: Pick<ClusterInfo, "metaServers" | "primaryMetaServer">,
+): Problem[] {
+  const where = `consumers.${consumer}.metas`;
+  const listed = [...new Set(metaServers.concat(primaryMetaServer ?? []))];
+  const undeclared = listed.filter((server) => !metas.some(({ names }) => names.includes(server)));
+  const unlisted = metas
+    .filter(({ names }) => !listed.some((server) => names.includes(server)))
+    .map(({ name }) => name);
+  if (undeclared.length > 0 && unlisted.length > 0) return [otherServersProblem(where, undeclared, unlisted)];
+  if (undeclared.length > 0) return [undeclaredProblem(where, undeclared)];
+  return unlisted.length > 0 ? [unlistedProblem(where, unlisted)] : [];
+}
+
+/** The leader reports the list that it loaded at its start. */
+const RELOAD_ADVICE =
+  "server_list in each meta server's config.ini, and restart the running ones, one at a time";
+
+const sharedHostProblem = defineProblem(
+  "pegasus-metas-share-host",
+  (where: string, servers: readonly string[]) => ({
+    where,
+    message: `the Pegasus meta servers ${servers.join(", ")} are on the same host, as in a onebox. That is not supported.`,
+    fix: `Keep one meta server on this host. Stop the others, remove them from ${RELOAD_ADVICE}.`,
+  }),
+);
+
+const otherServersProblem = defineProblem(
+  "pegasus-metas-differ",
+  (where: string, servers: readonly string[], hosts: readonly string[]) => ({
+    where,
+    message: `Pegasus lists the meta servers ${servers.join(", ")}, which match no address and port of ${hosts.join(", ")}.`,
+    fix: "Check that metas, configPath and the --cluster of shell belong to the same cluster. If a host is behind NAT, set its address to the one that Pegasus lists.",
+  }),
+);
+
+const undeclaredProblem = defineProblem(
+  "pegasus-meta-undeclared",
+  (where: string, servers: readonly string[]) => ({
+    where,
+    message: `Pegasus also lists ${servers.join(", ")}. A meta server that is left out could lead a second cluster.`,
+    fix: `Add its host to metas. If it is gone for good, keep it switched off, remove it from ${RELOAD_ADVICE}.`,
+  }),
+);
+
+const unlistedProblem = defineProblem(
+  "pegasus-meta-not-listed",
+  (where: string, hosts: readonly string[]) => ({
+    where,
+    message: `Pegasus lists no meta server on ${hosts.join(", ")}.`,
+    fix: `If that host runs none of this cluster, remove it from metas. Otherwise add it to ${RELOAD_ADVICE}.`,
+  }),
+);

@@ -1,0 +1,111 @@
+/**
+ * Translates between the operator's names for Pegasus's servers and Pegasus's own. Up to 2.5, a server is known only by an IPv4
+ * address that it has chosen among those of its host. Later releases use host names.
+ */
+import { isIPv4 } from "node:net";
+import { defineProblem, type Problem } from "../../engine/errors";
+import { isLoopback, lookUpNames, readOwnAddresses, resolveNames } from "../../host/addresses";
+import type { Host } from "../../host/contract";
+import { joinHostAndPort, splitHostAndPort } from "../../host/host-and-port";
+import { defineScript } from "../../host/script";
+import type { PegasusArgs } from "./args";
+import { readExplicitHostAddress, readServerList } from "./config";
+import { UnreadableAnswer } from "./read/answer";
+import { listClusterOption } from "./shell";
+
+export const readHostNames = defineScript(__dirname, "scripts/read-host-names.sh").returning(({ stdout }) =>
+  stdout.split("\n").map((line) => line.trim()),
+);
+
+/**
+ * Lists every `host:port` that means the meta server on this host: the host's addresses and names, and the names in
+ * `server_list` and `--cluster` that resolve to it there.
+ */
+export async function observeMetaNames(
+  host: Host,
+  {
+    port,
+    config,
+    shell,
+  }: { readonly port: number; readonly config?: Buffer; readonly shell: PegasusArgs["shell"] },
+): Promise<string[]> {
+  const getHost = (server: string) => splitHostAndPort(server)[0];
+  const listed = (config ? readServerList(config) : []).map(getHost);
+  const written = [
+    ...listed,
+    ...listClusterOption(typeof shell === "string" ? shell : shell.run).map(getHost),
+  ];
+  const [hostNames, addresses, resolved] = await Promise.all([
+    host.query(readHostNames, {}),
+    readOwnAddresses(host),
+    resolveNames(host, [host.address, ...written]),
+  ]);
+  const ownAddresses = [...addresses, ...(resolved.get(host.address) ?? [])].filter((address) =>
+    isIPv4(address),
+  );
+  const aliases = written.filter((name) =>
+    resolved.get(name)?.some((address) => isLoopback(address) || ownAddresses.includes(address)),
+  );
+  const explicit = (config && readExplicitHostAddress(config)) ?? "";
+  // Every host has a loopback address, so it identifies a server only in a cluster that is configured with one.
+  return [...new Set([host.name, host.address, explicit, ...hostNames, ...ownAddresses, ...aliases])]
+    .filter((name) => name !== "" && (!isLoopback(name) || listed.some(isLoopback)))
+    .map((name) => joinHostAndPort(name, port));
+}
+
+/**
+ * Resolves `replicaServers` on a meta server's host, because `recover` rejects names up to Pegasus 2.5. A name must have exactly
+ * one address that other hosts can use.
+ * @returns `address:port` for each server without a problem
+ */
+export async function resolveReplicaServers(
+  host: Host,
+  { name: consumer, replicaServers = [] }: PegasusArgs,
+): Promise<{ readonly addresses: string[]; readonly problems: Problem[] }> {
+  const servers = replicaServers.map(splitHostAndPort);
+  const resolved = await lookUpNames(host, [
+    ...new Set(servers.map(([name]) => name).filter((name) => !isIPv4(name))),
+  ]);
+  const addresses = new Set<string>();
+  const problems: Problem[] = [];
+  for (const [name, port] of servers) {
+    const candidates = [...new Set(resolved[name])];
+    const [address, ...others] = isIPv4(name)
+      ? [name]
+      : candidates.filter((ip) => isIPv4(ip) && !isLoopback(ip));
+    if (address !== undefined && others.length === 0) addresses.add(joinHostAndPort(address, port));
+    else problems.push(unresolvedProblem(consumer, host.name, name, candidates));
+  }
+  return { addresses: [...addresses], problems };
+}
+
+/**
+ * Builds the query for the `host:port` by which each replica server knows itself. A server crashes if `recover` assigns it a
+ * partition under another address of its host (`replica::assign_primary`). It reveals its own when asked about a partition that
+ * does not exist (`replica_stub::exec_command_on_replica`). A silent server keeps the given address, so that `recover` reports it.
+ */
+export function buildOwnAddressQuery(servers: readonly string[]) {
+  const question = "replica.query-compact 0.0";
+  return {
+    command: servers.map((server) => `remote_command -l ${server} ${question}`).join("\n"),
+    read(body: string, stderr: string): string[] {
+      const answers = `${body}${stderr}`.split(question).slice(1);
+      if (answers.length !== servers.length)
+        throw new UnreadableAnswer("an answer for each replica server", `${body}${stderr}`);
+      return [
+        ...new Set(
+          servers.map((server, index) => / 0\.0@([\w.-]+:\d+)/.exec(answers[index] ?? "")?.[1] ?? server),
+        ),
+      ];
+    },
+  };
+}
+
+const unresolvedProblem = defineProblem(
+  "pegasus-replica-server-unresolved",
+  (consumer: string, host: string, name: string, addresses: readonly string[]) => ({
+    where: `consumers.${consumer}.replicaServers`,
+    message: `on ${host}, ${name} resolves to ${addresses.join(", ") || "nothing"}, but Pegasus needs one IPv4 address at which other hosts reach that server.`,
+    fix: "Write that address instead of the name, and run the same command again.",
+  }),
+);
