@@ -563,7 +563,7 @@ export interface Pegasus {
    */
   readonly stop: string;
   /**
-   * The command that runs Pegasus's shell. Example: `cd /pegasus/tools && ./run.sh shell --cluster 192.0.2.41:34601`.
+   * The command that runs Pegasus's shell. Example: `cd /pegasus/tools && ./run.sh shell --cluster 192.0.2.41:34601,192.0.2.42:34601`.
    */
   readonly shell: string | PegasusShell;
   /**

@@ -48,14 +48,14 @@ export const INTERNAL_TERMS =
  * @param hosts the lab's name or address for each one that the block prints
  * @throws if there is no such block
  */
-export function readDocumentedYaml<T = object>(
+export function readDocumentedYaml(
   document: string,
   heading: string,
   hosts: Readonly<Record<string, string>>,
-): T {
+): object {
   const sections = readFileSync(join(__dirname, "..", document), "utf8").split(/^## /m);
   const [, block] =
     /^```yaml\n(.*?)^```/ms.exec(sections.find((part) => part.startsWith(`${heading}\n`)) ?? "") ?? [];
   if (block === undefined) throw new Error(`${document} has no YAML under ${heading}`);
-  return parse(block.replace(/[\w.-]+/g, (word) => hosts[word] ?? word)) as T;
+  return parse(block.replace(/[\w.-]+/g, (word) => hosts[word] ?? word)) as object;
 }

@@ -72,12 +72,9 @@ export function formatMetaServerList(
 /** Returns the consumer that the guide prints, with the addresses of these meta servers instead of its own. */
 export function readGuideConsumer(metas: readonly { readonly address: string }[]): object {
   const addresses = Object.fromEntries(metas.map(({ address }, index) => [`192.0.2.${41 + index}`, address]));
-  const stack = readDocumentedYaml<Record<string, { pegasus: object }>>(
-    PEGASUS_GUIDE,
-    "Declare the cluster",
-    addresses,
-  );
-  return stack["pulumi-zookeeper:consumers"]!.pegasus;
+  const stack = readDocumentedYaml(PEGASUS_GUIDE, "Declare the cluster", addresses);
+  return (stack as { "pulumi-zookeeper:consumers": { pegasus: object } })["pulumi-zookeeper:consumers"]
+    .pegasus;
 }
 
 /** Waits until every partition of every table has its three replicas, and makes the lab's own table the first time. */

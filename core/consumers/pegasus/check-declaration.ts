@@ -5,7 +5,7 @@
 import { defineProblem, type Problem } from "../../engine/errors";
 import { splitHostAndPort } from "../../host/host-and-port";
 import type { ClusterInfo } from "./read/cluster-info";
-import type { MetaEndpoint } from "./shell";
+import { listClusterOption, type MetaEndpoint, type ShellLocation } from "./shell";
 
 /** Refuses a host with several meta servers of one cluster, because a consumer has one file and one pair of commands. */
 export function checkOneMetaOnHost({ name, names }: MetaEndpoint, serverList: readonly string[]): Problem[] {
@@ -23,13 +23,33 @@ export function checkMetasMatch(
   const where = `consumers.${consumer}.metas`;
   const listed = [...new Set(metaServers.concat(primaryMetaServer ?? []))];
   const undeclared = listed.filter((server) => !metas.some(({ names }) => names.includes(server)));
-  const unlisted = metas
-    .filter(({ names }) => !listed.some((server) => names.includes(server)))
-    .map(({ name }) => name);
+  const unlisted = listUnnamedMetas(metas, listed);
   if (undeclared.length > 0 && unlisted.length > 0) return [otherServersProblem(where, undeclared, unlisted)];
   if (undeclared.length > 0) return [undeclaredProblem(where, undeclared)];
   return unlisted.length > 0 ? [unlistedProblem(where, unlisted)] : [];
 }
+
+/** While all metas run, any of them forwards the shell's requests, so an incomplete `--cluster` would fail only in the outage. */
+export function checkShellListsMetas(consumer: string, { run, metas }: ShellLocation): Problem[] {
+  const listed = listClusterOption(run);
+  const omitted = listUnnamedMetas(metas, listed);
+  return listed.length > 0 && omitted.length > 0 ? [shellOmitsMetaProblem(consumer, omitted)] : [];
+}
+
+function listUnnamedMetas(metas: readonly MetaEndpoint[], servers: readonly string[]): string[] {
+  return metas
+    .filter(({ names }) => !servers.some((server) => names.includes(server)))
+    .map(({ name }) => name);
+}
+
+const shellOmitsMetaProblem = defineProblem(
+  "pegasus-shell-omits-meta",
+  (consumer: string, hosts: readonly string[]) => ({
+    where: `consumers.${consumer}.shell`,
+    message: `--cluster does not list the meta server on ${hosts.join(", ")}, which may be the only one that runs during the move.`,
+    fix: "List the address and port of every meta server there.",
+  }),
+);
 
 /** The leader reports the list that it loaded at its start. */
 const RELOAD_ADVICE =
@@ -40,7 +60,7 @@ const sharedHostProblem = defineProblem(
   (where: string, servers: readonly string[]) => ({
     where,
     message: `the Pegasus meta servers ${servers.join(", ")} are on the same host, as in a onebox. That is not supported.`,
-    fix: `Keep one meta server on this host. Stop the others, remove them from ${RELOAD_ADVICE}.`,
+    fix: `Keep one meta server on this host. Stop the others, remove them from ${RELOAD_ADVICE}. Or write the stack without this cluster, which is then forwarded like any other client.`,
   }),
 );
 

@@ -4,7 +4,7 @@ import { getUnknownReason } from "../../engine/fact";
 import { formatStrategy, movesWholeEnsemble, type Route } from "../../engine/route";
 import { isAtOrBelow } from "../../zookeeper/protocol/znode-path";
 import type { PegasusArgs } from "./args";
-import { checkMetasMatch, checkOneMetaOnHost } from "./check-declaration";
+import { checkMetasMatch, checkOneMetaOnHost, checkShellListsMetas } from "./check-declaration";
 import {
   checkConfigEditable,
   isRecoveryEnabled,
@@ -320,16 +320,19 @@ const DAMAGED_METADATA_ADVICE =
   "server in replicaServers.";
 
 /** Judges the cluster's health only once the declaration is known to fit it, so that a typo never looks like damage. */
-function checkCluster({ consumer, facts, staleHosts }: PegasusMove, healthMatters: boolean): Problem[] {
-  const { metas, cluster, shellFailure, otherMetas = [] } = facts;
-  const lacksMetas = facts.silentReplicaServers !== undefined && !staleHosts;
-  const hasUndeclaredLeader = cluster?.info.primaryMetaServer !== undefined && cluster.primary === undefined;
-  if (!healthMatters && !lacksMetas && !hasUndeclaredLeader) return [];
+function checkCluster(move: PegasusMove, healthMatters: boolean): Problem[] {
+  const { consumer, facts, staleHosts } = move;
+  const { metas, cluster, otherMetas = [] } = facts;
   const files = metas.flatMap((meta) =>
     meta.config ? { meta, serverList: readServerList(meta.config) } : [],
   );
   // `checkMeta` reports a host whose file was not read.
   if (files.length < metas.length) return [];
+  const lacksMetas = facts.silentReplicaServers !== undefined && !staleHosts;
+  const hasUndeclaredLeader = cluster?.info.primaryMetaServer !== undefined && cluster.primary === undefined;
+  // A rollback tolerates a lost meta server and ill health, but must not stop the metas without a working shell.
+  if (!healthMatters && !lacksMetas && !hasUndeclaredLeader)
+    return isRolling(move) || facts.fencedBy !== undefined ? [] : checkShell(move);
   const sharedHosts = files.flatMap(({ meta, serverList }) => checkOneMetaOnHost(meta, serverList));
   if (sharedHosts.length > 0) return sharedHosts;
   // Without a leader to ask, only the lock's queue and config.ini can reveal a meta server that `metas` omits.
@@ -337,14 +340,20 @@ function checkCluster({ consumer, facts, staleHosts }: PegasusMove, healthMatter
   const listed = cluster?.info ?? { metaServers: files.flatMap(({ serverList }) => serverList) };
   const mismatches = listed.metaServers.length > 0 ? checkMetasMatch(consumer.name, metas, listed) : [];
   if (mismatches.length > 0) return mismatches;
-  if (!cluster && shellFailure !== undefined) return [shellFailedProblem(consumer.name, shellFailure)];
-  return lacksMetas ? [] : checkHealth(consumer, facts);
+  const shellProblems = checkShell(move);
+  return lacksMetas || shellProblems.length > 0 ? shellProblems : checkHealth(consumer, facts);
+}
+
+function checkShell({ consumer: { name }, facts: { cluster, shell, shellFailure } }: PegasusMove): Problem[] {
+  return !cluster && shellFailure !== undefined
+    ? [shellFailedProblem(name, shellFailure)]
+    : checkShellListsMetas(name, shell);
 }
 
 export const shellFailedProblem = defineProblem("pegasus-shell-failed", (name: string, reason: string) => ({
   where: `consumers.${name}.shell`,
   message: `this command does not give a working Pegasus shell: ${reason}.`,
-  fix: "Write it as `cd DIRECTORY && ./run.sh shell --cluster ADDRESS:PORT,…`, with the directory of Pegasus's tools (docs/guides/pegasus.md).",
+  fix: "Write it as `cd DIRECTORY && ./run.sh shell --cluster ADDRESS:PORT,…`, with the directory of Pegasus's tools. In 2.5.0, first run `mkdir -p build/latest && ln -s ../.. build/latest/output` there. If the argument has `on`, name a host that is up.",
 }));
 
 const notAnsweringProblem = defineProblem("pegasus-not-answering", (where: string, facts: PegasusFacts) => ({
@@ -381,14 +390,14 @@ export function findHealthProblems(cluster: ClusterState): string[] {
 /** Refuses a recovery that may crash, as long as the metadata can be copied instead. Otherwise the preview warns. */
 function checkReleaseCanRecover({ consumer, facts }: PegasusMove): Problem[] {
   const risk = describeRecoveryRisk(consumer, facts);
-  if (risk === undefined || !facts.cluster || facts.recoveryLosses === undefined) return [];
+  if (risk === undefined || !facts.hasIntactTables) return [];
   const unknown = getUnknownReason(facts.release);
   return [
     {
       code: "pegasus-recovery-needs-newer-release",
       where: `consumers.${consumer.name}.method`,
       message: `${risk}${unknown === undefined ? "" : ` (${unknown})`}.`,
-      fix: `The metadata is intact, so set method: copy and strategy: { kind: tree, roots: [${getClusterZnodes(consumer, facts)?.root}] }.`,
+      fix: `${unknown === undefined ? "Set" : "Run the same command again, or set"} method: copy and strategy: { kind: tree, roots: [${getClusterZnodes(consumer, facts)?.root}] }. ${DAMAGED_METADATA_ADVICE}`,
     },
   ];
 }

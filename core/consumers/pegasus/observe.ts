@@ -69,6 +69,8 @@ export interface PegasusFacts extends ReleaseFacts {
   readonly leaseWindow: LeaseWindow;
   /** Descriptions of what a recovery would lose; undefined if the metadata could not be read. */
   readonly recoveryLosses?: readonly string[];
+  /** Before a recovery, whether `from` has a valid znode for every table that the leader lists. @default false */
+  readonly hasIntactTables?: boolean;
   /** Descriptions of the dropped tables that a recovery would restore; undefined in an offline plan. */
   readonly returning?: readonly string[];
   /** Whether `from` has the newest metadata. If not, the destination's metadata is still valid. */
@@ -119,7 +121,9 @@ export async function observePegasus(
   const config = configured?.config;
   const lease = readLeaseSettings(config);
   const areMetasDown =
-    !seen && fencedBy === undefined && isConfirmed(await ask(areAllMetasDown(runtime, metas), RETHROW_FAILED));
+    !seen &&
+    fencedBy === undefined &&
+    isConfirmed(await ask(areAllMetasDown(runtime, metas), RETHROW_FAILED));
   // A meta that runs but does not answer is no reason to rely on `replicaServers`, because `shell` may simply be wrong.
   const resolved =
     areMetasDown && !unfencedMove && configured && consumer.method === "recover" && consumer.replicaServers
@@ -166,6 +170,8 @@ export async function observePegasus(
         : undefined,
     // Leave the losses unknown if the root has no tables: such a root has lost its metadata, or is the wrong root.
     recoveryLosses: left?.holdsTables ? left.lost : undefined,
+    hasIntactTables:
+      left && seen?.apps.every((app) => isDropped(app) || left.tables.some(({ id }) => id === app.id)),
     returning: findResurrectedTables(
       seen?.apps.map((app) => ({ ...app, isDropped: isDropped(app) })) ?? left?.tables ?? [],
     ),

@@ -17,7 +17,7 @@ import { formatShellFailure } from "./read/answer";
 import { CLUSTER_INFO } from "./read/cluster-info";
 import { parseShellOutput } from "./read/shell";
 import { observeMetaNames } from "./server-names";
-import { restrictCommandToMetas, runShell } from "./shell";
+import { listClusterOption, restrictCommandToMetas, runShell } from "./shell";
 
 /** Matches `pegasus_server config.ini -app_list meta`. No other Pegasus role connects to ZooKeeper. */
 export function isMeta({ name, args }: Program): boolean {
@@ -61,7 +61,7 @@ export async function recognizeMetaServer(
     },
     tool: {
       key: "shell",
-      question: `the command that runs Pegasus's shell on a meta's host, such as: ${buildShellCommand("root", "DIRECTORY", metas)}`,
+      question: `the command that runs Pegasus's shell on a meta's host, such as: ${buildShellCommand(owner || "USER", "DIRECTORY", metas)}`,
       candidates: tools.map((directory) => buildShellCommand(owner, directory, metas)),
       tryOn: (connected, command) => tryShell(connected, command, config),
       toProblem: shellFailedProblem,
@@ -72,11 +72,14 @@ export async function recognizeMetaServer(
 /** Up to Pegasus 2.5, run.sh looks for its files in the working directory. */
 function buildShellCommand(user: string, directory: string, metas: readonly string[]): string {
   const run = quoteCommandAs(user, ["./run.sh", "shell", "--cluster", metas.join(",")]);
-  return `${quoteCommand(["cd", posix.normalize(directory)])} && ${run}`;
+  return `${quoteCommand(["cd", directory])} && ${run}`;
 }
 
 /** Asks only the meta server on this host, which is known to run. Returns the reason if the command does not work. */
 async function tryShell(host: Host, shell: string, config: Buffer): Promise<string | undefined> {
+  const listed = listClusterOption(shell).length;
+  if (listed > 0 && listed < readServerList(config).length)
+    return "--cluster does not list every meta server";
   const names = await observeMetaNames(host, { port: readMetaPort(config), config, shell });
   const shellCommand = restrictCommandToMetas(shell, { asked: [{ names }], others: [] });
   const run = await ask(

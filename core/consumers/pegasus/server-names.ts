@@ -74,7 +74,7 @@ export async function resolveReplicaServers(
       ? [name]
       : candidates.filter((ip) => isIPv4(ip) && !isLoopback(ip));
     if (address !== undefined && others.length === 0) addresses.add(joinHostAndPort(address, port));
-    else problems.push(unresolvedProblem(consumer, host.name, name, candidates));
+    else problems.push(unresolvedProblem(consumer, `${name} on ${host.name}`, candidates));
   }
   return { addresses: [...addresses], problems };
 }
@@ -103,9 +103,9 @@ export function buildOwnAddressQuery(servers: readonly string[]) {
 
 const unresolvedProblem = defineProblem(
   "pegasus-replica-server-unresolved",
-  (consumer: string, host: string, name: string, addresses: readonly string[]) => ({
+  (consumer: string, lookup: string, addresses: readonly string[]) => ({
     where: `consumers.${consumer}.replicaServers`,
-    message: `on ${host}, ${name} resolves to ${addresses.join(", ") || "nothing"}, but Pegasus needs one IPv4 address at which other hosts reach that server.`,
+    message: `the name ${lookup} resolves to ${addresses.join(", ") || "nothing"}, but Pegasus needs one IPv4 address at which other hosts reach that server.`,
     fix: "Write that address instead of the name, and run the same command again.",
   }),
 );

@@ -191,6 +191,6 @@ async function findReachableHost(runtime: RuntimeContext, names: readonly string
   throw new HostUnreachable(names.join(", "), {
     code: "pegasus-shell-unreachable",
     reason: `cannot run Pegasus's shell on any host (${found.join("; ")})`,
-    fix: "Bring one of them back, or declare it again, and run the same command again.",
+    fix: "Bring one of them back, or name another host with Pegasus's tools in shell: { run, on }. Then run the same command again.",
   });
 }

@@ -108,7 +108,11 @@ test("if the discovered shell is broken, the operator's is tried", async () => {
   const shell = formatShell(elsewhere);
   const members = [await recognizeMeta()];
   expect(await chooseShell(members, shell)).toEqual({ shell, codes: [] });
-  for (const wrong of [`${elsewhere}/run.sh shell`, `${shell} | sed s/pg-meta/other/g`])
+  for (const wrong of [
+    `${elsewhere}/run.sh shell`,
+    shell.replace(/,.*/, ""),
+    `${shell} | sed s/pg-meta/other/g`,
+  ])
     expect(await chooseShell(members, wrong)).toEqual({ codes: ["pegasus-shell-failed"] });
 });
 
@@ -130,6 +134,8 @@ test.each([
 test.each<[string, (tools: string) => void]>([
   ["belongs to another user", (tools) => chownSync(join(tools, "run.sh"), 65534, 0)],
   ["anybody can replace", (tools) => chmodSync(tools, 0o777)],
+  ["starts another user's program", (tools) => chownSync(join(tools, "pegasus_shell.txt"), 65534, 0)],
+  ["is below another user's directory", () => chownSync(directory, 65534, 0)],
   ["is not Pegasus's", (tools) => writeFileSync(join(tools, "run.sh"), "#!/bin/sh\n")],
 ])("a run.sh that %s is not tried", async (_, change) => {
   change(installTools());

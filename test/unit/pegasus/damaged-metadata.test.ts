@@ -35,6 +35,8 @@ interface Situation {
   readonly silentServer?: string;
   readonly otherMetas?: string[];
   readonly holdsTables?: boolean;
+  /** The tables with a valid znode. The recorded cluster has 1, 2 and 3. */
+  readonly tableIds?: readonly number[];
   readonly to?: "source" | "target";
   readonly past?: Partial<ConsumerHistory>;
 }
@@ -51,7 +53,8 @@ async function observeMove(
     ...more
   }: Situation = {},
 ) {
-  jest.mocked(observeMetadata).mockResolvedValue({ holdsTables, isRecovering: false, tables: [], lost: [] });
+  const tables = (more.tableIds ?? []).map((id) => ({ id, name: `t${id}`, envs: {}, isDropped: false }));
+  jest.mocked(observeMetadata).mockResolvedValue({ holdsTables, isRecovering: false, tables, lost: [] });
   jest.mocked(observeOtherMetas).mockResolvedValue(otherMetas);
   const runtime = new FakeRuntime(METAS);
   for (const host of runtime.hosts.values()) {
@@ -174,6 +177,7 @@ test.each([
       release,
       to,
       holdsTables: true,
+      tableIds: [1, 2, 3],
       shell: fakeShellAtLevel("steady"),
     });
     expect(pegasus.check(move, to === "target").map(({ code }) => code)).toEqual(codes);
@@ -190,6 +194,16 @@ test.each([
     expect([pegasus.check(move, true), pegasus.describe(move).warnings]).toEqual([[], warnings]);
   },
 );
+
+test("a release before 2.4 is not told to copy a damaged table that its leader still serves from memory", async () => {
+  const move = await observeMove(DECLARED, {
+    release: "2.3.0",
+    holdsTables: true,
+    tableIds: [1, 3],
+    shell: fakeShellAtLevel("steady"),
+  });
+  expect([pegasus.check(move, true), pegasus.describe(move).warnings.length]).toEqual([[], 1]);
+});
 
 test("the preview says what cannot be checked", async () => {
   expect(pegasus.describe(await observeMove(DECLARED)).impact).toContainEqual(

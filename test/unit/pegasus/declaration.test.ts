@@ -89,6 +89,19 @@ test.each([
   await expectOnlyProblem(runtime, code);
 });
 
+test("a --cluster with a mistyped meta server is refused, although the other one answers", () =>
+  expectOnlyProblem(createCluster(), "pegasus-shell-omits-meta", {
+    shell: `./run.sh shell --cluster ${FIRST},${THIRD}`,
+  }));
+
+test("a rollback does not stop the meta servers while the shell is broken", async () => {
+  const runtime = createCluster();
+  runtime
+    .host("pg-meta1")
+    .on(runShell, () => ({ code: 127, stdout: "", stderr: "./pegasus_shell: not found" }));
+  expect(pegasus.check(await observeMove(runtime), false)).toMatchObject([{ code: "pegasus-shell-failed" }]);
+});
+
 test("a wrong configPath is the only problem reported", () =>
   expectOnlyProblem(createCluster(), "pegasus-config-missing", { configPath: "/etc/other.ini" }));
 

@@ -92,7 +92,7 @@ test("names every host with its failure and a fix if no host can run the shell",
   runtime.host("pg-meta2").down = "no route";
   await expect(queryClusterInfo(runtime, { ...ANYWHERE, others: ["pg-meta2"] })).rejects.toThrow(
     "pg-meta1, pg-meta2: cannot run Pegasus's shell on any host (pg-meta1: removed from the arguments; pg-meta2: no route). " +
-      "Bring one of them back, or declare it again, and run the same command again.",
+      "Bring one of them back, or name another host with Pegasus's tools in shell: { run, on }. Then run the same command again.",
   );
 });
 

@@ -28,7 +28,8 @@ const namesByOperation = new WeakMap<AbortSignal, Map<string, Promise<Answer<str
 
 /**
  * Replaces the names in a step's params, because the declaration or a host's addresses may have changed before a run is resumed.
- * A host that is unreachable or no longer declared keeps the names from the plan.
+ * A host that is unreachable or no longer declared keeps the names from the plan. So does an undo, which must start the metas
+ * without first waiting for a lost host.
  */
 async function refreshMetaNames<Step extends ConsumerStepContext<PegasusArgs, object>>(
   context: Step,
