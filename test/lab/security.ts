@@ -109,18 +109,19 @@ export function getSecurityJvmFlags(security: Security): string[] {
 }
 
 /**
- * Installs the credentials of an old server. An `app` host gets a client's credentials instead, plus client.cfg for
- * `ZKClientConfig`.
+ * Installs the credentials of an old server. An `app` or ClickHouse host gets a client's credentials instead, plus
+ * client.cfg for `ZKClientConfig`.
  */
 export function installSecurityFiles(disk: Disk, { name, role }: HostSpec, security: Security): void {
-  if (role !== "old-zookeeper" && role !== "app") return;
+  const isClient = role === "app" || role === "clickhouse";
+  if (role !== "old-zookeeper" && !isClient) return;
   for (const [file, local] of Object.entries(SECURITY_FILES[security.kind])) {
     const content = readFileSync(
-      join(security.folder, local.replace("{host}", role === "app" ? CLIENT_USER : name)),
+      join(security.folder, local.replace("{host}", isClient ? CLIENT_USER : name)),
     );
     disk.write(`${SECURITY_DIR}/${file}`, content, 0o400);
   }
-  if (role === "app") {
+  if (isClient) {
     const tls = {
       "client.secure": "true",
       clientCnxnSocket: "org.apache.zookeeper.ClientCnxnSocketNetty",

@@ -1,6 +1,6 @@
 /**
  * A cluster in the middle of an upgrade, with one replica on 24.8 and one on 25.8, connects to ZooKeeper with mutual
- * TLS. Its clients are never paused.
+ * TLS. Its clients are never paused. A Java client knows only the TLS ports of the old hosts, which are forwarded to 3.9.
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -11,11 +11,17 @@ import {
   waitForWritableTables,
 } from "../../lab/clickhouse";
 import { ZK_CLIENT_PORT, type HostSpec } from "../../lab/layout";
-import { CLIENT_USER, ZK_SECURE_PORT } from "../../lab/security";
+import { CLIENT_USER, issueCertificate, ZK_SECURE_PORT } from "../../lab/security";
 import { runOrThrow } from "../../lab/shell";
 import { buildInitOptions, STACK_CONFIG } from "../../lab/stack-config";
-import { getLabSecurity } from "../clients/secured";
+import { Witness } from "../clients/real-clients";
+import {
+  buildSecuredConnectString,
+  expectAuthenticatedSessionIntact,
+  getLabSecurity,
+} from "../clients/secured";
 import { expectSuccess } from "../harness/expect";
+import { NEWEST_VERSION } from "../harness/members";
 import { useStage } from "../harness/stage";
 
 const CONFIG_DIRECTORY = "/etc/clickhouse-server";
@@ -28,7 +34,13 @@ const OPEN_SSL = `<clickhouse><openSSL><client>
 </client></openSSL></clickhouse>
 `;
 
-const stage = useStage({ security: "tls", clickhouseVersion: ["24.8", "25.8"] });
+const stage = useStage({
+  security: "tls",
+  clickhouseVersion: ["24.8", "25.8"],
+  targetVersion: NEWEST_VERSION,
+});
+let client: Witness;
+afterAll(() => client?.kill());
 
 const runOnHost = ({ name }: HostSpec, argv: string[], input?: string) =>
   runOrThrow(stage.lab.host(name).buildNsenterCommand(argv), input);
@@ -47,6 +59,8 @@ async function switchClickHouseToTlsPort(host: HostSpec): Promise<void> {
 }
 
 beforeAll(async () => {
+  for (const host of stage.new)
+    await issueCertificate(getLabSecurity(stage.lab), host.name, [host, ...stage.old]);
   await Promise.all(stage.clickhouse.map(switchClickHouseToTlsPort));
   await waitForWritableTables(stage.clickhouse);
   for (const host of stage.clickhouse)
@@ -67,8 +81,20 @@ test("up fails no statement, restarts no server and loses no row", async () => {
   stage.configure((config) => {
     Object.assign((config["consumers"] as { clickhouse: object }).clickhouse, { secure: true });
   });
+  client = await Witness.startAuthenticatedClient(
+    stage.lab,
+    buildSecuredConnectString(stage.lab, "old"),
+    "ck1",
+  );
   await stage.startUnpausedLoad();
 
   expect(expectSuccess(await stage.pulumi.up())).toMatch(/DONE +the target is active/);
   await stage.expectClientsUndisturbed("new", { secure: true });
+  await expectAuthenticatedSessionIntact(stage.lab, client);
+});
+
+test("destroy rolls back without a failed statement, and the forwarded client keeps its session", async () => {
+  expect(expectSuccess(await stage.pulumi.destroy())).toMatch(/replicate from zk-new\d until caught up/);
+  await stage.expectClientsUndisturbed("old", { secure: true });
+  await expectAuthenticatedSessionIntact(stage.lab, client);
 });

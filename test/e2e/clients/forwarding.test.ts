@@ -184,27 +184,34 @@ test("Curator and kazoo still have their first sessions, and have lost no write"
   await java.expectNoFaults("end curator");
 });
 
-test("Kafka is repointed one broker at a time, the controller last, and no message is lost", async () => {
-  const { new: servers } = scene.lab.inventory;
-  const controller = await withZooKeeperSession(servers, async (session) =>
-    /"brokerid":(\d)/.exec(String((await session.get("/kafka/controller")).data)),
-  );
-  const { output } = await discoverAndUp(buildArgsWithKafka());
-  expect(output.match(/app\d(?= +restart \()/g)).toEqual([
-    `app${3 - Number(controller?.[1])}`,
-    `app${controller?.[1]}`,
-  ]);
-  expect(output).not.toContain("systemctl stop kafka");
-  for (const { name } of listBrokers()) {
-    expect(String(scene.lab.host(name).readFile(KAFKA_CONFIG))).toContain(
-      `zookeeper.connect=${servers}/kafka\n`,
+test.each([
+  ["when it is declared", "target", "new"],
+  ["in a rollback", "source", "old"],
+  ["in a second migration", "target", "new"],
+] as const)(
+  "Kafka is repointed %s: one broker at a time, the controller last, without losing a message",
+  async (_, active, side) => {
+    const { old, [side]: servers } = scene.lab.inventory;
+    const controller = await withZooKeeperSession(old, async (session) =>
+      /"brokerid":(\d)/.exec(String((await session.get("/kafka/controller")).data)),
     );
-    expect(readKafkaLog(scene, name)).not.toContain("Proceeding to do an unclean shutdown");
-    expect(readKafkaLog(scene, name)).not.toContain("Session expired");
-  }
-  await java.waitForInSyncReplicas();
-  await java.expectNoFaults("end kafka");
-});
+    const { output } = await discoverAndUp(buildArgsWithKafka({ active }));
+    expect(output.match(/app\d(?= +restart \()/g)).toEqual([
+      `app${3 - Number(controller?.[1])}`,
+      `app${controller?.[1]}`,
+    ]);
+    expect(output).not.toContain("systemctl stop kafka");
+    for (const { name } of listBrokers()) {
+      expect(String(scene.lab.host(name).readFile(KAFKA_CONFIG))).toContain(
+        `zookeeper.connect=${servers}/kafka\n`,
+      );
+      expect(readKafkaLog(scene, name)).not.toContain("Proceeding to do an unclean shutdown");
+      expect(readKafkaLog(scene, name)).not.toContain("Session expired");
+    }
+    await java.waitForInSyncReplicas();
+    await java.expectNoFaults("read");
+  },
+);
 
 test("finalized removes the forwarding, although the brokers have used it until their repointing", async () => {
   const current = await discoverMigrationArgs(buildArgsWithKafka());
@@ -217,4 +224,5 @@ test("finalized removes the forwarding, although the brokers have used it until 
   const { args } = await discoverAndUp(buildArgsWithKafka({ finalized: true }));
   await expectNoForwardingLeftovers(scene);
   expect(await observeStatus(await discoverFinalized(args))).toMatchObject({ level: "ok", finalized: true });
+  await java.expectNoFaults("end kafka");
 });

@@ -125,10 +125,10 @@ export class Witness {
     return new Witness(["java", ...SMALL_JVM, ...program, servers]).waitUntilReady();
   }
 
-  /** Starts `Login.java`, a client that authenticates with SASL or TLS, on host app1 of a secured lab. */
-  static async startAuthenticatedClient(lab: Lab, servers: string): Promise<Witness> {
+  /** Starts `Login.java`, a client that authenticates with SASL or TLS, on a host of a secured lab. */
+  static async startAuthenticatedClient(lab: Lab, servers: string, on = "app1"): Promise<Witness> {
     return new Witness(
-      lab.host("app1").buildNsenterCommand(await buildAuthenticatedClientCommand(lab, servers)),
+      lab.host(on).buildNsenterCommand(await buildAuthenticatedClientCommand(lab, servers)),
     ).waitUntilReady();
   }
 
