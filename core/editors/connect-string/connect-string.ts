@@ -70,12 +70,15 @@ function tryFindServerSetting(text: string, place: SettingLocation): ServerSetti
 
 function findServerSetting(text: string, place: SettingLocation): ServerSetting {
   const setting = findOnlySetting(text, place);
-  if (!setting) throw settingNotFoundError(place);
+  if (!setting) throw findTomlError(text, place) ?? settingNotFoundError(place);
   const found = setting.list
     ? toListSetting(text, { ...setting, list: setting.list }, place)
     : toStringSetting(text, setting, place);
   if (found) return found;
-  throw notServersError(place.key, getLineNumber(text, setting.whole.start));
+  const line = getLineNumber(text, setting.whole.start);
+  const variable = /\$\{([\w.]+)[:=-]/.exec(text.slice(setting.start, setting.end))?.[1];
+  if (variable) throw defaultValueError(place.key, line, variable);
+  throw findTomlError(text, place) ?? notServersError(place.key, line);
 }
 
 function findOnlySetting(text: string, { format, key, document }: SettingLocation): Setting | undefined {
@@ -204,6 +207,31 @@ function notServersError(key: string, line: number): EditError {
       `the value of ${key} on line ${line} is not a connect string such as zk1:2181,zk2:2181/chroot, ` +
       "a URL with the scheme zookeeper or zk, or a YAML list of servers.",
     fix: "If it refers to a variable, declare the file and key that define the variable. Otherwise write the servers in one of these forms, or leave this client undeclared and let it be forwarded.",
+  });
+}
+
+/** For a shell's `${NAME:-servers}` and Spring's `${NAME:servers}`. The file does not show whether the variable is set. */
+function defaultValueError(key: string, line: number, variable: string): EditError {
+  return new EditError("setting-has-default", {
+    message: `the value of ${key} on line ${line} depends on whether the variable ${variable} is set.`,
+    fix: `If another file sets ${variable} for this program, declare that file and key instead. Otherwise replace the whole \${…} with its default servers, which needs no restart.`,
+  });
+}
+
+/** Recognizes `name = "…"` and `name = […]`. Without the spaces, a TOML string is also an assignment of the format `env`. */
+function findTomlError(text: string, { format, key }: SettingLocation): EditError | undefined {
+  const assignments = [...text.matchAll(/^[ \t]*([\w.-]+)([ \t]*=[ \t]*)(["'[])/gm)];
+  const [, name, equals, opening] = assignments.find((match) => `.${key}`.endsWith(`.${match[1]}`)) ?? [];
+  const isEnv = format === "env" && name === key && equals === "=" && opening !== "[";
+  if (name === undefined || isEnv || format === "xml") return undefined;
+  const forward =
+    "take this client out of the consumers, so that it is forwarded, and edit the file yourself before you finalize.";
+  return new EditError("setting-is-toml", {
+    message: `${name} is written as in TOML, which cannot be edited.`,
+    fix:
+      opening === "["
+        ? `For a list of servers, ${forward}`
+        : `Write it as ${name}="…" without any spaces, which is still TOML, and declare it with format: env and key: ${name}. If several tables have that key, ${forward}`,
   });
 }
 
