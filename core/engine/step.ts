@@ -142,6 +142,7 @@ export interface SourceTraits {
   /** In bytes. */
   readonly juteMaxBuffer: number;
   readonly extendedTypes: boolean;
+  readonly enforcesQuotas?: boolean;
   /** 0 means no limit. Absent if no server's configuration was read. */
   readonly maxClientCnxns?: number;
   /** Absent if no server's configuration was read. */

@@ -68,6 +68,7 @@ const CI_E2E = ["round-trip", "up-and-destroy", "pegasus-copy"];
 /** Contract tests that only `--all` runs. Each takes about a minute, and its subject has other tests in every tier. */
 const SLOW_CONTRACT_FILES = [
   "backup",
+  "data-tree",
   "live-relay-divergence",
   "live-sessions",
   "pegasus-fake-failures",

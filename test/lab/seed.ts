@@ -53,8 +53,13 @@ const SEED_ZXID = 0x1_0000_0001n;
  * Writes the tree of {@link seedZnodes} as a snapshot for a server that has not started yet.
  *
  * @param directory the server's `version-2`
+ * @param counters further znodes by path, each with the value of its three versions, which stands for a long history
  */
-export function writeSeedSnapshot(directory: string, znodes: number): void {
+export function writeSeedSnapshot(
+  directory: string,
+  znodes: number,
+  counters: Readonly<Record<string, number>> = {},
+): void {
   mkdirSync(directory, { recursive: true });
   const file = openSync(join(directory, `snapshot.${SEED_ZXID.toString(16)}`), "w");
   let checksum = ADLER32_START;
@@ -72,6 +77,7 @@ export function writeSeedSnapshot(directory: string, znodes: number): void {
     encodeZnode({ path: "", data: "" }, 1),
     ...["/zookeeper", "/zookeeper/quota"].map((path) => encodeZnode({ path, data: "" })),
     encodeZnode({ path: SEED_ROOT, data: "" }, parents),
+    ...Object.entries(counters).map(([path, counter]) => encodeZnode({ path, data: "" }, counter, counter)),
   );
   for (let parent = 0; parent < parents; parent++) {
     const first = parent * CHILDREN_PER_PARENT;
@@ -91,16 +97,18 @@ export async function writeSeedSnapshotInChild(directory: string, znodes: number
   await runOrThrow([process.execPath, "--import", "tsx", __filename, directory, String(znodes)]);
 }
 
-/** czxid, mzxid, ctime, mtime, version · cversion · aversion, ephemeralOwner, pzxid */
-const STAT_START = toUnframedBytes(new JuteWriter().long(SEED_ZXID).long(SEED_ZXID).long(0n).long(0n).int(0));
-const STAT_END = toUnframedBytes(new JuteWriter().int(0).long(0n).long(SEED_ZXID));
+/** czxid, mzxid, ctime, mtime · version, cversion, aversion · ephemeralOwner, pzxid */
+const STAT_START = toUnframedBytes(new JuteWriter().long(SEED_ZXID).long(SEED_ZXID).long(0n).long(0n));
+const STAT_END = toUnframedBytes(new JuteWriter().long(0n).long(SEED_ZXID));
 
-function encodeZnode({ path, data, closed }: NewZnode, children = 0): Buffer {
+function encodeZnode({ path, data, closed }: NewZnode, children = 0, version = 0): Buffer {
   const writer = new JuteWriter().string(path).buffer(data === null ? null : Buffer.from(data));
   writer
     .long(closed ? 2n : 1n)
     .writeRawBytes(STAT_START)
+    .int(version)
     .int(children)
+    .int(version)
     .writeRawBytes(STAT_END);
   return toUnframedBytes(writer);
 }

@@ -113,7 +113,7 @@ export class LiveMove {
     try {
       await relay.catchUp(new Deadline(CATCH_UP_TIMEOUT_MS));
       const servers = this.destination.servers.map(({ server }) => server);
-      await requireDigestsAgree(servers, () => relay.commitDigest(), this.move.log);
+      await requireDigestsAgree(servers, () => relay.commitDigest(), this.move);
       await stopAndDrain(from, relay);
       await relay.endSessions((id) => keptSessions.includes(id));
       await relay.releaseSessions();

@@ -48,6 +48,7 @@ export function applyObservedTraits(ensemble: Ensemble, facts: EnsembleFacts): E
       ...configs.map((config) => readInteger(mergeSettings(config), "-Djute.maxbuffer")),
     ),
     extendedTypes: configs.every(({ entries }) => isEnabled(entries, "extendedTypesEnabled")),
+    enforcesQuotas: configs.some(({ entries }) => isEnabled(entries, "enforceQuota")),
     maxClientCnxns: limits.length > 0 ? Math.min(...limits) : 0,
   });
 }
@@ -70,6 +71,7 @@ export function getSourceTraits({ from, to }: EnsemblePair): SourceTraits {
     version,
     juteMaxBuffer,
     extendedTypes,
+    ...(source.enforcesQuotas && { enforcesQuotas: true }),
     ...(maxClientCnxns !== undefined && { maxClientCnxns }),
     ...(electionPorts && { electionPorts }),
     ...(initLimitMs !== undefined && { initLimitMs }),

@@ -146,6 +146,6 @@ export const notLiveProblem = defineProblem("standby-not-possible", (to: ActiveS
     to === "target"
       ? "a standby (continuous replication to the target before the cutover) needs the migration's strategy argument to be auto or live."
       : "a standby needs a live rollback. That is impossible after a migration by snapshot, if the target has no leader, " +
-        "if a host cannot be reached, or if the source is standalone or has lost members.",
+        "if a host cannot be reached, or if the source is standalone, has lost members or enforces quotas.",
   ...advise`The move also works without a standby, and then copies the data first: ${activate(to)}`,
 }));

@@ -21,6 +21,7 @@ import { listServerFiles, type DataFiles, type NamedFile } from "../server/data/
 import {
   awaitLogsReachReportedZxid,
   isSnapshotUnfinished,
+  readChildCounter,
   readSnapshotTxn,
   streamSnapshot,
 } from "../server/donor-files";
@@ -72,6 +73,7 @@ export async function exportServerTree(
 ): Promise<ExportedTree> {
   const { until, log } = request;
   const history = await readHistory(server, request.isServing);
+  const childCounter = await readChildCounter(server);
   const bases = listBases(history);
   const refuse = async (found: string) => {
     const starts = bases.map(({ zxid }) => zxid);
@@ -85,7 +87,7 @@ export async function exportServerTree(
   for (const base of bases.toReversed()) {
     if (base.zxid > (until?.zxid ?? base.zxid)) continue;
     const name = base.snapshot?.name ?? "an empty tree";
-    const changes = new LogChanges(base.zxid);
+    const changes = new LogChanges(base.zxid, { childCounter });
     try {
       const replay = await readReplay(history, { ...base, changes }, until);
       // A snapshot has no time, so only a transaction after it can show that it is old enough.

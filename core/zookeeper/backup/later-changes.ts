@@ -31,7 +31,9 @@ export class LaterChanges {
     return {
       onNode(node) {
         const nextAclVersion = unconfirmed.size > 0 ? unconfirmed.get(node.path) : undefined;
-        if (nextAclVersion !== undefined && node.stat.aversion < nextAclVersion)
+        if (nextAclVersion === undefined) return;
+        // Versions wrap around as 32-bit integers.
+        if (nextAclVersion === Infinity || ((nextAclVersion - node.stat.aversion) | 0) > 0)
           unconfirmed.delete(node.path);
       },
       finish() {

@@ -17,6 +17,8 @@ const TRAITS = {
   /** In an election, a server announces the address of its own name, and not the name (`NetUtils.formatInetAddr`). */
   announcesResolvedAddress: ">=3.5.7 <3.8.2",
   digests: ">=3.6.0",
+  /** A create never lowers its parent's `cversion`, not even when that overflows (`DataTree.createNode`). */
+  saturatingChildCounter: ">=3.6.0",
   /** `metricsProvider.className` selects the class that collects the metrics, also for `mntr` (ZOOKEEPER-3092). */
   metricsProviders: ">=3.6.0",
   /** The transaction that closes a session lists its ephemerals by default (ZOOKEEPER-3145). */

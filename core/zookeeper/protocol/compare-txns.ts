@@ -6,6 +6,7 @@
  * that 3.6 and later append.
  */
 import { JuteReader } from "./client/jute";
+import { hasCounterOverflowed } from "./files/data-tree";
 import { decodeTxn, listTxnChanges, type TreeChange, type Txn } from "./files/txn";
 import { OpCode } from "./files/txn-types";
 import { extendSessionTimeout, RELAYED_SESSION_EXTENSION_MS } from "./timeouts";
@@ -54,7 +55,10 @@ function compareChanges(original: TreeChange, replayed: TreeChange): TxnComparis
   if (formatChange(original) !== formatChange(replayed)) return "different";
   if (original.kind !== "create" || replayed.kind !== "create") return "same";
   if (replayed.parentCversion === original.parentCversion) return "same";
-  return replayed.parentCversion > original.parentCversion ? "higher child version" : "different";
+  if (hasCounterOverflowed(original) && hasCounterOverflowed(replayed)) return "same";
+  return Number(replayed.parentCversion) > Number(original.parentCversion)
+    ? "higher child version"
+    : "different";
 }
 
 /** Returns a canonical text of every field but the parent's child version. */

@@ -1,7 +1,7 @@
 /** The errors that report that the destination has diverged from the ensemble that it replicates. */
 import { MigrationError, Refusal } from "../../engine/errors";
 import { advise, SAME_COMMAND } from "../../engine/remedy";
-import { Code } from "../protocol/client/errors";
+import { Code, formatCode } from "../protocol/client/errors";
 import { formatZxid } from "../protocol/files/file-name";
 import { findTxnErrorCode, listTxnChanges, type Txn } from "../protocol/files/txn";
 import { getTxnTypeName } from "../protocol/files/txn-types";
@@ -13,13 +13,13 @@ export function failedRequestError(txn: Txn, code: number): Refusal {
     code === Code.invalidAcl
       ? " Its servers reject that ACL: they lack the scheme's provider, or run 3.4, which allows no mask in an ip entry. The strategy snapshot copies such ACLs. If the active ensemble is a 3.4 with skipACL, it accepts even invalid ACLs: correct the client that sent this one."
       : "";
-  return divergedError(`${describeTxn(txn)} failed there with code ${code}.${cause}`);
+  return divergedError(`${describeTxn(txn)} failed there with ${formatCode(code)}.${cause}`);
 }
 
 /** The destination's log shows that a relayed request has failed. */
 export function loggedFailureError(failed: Txn): Refusal {
-  const code = findTxnErrorCode(RELAYED_TXN_LOCATION, failed);
-  return divergedError(`A replicated request failed there with code ${code}, at ${formatZxid(failed.zxid)}.`);
+  const code = formatCode(findTxnErrorCode(RELAYED_TXN_LOCATION, failed) ?? Code.ok);
+  return divergedError(`A replicated request failed there with ${code}, at ${formatZxid(failed.zxid)}.`);
 }
 
 export function mismatchError(txn: Txn, replayed: Txn): Refusal {

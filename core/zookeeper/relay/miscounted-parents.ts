@@ -5,7 +5,7 @@
  * the ephemerals from that view, but does not lower their parents' child counts (`PrepRequestProcessor`, 3.4 to 3.9).
  * Later requests inherit the wrong count, so deleting such a parent fails until all of them have been applied.
  */
-import { getParentPath } from "../protocol/files/replayed-tree";
+import { getParentPath } from "../protocol/files/data-tree";
 import { decodeTxn, type Txn, type TxnFields } from "../protocol/files/txn";
 import { OpCode } from "../protocol/files/txn-types";
 import { RELAYED_TXN_LOCATION } from "../protocol/transaction";

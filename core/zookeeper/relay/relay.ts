@@ -7,6 +7,7 @@
  * {@link Relay.verify} and {@link Relay.verifyTail} have compared the logs of both ensembles.
  */
 import { setTimeout as pause } from "node:timers/promises";
+import { createSerialQueue } from "../../engine/serial-queue";
 import type { Deadline } from "../../host/deadline";
 import { readTxnZxid } from "../protocol/files/txn";
 import { getEpoch, maxZxid } from "../protocol/files/zxid-order";
@@ -65,6 +66,7 @@ export class Relay {
   /** The relay's position at the last comparison, and its time on the clock of `performance.now()`. */
   private lastVerified: { readonly position: bigint; readonly at: number };
   private hasExpiring = false;
+  private readonly enqueuePause = createSerialQueue();
   /** Whether replication is paused while the destination restarts with container and TTL expiry turned off. */
   isSuspendingExpiry = false;
   /** The error that has ended replication. */
@@ -185,6 +187,14 @@ export class Relay {
   /** Resolves once a quorum of the destination has committed everything that was sent, and one more request. */
   confirmCommitted(): Promise<void> {
     return this.applier.confirmCommitted();
+  }
+
+  /** Sends the destination no further transactions while `work` runs. Several calls run one after the other. */
+  whilePaused<Result>(work: () => Promise<Result>): Promise<Result> {
+    return this.enqueuePause(() => {
+      this.applier.setPaused(true);
+      return work().finally(() => this.applier.setPaused(false));
+    });
   }
 
   /** Commits a transaction that carries the digest of the leader's tree. @returns its zxid, or a later one */

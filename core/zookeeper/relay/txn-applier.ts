@@ -114,6 +114,7 @@ export class TxnApplier {
   private leader: Peer | undefined;
   private sinceMilestone = 0;
   private isWaitingLimited = false;
+  private isPaused = false;
   /** How long each touch keeps a session alive. On 3.4, a later touch cannot shorten the deadline. */
   private keepAliveMs: number;
   /**
@@ -393,7 +394,14 @@ export class TxnApplier {
     this.wakeWaiters();
   }
 
+  /** While paused, {@link submit} waits. Barriers are still sent, and sessions are kept alive. */
+  setPaused(isPaused: boolean): void {
+    this.isPaused = isPaused;
+    this.wakeWaiters();
+  }
+
   private canSendMoreRequests(): boolean {
+    if (this.isPaused) return false;
     const { connection, pending, pendingBytes } = this;
     return (
       connection !== undefined && pending.size < MAX_PENDING_REQUESTS && pendingBytes < MAX_PENDING_BYTES

@@ -66,6 +66,7 @@ function buildManagedSettings(args: EnsembleArgs): KindSpecificSettings {
     },
     juteMaxBuffer: readInteger(getConfiguredSettings(args), "-Djute.maxbuffer"),
     extendedTypes: isEnabled(getConfiguredSettings(args), "extendedTypesEnabled"),
+    enforcesQuotas: isEnabled(getConfiguredSettings(args), "enforceQuota"),
     maxClientCnxns: readInteger(getConfiguredSettings(args), "maxClientCnxns"),
   };
 }

@@ -25,17 +25,19 @@ const APPLY_TIMEOUT_MS = 10_000;
 type MismatchCount = number | "no digests" | "down" | "unreachable" | "not reported" | "no answer";
 
 /**
+ * No client's transaction may be committed meanwhile, because its digest can be wrong on every server (`hasCounterOverflowed`).
  * @param commit commits a successful transaction on the ensemble, and returns its zxid or a later one
- * @param log is told about the servers that cannot be asked
+ * @param options.log is told about the servers that cannot be asked
+ * @param options.afterZxid the last transaction whose digest does not count
  * @throws Refusal naming the servers that differ, or that serve and do not answer
  */
 export async function requireDigestsAgree(
   servers: readonly Server[],
   commit: () => Promise<bigint>,
-  log: (line: string) => void,
+  { log, afterZxid = 0n }: { readonly log: (line: string) => void; readonly afterZxid?: bigint },
 ): Promise<void> {
   const counted = await Promise.all(
-    servers.map(async (server) => ({ server, before: await countMismatches(server, 0n) })),
+    servers.map(async (server) => ({ server, before: await countMismatches(server, afterZxid) })),
   );
   const zxid = await commit();
   const compare = async ({ server, before }: (typeof counted)[number]): Promise<Problem[]> => {

@@ -2,6 +2,7 @@
 import { reportThroughput } from "../../engine/progress";
 import { waitFor } from "../../engine/wait";
 import { checkLogsReachServerZxid } from "../protocol/files/choose-file-set";
+import type { ChildCounter } from "../protocol/files/data-tree";
 import { parseFileName, parseFileZxid } from "../protocol/files/file-name";
 import type { Bytes } from "../protocol/files/jute-stream";
 import { CannotMergeError, type LogChanges } from "../protocol/files/log-changes";
@@ -11,7 +12,7 @@ import { decompressSnapshot } from "../protocol/files/unpack";
 import { getDataFilePath, listServerFiles, type NamedFile } from "./data/data-directory";
 import { seekLog } from "./data/seek-log";
 import { streamLogs } from "./data/walk-logs";
-import type { Server } from "./ensemble";
+import { getChildCounter, type Server } from "./ensemble";
 import { readLastLoggedZxid } from "./last-logged";
 
 /** A leader applies a transaction once a quorum has logged it, so its own log may lag by the time of one sync. */
@@ -55,6 +56,12 @@ export async function awaitLogsReachReportedZxid(donor: Server): Promise<bigint 
   };
   await waitFor(observeLogged, { timeoutMs: LOG_LAG_TIMEOUT_MS });
   return answer.zxid;
+}
+
+/** @returns undefined if the server does not serve, and its version was never recorded */
+export async function readChildCounter(donor: Server): Promise<ChildCounter | undefined> {
+  const answer = await donor.status();
+  return getChildCounter(answer.kind === "serving" ? answer : donor.ensemble);
 }
 
 /** Streams the snapshot uncompressed. It must not have grown since it was listed, or the logs may not cover it. */

@@ -16,6 +16,7 @@ import { hasReleaseTrait } from "../config/releases";
 import type { Commands } from "../config/supervisor-schema";
 import type { ServerPort } from "../discovery/process";
 import type { ConnectOptions, ZooKeeperClient } from "../protocol/client";
+import type { ChildCounter } from "../protocol/files/data-tree";
 import type { Answer, FourLetterWord } from "../protocol/four-letter-words";
 import type { LateAnswer, SrvrAnswer } from "../protocol/srvr";
 
@@ -129,6 +130,8 @@ export interface EnsembleTraits {
    * start.
    */
   readonly extendedTypes: boolean;
+  /** Whether any server has `enforceQuota=true`. @default false */
+  readonly enforcesQuotas?: boolean;
   /** The limit of connections for each client address, or 0 for none. Undefined if it was never observed. */
   readonly maxClientCnxns?: number;
   /** The election ports in the `server.N` lines. Undefined if no server's configuration was read. */
@@ -200,6 +203,7 @@ export class Ensemble implements EnsembleTraits, ClientPorts {
   declare readonly version?: string;
   declare readonly juteMaxBuffer: number;
   declare readonly extendedTypes: boolean;
+  declare readonly enforcesQuotas?: boolean;
   declare readonly maxClientCnxns?: number;
   declare readonly electionPorts?: readonly number[];
   declare readonly initLimitMs?: number;
@@ -353,6 +357,12 @@ export function getQuorumSize(members: readonly Member[]): number {
  */
 export function hasContainerSupport({ version }: Pick<EnsembleTraits, "version">): boolean {
   return version !== undefined && hasReleaseTrait(version, "containers");
+}
+
+/** @returns undefined if the version is unknown */
+export function getChildCounter({ version }: Pick<EnsembleTraits, "version">): ChildCounter | undefined {
+  if (version === undefined) return undefined;
+  return hasReleaseTrait(version, "saturatingChildCounter") ? "saturates" : "wraps";
 }
 
 export interface EnsemblePair {

@@ -3,10 +3,11 @@ import type { Sample, TreeSummary } from "../../../core/zookeeper/protocol/files
 import {
   checkNoLocalSessions,
   checkTargetNotStandalone,
-  checkQuotaEnforcementMatches,
+  checkQuotasNotEnforced,
   checkAclSchemesSupported,
   findReplicationBlocker,
 } from "../../../core/migration/preflight/settings/check-live";
+import { applyObservedTraits, getSourceTraits } from "../../../core/migration/state/sides";
 import type { EnsembleInput } from "../inputs";
 import { toEnsemble } from "../../../core/zookeeper/server/build-ensemble";
 import {
@@ -47,7 +48,7 @@ const buildSummaryWithAclScheme = (scheme: string) => ({
 
 test("two ordinary ensembles can replicate each other", () => {
   expect(checkTargetNotStandalone(buildEnsembleArgs())).toEqual([]);
-  expect(checkQuotaEnforcementMatches(buildSourceFacts(), buildEnsembleArgs())).toEqual([]);
+  expect(checkQuotasNotEnforced(buildEnsembleArgs())).toEqual([]);
   expect(checkAclSchemesSupported("zk-old1", plain, buildEnsembleArgs())).toEqual([]);
 });
 
@@ -68,10 +69,13 @@ test("a standalone source cannot replicate in a rollback", () => {
   expect(findReplicationBlocker(source.selectServers(["zk-old1"]))).toContain("single server");
 });
 
-test("quotas that the target alone enforces are refused", () => {
+test("an ensemble that enforces quotas is no destination of a live move", () => {
   const target = buildEnsembleArgs({ zooCfg: { enforceQuota: "true" } });
-  expect(checkQuotaEnforcementMatches(buildSourceFacts(), target)).toHaveLength(1);
-  expect(checkQuotaEnforcementMatches(buildSourceFacts({ enforceQuota: "true" }), target)).toEqual([]);
+  expect(checkQuotasNotEnforced(target)).toMatchObject([{ because: expect.stringContaining("quotas") }]);
+  const observed = applyObservedTraits(source, buildSourceFacts({ enforceQuota: "true" }));
+  // A rollback knows the stopped source only from the migration's plan.
+  const recorded = getSourceTraits({ from: observed, to: toEnsemble("target", target) });
+  expect(findReplicationBlocker(source.withTraits(recorded))).toContain("enforces quotas");
 });
 
 test("local sessions are refused on either side, unless the release ignores the setting", () => {

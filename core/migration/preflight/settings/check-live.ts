@@ -38,9 +38,10 @@ export function checkTargetNotStandalone(target: Target): Problem[] {
 }
 
 /** Explains why the source could not replicate in a live rollback, or returns undefined if it could. */
-export function findReplicationBlocker({ servers, lost }: Ensemble): string | undefined {
+export function findReplicationBlocker({ servers, lost, enforcesQuotas }: Ensemble): string | undefined {
   // No firewall rule can be put on a lost host, so it would admit clients if it came back during the replication.
   if (lost.length > 0) return "the source has lost members";
+  if (enforcesQuotas) return describeQuotaHazard("source");
   return servers.length === 1 ? "the source is a single server" : undefined;
 }
 
@@ -75,23 +76,26 @@ export function checkContainersCanBlockClients(source: EnsembleFacts, clients: r
 }
 
 /**
- * Refuses a target that enforces quotas if the source does not, because it would reject writes that the source
- * accepted.
+ * Refuses a target that enforces quotas, even if the source does too. A leader checks a quota against the transactions that
+ * it has applied, and ignores those in flight (`ZooKeeperServer.checkQuota`), so the same writes can pass on one ensemble
+ * and fail on the other.
  */
-export function checkQuotaEnforcementMatches(source: EnsembleFacts, target: Target): Problem[] {
-  const enforces = source.servers.every(({ seen }) => isEnabled(getConfigEntries(seen), "enforceQuota"));
-  if (enforces || !isEnabled(getCustomSettings(target), "enforceQuota")) return [];
+export function checkQuotasNotEnforced(target: Target): Problem[] {
+  if (!isEnabled(getCustomSettings(target), "enforceQuota")) return [];
+  const because = describeQuotaHazard("target");
   return [
     {
-      code: "live-quotas-differ",
+      code: "live-quotas-enforced",
       where: "target.zooCfg.enforceQuota",
-      message:
-        "the target enforces quotas, and the source does not. " +
-        "In a live move, the target must accept every write of the source.",
-      because: "the target enforces quotas, and the source does not",
-      fix: `${USE_SNAPSHOT_ADVICE} Or set enforceQuota after the move.`,
+      message: `${because}.`,
+      because: `${because} (to avoid that, set target.zooCfg.enforceQuota to "false" until after the move)`,
+      fix: `${USE_SNAPSHOT_ADVICE} Or set it to "false" until after the move.`,
     },
   ];
+}
+
+function describeQuotaHazard(side: Ensemble["side"]): string {
+  return `the ${side} enforces quotas, and could reject a replicated write near a hard limit`;
 }
 
 /**

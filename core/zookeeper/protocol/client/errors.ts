@@ -20,7 +20,7 @@ export class KeeperError extends MigrationError {
   ) {
     super(
       "request-refused",
-      `${host}: ZooKeeper refused the request ${operation} ${path}: ${getCodeName(keeperCode)} (${keeperCode}). ` +
+      `${host}: ZooKeeper refused the request ${operation} ${path}: ${formatCode(keeperCode)}. ` +
         "Check that znode and its ACL with zkCli.sh, and look in the server's log for the reason.",
     );
     this.operation = operation;
@@ -118,6 +118,11 @@ const NAMES: Readonly<Record<number, string>> = {
   [-125]: "QuotaExceeded",
   [-127]: "ThrottledOp",
 };
+
+/** Formats an error code for a message, such as `NoNode (-101)`. */
+export function formatCode(code: number): string {
+  return `${getCodeName(code)} (${code})`;
+}
 
 function getCodeName(code: number): string {
   return NAMES[code] ?? "UnknownCode";

@@ -6,35 +6,25 @@
  */
 import { crc32 } from "node:zlib";
 import { continueCrc32 } from "./crc32";
+import { resolvePzxid, type PartialStat } from "./data-tree";
 import type { ZnodeView } from "./znode";
 
-/** The size of a stat in the layout that is digested. */
-export const DIGEST_STAT_BYTES = 60;
-
-/** Offsets of the fields in a digested stat. */
-export const DIGEST_STAT_OFFSETS = {
-  czxid: 0,
-  mzxid: 8,
-  pzxid: 16,
-  ctime: 24,
-  mtime: 32,
-  version: 40,
-  cversion: 44,
-  aversion: 48,
-  ephemeralOwner: 52,
-} as const;
-
+const DIGEST_STAT_BYTES = 60;
 const PZXID_IN_STAT = 52;
 const INTERNAL_PREFIX = Buffer.from("/zookeeper/");
 /** The ACL with the key −1: one entry, all permissions, world:anyone. */
 export const ENCODED_OPEN_ACL = Buffer.from("\0\0\0\x01\0\0\0\x1f\0\0\0\x05world\0\0\0\x06anyone", "latin1");
 
-/** Puts a znode's stat into `target`, in the order of the digest. */
-export function copyDigestStat({ buffer, dataEnd }: ZnodeView, target: Buffer): void {
-  const stat = dataEnd + 8;
-  buffer.copy(target, 0, stat, stat + 16);
-  buffer.copy(target, DIGEST_STAT_OFFSETS.pzxid, stat + PZXID_IN_STAT, stat + PZXID_IN_STAT + 8);
-  buffer.copy(target, DIGEST_STAT_OFFSETS.ctime, stat + 16, stat + PZXID_IN_STAT);
+/** Continues the CRC of a znode's path and data over its complete stat. A missing field is zero. */
+export function computeStatCrc(stat: PartialStat, contentCrc: number): number {
+  const bytes = Buffer.allocUnsafe(DIGEST_STAT_BYTES);
+  let offset = 0;
+  for (const long of [stat.czxid, stat.mzxid, resolvePzxid(stat), stat.ctime, stat.mtime])
+    offset = bytes.writeBigInt64BE(long ?? 0n, offset);
+  for (const int of [stat.version, stat.cversion, stat.aversion])
+    offset = bytes.writeInt32BE(int ?? 0, offset);
+  bytes.writeBigInt64BE(stat.ephemeralOwner ?? 0n, offset);
+  return crc32(bytes, contentCrc);
 }
 
 /** Computes both parts of a znode's digest straight from its record. */
@@ -54,9 +44,8 @@ export function hasAsciiPath({ buffer, start, pathEnd }: ZnodeView): boolean {
 
 /** Like {@link computeZnodeCrc}, for a JVM whose `String.getBytes` turns every other character than ASCII into `?`. */
 export function computeAsciiZnodeCrc(node: ZnodeView): number {
-  const stat = Buffer.alloc(DIGEST_STAT_BYTES);
-  copyDigestStat(node, stat);
-  return crc32(stat, computeContentCrc(Buffer.from(node.path.replace(/\P{ASCII}/gu, "?")), node.data));
+  const path = Buffer.from(node.path.replace(/\P{ASCII}/gu, "?"));
+  return computeStatCrc(node.stat, computeContentCrc(path, node.data));
 }
 
 /** The CRC of path and data, the first part of the digest. Null data counts as empty. */

@@ -65,7 +65,7 @@ function toPersistentCreate(file: string, create: TxnPart): Buffer {
     .buffer(data)
     .writeRawBytes(acl)
     .boolean(false)
-    .int(parentCversion)
+    .int(parentCversion ?? -1)
     .toFramedBytes()
     .subarray(4);
 }

@@ -5,10 +5,11 @@
  * that the whole snapshot need not be kept in memory.
  */
 import { BrokenFileError } from "./broken-file";
+import { getParentPath } from "./data-tree";
 import { drainGenerator } from "./drain";
 import type { Bytes } from "./jute-stream";
 import { createEmptyVerdict, walkLog } from "./log";
-import { getParentPath, ReplayedTree, type ReplayedSums, type TreeSums } from "./replayed-tree";
+import { ReplayedTree, type ReplayBase, type ReplayedSums } from "./replayed-tree";
 import { readSnapshot } from "./snapshot";
 import { listTxnChanges, parseTxn, type Txn } from "./txn";
 
@@ -25,7 +26,7 @@ export interface ReadableFile {
  */
 export async function computeExpectedTree(
   snapshot: ReadableFile,
-  before: TreeSums,
+  before: ReplayBase,
   log: ReadableFile,
 ): Promise<ReplayedSums> {
   const touched = new Set<string>();

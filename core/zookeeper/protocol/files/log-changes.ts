@@ -4,15 +4,24 @@
  *
  * A server writes a snapshot while it keeps committing, so each znode in the file may or may not reflect any of these
  * transactions. That does not matter here, because a transaction states resulting values and not increments
- * (`DataTree.processTxn`): whatever the logs say about a field is final, and the snapshot supplies only the fields that
- * the logs never mention.
+ * (`data-tree.ts`), so applying it a second time changes nothing.
  *
  * Whenever the changes outgrow their memory limit, they move to a temporary file, from which they are read back one
  * partition at a time.
  */
 import { deserialize, serialize } from "node:v8";
+import {
+  combineStats,
+  createStat,
+  getParentPath,
+  hasCounterOverflowed,
+  recordChildCreation,
+  recordChildDeletion,
+  recordUpdate,
+  type ChildCounter,
+  type PartialStat,
+} from "./data-tree";
 import { formatZxid } from "./file-name";
-import { getParentPath } from "./replayed-tree";
 import { getPartition, SpillFile } from "./spill-file";
 import {
   listClosedEphemerals,
@@ -23,7 +32,6 @@ import {
   type Txn,
 } from "./txn";
 import { OpCode } from "./txn-types";
-import type { StatPersisted } from "./znode";
 
 /** A snapshot and the logs after it contradict each other, so they do not yield the exact tree. */
 export class CannotMergeError extends Error {}
@@ -32,7 +40,7 @@ export class CannotMergeError extends Error {}
  * The fields of a znode that the logs determine. For a znode that the logs create, `czxid` is set and a missing field
  * is zero. Bytes are kept as latin1 strings, which take much less memory than small Buffers.
  */
-export type ZnodeChanges = { -readonly [Field in keyof StatPersisted]?: StatPersisted[Field] } & {
+export type ZnodeChanges = PartialStat & {
   data?: string | null;
   /** The encoded ACL list. */
   acl?: string;
@@ -49,6 +57,8 @@ export interface LogChangesOptions {
   readonly maxMemoryBytes?: number;
   /** The sessions in the snapshot. If known, any other session that the logs open and close takes no memory. */
   readonly snapshotSessions?: ReadonlySet<bigint>;
+  /** That of the server whose logs these are. @default `saturates` if the logs have digests, which came with the same release */
+  readonly childCounter?: ChildCounter;
 }
 
 /** Enough for about 100 000 small znodes. By default, a server writes its next snapshot within 100 000 transactions. */
@@ -69,8 +79,11 @@ export class LogChanges {
   readonly orphans = new Map<bigint, string>();
   /** The last transaction that was added. */
   lastZxid: bigint;
-  /** The digest of the server's own tree at {@link lastZxid}, if it logs digests. */
+  /** The digest of the server's own tree at {@link lastZxid}, if it logs digests and they can be trusted. */
   treeDigest: string | undefined;
+  /** A parent whose counter makes the logged digests useless. See {@link hasCounterOverflowed}. */
+  overflowedParent: string | undefined;
+  childCounter: ChildCounter;
   readonly maxMemoryBytes: number;
   /** The changes since the last spill. */
   private readonly znodes = new Map<string, ZnodeChanges | null>();
@@ -89,6 +102,7 @@ export class LogChanges {
     private readonly options: LogChangesOptions = {},
   ) {
     this.lastZxid = after;
+    this.childCounter = options.childCounter ?? "wraps";
     this.maxMemoryBytes = options.maxMemoryBytes ?? MAX_MEMORY_BYTES;
   }
 
@@ -113,9 +127,11 @@ export class LogChanges {
     this.lastZxid = txn.zxid;
     // A failed request has no digest, and leaves the tree as it is.
     if (txn.type !== OpCode.error) this.treeDigest = readTreeDigest(file, txn);
+    if (this.treeDigest !== undefined) this.childCounter = "saturates";
     if (txn.type === OpCode.createSession) this.openedSessions.set(txn.clientId, txn.body.readInt32BE());
     else if (txn.type === OpCode.closeSession) this.closeSession(txn, listClosedEphemerals(file, txn));
     else for (const change of listTxnChanges(file, txn)) this.applyChange(change, txn);
+    if (this.overflowedParent !== undefined) this.treeDigest = undefined;
     // Each spill leaves its changes as garbage, of which V8 lets several times as much pile up, so later ones are smaller.
     if (this.memoryBytes > this.maxMemoryBytes / (this.hasSpilled ? 4 : 1)) this.spill();
   }
@@ -136,7 +152,7 @@ export class LogChanges {
     const znodes = new Map<string, ZnodeChanges | null>();
     for (const block of this.spilled.read(partition))
       for (const [path, later] of deserialize(block) as Entry[])
-        znodes.set(path, combineChanges(path, znodes.get(path), later));
+        znodes.set(path, combineChanges([path, later], znodes.get(path), this.childCounter));
     return znodes;
   }
 
@@ -173,39 +189,30 @@ export class LogChanges {
   }
 
   private applyChange(change: TreeChange, txn: Txn): void {
-    const { zxid, time } = txn;
     if (change.kind === "create") return this.createZnode(change, txn);
-    if (change.kind === "delete") return this.deleteZnode(change.path, zxid);
+    if (change.kind === "delete") return this.deleteZnode(change.path, txn.zxid);
     const znode = this.requireChanges(change.path === "/" ? "" : change.path);
+    recordUpdate(znode, change, txn);
     if (change.kind === "setACL") {
       znode.acl = this.internAcl(change.acl);
-      znode.aversion = change.version;
       return;
     }
     this.memoryBytes += (change.data?.length ?? 0) - (znode.data?.length ?? 0);
     znode.data = change.data && change.data.toString("latin1");
-    znode.version = change.version;
-    znode.mzxid = zxid;
-    znode.mtime = time;
   }
 
-  private createZnode(change: Extract<TreeChange, { kind: "create" }>, { clientId, zxid, time }: Txn): void {
+  private createZnode(change: Extract<TreeChange, { kind: "create" }>, txn: Txn): void {
+    const { clientId, zxid } = txn;
     const { path, data, acl, ephemeralOwner, parentCversion } = change;
-    if (parentCversion === -1)
+    if (parentCversion === undefined)
       throw new CannotMergeError(`${formatZxid(zxid)} does not state the child version of its parent`);
     const parent = this.requireChanges(getParentPath(path));
-    parent.cversion = parentCversion;
-    parent.pzxid = zxid;
-    this.replaceEntry(path, {
-      data: data && data.toString("latin1"),
-      acl: this.internAcl(acl),
-      czxid: zxid,
-      mzxid: zxid,
-      pzxid: zxid,
-      ctime: time,
-      mtime: time,
-      ephemeralOwner: ephemeralOwner === 0n ? undefined : ephemeralOwner,
-    });
+    recordChildCreation(parent, { cversion: parentCversion, cversionZxid: zxid }, this.childCounter);
+    if (hasCounterOverflowed(change)) this.overflowedParent ??= getParentPath(path) || "/";
+    const znode: ZnodeChanges = createStat(ephemeralOwner, txn);
+    znode.data = data && data.toString("latin1");
+    znode.acl = this.internAcl(acl);
+    this.replaceEntry(path, znode);
     // Containers and TTL znodes have a marker in place of an owner.
     if (ephemeralOwner === 0n || ephemeralOwner !== clientId) return;
     this.ephemeralOwners.set(path, ephemeralOwner);
@@ -219,7 +226,7 @@ export class LogChanges {
     this.ephemeralOwners.delete(path);
     this.replaceEntry(path, null);
     const parent = getParentPath(path);
-    if (this.znodes.get(parent) !== null) this.requireChanges(parent).pzxid = zxid;
+    if (this.znodes.get(parent) !== null) recordChildDeletion(this.requireChanges(parent), zxid);
   }
 
   private requireChanges(path: string): ZnodeChanges {
@@ -255,9 +262,13 @@ export function isCreated(znode: ZnodeChanges | null | undefined): boolean {
 type Entry = [path: string, changes: ZnodeChanges | null];
 
 /** Combines a znode's changes from before and after a spill, with the same result as if there had been none. */
-function combineChanges(path: string, earlier: Entry[1] | undefined, later: Entry[1]): Entry[1] {
+function combineChanges(
+  [path, later]: Entry,
+  earlier: Entry[1] | undefined,
+  counter: ChildCounter,
+): Entry[1] {
   if (later === null || earlier === undefined || isCreated(later)) return later;
-  if (earlier !== null) return Object.assign(earlier, later);
+  if (earlier !== null) return combineStats(earlier, later, counter);
   if (Object.keys(later).every((field) => field === "pzxid")) return null;
   throw createChangedAfterDeletionError(path);
 }

@@ -8,6 +8,13 @@
  *   one at a time, from the root down.
  */
 import { setImmediate as yieldToEventLoop } from "node:timers/promises";
+import {
+  combineStats,
+  getParentPath,
+  recordChildDeletion,
+  resolvePzxid,
+  type PartialStat,
+} from "./data-tree";
 import { encodeInt, type Bytes } from "./jute-stream";
 import {
   CannotMergeError,
@@ -16,10 +23,9 @@ import {
   type LogChanges,
   type ZnodeChanges,
 } from "./log-changes";
-import { getParentPath } from "./replayed-tree";
 import { walkSnapshot, type SnapshotVisitor } from "./snapshot";
 import { FNV_PRIME, getPartition, SpillFile } from "./spill-file";
-import { ZNODE_TAIL_BYTES, ZnodeView, type StatPersisted } from "./znode";
+import { ZNODE_TAIL_BYTES, ZnodeView } from "./znode";
 import { maxZxid } from "./zxid-order";
 
 /** Undefined if the logs begin with an empty tree. */
@@ -267,15 +273,17 @@ class ZnodeMerger {
    * turn in the snapshot. Logs before 3.6 do not name the ephemerals of a closed session.
    */
   private mayHaveEndedWithSession(path: string): boolean {
-    const { pzxid, mzxid = 0n } = this.znodes.get(path) ?? {};
-    const hadChildren = pzxid !== undefined;
+    const { pzxid, cversion, mzxid = 0n } = this.znodes.get(path) ?? {};
+    const hadChildren = pzxid !== undefined || cversion !== undefined;
     return !hadChildren && [...this.tables.changes.closedSessions.values()].some((zxid) => zxid > mzxid);
   }
 
   private recordChildDeletion(parent: string, zxid: bigint): void {
-    const { childDeletions } = this.tables.changes;
+    const { childDeletions, overflowedParent } = this.tables.changes;
     const changed = this.znodes.get(parent);
-    if (changed === null || maxZxid([changed?.pzxid, childDeletions.get(parent)]) >= zxid) return;
+    // A saturated counter ignores a create, which then does not supersede this deletion.
+    const createdAt = overflowedParent === undefined ? changed?.cversionZxid : undefined;
+    if (changed === null || maxZxid([changed?.pzxid, createdAt, childDeletions.get(parent)]) >= zxid) return;
     childDeletions.set(parent, zxid);
     this.outdatedBy = "sessions with ephemerals have ended since it was written";
   }
@@ -304,13 +312,13 @@ class ZnodeMerger {
 
   private applyChanges(node: ZnodeView, changed: ZnodeChanges): ZnodeView {
     const { tables } = this;
-    const { path, stat } = node;
-    // The snapshot's pzxid may be the latest, because logs before 3.6 do not name the ephemerals of a closed session.
-    const pzxid = maxZxid([stat.pzxid, changed.pzxid, tables.changes.childDeletions.get(path)]);
+    const { path } = node;
+    const stat = combineStats<PartialStat>(node.stat, changed, tables.changes.childCounter);
+    recordChildDeletion(stat, tables.changes.childDeletions.get(path));
     const data = changed.data === undefined ? node.data : toBytes(changed.data);
     const aclKey =
       changed.acl === undefined ? tables.requireStoredAclKey(node) : tables.findAclKey(changed.acl);
-    return encodeZnode({ path, data, aclKey }, { ...stat, ...changed, pzxid });
+    return encodeZnode({ path, data, aclKey }, stat);
   }
 
   private visitZnode(node: ZnodeView): void {
@@ -406,7 +414,7 @@ function toBytes(data: string | null | undefined): Buffer | null {
 /** Encodes a znode record as `znode.ts` describes it. Missing fields of the stat are zero. */
 function encodeZnode(
   { path, data, aclKey }: Pick<ZnodeView, "path" | "data" | "aclKey">,
-  stat: Partial<StatPersisted> = {},
+  stat: PartialStat = {},
 ): ZnodeView {
   const pathBytes = Buffer.byteLength(path);
   const record = Buffer.allocUnsafe(8 + pathBytes + (data?.length ?? 0) + ZNODE_TAIL_BYTES);
@@ -418,7 +426,8 @@ function encodeZnode(
     offset = record.writeBigInt64BE(long ?? 0n, offset);
   for (const int of [stat.version, stat.cversion, stat.aversion])
     offset = record.writeInt32BE(int ?? 0, offset);
-  for (const long of [stat.ephemeralOwner, stat.pzxid]) offset = record.writeBigInt64BE(long ?? 0n, offset);
+  for (const long of [stat.ephemeralOwner, resolvePzxid(stat)])
+    offset = record.writeBigInt64BE(long ?? 0n, offset);
   const view = new ZnodeView();
   view.moveTo(record, 0);
   return view;

@@ -2,7 +2,7 @@
  * Computes the sums of the tree that results from a snapshot and the log after it, without a server. The computation
  * starts with the sums of the snapshot, and updates them for each znode that the log changes.
  *
- * The rules are those of `DataTree.processTxn`. For each znode we keep only its stat, the CRC of its path and data, and
+ * The rules are those of `data-tree.ts`. For each znode we keep only its stat, the CRC of its path and data, and
  * the CRC of its ACL. We keep only the znodes that the log touches, ephemerals, and parents of ephemerals. So memory
  * grows with the log and not with the tree. The snapshot must hold exactly one state, as a seed does. Every later
  * transaction must then apply cleanly, or else it is an error.
@@ -10,13 +10,15 @@
 import { crc32 } from "node:zlib";
 import { BrokenFileError } from "./broken-file";
 import {
-  computeContentCrc,
-  copyDigestStat,
-  DIGEST_STAT_BYTES,
-  DIGEST_STAT_OFFSETS,
-  ENCODED_OPEN_ACL,
-  isInternalZnode,
-} from "./digest-parts";
+  createStat,
+  getParentPath,
+  recordChildCreation,
+  recordChildDeletion,
+  recordUpdate,
+  type ChildCounter,
+  type PartialStat,
+} from "./data-tree";
+import { computeContentCrc, computeStatCrc, ENCODED_OPEN_ACL, isInternalZnode } from "./digest-parts";
 import { formatZxid } from "./file-name";
 import type { SnapshotVisitor } from "./snapshot";
 import { Sum64 } from "./sum64";
@@ -38,10 +40,15 @@ export interface TreeSums {
   readonly aclDigest: string;
 }
 
+export interface ReplayBase extends TreeSums {
+  /** That of the server that loads the files. @default "saturates" */
+  readonly childCounter?: ChildCounter;
+}
+
 interface Znode {
   readonly pathBytes: Buffer;
   contentCrc: number;
-  readonly stat: Buffer;
+  readonly stat: PartialStat;
   aclCrc: number;
 }
 
@@ -68,7 +75,7 @@ export class ReplayedTree implements SnapshotVisitor {
   constructor(
     private readonly file: string,
     private readonly touched: ReadonlySet<string>,
-    before: TreeSums,
+    private readonly before: ReplayBase,
   ) {
     this.znodes = before.znodes;
     this.digest = Sum64.parse(before.digest);
@@ -115,47 +122,28 @@ export class ReplayedTree implements SnapshotVisitor {
     return { znodes, digest: this.digest.toString(), aclDigest: this.aclDigest.toString(), lastZxid };
   }
 
-  private change(change: TreeChange, { zxid, time }: Txn): void {
-    switch (change.kind) {
-      case "create":
-        return this.create(change, zxid, time);
-      case "delete":
-        return this.delete(change.path, zxid);
-      case "setData":
-        return this.updateZnode(change.path, (znode) => {
-          znode.contentCrc = computeContentCrc(znode.pathBytes, change.data);
-          znode.stat.writeBigInt64BE(zxid, DIGEST_STAT_OFFSETS.mzxid);
-          znode.stat.writeBigInt64BE(time, DIGEST_STAT_OFFSETS.mtime);
-          znode.stat.writeInt32BE(change.version, DIGEST_STAT_OFFSETS.version);
-        });
-      case "setACL":
-        return this.updateZnode(change.path, (znode) => {
-          znode.aclCrc = computeAclCrc(change.acl);
-          znode.stat.writeInt32BE(change.version, DIGEST_STAT_OFFSETS.aversion);
-        });
-    }
+  private change(change: TreeChange, txn: Txn): void {
+    if (change.kind === "create") return this.create(change, txn);
+    if (change.kind === "delete") return this.delete(change.path, txn.zxid);
+    this.updateZnode(change.path, (znode) => {
+      recordUpdate(znode.stat, change, txn);
+      if (change.kind === "setACL") znode.aclCrc = computeAclCrc(change.acl);
+      else znode.contentCrc = computeContentCrc(znode.pathBytes, change.data);
+    });
   }
 
-  private create(change: Extract<TreeChange, { kind: "create" }>, zxid: bigint, time: bigint): void {
-    const { path, data, acl, ephemeralOwner, parentCversion } = change;
+  private create(change: Extract<TreeChange, { kind: "create" }>, txn: Txn): void {
+    const { zxid } = txn;
+    const { path, data, acl, ephemeralOwner, parentCversion: cversion } = change;
     if (this.kept.has(path)) throw this.mismatchError(`${formatZxid(zxid)} creates ${path}, which is there`);
-    this.updateZnode(getParentPath(path), ({ stat }) => {
-      const before = stat.readInt32BE(DIGEST_STAT_OFFSETS.cversion);
-      const cversion = parentCversion === -1 ? before + 1 : parentCversion;
-      if (cversion <= before) return;
-      stat.writeInt32BE(cversion, DIGEST_STAT_OFFSETS.cversion);
-      stat.writeBigInt64BE(zxid, DIGEST_STAT_OFFSETS.pzxid);
-    });
-    const stat = Buffer.alloc(DIGEST_STAT_BYTES);
-    for (const field of ["czxid", "mzxid", "pzxid"] as const)
-      stat.writeBigInt64BE(zxid, DIGEST_STAT_OFFSETS[field]);
-    for (const field of ["ctime", "mtime"] as const) stat.writeBigInt64BE(time, DIGEST_STAT_OFFSETS[field]);
-    stat.writeBigInt64BE(ephemeralOwner, DIGEST_STAT_OFFSETS.ephemeralOwner);
+    this.updateZnode(getParentPath(path), ({ stat }) =>
+      recordChildCreation(stat, { cversion, cversionZxid: zxid }, this.before.childCounter ?? "saturates"),
+    );
     const pathBytes = Buffer.from(path);
     const znode = {
       pathBytes,
       contentCrc: computeContentCrc(pathBytes, data),
-      stat,
+      stat: createStat(ephemeralOwner, txn),
       aclCrc: computeAclCrc(acl),
     };
     this.kept.set(path, znode);
@@ -171,11 +159,8 @@ export class ReplayedTree implements SnapshotVisitor {
     this.updateDigests(znode, "subtract");
     this.kept.delete(path);
     this.znodes--;
-    this.ephemerals.get(znode.stat.readBigInt64BE(DIGEST_STAT_OFFSETS.ephemeralOwner))?.delete(path);
-    this.updateZnode(getParentPath(path), ({ stat }) => {
-      if (zxid > stat.readBigInt64BE(DIGEST_STAT_OFFSETS.pzxid))
-        stat.writeBigInt64BE(zxid, DIGEST_STAT_OFFSETS.pzxid);
-    });
+    this.ephemerals.get(znode.stat.ephemeralOwner ?? 0n)?.delete(path);
+    this.updateZnode(getParentPath(path), ({ stat }) => recordChildDeletion(stat, zxid));
   }
 
   private updateZnode(path: string, change: (znode: Znode) => void): void {
@@ -187,17 +172,15 @@ export class ReplayedTree implements SnapshotVisitor {
 
   private updateDigests({ pathBytes, contentCrc, stat, aclCrc }: Znode, operation: "add" | "subtract"): void {
     if (isInternalZnode(pathBytes)) return;
-    this.digest[operation](crc32(stat, contentCrc));
+    this.digest[operation](computeStatCrc(stat, contentCrc));
     this.aclDigest[operation](crc32(pathBytes, aclCrc));
   }
 
   private trackZnode(node: ZnodeView): void {
     if (this.kept.has(node.path)) return;
     const pathBytes = Buffer.from(node.pathBytes);
-    const stat = Buffer.alloc(DIGEST_STAT_BYTES);
-    copyDigestStat(node, stat);
     const content = computeContentCrc(pathBytes, node.data);
-    this.kept.set(node.path, { pathBytes, contentCrc: content, stat, aclCrc: this.aclCrc(node) });
+    this.kept.set(node.path, { pathBytes, contentCrc: content, stat: node.stat, aclCrc: this.aclCrc(node) });
   }
 
   private requireZnode(path: string): Znode {
@@ -228,11 +211,6 @@ export class ReplayedTree implements SnapshotVisitor {
       expected: "a log that goes on from the snapshot",
     });
   }
-}
-
-/** Returns the parent of a path. The root is `""`, as in a snapshot. */
-export function getParentPath(path: string): string {
-  return path.slice(0, Math.max(0, path.lastIndexOf("/")));
 }
 
 function getPathDepth({ buffer, start, pathEnd }: ZnodeView): number {

@@ -32,8 +32,8 @@ export interface TxnFields {
   /** The encoded ACL list: a count followed by the entries. */
   acl: Buffer;
   ephemeral: boolean;
-  /** −1 in logs of 3.3, which lack the field. */
-  parentCversion: number;
+  /** Undefined in logs of 3.3, which lack the field. */
+  parentCversion: number | undefined;
   ttlMs: bigint;
   /** The znode's version after the change. */
   version: number;
@@ -52,8 +52,8 @@ export type TreeChange =
       /** The encoded ACL list: a count followed by the entries. */
       readonly acl: Buffer;
       readonly ephemeralOwner: bigint;
-      /** −1 in logs of 3.3: the parent's cversion then goes up by one. */
-      readonly parentCversion: number;
+      /** Undefined in logs of 3.3. */
+      readonly parentCversion: number | undefined;
     }
   | { readonly kind: "delete"; readonly path: string }
   | {
@@ -189,7 +189,7 @@ function readFields(type: number, reader: JuteReader): TxnFields {
     if (field === "path" || field === "data") fields[field] = reader.buffer();
     else if (field === "acl") fields.acl = readEncodedAcl(reader);
     else if (field === "ephemeral") fields.ephemeral = reader.boolean();
-    else if (field === "parentCversion") fields.parentCversion = reader.atEnd ? -1 : reader.int();
+    else if (field === "parentCversion") fields.parentCversion = reader.atEnd ? undefined : reader.int();
     else if (field === "ttlMs") fields.ttlMs = reader.long();
     else if (field === "parts")
       fields.parts = reader.vector(() => ({ type: reader.int(), body: reader.buffer() ?? EMPTY }));

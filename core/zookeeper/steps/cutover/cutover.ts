@@ -166,7 +166,11 @@ async function prepareAttempt(options: AttemptOptions): Promise<PreparedAttempt>
     new Deadline(READY_TIMEOUT_MS).race(commit, () =>
       createNotReadyError(`the ${to.side} (${formatServers(to)}) commits no transactions`, abortedMs),
     );
-  await requireDigestsAgree(to.servers, () => requireCommit(relay.commitDigest()), log);
+  await relay.whilePaused(async () => {
+    await requireCommit(relay.confirmCommitted());
+    const afterZxid = relay.destinationZxid;
+    await requireDigestsAgree(to.servers, () => requireCommit(relay.commitDigest()), { log, afterZxid });
+  });
   // The logs are compared twice, so that the pause is left with only what clients write during the second, short pass.
   await relay.verify();
 

@@ -26,6 +26,7 @@ import { streamLogs } from "../../server/data/walk-logs";
 import {
   awaitLogsReachReportedZxid,
   listCompleteSnapshots,
+  readChildCounter,
   readSnapshotTxn,
   streamSnapshot,
 } from "../../server/donor-files";
@@ -97,6 +98,8 @@ async function mergeSnapshot(
   const { changes, last, notes } = await readLogChanges(donor, snapshot, options);
   try {
     for (const note of notes) log(note);
+    if (changes.overflowedParent !== undefined)
+      log(`${changes.overflowedParent} has had 2^31 children, so no digest in the logs can confirm the copy`);
     if (!changes.inMemory)
       log(`the logs of ${donor.name} are long, so they are merged through a temporary file`);
     const walk = (visitor: SnapshotVisitor) => {
@@ -128,7 +131,10 @@ async function mergeSnapshot(
 async function readLogChanges(donor: Server, snapshot: NamedFile | undefined, options: MergeOptions) {
   const { host, ensemble } = donor;
   const { dataLogDir } = ensemble;
-  const reportedZxid = await awaitLogsReachReportedZxid(donor);
+  const [reportedZxid, childCounter] = await Promise.all([
+    awaitLogsReachReportedZxid(donor),
+    readChildCounter(donor),
+  ]);
   const after = snapshot ? parseFileZxid(snapshot.name) : 0n;
   const sessions =
     snapshot &&
@@ -146,7 +152,7 @@ async function readLogChanges(donor: Server, snapshot: NamedFile | undefined, op
     const first = present.find(({ name }) => name === names[0] && parseFileZxid(name) < after);
     // Data inside a znode can mislead the search, so only the first attempt skips the beginning of the log.
     const start = first && attempt === 1 ? await seekLog(host, { ...first, dataLogDir }, after) : undefined;
-    const changes = new LogChanges(after, { ...options, snapshotSessions: new Set(sessions) });
+    const changes = new LogChanges(after, { ...options, childCounter, snapshotSessions: new Set(sessions) });
     try {
       if (snapshot) await readSnapshotTxn(donor, snapshot, changes);
       const logs = await drainGenerator(

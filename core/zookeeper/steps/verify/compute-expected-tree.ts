@@ -6,6 +6,7 @@ import { z } from "zod";
 import type { Step } from "../../../engine/step";
 import { computeExpectedTree } from "../../protocol/files/expected-tree";
 import { getDataFilePath } from "../../server/data/data-directory";
+import { getChildCounter } from "../../server/ensemble";
 import { createAlwaysApplyObserver, defineServerStep, zxidParam } from "../definition/define-step";
 import type { MoveArgs, MoveFacts } from "../definition/move";
 import { treeSumsSchema } from "../definition/params";
@@ -33,7 +34,7 @@ export const computeExpectedTreeDefinition = defineServerStep({
   result: expectedTreeSchema,
   describe: () => ({ action: "compute from the files what each server must hold" }),
   observe: createAlwaysApplyObserver("computed", "not computed yet"),
-  async apply({ server: { host, directories }, result }) {
+  async apply({ server: { host, directories, ensemble }, result }) {
     const { name, lastZxid: zxid, znodes, digest, aclDigest } = result(seed);
     const { log, zxid: end } = result(tail);
     if (log === undefined) return { znodes, digest, aclDigest, zxid };
@@ -43,7 +44,7 @@ export const computeExpectedTreeDefinition = defineServerStep({
     });
     const { lastZxid, ...sums } = await computeExpectedTree(
       toFileSource(getDataFilePath(directories.data, name)),
-      { znodes, digest, aclDigest },
+      { znodes, digest, aclDigest, childCounter: getChildCounter(ensemble) },
       toFileSource(getDataFilePath(directories.log, log)),
     );
     if (lastZxid?.toString() !== end) {

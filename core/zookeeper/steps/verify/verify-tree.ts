@@ -89,7 +89,7 @@ export const verifyTree = defineEnsembleStep({
     if (context.params.isReplicating)
       return { ...compared, probe: "no test write, since the servers replicate" };
     const started = ensemble.selectServers(servers);
-    await requireDigestsAgree(started.servers, () => probeWrite(started.servers), context.log);
+    await requireDigestsAgree(started.servers, () => probeWrite(started.servers), context);
     return {
       ...compared,
       probe: `a write on ${servers[0]} was seen on ${servers.length - 1} others`,

@@ -87,3 +87,9 @@ test("the error code of a multi is that of its failed part, also after a server 
     undefined,
   ]);
 });
+
+test("the child versions that two leaders log for a saturated counter may differ", () => {
+  const [original, replayed] = [3, 0].map((inFlight) => create({ parentCversion: inFlight - 2 ** 31 }));
+  expect(compareTxns(original!, replayed!)).toBe("same");
+  expect(compareTxns(create(), replayed!)).toBe("different");
+});

@@ -18,7 +18,7 @@ function createDifferingServer(answers: SrvrAnswer[]): Server {
   } as unknown as Server;
 }
 
-const check = (server: Server) => requireDigestsAgree([server], async () => 7n, jest.fn());
+const check = (server: Server) => requireDigestsAgree([server], async () => 7n, { log: jest.fn() });
 
 test("a server that answers late is asked again, because it has not lost its tree", async () => {
   await expect(check(createDifferingServer([{ kind: "late" }]))).rejects.toThrow(

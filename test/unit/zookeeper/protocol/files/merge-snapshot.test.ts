@@ -11,7 +11,7 @@ import {
   repeatMergeIfNeeded,
   walkMergedSnapshot,
 } from "../../../../../core/zookeeper/protocol/files/merge-snapshot";
-import { getParentPath } from "../../../../../core/zookeeper/protocol/files/replayed-tree";
+import { getParentPath } from "../../../../../core/zookeeper/protocol/files/data-tree";
 import {
   rewriteTree,
   summarizeSnapshot,

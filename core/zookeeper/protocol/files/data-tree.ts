@@ -1,0 +1,86 @@
+/**
+ * How transactions change the stats of znodes (`DataTree.processTxn`). The merge and the expected tree both use these
+ * rules, and test/contract/data-tree.test.ts compares them with real servers.
+ *
+ * The rules also apply to a stat of which only some fields are known, because the merge reads the logs before the snapshot.
+ */
+import type { TreeChange, Txn } from "./txn";
+import type { StatPersisted } from "./znode";
+import { maxZxid } from "./zxid-order";
+
+/**
+ * What a znode's `cversion` does after 2^31 − 1 children, when the log continues with negative values. Before 3.6, it
+ * takes every logged value. Later releases ignore a value that is not higher, and then leave `pzxid` alone too.
+ */
+export type ChildCounter = "wraps" | "saturates";
+
+export type PartialStat = { -readonly [Field in keyof StatPersisted]?: StatPersisted[Field] } & {
+  /** The create that has set `cversion`. It is not part of `pzxid` yet, because the snapshot may have a higher counter. */
+  cversionZxid?: bigint;
+};
+
+/** Returns the stat of a new znode, without the fields that are zero. */
+export function createStat(ephemeralOwner: bigint, { zxid, time }: Txn): PartialStat {
+  return {
+    czxid: zxid,
+    mzxid: zxid,
+    pzxid: zxid,
+    ctime: time,
+    mtime: time,
+    ephemeralOwner: ephemeralOwner === 0n ? undefined : ephemeralOwner,
+  };
+}
+
+export function recordUpdate(
+  stat: PartialStat,
+  { kind, version }: Extract<TreeChange, { kind: "setData" | "setACL" }>,
+  { zxid, time }: Txn,
+): void {
+  Object.assign(stat, kind === "setACL" ? { aversion: version } : { version, mzxid: zxid, mtime: time });
+}
+
+export function recordChildCreation(
+  parent: PartialStat,
+  { cversion, cversionZxid }: PartialStat,
+  counter: ChildCounter,
+): void {
+  if (cversion === undefined) return;
+  if (counter === "saturates" && cversion <= (parent.cversion ?? -Infinity)) return;
+  parent.cversion = cversion;
+  parent.cversionZxid = cversionZxid;
+}
+
+export function recordChildDeletion(parent: PartialStat, zxid: bigint | undefined): void {
+  if (zxid !== undefined && zxid > (parent.pzxid ?? 0n)) parent.pzxid = zxid;
+}
+
+/** Applies the collected changes of later transactions. `earlier` may already reflect some of them. */
+export function combineStats<Stat extends PartialStat>(
+  earlier: Stat,
+  later: Stat,
+  counter: ChildCounter,
+): Stat {
+  const { cversion, cversionZxid, pzxid, ...replaced } = later;
+  const combined = { ...earlier, ...replaced };
+  recordChildCreation(combined, { cversion, cversionZxid }, counter);
+  recordChildDeletion(combined, pzxid);
+  return combined;
+}
+
+/** Returns the `pzxid` of a stat that is complete: that of a new znode, or one that includes the snapshot's. */
+export function resolvePzxid({ pzxid, cversionZxid }: PartialStat): bigint {
+  return maxZxid([pzxid, cversionZxid]);
+}
+
+/**
+ * Whether a create may have met a saturated counter. The leader then logs a `cversion` that depends on the requests in
+ * flight, and digests of a tree that no server has, because `PrepRequestProcessor` expects the counter to wrap.
+ */
+export function hasCounterOverflowed(change: TreeChange): boolean {
+  return change.kind === "create" && (change.parentCversion ?? 0) < 0;
+}
+
+/** Returns the parent of a path. The root is `""`, as in a snapshot. */
+export function getParentPath(path: string): string {
+  return path.slice(0, Math.max(0, path.lastIndexOf("/")));
+}
