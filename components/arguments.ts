@@ -837,6 +837,11 @@ export interface Migration {
    */
   readonly rehearseRollback?: boolean;
   /**
+   * Whether to put off the leader's restart after a live move with extendedTypesEnabled, until which TTL znodes are deleted up to 30 minutes late.
+   * @default false
+   */
+  readonly postponeTtlRestart?: boolean;
+  /**
    * How long a live cutover may pause writes before it is aborted; a move by snapshot gets at least the time to load the data.
    * @default 3
    */

@@ -31,6 +31,8 @@ export interface ConsumerArgs {
   readonly after?: readonly string[];
   /** Whether the consumer connects to the ensembles' TLS ports. See `secure.ts`. */
   readonly secure?: boolean;
+  /** Whether the program must not be disconnected while it runs. @default false */
+  readonly stopDuringPause?: boolean;
 }
 
 /** @typeParam Facts the result of `observe`, which is never stored */
@@ -79,6 +81,8 @@ export interface ConsumerDriver<Args extends ConsumerArgs, Facts extends object>
    * and must not fail. @default its pause is reported as at least ZooKeeper's
    */
   planResumeChecks?(move: ConsumerMove<Args, Facts>, timeoutMs: number): Step[];
+  /** Plans the checks that a repointed consumer works again after a later disconnection. @default none */
+  planHealthChecks?(move: ConsumerMove<Args, Facts>): Step[];
   /**
    * Estimates the pause of the consumer's clients, for the preview.
    * @param zookeeperSeconds the expected pause of ZooKeeper itself. Absent if it is unknown

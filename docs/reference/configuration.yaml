@@ -208,6 +208,7 @@ config:
     maxPauseSeconds: 3 # a live cutover that takes longer is aborted, and the source resumes
     forwardClientPort: auto # where possible, the old addresses keep working for every client; see docs/guides/forwarding.md
     abandonedConsumers: [] # consumers that are gone for good, and may be removed although a move has left them paused
+    postponeTtlRestart: false # `true`: the leader is not restarted after the move, so TTL znodes expire late
     rehearseRollback: true # `false`: no source follower is restarted before the move, so `source.start` stays untested
     acceptForeignClients: false # `true`: undeclared clients may be disconnected
     makeZnodesPersistent: false # `true`: container and TTL znodes that cannot be kept as such become persistent

@@ -51,9 +51,9 @@ async function createEnsemble(version: string, voters = 1): Promise<Ensemble> {
   return ensembles.at(-1)!;
 }
 
-async function startOldServer(version: string): Promise<Ensemble> {
-  const ensemble = await createEnsemble(version);
-  writeSeedSnapshot(`${ensemble.servers[0]!.dataLogDir}/version-2`, 1, COUNTERS);
+async function startOldServer(version: string, voters = 1): Promise<Ensemble> {
+  const ensemble = await createEnsemble(version, voters);
+  for (const { dataLogDir } of ensemble.servers) writeSeedSnapshot(`${dataLogDir}/version-2`, 1, COUNTERS);
   return ensemble.start();
 }
 
@@ -145,8 +145,8 @@ test.each(VERSIONS)(
 );
 
 test("the relay replicates creates below saturated counters", async () => {
-  const [from, to] = [await startOldServer("3.7.1"), await createEnsemble("3.7.1", 3)];
-  const { server } = from.servers[0]!;
+  const [from, to] = [await startOldServer("3.7.1", 2), await createEnsemble("3.7.1", 2)];
+  const { server } = await from.leader();
   await (await writeRound(server, "before")).close();
   const seed = await seedEnsemble(from, to, true);
   await to.start();

@@ -203,8 +203,8 @@ test("replicates a container's deletion, and a restarted relay ends the session 
   await early.create("/kafka/brokers/ids/1", null, { mode: "ephemeral" });
   const next = await createEnsemble("3.7.1");
   const options = await seedDestination(old, next);
-  const suspendExpiry = jest.fn(async () => undefined);
-  const first = await startRelay({ ...options, suspendExpiry });
+  const expiryGuard = { listDueServers: jest.fn(async () => []), restart: jest.fn() };
+  const first = await startRelay({ ...options, expiryGuard });
 
   await late.multi([{ kind: "create", path: "/kafka/brokers/ids/2", data: null, mode: "ephemeral" }]);
   await early.create("/lock", null, { mode: "container" });
@@ -213,7 +213,7 @@ test("replicates a container's deletion, and a restarted relay ends the session 
     (await early.exists("/lock")) ? "it is there" : undefined,
   );
   await waitUntilCaughtUp(first, old);
-  expect(suspendExpiry).toHaveBeenCalledTimes(1);
+  expect(expiryGuard.listDueServers.mock.calls).toEqual([[true]]);
   expect(listDifferences(await readComparableTree(old), await readComparableTree(next))).toEqual([]);
   await first.stop();
 

@@ -6,8 +6,7 @@
  * `npm run bench -- switchover --tables N`.
  */
 import { findRetrySeconds } from "./impact";
-import { isRolling, listServerFacts, mustStopServers, type Move } from "./plan";
-import { canReloadZooKeeperConfig } from "./version";
+import { isReloaded, isRolling, listServerFacts, mustStopServers, type Move } from "./plan";
 
 const ACTIVATION_SECONDS_PER_TABLE = { low: 0.001, high: 0.03 };
 /** From ZooKeeper's first confirmed write until the server has a new session, through the old addresses or a reload. */
@@ -23,9 +22,7 @@ export function estimateClickHousePause(move: Move, zookeeperSeconds?: number): 
   const activation = estimateActivationSeconds(move);
   const isForwarded = isRolling(move) && writers.pause.length === 0;
   const runsUserCommands =
-    writers.pause.length > 0 ||
-    mustStopServers(move) ||
-    !servers.every(({ version }) => canReloadZooKeeperConfig(version));
+    writers.pause.length > 0 || mustStopServers(move) || !servers.every((server) => isReloaded(move, server));
   if (runsUserCommands || zookeeperSeconds === undefined)
     return `in ${name} until it is ${isForwarded ? "reconnected" : "repointed"}, plus up to ${Math.ceil(activation.high)} s for its tables`;
 

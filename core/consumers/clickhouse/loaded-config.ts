@@ -24,6 +24,8 @@ export interface LoadedConfig {
   readonly roots: ReadonlyMap<string, string>;
   /** The files that were merged, starting with the main configuration. */
   readonly files: readonly string[];
+  /** Whether the configuration has `from_zk` substitutions. A reload reads them before it applies new ZooKeeper nodes. */
+  readonly readsZnodes: boolean;
 }
 
 /** ClickHouse's name for the ensemble in `<zookeeper>`. */
@@ -94,7 +96,7 @@ async function readMergedConfig(
   const file = await host.readFile(path);
   if (!file) throw toRefusal("no such file, or no right to see it");
   const { text } = decodeText(file);
-  const files = parseMergedPaths(text);
+  const { files, readsZnodes } = parseMergedSources(text);
   if (files.length === 0) return toRefusal("no list of the merged files");
   try {
     const used = [...listEnsembles(text)].flatMap(([element, nodes]) => {
@@ -103,7 +105,7 @@ async function readMergedConfig(
     });
     const written = listChroots(text);
     const roots = new Map(used.map(([name]) => [name, written.get(toElementPath(name)) || "/"]));
-    return { ensembles: new Map(used), roots, files };
+    return { ensembles: new Map(used), roots, files, readsZnodes };
   } catch (error) {
     if (error instanceof EditError) return toRefusal(formatFinding(error.problem));
     throw error;
@@ -128,10 +130,12 @@ export const findMergedConfig = defineScript<{ directory: string }>(
   "scripts/find-merged-config.sh",
 ).returning(({ stdout }) => stdout.trim() || undefined);
 
-/** Returns the paths of the merged files, which ClickHouse lists one per line in the first XML comment. */
-function parseMergedPaths(text: string): string[] {
+/** ClickHouse lists the merged files one per line in the first XML comment, and then any znodes under their own heading. */
+function parseMergedSources(text: string): Pick<LoadedConfig, "files" | "readsZnodes"> {
   const comment = /<!--.*?-->/s.exec(text)?.[0] ?? "";
-  return [...comment.matchAll(/^\s*(\/\S.*?)\s*(?:-->)?$/gm)].flatMap(([, path]) => path ?? []);
+  const [fileLines = "", znodeLines] = comment.split("ZooKeeper nodes used to generate this file");
+  const files = [...fileLines.matchAll(/^\s*(\/\S.*?)\s*(?:-->)?$/gm)].flatMap(([, path]) => path ?? []);
+  return { files, readsZnodes: znodeLines !== undefined };
 }
 
 export interface Session {

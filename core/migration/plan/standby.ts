@@ -4,6 +4,7 @@
  */
 import type { Plan, Stage } from "../../engine/step";
 import { replicate } from "../../zookeeper/steps/cutover/replicate";
+import { resumeFollowerExpiry } from "../../zookeeper/steps/cutover/resume-expiry";
 import { restoreTimeouts } from "../../zookeeper/steps/cutover/timeout-steps";
 import { prepareForwardingDefinition } from "../../zookeeper/steps/forwarding/steps";
 import { restartFollower, selectFollower } from "../../zookeeper/steps/rehearsal/restart-follower";
@@ -37,7 +38,7 @@ export function omitSeeding(plan: Plan): Plan {
  * standby has run itself, or that cannot be taken back.
  */
 export function selectTrialStages({ stages }: Plan): Stage[] {
-  const omitted = [selectFollower, restartFollower, replicate, restoreTimeouts];
+  const omitted = [selectFollower, restartFollower, replicate, resumeFollowerExpiry, restoreTimeouts];
   return stages
     .slice(
       0,

@@ -36,6 +36,17 @@ export function planPreflightChecks(
   return [...buildStages("prepare", tryLoginSteps(args.target)), ...ofConsumers];
 }
 
+/** Plans each consumer's built-in check and the user's verify commands, for after a disconnection that follows the repointing. */
+export function planHealthChecks(args: MigrationArgs, route: Route): Stage[] {
+  return args.consumers.flatMap((consumer) =>
+    buildStages(
+      "clean up",
+      getConsumerDriver(consumer).planHealthChecks?.(buildConsumerMove(args, { consumer }, route)) ?? [],
+      ...planVerifyCommands(args, consumer, "final").map(({ steps }) => steps),
+    ),
+  );
+}
+
 /** Adds the user's checks to a repointing, right before the writers continue, and again if restarts follow that. */
 export function insertVerifyStages(
   stages: readonly Stage[],

@@ -2,7 +2,7 @@
 import { gt } from "semver";
 import type { Problem } from "../../engine/errors";
 import { getCustomSettings } from "../../zookeeper/config/config-files";
-import { hasReleaseTrait } from "../../zookeeper/config/releases";
+import { findHandshakeObstacle, hasReleaseTrait, RECOMMENDED_VERSION } from "../../zookeeper/config/releases";
 import { isEnabled } from "../../zookeeper/config/setting-values";
 import { getConfigEntries, type EnsembleFacts } from "../../zookeeper/observation/observe";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
@@ -21,6 +21,23 @@ export function checkTargetVersion(
       where: "target.version",
       message: `${args.target.version} is older than the source's ${version}.`,
       fix: "An older server may not read a newer one's files. Set target.distribution to a newer release.",
+    },
+  ];
+}
+
+/** A server does not tell which form of the handshake its clients use, so any client may be affected. */
+export function checkHandshakesSupported(
+  { target }: Pick<MigrationArgs, "target">,
+  { version }: Pick<EnsembleFacts, "version">,
+): Problem[] {
+  const obstacle = version && findHandshakeObstacle(version, target.version);
+  if (!obstacle) return [];
+  return [
+    {
+      code: "target-version-locks-out-clients",
+      where: "target.version",
+      message: `${obstacle}.`,
+      fix: `Set target.distribution to ${RECOMMENDED_VERSION}.`,
     },
   ];
 }

@@ -3,18 +3,31 @@
  * it. Maintenance runs are never resumed: what is due is derived from the hosts each time.
  */
 import { Refusal } from "../../engine/errors";
-import { BEST_EFFORT, buildStages, tolerateBrokenMinority, type Plan, type Step } from "../../engine/step";
+import {
+  BEST_EFFORT,
+  buildStages,
+  tolerateBrokenMinority,
+  type Plan,
+  type Stage,
+  type Step,
+} from "../../engine/step";
 import { findReachable } from "../../host/reachable";
-import { hasContainerSupport, listServerNames } from "../../zookeeper/server/ensemble";
+import { listServerNames } from "../../zookeeper/server/ensemble";
 import { listServersWithExpiryMode } from "../../zookeeper/server/expiry";
+import {
+  resumeExpiry,
+  resumeExpiryStep,
+  resumeFollowerExpiry,
+} from "../../zookeeper/steps/cutover/resume-expiry";
 import {
   forwardStep,
   keepForwardingStep,
   removeForwardingStep,
 } from "../../zookeeper/steps/forwarding/steps";
-import { resumeExpiry, resumeExpiryStep } from "../../zookeeper/steps/service/resume-expiry";
+import { planHealthChecks } from "../plan/verify";
 import { checkNewAddressesUnused } from "../preflight/forwarding/forwarded-clients";
 import { checkForwardingRepair, findForwardingDrift } from "../preflight/forwarding/forwarding";
+import { findTtlRestartTask } from "../state/consumers";
 import type { MigrationContext } from "../state/context";
 import { findForwardingPair, findForwardingSide } from "../state/forwarding";
 import { planConsumerRebuilds } from "./older-data";
@@ -35,7 +48,7 @@ export async function planMaintenance(context: MigrationContext): Promise<Plan |
   const [rebuilds, forwarding, restart] = await Promise.all([
     isRepointed ? planConsumerRebuilds(context, active) : [],
     endsForwarding ? listForwardingRemovals(context) : planForwardingRepair(context),
-    isRepointed ? planExpiryRestarts(context) : [],
+    isRepointed ? planTtlRestart(context) : [],
   ]);
   // A rollback must succeed without the hosts of the target.
   const quorum =
@@ -45,7 +58,7 @@ export async function planMaintenance(context: MigrationContext): Promise<Plan |
   const stages = [
     ...buildStages("clean up", ...forwarding).map((stage) => ({ ...stage, quorum })),
     ...rebuilds,
-    ...buildStages("clean up", restart),
+    ...restart,
   ];
   return stages.length > 0
     ? { title: "maintenance after the move", operation: { kind: "maintenance" }, stages }
@@ -91,25 +104,26 @@ export async function planForwardingRepair(context: MigrationContext): Promise<S
   ];
 }
 
-/**
- * Restarts the servers on which expiry of container and TTL znodes was suspended during replication
- * (`server/expiry.ts`).
- */
-async function planExpiryRestarts({ runtime, history }: MigrationContext): Promise<Step[]> {
+/** Plans the restart of the last server that deletes TTL znodes late (`resume-expiry.ts`), and the checks after it. */
+async function planTtlRestart({ runtime, args, history }: MigrationContext): Promise<Stage[]> {
   const { active, runs, findLastMoveTo } = history;
   const move = findLastMoveTo(active);
-  // If the journal has no traits, the servers are asked.
-  const source = findLastMoveTo("target")?.plan.sourceTraits;
-  if (move?.plan.route?.strategy !== "live" || (source && !hasContainerSupport(source))) return [];
+  if (!move?.plan.route || !resumeFollowerExpiry.isIn(move.plan)) return [];
   const earlier = runs.slice(runs.indexOf(move)).findLast(({ plan }) => resumeExpiry.isIn(plan));
   const ensemble = runtime.ensemble(active);
-  // Include the servers of an interrupted restart: one may be stopped, and so cannot show that its expiry is suspended.
+  // Include the server of an interrupted restart: it may be stopped, or the consumers may not have been checked since.
   const interrupted =
     earlier && !earlier.outcome ? (resumeExpiry.findParams(earlier.plan)?.servers ?? []) : [];
   const [reachable, suspended] = await Promise.all([
     findReachable(ensemble.selectServers(interrupted).servers.map(({ host }) => host)),
     listServersWithExpiryMode(ensemble, "suspended"),
   ]);
-  const due = ensemble.servers.filter((server) => reachable.has(server.name) || suspended.includes(server));
-  return due.length > 0 ? [resumeExpiryStep(ensemble, listServerNames({ servers: due }))] : [];
+  // Restarting several servers would disconnect clients more often than the preview has said.
+  const mayRestart = suspended.length === 1 && findTtlRestartTask(args) === undefined;
+  const due = ensemble.servers.filter((server) =>
+    suspended.includes(server) ? mayRestart : reachable.has(server.name),
+  );
+  if (due.length === 0) return [];
+  const restart = resumeExpiryStep(ensemble, listServerNames({ servers: due }));
+  return [...buildStages("clean up", [restart]), ...planHealthChecks(args, move.plan.route)];
 }

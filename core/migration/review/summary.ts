@@ -10,16 +10,17 @@ import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
 import { numberRows, toPlanRows, type PlanRow } from "../../engine/plan-text";
 import { applySetting } from "../../engine/remedy";
-import type { Route } from "../../engine/route";
+import { movesWholeEnsemble, type Route } from "../../engine/route";
 import { listSteps, type Plan, type Stage, type Step } from "../../engine/step";
 import type { Report, Row } from "../../report/model";
 import type { PlanReview } from "../../report/page/plan-page";
 import { formatPauses } from "../../report/pauses";
+import { resumeFollowerExpiry } from "../../zookeeper/steps/cutover/resume-expiry";
 import { planRepointStages } from "../plan/consumer-stages";
 import { collectPlanNotes, collectPlanWarnings } from "../preflight/warnings";
 import type { ExpectedPause } from "../prepare/describe-data";
 import type { MigrationArgs } from "../state/args";
-import { buildConsumerMove, describeConsumer } from "../state/consumers";
+import { buildConsumerMove, describeConsumer, findTtlRestartTask } from "../state/consumers";
 import { findForwardingSide } from "../state/forwarding";
 import type { History } from "../state/history";
 import type { ReviewedChoices } from "../state/route";
@@ -85,6 +86,7 @@ export function buildSummary(reviewed: SummaryInput): Row[] {
     ["Data", review?.size ?? ""],
     ["WRITES PAUSE", formatExpectedPauses(reviewed, brief?.pause ?? reviewed.expectedPause)],
     ["Clients", clients ? formatClients(clients) : ""],
+    ["Disconnects", describeDisconnections(reviewed)],
     ...descriptions.map(({ name, impact }): Row => [name, impact.join("; ")]),
     ["Forwarding", route.forwards ? describeForwarding(route.to) : ""],
     ["Rehearsal", brief?.rehearsal ?? ""],
@@ -113,6 +115,17 @@ export function buildSummary(reviewed: SummaryInput): Row[] {
     ...formatRollbackRows(active, brief?.rollbackTime),
   ];
   return facts.filter(([, value]) => value !== "");
+}
+
+/** Counts what ZooKeeper does to its clients. A consumer's own restart or reload is in that consumer's row. */
+function describeDisconnections({ args, route, plan, brief }: SummaryInput): string {
+  if (!movesWholeEnsemble(route)) return "";
+  const restartsLeader = resumeFollowerExpiry.isIn(plan) && findTtlRestartTask(args) === undefined;
+  const count = restartsLeader
+    ? "twice: at the cutover, and when the leader restarts for TTL znodes, which postponeTtlRestart puts off"
+    : "once";
+  const rehearsal = brief?.rehearsal ? ", plus once if on the rehearsed follower" : "";
+  return `each client ${count}${rehearsal}; elected leaders give up leadership each time`;
 }
 
 function describeForwarding(to: ActiveSide): string {
@@ -241,9 +254,10 @@ export function splitSummary(
   const names = args.consumers.map(({ name }) => name);
   const rows: Row[] = [
     ...(brief?.byHand ?? []).map((task): Row => ["By hand", task]),
-    ...summary.map(([label, text]): Row =>
-      names.includes(label) ? ["Consumers", `${label}: ${text}`] : [label, text],
-    ),
+    ...summary.map(([label, text]): Row => {
+      if (label === "Disconnects") return ["Clients", `the move disconnects ${text}`];
+      return names.includes(label) ? ["Consumers", `${label}: ${text}`] : [label, text];
+    }),
     ...ensembleWarnings.map((warning): Row => ["Warning", warning]),
   ];
   const overview = OVERVIEW_LABELS.flatMap((wanted): Row[] => {

@@ -3,6 +3,7 @@ import { consumerHandlers } from "../../consumers/drivers";
 import type { Operation } from "../../engine/operation";
 import { checkReconnected } from "../../zookeeper/steps/cutover/check-reconnected";
 import { openPort } from "../../zookeeper/steps/cutover/open-port";
+import { resumeExpiry } from "../../zookeeper/steps/cutover/resume-expiry";
 import { indexHandlersByKind, type DefinedHandler } from "../../zookeeper/steps/definition/define-step";
 import { checkFenced } from "../../zookeeper/steps/fence/check-fenced";
 import { cleanSource } from "../../zookeeper/steps/finalize/clean-source";
@@ -18,7 +19,6 @@ import { checkFileAccess } from "../../zookeeper/steps/rehearsal/check-file-acce
 import { restartFollower, selectFollower } from "../../zookeeper/steps/rehearsal/restart-follower";
 import { awaitQuorum } from "../../zookeeper/steps/service/await-quorum";
 import { serviceHandlers } from "../../zookeeper/steps/service/kinds";
-import { resumeExpiry } from "../../zookeeper/steps/service/resume-expiry";
 import { start } from "../../zookeeper/steps/service/start";
 import { stop } from "../../zookeeper/steps/service/stop";
 import { treeHandlers } from "../../zookeeper/steps/tree/kinds";

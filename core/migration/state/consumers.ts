@@ -1,7 +1,13 @@
 /** Observes, checks and describes a migration's consumers through their drivers. */
 import { listHostNames } from "../../arguments/hosts";
 import { loadConfigFiles } from "../../consumers/config-files";
-import type { ConsumerContext, ConsumerHistory, ConsumerMove, ConsumerState } from "../../consumers/driver";
+import type {
+  ConsumerArgs,
+  ConsumerContext,
+  ConsumerHistory,
+  ConsumerMove,
+  ConsumerState,
+} from "../../consumers/driver";
 import { getConsumerDeclaration, getConsumerDriver, type Consumer } from "../../consumers/drivers";
 import { checkConsumerPortAvailable, selectPlainOrTlsEnsembles } from "../../consumers/secure";
 import { askEach, listEvidence } from "../../engine/ask";
@@ -77,6 +83,15 @@ export function checkConsumer({ facts, ...move }: ConsumerMove, healthMatters: b
 
 export function describeConsumer(move: ConsumerMove) {
   return { found: [], impact: [], details: [], ...getConsumerDriver(move.consumer).describe?.(move) };
+}
+
+/** Says what the operator must do for the restart that TTL znodes need, or returns undefined if `up` does it by itself. */
+export function findTtlRestartTask({ consumers, postponeTtlRestart }: MigrationArgs): string | undefined {
+  const stopped = consumers
+    .filter((consumer: ConsumerArgs) => consumer.stopDuringPause)
+    .map(({ name }) => name);
+  if (stopped.length > 0) return `Restart it yourself while ${stopped.join(" and ")} is stopped`;
+  return postponeTtlRestart ? "To restart it, remove postponeTtlRestart and run pulumi up" : undefined;
 }
 
 /** Whether the consumer keeps working through the cutover, because the old addresses are forwarded. */

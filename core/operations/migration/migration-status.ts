@@ -1,7 +1,7 @@
 /** `pulumi-zookeeper status`: the verification of the ensembles, plus the state of the forwarding and the consumers. */
 import { listHostNames } from "../../arguments/hosts";
 import { getConsumerDriver } from "../../consumers/drivers";
-import { askEach, RETHROW_FAILED, selectUnconfirmed } from "../../engine/ask";
+import { askEach, RETHROW_FAILED, selectConfirmed, selectUnconfirmed } from "../../engine/ask";
 import { formatOperation, type ActiveSide } from "../../engine/operation";
 import { formatMegabytes, prefixHosts } from "../../engine/progress";
 import { advise, OR, RECOVER, restore, UP } from "../../engine/remedy";
@@ -53,6 +53,7 @@ import {
   type Serving,
 } from "../../zookeeper/observation/verify-serving";
 import { BACKUP_PREFIX } from "../../zookeeper/protocol/files/file-name";
+import { describeSlowExpiry, readZnodeExpiryMode } from "../../zookeeper/server/expiry";
 import { readFence } from "../../zookeeper/server/fence/fence";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import {
@@ -94,6 +95,8 @@ export interface MigrationStatus {
   readonly ensemble?: EnsembleHealth;
   /** The older data that moves and restores have set aside on the reachable hosts. After finalizing, only on the target's. */
   readonly keptCopies?: readonly KeptCopyOnHost[];
+  /** The active servers that still delete containers and TTL znodes at the long interval of a live move. */
+  readonly slowExpiry?: readonly string[];
   /** Who could not write during the last finished move, and for how long. Absent once the migration is finalized. */
   readonly pauses?: readonly Pause[];
   readonly findings: readonly Finding[];
@@ -109,6 +112,7 @@ type ServersStatus = Pick<
   | "rollback"
   | "ensemble"
   | "keptCopies"
+  | "slowExpiry"
   | "pauses"
   | "findings"
 >;
@@ -188,12 +192,14 @@ async function observeAtRest(
     const findings = claims.conflicts.map((conflict) => toFinding(level, conflict));
     return { level, serving: "unknown", active, finalized, servers: {}, findings };
   }
-  const [ofServers, ofConsumers, keptCopies, ofOldHosts] = await Promise.all([
+  const [ofServers, ofConsumers, keptCopies, ofOldHosts, expiries] = await Promise.all([
     args.finalized ? observeFinalizedServers(context) : observeServers(context),
     observeConsumers(context),
     observeKeptCopies(listStatusSides(args).flatMap((side) => runtime.ensemble(side).servers)),
     checksRollback ? undefined : observeOldHosts(context),
+    askEach(runtime.ensemble(history.active).servers, readZnodeExpiryMode),
   ]);
+  const slowExpiry = selectConfirmed(expiries, (mode) => mode === "suspended").map(({ name }) => name);
   // The rollback's trials come last, because the other checks would mistake them for the state of the hosts.
   const ofRollback = ofOldHosts ?? (await observeRollback(context));
   const findings = [
@@ -209,6 +215,7 @@ async function observeAtRest(
     ...ofServers,
     ...ofRollback,
     keptCopies,
+    ...(slowExpiry.length > 0 && { slowExpiry }),
     pauses: listLastPauses(history),
     findings,
   };
@@ -428,6 +435,7 @@ export function formatStatusRows(status: Omit<ServersStatus, "serving">): Row[] 
     rollback,
     ensemble,
     keptCopies = [],
+    slowExpiry,
     pauses = [],
     findings,
   } = status;
@@ -445,6 +453,7 @@ export function formatStatusRows(status: Omit<ServersStatus, "serving">): Row[] 
       text,
     ]),
     ...(pauses.length > 0 ? [["Last pause", formatPauses(pauses)] as const] : []),
+    ...(slowExpiry ? [["Expiry", describeSlowExpiry(slowExpiry.join(", "))] as const] : []),
     ...formatMovedNameRows(movedNames),
     ...(ensemble ? formatEnsembleRows(ensemble) : []),
     ...(standby ? [formatStandbyRow(standby)] : []),

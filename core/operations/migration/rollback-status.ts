@@ -21,6 +21,8 @@ import { concealSecrets } from "../../report/conceal";
 import type { Row } from "../../report/model";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
 import { toFinding, type Finding } from "../../zookeeper/observation/verify-serving";
+import { tryMerge } from "../../zookeeper/steps/seed/merge-files";
+import { seed } from "../../zookeeper/steps/seed/seed";
 import { checkBeforeActions, checkMigration } from "./checks";
 
 export type RollbackStatus =
@@ -102,6 +104,9 @@ async function checkRollback(context: MigrationContext) {
   const planned = await planRollback(context);
   const { problems } = await runPreviewChecks(context.runtime, planned.plan);
   if (problems.length > 0) throw new Refusal(problems);
+  // The preview of a rollback omits this, because it may be urgent, and its copy begins with the same work.
+  const donor = seed.findParams(planned.plan)?.donor;
+  if (donor !== undefined) await tryMerge(context.runtime.ensemble("target").server(donor));
   return planned;
 }
 

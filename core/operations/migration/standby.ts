@@ -334,6 +334,7 @@ async function keepReplicating(session: MigrationSession, relay: Relay): Promise
       await Promise.race([ended, interval]);
       session.lost.throwIfAborted();
       await relay.verifyIfDue();
+      await relay.guardExpiryIfDue();
     }
     for (const { message } of await restoreReplicas(session, replica)) progress.log(message);
     showProgress(progress, formatProgress(before, sampleProgress(relay)));

@@ -39,6 +39,8 @@ const TRAITS = {
   metricsLookup: ">=3.8.0",
   /** `ssl.*.passwordPath` is read. */
   passwordFiles: ">=3.8.0",
+  /** A handshake without the `readOnly` byte gets an answer without it (`ProtocolManager.serializeConnectResponse`). */
+  oldHandshake: "<3.9.0-0 || >=3.9.3",
   fipsByDefault: ">=3.9.0",
   /** In FIPS mode, a follower does not log in with DIGEST-MD5 (`SecurityUtils.createSaslClient`, ZOOKEEPER-4889). */
   fipsForbidsDigest: "~3.8.5 || >=3.9.4",
@@ -119,6 +121,12 @@ export function pinCloseSessionTxn(settings: Settings, version: string | undefin
   return isOld ? new Map([...settings, [CLOSE_SESSION_TXN, "false"]]) : settings;
 }
 
+/** Explains which clients of the release `from` cannot connect to `to`, or returns undefined if all can. */
+export function findHandshakeObstacle(from: string, to: string): string | undefined {
+  if (hasReleaseTrait(to, "oldHandshake") || !hasReleaseTrait(from, "oldHandshake")) return undefined;
+  return `${to} locks out clients that use the old form of the handshake, such as ClickHouse 23.7 and older`;
+}
+
 /** Lists the operations for which `to` checks a znode's ACL, and `from` does not. No setting turns these checks off. */
 export function listNewAclChecks(from: string, to: string): string[] {
   const gains = (trait: keyof typeof TRAITS) => hasReleaseTrait(to, trait) && !hasReleaseTrait(from, trait);
@@ -157,6 +165,8 @@ export function findVersionChangeObstacle(
   settings: Settings,
   { firstVersion, from, to }: { readonly firstVersion: string; readonly from: string; readonly to: string },
 ): string | undefined {
+  const lockout = findHandshakeObstacle(from, to);
+  if (lockout) return lockout;
   if (lt(from, to))
     return hasReleaseTrait(from, "digests")
       ? undefined

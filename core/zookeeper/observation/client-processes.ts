@@ -155,6 +155,8 @@ function isSameSocketBehindNat(connection: ServerConnection, socket: ClientSocke
 export interface ConsumerHost {
   readonly consumer: string;
   readonly host: string;
+  /** Whether the program must not be disconnected while it runs. @default false */
+  readonly stopDuringPause?: boolean;
   /** Picks the consumer's own processes from those of the host that are connected to the ensemble. */
   readonly selectOwn: (programs: readonly Program[]) => readonly Program[];
   /** Asks the consumer for its sessions with `from`. Set only for a program that never resumes a session. */

@@ -4,7 +4,7 @@ import { advise, SAME_COMMAND } from "../../engine/remedy";
 import { Code, formatCode } from "../protocol/client/errors";
 import { formatZxid } from "../protocol/files/file-name";
 import { findTxnErrorCode, listTxnChanges, type Txn } from "../protocol/files/txn";
-import { getTxnTypeName } from "../protocol/files/txn-types";
+import { getTxnTypeName, OpCode } from "../protocol/files/txn-types";
 import { RELAYED_TXN_LOCATION } from "../protocol/transaction";
 
 /** A request that had succeeded on the old ensemble failed on the destination. */
@@ -37,6 +37,10 @@ export function extraTxnError(txn: Txn): Refusal {
 }
 
 export function foreignWriteError(txn: Txn): Refusal {
+  if (txn.type === OpCode.deleteContainer)
+    return divergedError(
+      `It has expired a znode by its own clock, as it does while a standby is stopped: ${describeTxn(txn)}.`,
+    );
   return divergedError(
     `It has ${describeTxn(txn)}, by session ${formatZxid(txn.clientId)}, which was not replicated. Make sure that no client writes there.`,
   );

@@ -14,6 +14,7 @@ import { getEpoch, maxZxid } from "../protocol/files/zxid-order";
 import type { VerifiedPosition } from "../protocol/mark";
 import { createsExpiringZnode } from "../protocol/transaction";
 import type { Server } from "../server/ensemble";
+import { SUSPENDED_EXPIRY } from "../server/expiry";
 import { droppedTailError, isDivergence } from "./diverged";
 import { LogComparison, type ComparisonResult } from "./log-comparison";
 import { LogTailer, type Bookmark, type Checkpoint } from "./log-tailer";
@@ -30,8 +31,12 @@ export interface RelayOptions {
   readonly supportsContainers: boolean;
   /** The position of `seed` in a log of the old ensemble. */
   readonly bookmark?: Bookmark;
-  /** Stops the destination from deleting containers and TTL znodes. Called before the first such znode is relayed. */
-  readonly suspendExpiry?: () => Promise<void>;
+  /** Keeps the destination from deleting containers and TTL znodes. @default nothing does */
+  readonly expiryGuard?: {
+    /** @param hasExpiring whether this relay has read the creation of such a znode */
+    listDueServers(hasExpiring: boolean): Promise<readonly Server[]>;
+    restart(servers: readonly Server[]): Promise<void>;
+  };
 }
 
 export interface RelayProgress {
@@ -52,6 +57,7 @@ interface VerifyOptions {
 export const VERIFY_INTERVAL_MS = 10_000;
 const RELEASE_TIMEOUT_MS = 2_000;
 const CATCH_UP_POLL_MS = 10;
+const EXPIRY_CHECKS_PER_INTERVAL = 30;
 
 export class Relay {
   private readonly end = new AbortController();
@@ -67,8 +73,11 @@ export class Relay {
   private lastVerified: { readonly position: bigint; readonly at: number };
   private hasExpiring = false;
   private readonly enqueuePause = createSerialQueue();
-  /** Whether replication is paused while the destination restarts with container and TTL expiry turned off. */
-  isSuspendingExpiry = false;
+  private readonly enqueueExpiryCheck = createSerialQueue();
+  private isExpiryGuarded = true;
+  private nextExpiryCheckAt = 0;
+  /** When the guard's last restarts ended, on the clock of `performance.now()`. Infinity while they are in progress. */
+  expiryRestartedAt = 0;
   /** The error that has ended replication. */
   failure: Error | undefined;
 
@@ -104,6 +113,11 @@ export class Relay {
     return this.tailer.newest !== undefined;
   }
 
+  /** Whether replication is paused while servers of the destination restart. */
+  get isSuspendingExpiry(): boolean {
+    return this.expiryRestartedAt === Infinity;
+  }
+
   progress(): RelayProgress {
     const { position, verified } = this.applier;
     return { position, behind: countTxnsBetween(position, this.tailer.newest ?? position), verified };
@@ -112,6 +126,20 @@ export class Relay {
   /** Call this shortly before the cutover, to keep the lag as small as possible. */
   speedUpPolling(): void {
     this.tailer.isHurried = true;
+    this.isExpiryGuarded = false;
+  }
+
+  /** Call this regularly during a long wait, so that the destination's leader never reaches its first check for expiry. */
+  async guardExpiryIfDue(): Promise<void> {
+    if (performance.now() >= this.nextExpiryCheckAt) await this.guardExpiry();
+  }
+
+  /**
+   * Restarts no further servers, because the cutover is near. If the destination deletes a container or TTL znode before
+   * that, the relay fails.
+   */
+  endExpiryGuard(): Promise<void> {
+    return this.enqueueExpiryCheck(async () => void (this.isExpiryGuarded = false));
   }
 
   /** The old ensemble's last transaction that has been sent to the destination. */
@@ -267,12 +295,29 @@ export class Relay {
     }
   }
 
+  private guardExpiry(): Promise<void> {
+    return this.enqueueExpiryCheck(async () => {
+      const guard = this.isExpiryGuarded ? this.options.expiryGuard : undefined;
+      const servers = (await guard?.listDueServers(this.hasExpiring)) ?? [];
+      if (guard && servers.length > 0 && this.isExpiryGuarded) {
+        this.expiryRestartedAt = Infinity;
+        await this.whilePaused(() => guard.restart(servers)).finally(
+          () => (this.expiryRestartedAt = performance.now()),
+        );
+      }
+      this.nextExpiryCheckAt = performance.now() + SUSPENDED_EXPIRY.intervalMs / EXPIRY_CHECKS_PER_INTERVAL;
+    });
+  }
+
   private async relayTransactions(): Promise<void> {
     for await (const transactions of this.tailer.streamTransactions(this.sourceEnd.signal)) {
       const zxids = transactions.map(readTxnZxid);
       this.requireTailSurvived(zxids[0] ?? 0n);
       this.lastCommitted = zxids.at(-1) ?? this.lastCommitted;
-      if (!this.hasExpiring && transactions.some(createsExpiringZnode)) await this.suspendExpiry();
+      if (!this.hasExpiring && transactions.some(createsExpiringZnode)) {
+        this.hasExpiring = true;
+        await this.guardExpiry();
+      }
       await this.applier.submit(transactions);
     }
   }
@@ -286,16 +331,6 @@ export class Relay {
     const { lastSubmitted } = this.applier;
     if (lastSubmitted > this.lastCommitted && getEpoch(next) > getEpoch(lastSubmitted))
       throw droppedTailError(this.lastCommitted, lastSubmitted);
-  }
-
-  private async suspendExpiry(): Promise<void> {
-    this.hasExpiring = true;
-    // Right before the cutover, there is no time to restart the servers with expiry suspended. If the new leader
-    // deletes a container or TTL znode before the cutover, the relay fails.
-    if (this.tailer.isHurried) return;
-    this.isSuspendingExpiry = true;
-    await this.options.suspendExpiry?.();
-    this.isSuspendingExpiry = false;
   }
 }
 

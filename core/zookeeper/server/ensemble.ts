@@ -82,7 +82,7 @@ export interface StartOptions {
   readonly opens?: boolean;
   /** Shortens the wait for the server's answer. @default 60 s, or the time to join if its port is open */
   readonly timeoutMs?: number;
-  /** Prevents the server from deleting containers and TTL znodes (`server/expiry.ts`). @default false */
+  /** Gives the server a long interval for deleting containers and TTL znodes (`server/expiry.ts`). @default false */
   readonly suspendsExpiry?: boolean;
 }
 

@@ -2,22 +2,39 @@
  * Keeps replicating servers from deleting empty containers and expired TTL znodes. Every leader does this by its own
  * clock (`ContainerManager`), but during replication only the donor may.
  *
- * Suspending the expiry takes a JVM flag, which cannot be changed at run time, so the servers are restarted after the
- * cutover. scripts/start.sh passes the flag in the environment, so no file of the server's owners is changed and any
- * later start is without the flag.
+ * A leader makes its first check one interval after its term begins. The destination therefore gets a long interval, and a
+ * new term before that is over. After the cutover, expiry resumes without a restart, only less often. Should the destination
+ * delete a znode too early, the relay finds a foreign write, and the data is copied again.
+ *
+ * The interval is a JVM flag. scripts/start.sh passes it in the environment, so no file of the server's owners is changed
+ * and any later start is without the flag.
  */
-import { askEach, RETHROW_FAILED, selectConfirmed } from "../../engine/ask";
+import { ask, askEach, isConfirmed, RETHROW_FAILED, selectConfirmed } from "../../engine/ask";
 import { Refusal } from "../../engine/errors";
 import type { HandlerContext } from "../../engine/step";
 import { defineScript } from "../../host/script";
 import { hasLeader, isLeaderMode, isProcessUp } from "../protocol/srvr";
 import { restartUnlessAclsAtRisk } from "./acl-loss";
-import { listServerNames, type Ensemble, type Server } from "./ensemble";
+import { formatServers, listServerNames, type Ensemble, type Server } from "./ensemble";
 import { awaitAllServersJoined } from "./quorum";
 
+/** `suspended`: the server has the long interval. */
 export type Expiry = "suspended" | "normal";
 
-export const readExpiryScript = defineScript<{ port: number; containedWith?: string }>(
+/** The odd millisecond tells our flag from one that the server's owners have set. Tests shorten the interval. */
+export const SUSPENDED_EXPIRY = { intervalMs: 30 * 60_000 + 1 };
+
+export function formatExpiryFlag(): string {
+  return `-Dznode.container.checkIntervalMs=${SUSPENDED_EXPIRY.intervalMs}`;
+}
+
+/** Says what the long interval means once these servers have clients. */
+export function describeSlowExpiry(servers: string): string {
+  const minutes = Math.round(SUSPENDED_EXPIRY.intervalMs / 60_000);
+  return `containers and TTL znodes are deleted only every ${minutes} minutes until the next restart of ${servers}`;
+}
+
+export const readExpiryScript = defineScript<{ port: number; containedWith?: string; expiryFlag: string }>(
   __dirname,
   "scripts/read-expiry.sh",
 ).returning((output): Expiry | undefined => {
@@ -25,11 +42,17 @@ export const readExpiryScript = defineScript<{ port: number; containedWith?: str
   return output.all("expiry").includes("suspended") ? "suspended" : "normal";
 });
 
+/** Returns milliseconds. */
+export const readTermAgeScript = defineScript<{ dataDir: string }>(
+  __dirname,
+  "scripts/read-term-age.sh",
+).returning(({ stdout }) => Number(stdout) * 1000);
+
 /** @returns undefined if the server does not run */
 export function readZnodeExpiryMode({
   endpoint: { host, port, containedWith },
 }: Server): Promise<Expiry | undefined> {
-  return host.query(readExpiryScript, { port, containedWith });
+  return host.query(readExpiryScript, { port, containedWith, expiryFlag: formatExpiryFlag() });
 }
 
 /** @throws Refusal if the server's start command did not pass the flag to the JVM */
@@ -54,55 +77,79 @@ export async function listServersWithExpiryMode({ servers }: Ensemble, expiry: E
 }
 
 /**
- * Restarts the servers whose expiry mode differs from `wanted`, one at a time and the leader last, so that there is
- * only one election.
+ * Lists the replicating servers that must be restarted to keep the expiry suspended: those without the flag, for example
+ * after a reboot, and a leader that has used half of its interval. The other half is left for the cutover.
+ * @param hasExpiring whether the tree is known to have containers or TTL znodes. A server with the flag also shows that.
+ */
+export async function listServersAboutToExpire(ensemble: Ensemble, hasExpiring: boolean): Promise<Server[]> {
+  const modes = await askEach(ensemble.servers, readZnodeExpiryMode, RETHROW_FAILED);
+  const suspended = selectConfirmed(modes, (mode) => mode === "suspended");
+  if (!hasExpiring && suspended.length === 0) return [];
+  const due = selectConfirmed(modes, (mode) => mode === "normal");
+  const leader = await findLeader(ensemble);
+  if (!leader || !suspended.includes(leader)) return due;
+  const age = await ask(leader.host.query(readTermAgeScript, { dataDir: ensemble.dataDir }), RETHROW_FAILED);
+  return isConfirmed(age, (ageMs) => ageMs >= SUSPENDED_EXPIRY.intervalMs / 2) ? [...due, leader] : due;
+}
+
+export async function findLeader(ensemble: Ensemble): Promise<Server | undefined> {
+  const statuses = await ensemble.status();
+  return statuses.find(({ answer }) => answer?.kind === "serving" && isLeaderMode(answer.mode))?.server;
+}
+
+interface ExpiryRestarts {
+  readonly servers: readonly Server[];
+  readonly wanted: Expiry;
+  /** Without clients, the relay must be paused. @default false */
+  readonly hasClients?: boolean;
+}
+
+/**
+ * Restarts these servers one at a time, the leader last, so that there is only one election.
  *
- * The restarts end early, with a warning, if the next could damage the server's ACLs. They also do if it would cost the
- * quorum of an ensemble that returns to normal expiry, which serves clients. A replicating ensemble has none.
+ * The restarts end early, with a warning, if the next could damage the server's ACLs, or would cost the quorum of an ensemble
+ * that has clients.
  */
 export async function restartWithExpiryMode(
   ensemble: Ensemble,
-  wanted: Expiry,
+  { servers, wanted, hasClients = false }: ExpiryRestarts,
   { log, warn }: Pick<HandlerContext<unknown>, "log" | "warn">,
 ): Promise<void> {
-  const isReplicating = wanted === "suspended";
-  const pending = new Set(
-    listServerNames({
-      servers: await listServersWithExpiryMode(ensemble, isReplicating ? "normal" : "suspended"),
-    }),
-  );
+  const suspendsExpiry = wanted === "suspended";
   const running = ensemble.selectServers(
     listServerNames({ servers: (await ensemble.status()).filter(isProcessUp) }),
   );
-  while (pending.size > 0) {
+  for (let pending = servers; pending.length > 0;) {
     await awaitAllServersJoined(running);
-    const due = (await running.status()).filter(({ name }) => pending.has(name));
-    const next = due.find(({ answer }) => answer?.kind === "serving" && !isLeaderMode(answer.mode)) ?? due[0];
+    const leader = await findLeader(running);
+    const next = pending.find(({ name }) => name !== leader?.name) ?? pending[0];
     if (!next) return;
     const restart = async () => {
       log(
-        `${next.name}  restart, so that it ${isReplicating ? "keeps" : "deletes"} empty containers and expired TTL znodes`,
+        `${next.name}  restart, so that it ${suspendsExpiry ? "keeps" : "deletes"} empty containers and expired TTL znodes`,
       );
       // Killing is safe, because acknowledged writes are synced, and a leader that shuts down gracefully releases its
       // followers later.
-      await next.server.stop({ kill: true });
-      await next.server.start({ suspendsExpiry: isReplicating });
+      await next.stop({ kill: true });
+      await next.start({ suspendsExpiry });
       await awaitAllServersJoined(running);
     };
-    const costsQuorum = !isReplicating && !(await canRestartOneAndKeepQuorum(ensemble));
+    const costsQuorum = hasClients && !(await canRestartOneAndKeepQuorum(ensemble));
     const obstacle = costsQuorum
       ? "it would cost the quorum. That lasts until the other servers are back"
-      : await restartUnlessAclsAtRisk(next.server, restart, { isPaused: isReplicating, warn });
+      : await restartUnlessAclsAtRisk(next, restart, { isPaused: !hasClients, warn });
     if (obstacle) {
-      const postponed = `the restart of ${[...pending].join(", ")} is postponed, because ${obstacle}.`;
-      return warn(`${postponed} ${POSTPONEMENT_EFFECTS[wanted]}`);
+      const postponed = `the restart of ${formatServers({ servers: pending })} is postponed, because ${obstacle}.`;
+      return warn(
+        `${postponed} ${POSTPONEMENT_EFFECTS[wanted]}${hasClients ? " Run pulumi up after that." : ""}`,
+      );
     }
-    pending.delete(next.name);
+    pending = pending.filter((server) => server !== next);
   }
 }
 
 const POSTPONEMENT_EFFECTS: Readonly<Record<Expiry, string>> = {
-  normal: "Run pulumi up after that. Until then, containers and TTL znodes may not be deleted.",
+  normal: "TTL znodes are deleted late until every server has been restarted.",
   suspended:
     "If their leader deletes a container or TTL znode before the cutover, the data must be copied again.",
 };

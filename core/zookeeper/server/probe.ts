@@ -13,6 +13,7 @@ import { ask } from "../../engine/ask";
 import { MigrationError } from "../../engine/errors";
 import { observeToleratingErrors, waitFor } from "../../engine/wait";
 import { Code, ConnectionLost, KeeperError, type ZooKeeperClient } from "../protocol/client";
+import { SessionExpired } from "../protocol/client/errors";
 import { formatAnswer } from "../protocol/srvr";
 import type { Server } from "./ensemble";
 
@@ -87,6 +88,19 @@ export function probeSessionId(server: Pick<Server, "connect">): Promise<bigint>
     await client.close();
     return client.session.sessionId;
   });
+}
+
+/**
+ * Sends both forms of the handshake. They resume a session that does not exist, so a replicating server writes nothing.
+ * @throws MigrationError if a client that uses one of them could not read the answer
+ */
+export async function probeHandshakes(server: Pick<Server, "connect">): Promise<void> {
+  const resume = { sessionId: 1n, password: Buffer.alloc(16) };
+  const sendHandshake = (usesOldForm: boolean) =>
+    server.connect({ ...PAST_PORT_RULE, resume, usesOldForm }).catch((error: unknown) => {
+      if (!(error instanceof SessionExpired)) throw error;
+    });
+  await retryOnConnectionLoss(() => Promise.all([sendHandshake(false), sendHandshake(true)]));
 }
 
 /** Repeats the probe while it fails with a lost connection, for up to {@link SETTLE_TIMEOUT_MS}. */

@@ -11,7 +11,7 @@ import { isListening } from "../../host/sockets";
 import { formatAnswer, isProcessUp } from "../protocol/srvr";
 import { enableForStart, openToClients } from "./closed";
 import type { Server, StartOptions } from "./ensemble";
-import { requireExpirySuspended } from "./expiry";
+import { formatExpiryFlag, requireExpirySuspended } from "./expiry";
 import { releaseFence } from "./fence/fence";
 import { measureJoinTimeoutMs } from "./join-time";
 import { findPeerNameProblem } from "./peer-names";
@@ -26,7 +26,7 @@ export const startScript = defineScript<{
   port: number;
   startCommand: string;
   systemdUnit?: string;
-  suspendsExpiry?: boolean;
+  expiryFlag?: string;
 }>(__dirname, "scripts/start.sh", { runsUserCommand: true }).returning(({ stdout }) => stdout);
 
 export const checkPidFileScript = defineScript<{ dataDir: string }>(
@@ -52,7 +52,7 @@ export async function startServer(
     port: endpoint.port,
     startCommand: commands.start,
     systemdUnit: commands.systemdUnit,
-    suspendsExpiry,
+    expiryFlag: suspendsExpiry ? formatExpiryFlag() : undefined,
   };
   const watch = new StartWatch(server);
   let failed: Error | undefined;

@@ -2,13 +2,13 @@
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type Expiry } from "../../../core/zookeeper/server/expiry";
+import { formatExpiryFlag, type Expiry } from "../../../core/zookeeper/server/expiry";
 import { startScript } from "../../../core/zookeeper/server/start-server";
 import { createShellHost } from "../../unit/shell";
 
 const SCRIPTS = ["start.sh"];
 
-const FLAG = "-Dznode.container.checkIntervalMs=2147483647";
+const FLAG = formatExpiryFlag();
 
 describe("the start script, in a real shell with a fake systemctl", () => {
   const server = { dataDir: "/nonexistent", port: 1 };
@@ -36,7 +36,7 @@ describe("the start script, in a real shell with a fake systemctl", () => {
         ...server,
         startCommand: "systemctl start zk.service",
         systemdUnit: "zk.service",
-        suspendsExpiry: expiry === "suspended",
+        expiryFlag: expiry === "suspended" ? FLAG : undefined,
       },
     );
     return { startedWith, calls: readFileSync(join(units, "calls"), "utf8") };
@@ -68,7 +68,7 @@ describe("the start script, in a real shell with a fake systemctl", () => {
   });
 
   test("passes the flag to a start command that is not a unit", async () => {
-    const params = { ...server, startCommand: "printenv _JAVA_OPTIONS", suspendsExpiry: true };
+    const params = { ...server, startCommand: "printenv _JAVA_OPTIONS", expiryFlag: FLAG };
     expect(await createShellHost("zk1", SCRIPTS).exec(startScript, params)).toContain(FLAG);
   });
 });

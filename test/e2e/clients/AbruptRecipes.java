@@ -22,10 +22,14 @@ public class AbruptRecipes {
   static final Set<String> faults = ConcurrentHashMap.newKeySet();
   static final Set<String> acknowledged = ConcurrentHashMap.newKeySet();
   static final AtomicInteger visits = new AtomicInteger();
+  static final AtomicInteger disconnections = new AtomicInteger();
   static volatile boolean isPaused;
 
   public static void main(String[] args) throws Exception {
     CuratorFramework resident = connect(args[0], 40_000);
+    resident.getConnectionStateListenable().addListener((ignored, state) -> {
+      if (!state.isConnected()) disconnections.incrementAndGet();
+    });
     long session = getHandle(resident).getSessionId();
     new InterProcessMutex(resident, "/curator/locks/resident").acquire();
     LeaderLatch latch = new LeaderLatch(resident, "/curator/elections/resident");
@@ -57,7 +61,8 @@ public class AbruptRecipes {
           if (resident.checkExists().forPath(path) == null) faults.add(path + " is lost");
       }
       List<String> quoted = faults.stream().map(fault -> '"' + fault.replace('"', '\'') + '"').toList();
-      System.out.printf("{\"done\":%d,\"session\":\"%x\",\"faults\":%s}%n", visits.get(), session, quoted);
+      System.out.printf("{\"done\":%d,\"session\":\"%x\",\"disconnections\":%d,\"faults\":%s}%n",
+          visits.get(), session, disconnections.get(), quoted);
     }
     System.exit(0);
   }

@@ -1,16 +1,26 @@
 /**
  * Curator's locks, elections and service discovery, whose sessions end abruptly, through a migration and a rollback with
  * the default options. The clients pause for each cutover, so that the trees on both sides of it can be compared.
+ * The target of these first moves allows TTL znodes. Each test continues from the state that the previous test left.
  */
-import { ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../../lab/layout";
+import { runStandby } from "../../../core/operations/migration/standby";
+import { formatStatusRows, observeStatus } from "../../../core/operations/migration/migration-status";
+import { createDirectDialler } from "../../../core/host/direct";
+import type { ZooKeeperClient } from "../../../core/zookeeper/protocol/client";
+import { connectZooKeeper } from "../../../core/zookeeper/protocol/client/connect";
+import { SUSPENDED_EXPIRY } from "../../../core/zookeeper/server/expiry";
+import { ZK_CLIENT_PORT, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../../lab/layout";
 import { pollUntil } from "../../lab/wait";
 import { Judge, listDifferences, REPLAYED_FIELDS, type Tree, type TreeLocation } from "../../workload/judge";
 import { Witness, type WitnessReport } from "../clients/real-clients";
 import { runWithFaultBetweenSteps } from "../direct/faults";
 import { afterStep } from "../direct/run-points";
-import { Scene } from "../direct/scene";
+import { captureRun, Scene } from "../direct/scene";
 
 const FREQUENT_EXPIRY = "-Dznode.container.checkIntervalMs=500";
+/** Makes the target delete a container that never had a child, which the source keeps. */
+const UNUSED_EXPIRY = "-Dznode.container.maxNeverUsedIntervalMs=1";
+const SHORT_INTERVAL_MS = 60_000;
 const VISITS_WHILE_REPLICATING = 60;
 
 let scene: Scene;
@@ -29,12 +39,13 @@ afterAll(() => {
   return scene?.close();
 });
 
-function buildArgs(active = "target") {
+function buildArgs(active = "target", { allowsTtls = true } = {}) {
   return scene.buildArgs((args) => {
     Object.assign(args, { active });
     Object.assign(args.target, {
       startsWithData: true,
-      jvm: { ...(args.target["jvm"] as object), flags: [FREQUENT_EXPIRY] },
+      zooCfg: { ...(args.target["zooCfg"] as object), extendedTypesEnabled: String(allowsTtls) },
+      jvm: { ...(args.target["jvm"] as object), flags: [allowsTtls ? FREQUENT_EXPIRY : UNUSED_EXPIRY] },
     });
   });
 }
@@ -82,3 +93,86 @@ test.each([
 
 test("the resident client has kept its lock, leadership and registration, and no write is lost", () =>
   witness.expectNoFaults("end"));
+
+test("the resident client was disconnected at each cutover, and once for the target's TTL znodes", async () => {
+  expect(await witness.sendCommand("count")).toMatchObject({ disconnections: 3 });
+});
+
+describe("without TTL znodes", () => {
+  const buildPlainArgs = (active: string) => buildArgs(active, { allowsTtls: false });
+  /** Has a client on each old server, in their order. */
+  let leaders: Witness;
+  beforeAll(async () => {
+    await scene.installTarget(buildPlainArgs("source").target);
+    leaders = await Witness.startLeaders(scene.lab.inventory.old.split(","));
+  });
+  beforeEach(() => void jest.replaceProperty(SUSPENDED_EXPIRY, "intervalMs", SHORT_INTERVAL_MS));
+  afterEach(() => jest.restoreAllMocks());
+  afterAll(() => leaders?.kill());
+
+  async function withClient<Result>(act: (client: ZooKeeperClient) => Promise<Result>): Promise<Result> {
+    const host = createDirectDialler(scene.lab.oldEnsemble[0]!.address);
+    const client = await connectZooKeeper({ host, port: ZK_CLIENT_PORT });
+    return act(client).finally(() => client.close());
+  }
+
+  async function hasTargetExpired(path: string): Promise<boolean> {
+    const search = `grep -rh "delete candidate container: $1" "$2" || true`;
+    const { logDir } = buildPlainArgs("target").target;
+    const lines = await Promise.all(
+      scene.newEnsemble.map(({ name }) => scene.runOnHost(name, search, path, logDir)),
+    );
+    return lines.join("") !== "";
+  }
+
+  test("the target deletes nothing during a standby that outlasts the interval, but does once that has died", async () => {
+    let [isReady, renewals] = [false, 0];
+    let creation: Promise<string> | undefined;
+    // The container lives through two terms, each of which lasts at least half of the interval.
+    const followStandby = (line: string) => {
+      isReady ||= line.startsWith("ready: ");
+      if (!isReady || !line.includes("restart, so that")) return;
+      creation ??= withClient((client) => client.create("/never-used", null, { mode: "container" }));
+      if (++renewals === 3) throw new Error("the standby dies here");
+    };
+    const { failed, output } = await captureRun((record) =>
+      runStandby(async () => buildPlainArgs("source"), {
+        log: (line) => (record(line), followStandby(line)),
+      }),
+    );
+    await creation;
+    expect(failed).toBe("the standby dies here");
+    expect(output).not.toContain("live-diverged");
+    expect(await hasTargetExpired("/never-used")).toBe(false);
+    const findContainer = async () => ((await hasTargetExpired("/never-used")) ? undefined : "not yet");
+    await pollUntil("the target deletes the container", findContainer, 2 * SHORT_INTERVAL_MS);
+    await withClient((client) => client.delete("/never-used"));
+  });
+
+  test("the migration copies again, and disconnects each client once, apart from the rehearsal", async () => {
+    const { failed, output } = await scene.up({ ...buildPlainArgs("target"), rehearseRollback: true });
+    expect(failed).toBe("");
+    expect(output).toMatch(/expired a znode[^]*copy the data of/);
+    const rehearsed = [...output.matchAll(/(\S+) has rejoined/g)].map(([, name]) => name);
+    expect(rehearsed).toHaveLength(1);
+    expect(await leaders.sendCommand("count")).toEqual(
+      scene.lab.oldEnsemble.map(({ name }) => (name === rehearsed[0] ? 2 : 1)),
+    );
+  });
+
+  test("empty containers are deleted afterwards, at the interval that status mentions", async () => {
+    await withClient(async (client) => {
+      await client.create("/used", null, { mode: "container" });
+      await client.delete(await client.create("/used/child", null));
+      const findContainer = async () => ((await client.exists("/used")) ? "it is there" : undefined);
+      await pollUntil("the container is deleted", findContainer, 2 * SHORT_INTERVAL_MS);
+    });
+    const rows = formatStatusRows(await observeStatus(buildPlainArgs("target")));
+    expect(rows).toContainEqual(["Expiry", expect.stringContaining("zk-new1, zk-new2, zk-new3")]);
+  });
+
+  test("the rollback disconnects each client once", async () => {
+    expect((await scene.up(buildPlainArgs("source"))).failed).toBe("");
+    expect(await leaders.sendCommand("count")).toEqual([1, 1, 1]);
+  });
+});

@@ -125,6 +125,12 @@ export class Witness {
     return new Witness(["java", ...SMALL_JVM, ...program, servers]).waitUntilReady();
   }
 
+  /** Starts `Leaders.java` on this machine, with a client for each connect string. */
+  static async startLeaders(connectStrings: readonly string[]): Promise<Witness> {
+    const program = ["-cp", `${await fetchClientLibraries()}/lib/*`, `${__dirname}/Leaders.java`];
+    return new Witness(["java", ...SMALL_JVM, ...program, ...connectStrings]).waitUntilReady();
+  }
+
   /** Starts `Login.java`, a client that authenticates with SASL or TLS, on a host of a secured lab. */
   static async startAuthenticatedClient(lab: Lab, servers: string, on = "app1"): Promise<Witness> {
     return new Witness(

@@ -40,6 +40,7 @@ export function canRunOnLab({ topology, steps }: Trace): boolean {
   const stopsInsideStep = steps.some(({ command }) => Number(command.interruption?.point.split("#")[1]) > 2);
   return (
     topology.firewall === "true" &&
+    topology.ttl === "false" &&
     topology.names === "false" &&
     events.every(canInject) &&
     !stopsInsideStep &&

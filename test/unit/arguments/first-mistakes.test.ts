@@ -197,7 +197,7 @@ const MISTAKES: readonly [string, unknown, string][] = [
   [
     "an argument that does not exist",
     { ...migration, dryRun: true },
-    "dryRun: this argument does not exist. The arguments here are source, target, active, strategy, cleanUpSource, sourceRetired, acceptLoss, makeZnodesPersistent, acceptForeignClients, abandonedConsumers, forwardClientPort, rehearseRollback, maxPauseSeconds, onFailure, consumers, finalized, verify, onCall, reports. Remove it. [argument-unknown]",
+    "dryRun: this argument does not exist. The arguments here are source, target, active, strategy, cleanUpSource, sourceRetired, acceptLoss, makeZnodesPersistent, acceptForeignClients, abandonedConsumers, forwardClientPort, rehearseRollback, postponeTtlRestart, maxPauseSeconds, onFailure, consumers, finalized, verify, onCall, reports. Remove it. [argument-unknown]",
   ],
 ];
 

@@ -53,6 +53,8 @@ export interface FakeServer {
   /** Overrides the default answer to a statement. An Error is sent as HTTP status 500. */
   answer?: (sql: string) => string | Error | undefined;
   readonly asked: string[];
+  /** The path of a `from_zk` substitution. @default none */
+  readonly znode?: string;
 }
 
 /**
@@ -75,7 +77,10 @@ export function fakeClickHouse(
   };
   const all = { [CONFIG_XML]: buildConfigXml(), ...files };
   for (const [path, text] of Object.entries(all)) host.files.set(path, Buffer.from(text));
-  const header = `<!-- Files used to generate this file:\n${Object.keys(all).join("\n")}      -->\n`;
+  const znodes = server.znode
+    ? `\n     ZooKeeper nodes used to generate this file:\n       ${server.znode}`
+    : "";
+  const header = `<!-- Files used to generate this file:\n${Object.keys(all).join("\n")}${znodes}      -->\n`;
   host.readFile = async (path) =>
     path === "/opt/ck/data/preprocessed_configs/config.xml" && server.loaded !== undefined
       ? Buffer.from(header + buildConfigXml(server.loaded))

@@ -1,6 +1,7 @@
 /** Tests whether a server is reloaded or restarted, how the reconnection is verified, and how the server is fenced. */
+import { readConfiguration } from "../../../core/consumers/clickhouse/configuration";
 import type { ReplicaServerFacts } from "../../../core/consumers/clickhouse/observe";
-import { planFence, type Move } from "../../../core/consumers/clickhouse/plan";
+import { planFence, planRepoint, type Move } from "../../../core/consumers/clickhouse/plan";
 import { reconnect, reconnectStep } from "../../../core/consumers/clickhouse/steps/reconnect";
 import { listSteps } from "../../../core/engine/step";
 import {
@@ -97,6 +98,28 @@ test.each([
   expect(host.userCommands.includes(RESTART)).toBe(!running);
   expect(server.asked.includes("SYSTEM RELOAD CONFIG")).toBe(running);
 });
+
+test.each([true, false])(
+  "a server with from_zk is reloaded only through forwarded addresses: %s",
+  async (forwards) => {
+    const runtime = fakeConsumerRuntime(MIGRATION, ["ck1"]);
+    const host = runtime.host("ck1");
+    const { version, asked } = fakeClickHouse(host, { ...ON_TARGET, znode: "/clusters" });
+    const configuration = await readConfiguration({ ...MIGRATION, runtime, host });
+    expect(configuration.files.map(({ path }) => path)).not.toContain("/clusters");
+    const move = fakeConsumerMove(MIGRATION.consumer, { strategy: "live", forwards });
+    const stages = planRepoint({ ...move, facts: { servers: [{ name: "ck1", version, configuration }] } });
+    const step = listSteps({ stages }).find(({ kind }) => kind === reconnect.kind)!;
+
+    await reconnect.handler.apply(createTestContext(step, runtime));
+
+    expect(step.brief).toBe(forwards ? "reload the configuration" : `restart (${RESTART})`);
+    expect([asked.includes("SYSTEM RELOAD CONFIG"), host.userCommands.includes(RESTART)]).toEqual([
+      forwards,
+      !forwards,
+    ]);
+  },
+);
 
 test("a reload that fails is repeated, since the server would stay with the old addresses", async () => {
   let reloads = 0;

@@ -174,7 +174,7 @@ test("every step kind of the plan is allowed in a finalize operation", () => {
   expect(listSteps(plan).filter(({ kind }) => !isStepKindAllowed(plan.operation, kind))).toEqual([]);
 });
 
-test("finalizing warns of a server that still does not delete containers", async () => {
+test("finalizing names a server that still deletes containers late", async () => {
   fake.runtime.host("zk-new2").on(readExpiryScript, () => "suspended" as const);
   const args = buildMigrationArgs({ finalized: true, forwardClientPort: false });
   const { summary } = await reviewFinalize({
@@ -182,5 +182,5 @@ test("finalizing warns of a server that still does not delete containers", async
     args,
     history: buildHistoryAfterMove(args),
   });
-  expect(summary).toContainEqual(["Warning", expect.stringMatching(/^zk-new2: containers and TTL znodes/)]);
+  expect(summary).toContainEqual(["Expiry", expect.stringMatching(/every 30 minutes .* zk-new2$/)]);
 });

@@ -50,6 +50,7 @@ test("a preview of two consumers fits on a screen, and ends with the action and 
   );
   expect(text).toMatchInlineSnapshot(`
     "PREVIEW       checks passed; no changes were made
+    Disconnects   each client once; elected leaders give up leadership each time
     Forwarding    the old hosts forward their client port until finalized or a rollback
     Edits         ck1, ck2 the ZooKeeper configuration; ck3 the ZooKeeper configuration
     Rollback      pulumi config set active source && pulumi up
@@ -62,6 +63,27 @@ test("a preview of two consumers fits on a screen, and ends with the action and 
   `);
   expect(text.split("\n").length).toBeLessThanOrEqual(12);
 });
+
+test.each([
+  [false, /^Disconnects +each client twice: .*TTL.*, plus once if on the rehearsed follower/ms],
+  [true, /^Disconnects +each client once, plus once.*^Warning .*remove\s+postponeTtlRestart/ms],
+])(
+  "with TTL znodes and postponeTtlRestart: %s, the preview counts the disconnections",
+  (postponeTtlRestart, expected) => {
+    const target = buildEnsembleInput({ zooCfg: { extendedTypesEnabled: "true" } });
+    const args = parseMigration({ source: EXISTING_ENSEMBLE, target, postponeTtlRestart });
+    const brief = {
+      pause: { text: "" },
+      rehearsal: "zk-old1",
+      byHand: [],
+      consumerHosts: [],
+      otherClients: [],
+    };
+    const [route, plan] = [getRequestedRoute(args, "target"), planMoveOffline(args, "target")];
+    const summary = buildSummary({ args, route, plan, brief, consumers: [] });
+    expect(summary.map((row) => row.join(" ")).join("\n")).toMatch(expected);
+  },
+);
 
 test("the page opens with what is done by hand, and has at most ten rows for any number of consumers", () => {
   const names = Array.from({ length: 12 }, (_, index) => `ck${index}`);

@@ -18,7 +18,7 @@ export interface Tree {
   /** The last transaction that was applied. */
   readonly zxid: bigint;
   /** Absent in the tree of an ensemble that never had the data. */
-  readonly counter?: { readonly version: number; readonly mzxid: bigint };
+  readonly counter?: { readonly version: number; readonly mzxid: bigint; readonly isContainer?: true };
   /** Timeouts in milliseconds, by session id. */
   readonly sessions: ReadonlyMap<bigint, number>;
 }
@@ -68,7 +68,7 @@ export function applyTxn(tree: Tree, { zxid, type, session, body }: Txn): Tree {
     const version = body.readInt32BE(body.length - 4);
     if (tree.counter?.version !== version - 1)
       throw new Error(`write ${version} was applied to a tree that has ${tree.counter?.version} writes`);
-    return { ...tree, zxid, counter: { version, mzxid: zxid } };
+    return { ...tree, zxid, counter: { ...tree.counter, version, mzxid: zxid } };
   }
   if (type === OpCode.error) return { ...tree, zxid };
   const sessions = new Map(tree.sessions);
@@ -129,7 +129,11 @@ export function decodeSnapshot(snapshot: Buffer, zxid: bigint): Tree {
   const view = new ZnodeView();
   view.moveTo(snapshot, pathOffset - 4);
   const { version, mzxid } = view.stat;
-  return { zxid, sessions, counter: { version, mzxid } };
+  return {
+    zxid,
+    sessions,
+    counter: { version, mzxid, ...(view.kind === "container" && { isContainer: true }) },
+  };
 }
 
 /** The number of znodes and the digest, as a server reports them. */
@@ -159,11 +163,15 @@ function encodeZnodes({ counter }: Tree): Buffer[] {
   return counter ? [...SYSTEM_ZNODES, encodeZnode(COUNTER_PATH, counter)] : SYSTEM_ZNODES;
 }
 
-function encodeZnode(path: string, { version, mzxid } = { version: 0, mzxid: 0n }): Buffer {
+function encodeZnode(
+  path: string,
+  { version, mzxid, isContainer }: NonNullable<Tree["counter"]> = { version: 0, mzxid: 0n },
+): Buffer {
   const openAcl = -1n;
+  const owner = isContainer ? -(2n ** 63n) : 0n;
   const writer = new JuteWriter().string(path).string("").long(openAcl);
   return toUnframedBytes(
-    writer.long(0n).long(mzxid).long(0n).long(0n).int(version).int(0).int(0).long(0n).long(0n),
+    writer.long(0n).long(mzxid).long(0n).long(0n).int(version).int(0).int(0).long(owner).long(0n),
   );
 }
 

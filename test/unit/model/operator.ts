@@ -34,6 +34,8 @@ export interface Setup {
   readonly forwards: boolean;
   /** Whether the migration rehearses the rollback, which adds the same steps to every scenario. @default false */
   readonly rehearses?: boolean;
+  /** See `ServerMachine.allowsTtls`. @default false */
+  readonly allowsTtls?: boolean;
 }
 
 export interface Command extends Setup {

@@ -100,8 +100,9 @@ function simulateClientsAndSupervisors(cluster: Cluster, { surroundings, to }: S
 }
 
 /** Creates a cluster in which the source serves the data, and the target is installed and running but empty. */
-function createCluster({ hasConsumer, hasObservers, replicas }: Setup): Cluster {
+function createCluster({ hasConsumer, hasObservers, replicas, allowsTtls }: Setup): Cluster {
   const cluster = createEmptyCluster({ hasObservers });
+  for (const server of cluster.servers) server.allowsTtls = allowsTtls && server.side === "source";
   for (const side of SIDES) startExistingEnsemble(cluster, side);
   settleCluster(cluster);
   cluster.consumer.disk.write(

@@ -77,11 +77,15 @@ export function startExistingEnsemble(cluster: Cluster, side: EnsembleName): voi
       `clientPort=${clientPort}`,
       ...members,
     ];
+    if (server.allowsTtls) settings.push("extendedTypesEnabled=true");
     disk.write(SERVER_CONFIG, settings.join("\n"));
     disk.write(`${dataDir}/myid`, name.slice(-1));
     disk.makeDirectory(`${dataLogDir}/version-2`);
     if (side === "source")
-      writeSnapshot(disk, dataDir, { ...EMPTY_TREE, counter: { version: 0, mzxid: 0n } });
+      writeSnapshot(disk, dataDir, {
+        ...EMPTY_TREE,
+        counter: { version: 0, mzxid: 0n, ...(server.allowsTtls && { isContainer: true }) },
+      });
     startServer(server);
   }
 }
@@ -105,11 +109,12 @@ export function startWithConfig(server: ServerMachine, config: string): void {
   server.launch = {
     id,
     config,
-    version: parseRelease(config)?.version ?? LAYOUTS[side].version,
+    version: parseRelease(config)?.version ?? (server.allowsTtls ? "3.5.9" : LAYOUTS[side].version),
     voterIds: members.filter(({ isObserver }) => !isObserver).map((member) => Number(member.id)),
     quorumPort: self.quorumPort,
     electionPort: self.ports[1],
   };
+  server.hasExpiryFlag = false;
   server.process = { ...loadData(disk, LAYOUTS[side]), identity: Symbol() };
   disk.makeDirectory(`${LAYOUTS[side].dataLogDir}/version-2`);
   const { tree } = server.process;
@@ -285,6 +290,7 @@ function readEpoch({ disk, side, process }: ServerMachine): bigint {
 
 function beginEpoch(server: ServerMachine, epoch: bigint): void {
   server.disk.write(`${LAYOUTS[server.side].dataDir}/version-2/currentEpoch`, String(epoch));
+  server.epochBeganAt = Date.now();
   server.process = { ...server.process!, epoch };
 }
 

@@ -14,9 +14,15 @@ import { toClickHouseServer } from "../server";
 import { canReloadZooKeeperConfig } from "../version";
 import type { Subject } from "./define";
 
-export function editConfigStep(subject: Subject, server: ReplicaServerFacts): Step {
+export function editConfigStep(
+  subject: Subject,
+  server: ReplicaServerFacts,
+  { mayReload = true } = {},
+): Step {
   const { name, version } = server;
-  const loads = version === undefined ? "unknown" : canReloadZooKeeperConfig(version) ? "atOnce" : "atStart";
+  const watchesFiles = version === undefined || canReloadZooKeeperConfig(version);
+  const whenWatched = version !== undefined && mayReload ? "atOnce" : "unknown";
+  const loads = watchesFiles ? whenWatched : "atStart";
   return editConfig.step(addDisplayedConfigPaths(subject, server), {
     id: `edit ${name}`,
     host: name,

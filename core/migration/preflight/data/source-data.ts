@@ -1,5 +1,5 @@
 /** Reads the source's data, which is the slow part of a preview. Each read happens once for each observation. */
-import type { Problem } from "../../../engine/errors";
+import { Refusal, type Problem } from "../../../engine/errors";
 import { reportThroughput } from "../../../engine/progress";
 import { getConfiguredSettings } from "../../../zookeeper/config/config-files";
 import { hasReleaseTrait } from "../../../zookeeper/config/releases";
@@ -13,6 +13,7 @@ import { decompressSnapshot } from "../../../zookeeper/protocol/files/unpack";
 import { parseMntr } from "../../../zookeeper/protocol/four-letter-words";
 import { readSnapshotAclSchemes } from "../../../zookeeper/server/acl-schemes";
 import { getDataFilePath, type NamedFile } from "../../../zookeeper/server/data/data-directory";
+import { tryMerge } from "../../../zookeeper/steps/seed/merge-files";
 import { createDigestCredentialsReader } from "../../../zookeeper/steps/tree/tree-args";
 import { createNamespace, surveyTree } from "../../../zookeeper/tree";
 import { checkHeapFitsTree } from "../check-move";
@@ -57,6 +58,32 @@ export const surveyRoots = memoizePerObservation(
     };
   },
 );
+
+/** A larger tree would prolong every preview too much. Its copy is checked in the same way, also before any pause. */
+const MAX_TRIAL_MERGE_ZNODES = 200_000;
+
+/** Refuses a leader whose files do not yield the tree whose digest it has logged. */
+export async function checkDonorDigest({
+  source,
+  ensemble,
+  standby,
+}: ObservedMigration): Promise<readonly Problem[]> {
+  const { leader, version = "" } = ensemble;
+  if (
+    standby ||
+    !leader ||
+    !hasReleaseTrait(version, "digests") ||
+    countZnodes(ensemble) > MAX_TRIAL_MERGE_ZNODES
+  )
+    return [];
+  try {
+    await tryMerge(source.server(leader.name));
+    return [];
+  } catch (error) {
+    if (error instanceof Refusal) return error.problems;
+    throw error;
+  }
+}
 
 export async function checkTargetHeap(migration: ObservedMigration): Promise<Problem[]> {
   const tree = (await scanLeaderSnapshot(migration))?.tree;

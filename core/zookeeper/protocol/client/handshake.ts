@@ -5,6 +5,7 @@
  * its zxid is lower than the client's. The error lists these reasons.
  */
 import type { Duplex } from "node:stream";
+import { MigrationError } from "../../../engine/errors";
 import { Deadline, formatMs } from "../../../host/deadline";
 import { ConnectionLost, RequestTimedOut, SessionExpired } from "./errors";
 import { Framer } from "./framer";
@@ -17,6 +18,8 @@ export interface HandshakeOptions {
   readonly resume?: { readonly sessionId: bigint; readonly password: Buffer };
   /** A server with a lower zxid closes the connection. @default 0n */
   readonly lastZxidSeen?: bigint;
+  /** Sends the form from before 3.4, without the `readOnly` byte, and requires the answer to lack it too. @default false */
+  readonly usesOldForm?: boolean;
 }
 
 export interface GrantedSession {
@@ -75,7 +78,7 @@ export async function performHandshake(
         reason: `ZooKeeper opened no session within ${formatMs(requestTimeoutMs)}`,
         fix: SLOW_SERVER_FIX,
       });
-    return readConnectResponse(await deadline.race(answered, timeoutError), host);
+    return readConnectResponse(await deadline.race(answered, timeoutError), host, options);
   } catch (error) {
     socket.destroy();
     throw error;
@@ -88,23 +91,33 @@ function encodeConnectRequest({
   sessionTimeoutMs = 30_000,
   resume,
   lastZxidSeen = 0n,
+  usesOldForm,
 }: HandshakeOptions): Buffer {
-  return new JuteWriter()
+  const request = new JuteWriter()
     .int(0)
     .long(lastZxidSeen)
     .int(sessionTimeoutMs)
     .long(resume?.sessionId ?? 0n)
-    .buffer(resume?.password ?? Buffer.alloc(16))
-    .boolean(false) // not a read-only session; servers from 3.4 on expect this byte
-    .toFramedBytes();
+    .buffer(resume?.password ?? Buffer.alloc(16));
+  const isReadOnly = false;
+  return (usesOldForm ? request : request.boolean(isReadOnly)).toFramedBytes();
 }
 
-function readConnectResponse(packet: Buffer, host: string): GrantedSession {
+function readConnectResponse(
+  packet: Buffer,
+  host: string,
+  { usesOldForm }: HandshakeOptions,
+): GrantedSession {
   const from = new JuteReader(packet);
   from.int();
   const timeoutMs = from.int();
   const sessionId = from.long();
   const password = Buffer.from(from.buffer() ?? Buffer.alloc(16));
+  if (usesOldForm && !from.atEnd)
+    throw new MigrationError(
+      "old-handshake-unsupported",
+      `${host}: this server answers the old form of the handshake in the new form, which locks out clients such as ClickHouse 23.7 and older. Set target.distribution to Apache's release 3.9.3 or newer.`,
+    );
   if (timeoutMs > 0) return { timeoutMs, sessionId, password };
   throw new SessionExpired(host, {
     code: "session-expired",

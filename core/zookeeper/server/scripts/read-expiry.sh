@@ -1,8 +1,7 @@
 #!/bin/sh
 # Prints `expiry=suspended` or `expiry=normal` for each process of the server on a port.
 . ../../discovery/servers.sh
-. ./expiry-flag.sh
-: "${port?}" "${contained_with?}"
+: "${port?}" "${contained_with?}" "${expiry_flag?}"
 
 pids=$(servers "$port" "$contained_with") || exit 1
 for pid in $pids; do

@@ -1,14 +1,13 @@
 #!/bin/sh
 # Runs a server's start command, prints its output and exits with its exit code.
 #
-# The expiry flag is passed in `_JAVA_OPTIONS`, which a JVM reads after its command line. A systemd unit does not inherit
+# The expiry flag, if any, is passed in `_JAVA_OPTIONS`, which a JVM reads after its command line. A systemd unit does not inherit
 # our environment, so it gets the variable from a drop-in below /run, which exists only while the start command runs.
 . ../../../host/safe-paths.sh
 . ../../../host/sockets.sh
 . ../../../host/relay-output.sh
-. ./expiry-flag.sh
 . ./pid-file.sh
-: "${data_dir?}" "${port?}" "${start_command?}" "${systemd_unit?}" "${suspends_expiry?}"
+: "${data_dir?}" "${port?}" "${start_command?}" "${systemd_unit?}" "${expiry_flag?}"
 
 drop_in=/run/systemd/system/$systemd_unit.d/pulumi-zookeeper-expiry.conf
 
@@ -42,7 +41,7 @@ reset_unit() {
 
 # The user's command sees none of this script's parameters.
 run_start_command() (
-  eval "unset data_dir port start_command systemd_unit suspends_expiry
+  eval "unset data_dir port start_command systemd_unit expiry_flag
 $start_command"
 )
 
@@ -64,12 +63,12 @@ start_server() (
     remove_drop_in
     # A drop-in would override the unit's own _JAVA_OPTIONS, so none is added. The caller then finds the flag missing
     # and refuses.
-    if [ -n "$suspends_expiry" ] && ! unit_has_java_options; then
+    if [ -n "$expiry_flag" ] && ! unit_has_java_options; then
       trap remove_drop_in EXIT
       add_drop_in
     fi
   fi
-  [ -z "$suspends_expiry" ] || export _JAVA_OPTIONS="${_JAVA_OPTIONS:+$_JAVA_OPTIONS }$expiry_flag"
+  [ -z "$expiry_flag" ] || export _JAVA_OPTIONS="${_JAVA_OPTIONS:+$_JAVA_OPTIONS }$expiry_flag"
   case $start_command in
     *supervisorctl*) run_start_command_until_listening ;;
     *) run_start_command ;;

@@ -66,7 +66,8 @@ export const replicate = defineMoveStep({
     return { done, found: `${behind} transactions behind` };
   },
   async apply(context) {
-    const relay = await ensureRelay(context);
+    const relay = await ensureRelay(context, { guardsExpiry: true });
+    if (context.params.again) await relay.endExpiryGuard();
     await awaitCaughtUp(relay, context);
     await relay.verify({ onProgress: createComparisonLogger(context.log) });
     await awaitCaughtUp(relay, context);
@@ -85,10 +86,12 @@ async function awaitCaughtUp(
   for (;;) {
     await Promise.race([failed, pause(POLL_INTERVAL_MS)]);
     await relay.verifyIfDue();
+    await relay.guardExpiryIfDue();
     const now = performance.now();
     const progress = relay.progress();
     if (relay.isReady && !relay.isSuspendingExpiry && progress.behind <= CAUGHT_UP_LAG_TXNS) return;
-    if (progress.behind < smallestLag.behind || relay.isSuspendingExpiry)
+    // The lag grows while the destination restarts, which is no sign of a slow relay.
+    if (progress.behind < smallestLag.behind || relay.expiryRestartedAt > smallestLag.at)
       smallestLag = { behind: progress.behind, at: now };
     if (now > smallestLag.at + STALL_TIMEOUT_MS)
       throw relay.isReady ? buildTooSlowRefusal(progress) : buildNoLeaderRefusal(from);

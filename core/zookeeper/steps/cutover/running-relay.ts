@@ -8,11 +8,11 @@ import { getErrorText, Refusal } from "../../../engine/errors";
 import { observeEnsemble } from "../../observation/observe";
 import { isDivergence } from "../../relay/diverged";
 import type { Peer } from "../../relay/peers";
-import { Relay } from "../../relay/relay";
+import { Relay, type RelayOptions } from "../../relay/relay";
 import { findQuorumAddress } from "../../relay/served-tree";
 import { readMyid } from "../../server/disable";
 import { hasContainerSupport, type Ensemble, type EnsemblePair } from "../../server/ensemble";
-import { restartWithExpiryMode } from "../../server/expiry";
+import { listServersAboutToExpire, restartWithExpiryMode } from "../../server/expiry";
 import { nameParam, type StepContextFor } from "../definition/define-step";
 import type { RuntimeContext } from "../definition/runtime";
 import { seed } from "../seed/seed";
@@ -30,9 +30,13 @@ export function getRunningRelay({ state: { relay } }: Pick<RuntimeContext, "stat
 
 /**
  * Returns the running relay, or starts a new relay.
+ * @param options.guardsExpiry whether a new relay may restart servers of the destination
  * @throws Refusal if the relay cannot join the destination, or if the two ensembles have diverged
  */
-export async function ensureRelay(context: StepContextFor<typeof relayParams, EnsemblePair>): Promise<Relay> {
+export async function ensureRelay(
+  context: StepContextFor<typeof relayParams, EnsemblePair>,
+  { guardsExpiry = false } = {},
+): Promise<Relay> {
   const { runtime, params, result, from, to, log } = context;
   const running = getRunningRelay(runtime);
   if (running) return running;
@@ -41,15 +45,19 @@ export async function ensureRelay(context: StepContextFor<typeof relayParams, En
   if (failure && isDivergence(failure)) throw failure;
   if (failure) log(`replication had stopped, and is started again: ${getErrorText(failure)}`);
   await endRelay(runtime);
-  const { lastZxid, last } = result(seed);
+  const { lastZxid, last, hasExpiring = false } = result(seed);
   const supportsContainers = hasContainerSupport(to);
+  const expiryGuard: RelayOptions["expiryGuard"] = {
+    listDueServers: (hasRelayedExpiring) => listServersAboutToExpire(to, hasExpiring || hasRelayedExpiring),
+    restart: (servers) => restartWithExpiryMode(to, { servers, wanted: "suspended" }, context),
+  };
   const relay = await Relay.start({
     from: from.servers,
     to: await findQuorumPeers(to),
     seed: BigInt(lastZxid),
     bookmark: last && { server: params.donor, log: last.log, bytes: last.offset },
     supportsContainers,
-    suspendExpiry: supportsContainers ? () => restartWithExpiryMode(to, "suspended", context) : undefined,
+    expiryGuard: guardsExpiry && supportsContainers ? expiryGuard : undefined,
   });
   runtime.state.relay = relay;
   runtime.ending.addEventListener("abort", () => void relay.stop(), { once: true });

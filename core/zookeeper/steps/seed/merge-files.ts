@@ -5,15 +5,16 @@
  * If that snapshot does not yield the exact tree, the next older one is tried, and after the last one the donor is refused.
  */
 import { defineProblem, Refusal } from "../../../engine/errors";
+import { runTrial } from "../../../engine/observation";
 import { BrokenFileError } from "../../protocol/files/broken-file";
 import { checkLogsReachSnapshotZxid, chooseFileSet } from "../../protocol/files/choose-file-set";
 import { drainGenerator } from "../../protocol/files/drain";
 import { parseFileZxid } from "../../protocol/files/file-name";
 import { CannotMergeError, LogChanges } from "../../protocol/files/log-changes";
 import { repeatMergeIfNeeded, walkMergedSnapshot } from "../../protocol/files/merge-snapshot";
-import { rewriteTree } from "../../protocol/files/rewrite-snapshot";
+import { rewriteTree, type SnapshotRewrite } from "../../protocol/files/rewrite-snapshot";
 import { readSessionIds, type SnapshotVisitor } from "../../protocol/files/snapshot";
-import type { RewriteResult } from "../../protocol/files/snapshot-rewriter";
+import type { RewriteOptions, RewriteResult } from "../../protocol/files/snapshot-rewriter";
 import { getZxidCounter } from "../../protocol/files/zxid-order";
 import {
   getVersionDir,
@@ -34,7 +35,9 @@ import type { Server } from "../../server/ensemble";
 import { requireEpochsComplete } from "../../server/epoch-ends";
 import { distributeSnapshot, type Distributed, type Distribution } from "./distribute";
 
-export interface Seeded extends Distributed {
+export type Seeded = Distributed & DonorPosition;
+
+interface DonorPosition {
   /** The donor's last transaction in the distributed snapshot. */
   readonly lastZxid: bigint;
   /** The log with that transaction, and its offset. Undefined if no log follows the donor's snapshot. */
@@ -48,6 +51,10 @@ interface MergeOptions {
   readonly maxMemoryBytes?: number;
 }
 
+interface MergeOutput<Written> extends MergeOptions, Pick<Distribution, "log"> {
+  write(zxid: bigint, rewrite: (adaptations: RewriteOptions) => SnapshotRewrite): Promise<Written>;
+}
+
 /** The end of a log that is being written can look damaged for a moment. */
 const MAX_LOG_READS = 3;
 const MAX_NAMED_ORPHANS = 5;
@@ -56,22 +63,44 @@ const MAX_NAMED_ORPHANS = 5;
  * The donor need not serve. If this fails, no server keeps a part of the snapshot.
  * @throws Refusal if the donor's files do not yield the exact tree, or if the destination could not load the tree
  */
-export async function mergeAndDistribute(
+export function mergeAndDistribute(
   donor: Server,
   distribution: Distribution,
   options: MergeOptions = {},
 ): Promise<Seeded> {
+  const { log } = distribution;
+  return mergeFiles(donor, {
+    ...options,
+    log,
+    write: (zxid, rewrite) => distributeSnapshot(distribution, zxid, rewrite),
+  });
+}
+
+/**
+ * Merges the donor's files as a move would, and discards the result.
+ * @throws Refusal if they do not yield the exact tree
+ */
+export async function tryMerge(donor: Server): Promise<void> {
+  await runTrial(() =>
+    mergeFiles(donor, { log: () => undefined, write: (_, rewrite) => drainGenerator(rewrite({}).bytes) }),
+  );
+}
+
+async function mergeFiles<Written>(
+  donor: Server,
+  options: MergeOutput<Written>,
+): Promise<Written & DonorPosition> {
   const reasons: string[] = [];
-  for await (const snapshot of listBases(donor, distribution.log)) {
+  for await (const snapshot of listBases(donor, options.log)) {
     try {
-      return await mergeSnapshot(donor, snapshot, { ...options, distribution });
+      return await mergeSnapshot(donor, snapshot, options);
     } catch (error) {
       // It is normal that the logs of an older snapshot have been purged, so that is not what the operator must fix.
       if (error instanceof BrokenLogsRefusal && reasons.length > 0) break;
       if (!(error instanceof CannotMergeError || error instanceof BrokenFileError)) throw error;
       const reason = error instanceof BrokenFileError ? error.damage : error.message;
       reasons.push(`${snapshot?.name ?? "without a snapshot"}: ${reason}`);
-      distribution.log(`skipped ${reasons.at(-1)}`);
+      options.log(`skipped ${reasons.at(-1)}`);
     }
   }
   throw new Refusal([inexactFilesProblem(donor, reasons)]);
@@ -89,12 +118,11 @@ async function* listBases(donor: Server, log: Distribution["log"]): AsyncGenerat
   if (!zxids.some((zxid) => zxid > 0n && zxid < firstZxid)) yield undefined;
 }
 
-async function mergeSnapshot(
+async function mergeSnapshot<Written>(
   donor: Server,
   snapshot: NamedFile | undefined,
-  { distribution, ...options }: MergeOptions & { readonly distribution: Distribution },
-): Promise<Seeded> {
-  const { log } = distribution;
+  { log, write, ...options }: MergeOutput<Written>,
+): Promise<Written & DonorPosition> {
   const { changes, last, notes } = await readLogChanges(donor, snapshot, options);
   try {
     for (const note of notes) log(note);
@@ -111,9 +139,7 @@ async function mergeSnapshot(
       requireDonorsDigest(tree, changes);
     };
     const distribute = () =>
-      distributeSnapshot(distribution, changes.lastZxid, (adaptations) =>
-        rewriteTree(donor.name, walk, { ...adaptations, check }),
-      );
+      write(changes.lastZxid, (adaptations) => rewriteTree(donor.name, walk, { ...adaptations, check }));
     const distributed = await repeatMergeIfNeeded(distribute, log);
     const orphans = [...changes.orphans.values()].slice(0, MAX_NAMED_ORPHANS);
     if (orphans.length > 0)

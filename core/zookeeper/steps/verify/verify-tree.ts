@@ -8,11 +8,12 @@
 import { z } from "zod";
 import { Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
+import { hasReleaseTrait } from "../../config/releases";
 import { getDataFilePath } from "../../server/data/data-directory";
 import { flushSnapshots } from "../../server/data/flush-snapshots";
 import { requireDigestsAgree } from "../../server/digest-agreement";
 import type { Ensemble } from "../../server/ensemble";
-import { probeWrite } from "../../server/probe";
+import { probeHandshakes, probeWrite } from "../../server/probe";
 import { readServerWrites } from "../../server/writes-since";
 import {
   createAlwaysApplyObserver,
@@ -86,9 +87,12 @@ export const verifyTree = defineEnsembleStep({
       ensemble.selectServers(servers).servers.map((server) => flushSnapshots(server, result(seed).name)),
     );
     const compared = { servers, trees, ...expected };
+    const started = ensemble.selectServers(servers);
+    // The preflight has accepted a release without this trait only if the source lacks it too.
+    if (ensemble.side === "target" && hasReleaseTrait(ensemble.version ?? "", "oldHandshake"))
+      await Promise.all(started.servers.map(probeHandshakes));
     if (context.params.isReplicating)
       return { ...compared, probe: "no test write, since the servers replicate" };
-    const started = ensemble.selectServers(servers);
     await requireDigestsAgree(started.servers, () => probeWrite(started.servers), context);
     return {
       ...compared,

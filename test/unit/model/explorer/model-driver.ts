@@ -70,6 +70,8 @@ export class ModelDriver implements Driver {
       targetHosts: Number(topology.target) + SPARE_HOSTS,
     });
     for (const server of cluster.servers) server.lacksFirewall = topology.firewall === "false";
+    for (const server of cluster.servers)
+      server.allowsTtls = server.side === "source" && topology.ttl === "true";
     if (topology.names !== "false") cluster.names = "original";
     const driver = new ModelDriver(topology, cluster, new Ledger(cluster));
     startExistingEnsemble(cluster, "source");

@@ -11,7 +11,7 @@ import {
 import { findManagementSignsScript } from "../../../../core/migration/preflight/hosts/config-management";
 import { inspectOldHostScript } from "../../../../core/migration/preflight/hosts/old-hosts";
 import { listScheduledJobsScript } from "../../../../core/migration/preflight/hosts/scheduled-jobs";
-import { readExpiryScript } from "../../../../core/zookeeper/server/expiry";
+import { readExpiryScript, readTermAgeScript } from "../../../../core/zookeeper/server/expiry";
 import { checkPidFileScript, startScript } from "../../../../core/zookeeper/server/start-server";
 import { observeStartScript } from "../../../../core/zookeeper/server/start-watch";
 import { awaitStopScript, stopScript } from "../../../../core/zookeeper/server/stop-server";
@@ -20,10 +20,11 @@ import type { Disk } from "../disk";
 import { modelScript } from "../script-models";
 import { parseRelease, startWithConfig } from "../zookeeper";
 
-modelScript(startScript, ({ cluster, server }, { startCommand }) => {
+modelScript(startScript, ({ cluster, server }, { startCommand, expiryFlag }) => {
   server.wasStartedWithMovedNames ||=
     server.side === "source" && cluster.names === "moved" && !server.hasPinnedNames;
   startWithConfig(server, getConfigPath(server.disk, startCommand));
+  server.hasExpiryFlag = expiryFlag !== undefined;
   if (server.process) return "";
   throw new CommandFailed(server.name, startScript.name, { code: 1, output: "FAILED TO START" });
 });
@@ -34,7 +35,11 @@ modelScript(observeStartScript, ({ server }) => ({
   restartingPids: [],
   hasUnitFailed: false,
 }));
-modelScript(readExpiryScript, ({ server }) => server.process && "normal");
+modelScript(
+  readExpiryScript,
+  ({ server }) => server.process && (server.hasExpiryFlag ? "suspended" : "normal"),
+);
+modelScript(readTermAgeScript, ({ server }) => Date.now() - server.epochBeganAt!);
 
 // zkServer.sh finds the pid file through its own zoo.cfg. A hung JVM ignores its signal.
 modelScript(stopScript, ({ server, disk }, { stopCommand, killFirst }) => {

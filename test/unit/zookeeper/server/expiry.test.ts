@@ -1,10 +1,12 @@
 /** Tests suspending the expiry of containers and TTL znodes at start, and the restarts that resume it. */
 import { toEnsemble } from "../../../../core/zookeeper/server/build-ensemble";
 import {
+  listServersWithExpiryMode,
   readExpiryScript,
   restartWithExpiryMode,
   type Expiry,
 } from "../../../../core/zookeeper/server/expiry";
+import type { Ensemble } from "../../../../core/zookeeper/server/ensemble";
 import { startScript } from "../../../../core/zookeeper/server/start-server";
 import { awaitStopScript, stopScript } from "../../../../core/zookeeper/server/stop-server";
 import { start, startStep } from "../../../../core/zookeeper/steps/service/start";
@@ -13,7 +15,7 @@ import { createTestContext, fakeEnsemble, FakeRuntime } from "../../runtime";
 import { fakeAclFiles } from "../acl-files";
 import { createFakeServerSocket, type FakeServerState } from "../fake-client-port";
 import { buildEnsembleArgs } from "../samples";
-import { resumeExpiry, resumeExpiryStep } from "../../../../core/zookeeper/steps/service/resume-expiry";
+import { resumeExpiry, resumeExpiryStep } from "../../../../core/zookeeper/steps/cutover/resume-expiry";
 
 test("the unit is known for an installed ensemble, and for a discovered one with commands of its own", () => {
   const supervisors = { zk1: { kind: "systemd", unit: "zk.service", restarts: true } } as const;
@@ -24,6 +26,13 @@ test("the unit is known for an installed ensemble, and for a discovered one with
 });
 
 const SILENT = { log: () => undefined, warn: () => undefined };
+
+/** Restarts every server that has the other mode. Only an ensemble that returns to normal has clients. */
+async function switchExpiry(ensemble: Ensemble, wanted: Expiry, output: typeof SILENT): Promise<void> {
+  const hasClients = wanted === "normal";
+  const servers = await listServersWithExpiryMode(ensemble, hasClients ? "suspended" : "normal");
+  await restartWithExpiryMode(ensemble, { servers, wanted, hasClients }, output);
+}
 
 /** Sets up fake servers zk1, zk2, … that keep their role across a restart. The running servers start with `expiry`. */
 function setUpFakeServers(states: readonly FakeServerState[], expiry: Expiry) {
@@ -45,8 +54,8 @@ function setUpFakeServers(states: readonly FakeServerState[], expiry: Expiry) {
         return undefined;
       })
       .on(awaitStopScript, () => ({ isStillRunning: false }))
-      .on(startScript, ({ suspendsExpiry }) => {
-        expiries.set(host.name, suspendsExpiry ? "suspended" : "normal");
+      .on(startScript, ({ expiryFlag }) => {
+        expiries.set(host.name, expiryFlag ? "suspended" : "normal");
         return "";
       })
       .on(readExpiryScript, () => expiries.get(host.name));
@@ -84,13 +93,13 @@ test.each<[readonly FakeServerState[], readonly string[]]>([
   [["leader", "follower", "stopped", "observer", "observer"], []],
 ])("resuming the expiry on %j restarts %j", async (states, expected) => {
   const { ensemble, restarted } = setUpFakeServers(states, "suspended");
-  await restartWithExpiryMode(ensemble, "normal", SILENT);
+  await switchExpiry(ensemble, "normal", SILENT);
   expect(restarted).toEqual(expected);
 });
 
 test("a replicating ensemble is restarted even without a server to spare, since it has no clients", async () => {
   const { ensemble, restarted } = setUpFakeServers(["leader", "follower", "stopped"], "normal");
-  await restartWithExpiryMode(ensemble, "suspended", SILENT);
+  await switchExpiry(ensemble, "suspended", SILENT);
   expect(restarted).toEqual(["zk2", "zk1"]);
 });
 
@@ -113,7 +122,7 @@ test.each<[Expiry, Expiry, RegExp]>([
   const { runtime, ensemble, restarted } = setUpFakeServers(["leader", "follower", "follower"], current);
   fakeAclFiles(runtime.host("zk3"), { znodes: { "/a": undefined }, txns: [{ create: "/a", user: "a" }] });
   const warn = jest.fn();
-  await restartWithExpiryMode(ensemble, wanted, { ...SILENT, warn });
+  await switchExpiry(ensemble, wanted, { ...SILENT, warn });
   expect(restarted).toEqual(["zk2"]);
   expect(warn.mock.calls).toEqual([[expect.stringMatching(/zk1, zk3 is postponed.* zk3 lacks the ACL/)]]);
   expect(warn.mock.calls).toEqual([[expect.stringMatching(effect)]]);

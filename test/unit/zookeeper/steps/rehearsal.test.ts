@@ -1,6 +1,7 @@
 import { knownFact } from "../../../../core/engine/fact";
 import type { Client } from "../../../../core/zookeeper/observation/clients";
 import type { EnsembleFacts } from "../../../../core/zookeeper/observation/observe";
+import type { RuntimeContext } from "../../../../core/zookeeper/steps/definition/runtime";
 import { selectNeighbours } from "../../../../core/zookeeper/steps/rehearsal/neighbours";
 import { chooseFollower } from "../../../../core/zookeeper/steps/rehearsal/restart-follower";
 
@@ -8,7 +9,13 @@ describe("the follower to restart", () => {
   /** @param modes of zk1, zk2 and so on */
   function choose(
     modes: string,
-    { clientsOn = [] as string[], settings = {}, lostNames = [] as string[], nodeCount = 100 } = {},
+    {
+      clientsOn = [] as string[],
+      settings = {},
+      lostNames = [] as string[],
+      nodeCount = 100,
+      fragileOn = [] as string[],
+    } = {},
   ) {
     const servers = modes.split(" ").map((mode, index) => ({
       server: { name: `zk${index + 1}`, ...(mode === "observer" && { observer: true }) },
@@ -19,14 +26,35 @@ describe("the follower to restart", () => {
         }),
       },
     }));
-    const clients = clientsOn.map((server) => ({ server }) as Client);
+    const fragile = fragileOn.map((server, index) => ({ server, program: { host: `app${index}` } }));
+    const clients = [
+      ...clientsOn.map((server) => ({ server })),
+      ...fragile.filter(({ server }) => server !== "unknown"),
+    ] as Client[];
+    const runtime = {
+      host: (address: string) => ({ address }),
+      consumerHosts: () =>
+        fragile.map(({ program }) => ({
+          ...program,
+          stopDuringPause: true,
+          selectOwn: (all: unknown) => all,
+        })),
+    } as unknown as RuntimeContext;
     const lost = lostNames.map((name) => ({ name, address: name }));
-    return chooseFollower({ lost }, { servers } as unknown as EnsembleFacts, clients);
+    return chooseFollower({ lost }, { servers } as unknown as EnsembleFacts, { runtime, clients });
   }
 
   test("has the fewest clients, and is neither the leader nor an observer", () => {
     const clientsOn = ["zk3", "zk3", "zk4"];
     expect(choose("leader observer follower follower", { clientsOn })).toEqual({ follower: "zk4" });
+  });
+
+  test("serves no consumer that has stopDuringPause", () => {
+    const chooseWith = (...fragileOn: string[]) =>
+      choose("leader follower follower", { clientsOn: ["zk3", "zk3"], fragileOn });
+    expect(chooseWith("zk1", "zk2")).toEqual({ follower: "zk3" });
+    expect(chooseWith("zk2", "zk3").obstacle).toContain("stopDuringPause");
+    expect(chooseWith("unknown").obstacle).toContain("stopDuringPause");
   });
 
   test("may be one of five while another is down", () => {

@@ -1,0 +1,73 @@
+/**
+ * The steps that give TTL znodes their usual interval back (`server/expiry.ts`), at the cost of one disconnection. Only a
+ * leader's interval matters, so the followers are restarted before the cutover, while they have no clients, and the leader
+ * afterwards.
+ */
+import { z } from "zod";
+import type { Step } from "../../../engine/step";
+import { formatServers, type Ensemble } from "../../server/ensemble";
+import {
+  findLeader,
+  listServersWithExpiryMode,
+  readZnodeExpiryMode,
+  restartWithExpiryMode,
+} from "../../server/expiry";
+import { restartMember } from "../../server/start-order";
+import { createAlwaysApplyObserver, defineEnsembleStep, nameParam } from "../definition/define-step";
+import { getRunningRelay } from "./running-relay";
+
+/** Returns no step unless the servers allow TTL znodes. */
+export function resumeFollowerExpirySteps(ensemble: Ensemble): Step[] {
+  return ensemble.extendedTypes ? [resumeFollowerExpiry.step({ ensemble }, { params: {} })] : [];
+}
+
+export const resumeFollowerExpiry = defineEnsembleStep({
+  kind: "zk.resumeFollowerExpiry",
+  id: "resume expiry on the followers",
+  role: "prepare",
+  params: z.object({}),
+  describe: () => ({ action: "restart the followers that would delete TTL znodes late" }),
+  observe: createAlwaysApplyObserver("restarted", "not restarted yet"),
+  async apply({ runtime, ensemble, log, warn }) {
+    const relay = getRunningRelay(runtime);
+    await relay?.endExpiryGuard();
+    const leader = await findLeader(ensemble);
+    const suspended = await listServersWithExpiryMode(ensemble, "suspended");
+    const servers = suspended.filter((server) => server !== leader);
+    const restart = () => restartWithExpiryMode(ensemble, { servers, wanted: "normal" }, { log, warn });
+    await (relay ? relay.whilePaused(restart) : restart());
+  },
+});
+
+/** @param servers names of the servers whose expiry is suspended, or was when an earlier run began */
+export function resumeExpiryStep(ensemble: Ensemble, servers: readonly string[]): Step {
+  return resumeExpiry.step({ ensemble }, { params: { servers } });
+}
+
+export const resumeExpiry = defineEnsembleStep({
+  kind: "zk.resumeExpiry",
+  id: "resume expiry",
+  role: "restart",
+  params: z.object({ servers: z.array(nameParam).readonly() }),
+  describe: ({ params }) => ({
+    action: `restart ${params.servers.join(", ")}, so that TTL znodes are deleted on time; this disconnects each client once`,
+  }),
+  async observe({ ensemble, params, applied }) {
+    const { servers } = ensemble.selectServers(params.servers);
+    const expiries = await Promise.all(servers.map(readZnodeExpiryMode));
+    const due = servers.filter((_, index) => expiries[index] !== "normal");
+    // `apply` has warned of the restarts that it postponed. Every run plans this step again for those servers.
+    const isPostponed = applied && !expiries.includes(undefined);
+    return {
+      done: due.length === 0 || isPostponed,
+      found: due.length === 0 ? "restarted" : `${formatServers({ servers: due })} not restarted`,
+    };
+  },
+  async apply({ ensemble, params, log, warn }) {
+    // First start any server that a killed run has left stopped.
+    const named = ensemble.selectServers(params.servers);
+    await Promise.all(named.servers.map((server) => restartMember(server, { peers: ensemble })));
+    const servers = await listServersWithExpiryMode(named, "suspended");
+    await restartWithExpiryMode(ensemble, { servers, wanted: "normal", hasClients: true }, { log, warn });
+  },
+});

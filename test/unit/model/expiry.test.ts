@@ -1,0 +1,128 @@
+/** Tests on the fake cluster which servers a live move restarts because of containers and TTL znodes, and when. */
+import { prepareCluster, SCENARIOS } from "./scenarios";
+import { hasPulumiChanges, runPulumiUp, runStandbyUntilReady, runStatus, type Command } from "./operator";
+import { crashHereIfRequested } from "../../../core/migration/session/crash-point";
+import type { MigrationArgs } from "../../../core/migration/state/args";
+import { SUSPENDED_EXPIRY } from "../../../core/zookeeper/server/expiry";
+import { copyCluster, getLeader, getMembers, isServing, type Cluster } from "./cluster";
+import { settleCluster } from "./invariants";
+import { startServer } from "./zookeeper";
+
+const SCENARIO = {
+  ...SCENARIOS.find(({ forwards, hasConsumer }) => forwards && hasConsumer)!,
+  allowsTtls: true,
+};
+const CONTAINERS: Command = { ...SCENARIO, active: "target" };
+const RESTART = /(\S+) {2}restart, so that/;
+
+function withTtls(change: (args: MigrationArgs) => Partial<MigrationArgs> = () => ({})): Command {
+  const configure = (args: MigrationArgs) => ({
+    ...args,
+    target: { ...args.target, zooCfg: { ...args.target.zooCfg, extendedTypesEnabled: "true" } },
+    ...change(args),
+  });
+  return { ...CONTAINERS, configure };
+}
+
+/** @returns the restarts, such as `closed follower`, and what was logged after the last one */
+async function recordRestarts(cluster: Cluster, command: Command, run: typeof runPulumiUp = runPulumiUp) {
+  const recorded = { restarts: [] as string[], afterwards: "" };
+  const log = (line: string) => {
+    const server = cluster.servers.find(({ name }) => name === RESTART.exec(line)?.[1]);
+    recorded.afterwards = server ? "" : `${recorded.afterwards}${line}\n`;
+    if (!server) return;
+    const role = server === getLeader(cluster, server.side) ? "leader" : "follower";
+    recorded.restarts.push(`${server.portRule ? "closed" : "open"} ${role}`);
+  };
+  expect(await run(cluster, { ...command, log })).toBeUndefined();
+  return recorded;
+}
+
+test("containers cause no restart, and status mentions their slower expiry", async () => {
+  const cluster = await prepareCluster(SCENARIO);
+  expect((await recordRestarts(cluster, CONTAINERS)).restarts).toEqual([]);
+  expect(await runStatus(cluster, CONTAINERS)).toMatchObject({
+    level: "ok",
+    slowExpiry: ["zk-new1", "zk-new2", "zk-new3"],
+  });
+  expect(await hasPulumiChanges(cluster, CONTAINERS)).toBe(false);
+});
+
+test("TTL znodes cost one restart with clients in each direction, after which the consumer is checked", async () => {
+  const cluster = await prepareCluster(SCENARIO);
+  for (const active of ["target", "source"] as const) {
+    expect(await recordRestarts(cluster, { ...withTtls(), active })).toEqual({
+      restarts: ["closed follower", "closed follower", "open leader"],
+      afterwards: expect.stringContaining("app health"),
+    });
+    expect(getMembers(cluster, active).filter(({ hasExpiryFlag }) => hasExpiryFlag)).toEqual([]);
+  }
+});
+
+test.each<[string, Command]>([
+  ["postponeTtlRestart", withTtls(() => ({ postponeTtlRestart: true }))],
+  [
+    "stopDuringPause",
+    withTtls(({ consumers }) => ({
+      consumers: consumers.map((consumer) => ({ ...consumer, stopDuringPause: true })),
+    })),
+  ],
+])("no server with clients is restarted for as long as %s is set", async (_, command) => {
+  const cluster = await prepareCluster(SCENARIO);
+  expect((await recordRestarts(cluster, command)).restarts).toEqual(["closed follower", "closed follower"]);
+  expect(await hasPulumiChanges(cluster, command)).toBe(false);
+  expect((await recordRestarts(cluster, withTtls())).restarts).toEqual(["open leader"]);
+});
+
+test("up completes each restart in which it was killed", async () => {
+  const cluster = await prepareCluster(SCENARIO);
+  const killed: Cluster[] = [];
+  const log = (line: string) => {
+    if (!RESTART.test(line)) return;
+    killed.push(copyCluster(cluster));
+    killed.at(-1)!.servers.find(({ name }) => name === RESTART.exec(line)![1])!.process = undefined;
+  };
+  await runPulumiUp(cluster, { ...withTtls(), log });
+  expect(killed).toHaveLength(3);
+  for (const copy of killed) {
+    settleCluster(copy);
+    expect(await runPulumiUp(copy, withTtls())).toBeUndefined();
+    expect(
+      getMembers(copy, "target").filter((server) => isServing(server) && !server.hasExpiryFlag),
+    ).toHaveLength(3);
+  }
+});
+
+test.each([
+  ["up", runPulumiUp],
+  ["standby", runStandbyUntilReady],
+])("%s renews a standby's old term, and gives a rebooted replica the long interval again", async (_, run) => {
+  const cluster = await prepareCluster(SCENARIO);
+  expect((await recordRestarts(cluster, CONTAINERS, runStandbyUntilReady)).restarts).toEqual([]);
+  const leader = getLeader(cluster, "target")!;
+  const follower = getMembers(cluster, "target").find((server) => server !== leader)!;
+  follower.process = undefined;
+  startServer(follower);
+  settleCluster(cluster);
+  leader.epochBeganAt! -= SUSPENDED_EXPIRY.intervalMs * 0.75;
+  expect((await recordRestarts(cluster, CONTAINERS, run)).restarts).toEqual([
+    "closed follower",
+    "closed leader",
+  ]);
+});
+
+test("a standby that is ready ends every term before the interval is over", async () => {
+  const cluster = await prepareCluster(SCENARIO);
+  const termsMs: number[] = [];
+  const log = (line: string) => {
+    if (RESTART.test(line)) termsMs.push(Date.now() - getLeader(cluster, "target")!.epochBeganAt!);
+    // The model lengthens every sleep of a command that passes no crash point.
+    crashHereIfRequested();
+    if (termsMs.length === 3) throw new Error("killed");
+  };
+  await expect(runStandbyUntilReady(cluster, { ...withTtls(), log }, { times: Infinity })).rejects.toThrow(
+    "killed",
+  );
+  expect(Math.min(...termsMs)).toBeGreaterThanOrEqual(SUSPENDED_EXPIRY.intervalMs / 2);
+  expect(Math.max(...termsMs)).toBeLessThan(SUSPENDED_EXPIRY.intervalMs);
+});

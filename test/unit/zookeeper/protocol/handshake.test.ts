@@ -1,0 +1,43 @@
+import { Duplex } from "node:stream";
+import { checkHandshakesSupported } from "../../../../core/migration/preflight/check-move";
+import { createConnector } from "../../../../core/zookeeper/protocol/client/connect";
+import { JuteWriter } from "../../../../core/zookeeper/protocol/client/jute";
+import { probeHandshakes } from "../../../../core/zookeeper/server/probe";
+import { createDirectDialler } from "../../../../core/host/direct";
+import { buildEnsembleArgs } from "../samples";
+
+const NEW_REQUEST_BYTES = 49;
+
+/** A fake server that calls every session expired. Like 3.9.2, it can append `readOnly` whatever the request's form. */
+function fakeServer({ alwaysAppends }: { alwaysAppends: boolean }) {
+  const dial = async () =>
+    new Duplex({
+      read() {},
+      write(request: Buffer, _encoding, done) {
+        const answer = new JuteWriter().int(0).int(0).long(0n).buffer(Buffer.alloc(16));
+        if (alwaysAppends || request.length === NEW_REQUEST_BYTES) answer.boolean(false);
+        this.push(answer.toFramedBytes());
+        done();
+      },
+    });
+  return createConnector({ host: { ...createDirectDialler("zk1"), dial }, port: 2181 });
+}
+
+test("a server must answer the old form of the handshake in the old form", async () => {
+  await probeHandshakes(fakeServer({ alwaysAppends: false }));
+  await expect(probeHandshakes(fakeServer({ alwaysAppends: true }))).rejects.toThrow(
+    "[old-handshake-unsupported]",
+  );
+});
+
+test.each([
+  ["3.4.14", "3.9.0", 1],
+  ["3.8.4", "3.9.2", 1],
+  ["3.4.14", "3.9.3", 0],
+  ["3.4.14", "3.8.6", 0],
+  ["3.9.1", "3.9.2", 0],
+])("a migration from %s to %s has %d problems with the handshake", (source, version, count) => {
+  expect(
+    checkHandshakesSupported({ target: buildEnsembleArgs({ version }) }, { version: source }),
+  ).toHaveLength(count);
+});
