@@ -48,7 +48,7 @@ export function applyObservedTraits(ensemble: Ensemble, facts: EnsembleFacts): E
       ...configs.map((config) => readInteger(mergeSettings(config), "-Djute.maxbuffer")),
     ),
     extendedTypes: configs.every(({ entries }) => isEnabled(entries, "extendedTypesEnabled")),
-    enforcesQuotas: configs.some(({ entries }) => isEnabled(entries, "enforceQuota")),
+    enforcesQuotas: configs.some(({ entries }) => isEnabled(entries, "enforceQuota")) || undefined,
     maxClientCnxns: limits.length > 0 ? Math.min(...limits) : 0,
   });
 }

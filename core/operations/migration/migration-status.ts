@@ -453,7 +453,7 @@ export function formatStatusRows(status: Omit<ServersStatus, "serving">): Row[] 
       text,
     ]),
     ...(pauses.length > 0 ? [["Last pause", formatPauses(pauses)] as const] : []),
-    ...(slowExpiry ? [["Expiry", describeSlowExpiry(slowExpiry.join(", "))] as const] : []),
+    ...(slowExpiry ? [formatExpiryRow(slowExpiry)] : []),
     ...formatMovedNameRows(movedNames),
     ...(ensemble ? formatEnsembleRows(ensemble) : []),
     ...(standby ? [formatStandbyRow(standby)] : []),
@@ -461,6 +461,12 @@ export function formatStatusRows(status: Omit<ServersStatus, "serving">): Row[] 
     ...(keptCopies.length > 0 ? [formatKeptCopiesRow(keptCopies, !ensemble || findings.length > 0)] : []),
     ...findings.map(({ level, text }): Row => [capitalize(level), text]),
   ];
+}
+
+function formatExpiryRow(servers: readonly string[]): Row {
+  const advice =
+    servers.length > 1 ? ". If that matters, restart them yourself, one at a time and the leader last" : "";
+  return ["Expiry", describeSlowExpiry(servers.join(", ")) + advice];
 }
 
 /** Until finalizing, an undo may need a copy. After a restore or an accepted loss, one may have writes that exist nowhere else. */

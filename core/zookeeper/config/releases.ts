@@ -165,7 +165,7 @@ export function findVersionChangeObstacle(
   settings: Settings,
   { firstVersion, from, to }: { readonly firstVersion: string; readonly from: string; readonly to: string },
 ): string | undefined {
-  const lockout = findHandshakeObstacle(from, to);
+  const lockout = findHandshakeObstacle(firstVersion, to);
   if (lockout) return lockout;
   if (lt(from, to))
     return hasReleaseTrait(from, "digests")

@@ -66,7 +66,7 @@ function buildManagedSettings(args: EnsembleArgs): KindSpecificSettings {
     },
     juteMaxBuffer: readInteger(getConfiguredSettings(args), "-Djute.maxbuffer"),
     extendedTypes: isEnabled(getConfiguredSettings(args), "extendedTypesEnabled"),
-    enforcesQuotas: isEnabled(getConfiguredSettings(args), "enforceQuota"),
+    enforcesQuotas: isEnabled(getConfiguredSettings(args), "enforceQuota") || undefined,
     maxClientCnxns: readInteger(getConfiguredSettings(args), "maxClientCnxns"),
   };
 }

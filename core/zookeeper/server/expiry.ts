@@ -12,11 +12,14 @@
 import { ask, askEach, isConfirmed, RETHROW_FAILED, selectConfirmed } from "../../engine/ask";
 import { Refusal } from "../../engine/errors";
 import type { HandlerContext } from "../../engine/step";
+import { removePath } from "../../host/safe-paths";
 import { defineScript } from "../../host/script";
-import { hasLeader, isLeaderMode, isProcessUp } from "../protocol/srvr";
+import { parseFileZxid } from "../protocol/files/file-name";
+import { hasLeader, isLeaderMode } from "../protocol/srvr";
 import { restartUnlessAclsAtRisk } from "./acl-loss";
+import { getDataFilePath, listServerFiles } from "./data/data-directory";
 import { formatServers, listServerNames, type Ensemble, type Server } from "./ensemble";
-import { awaitAllServersJoined } from "./quorum";
+import { awaitAllServersJoined, waitForLeader } from "./quorum";
 
 /** `suspended`: the server has the long interval. */
 export type Expiry = "suspended" | "normal";
@@ -92,6 +95,23 @@ export async function listServersAboutToExpire(ensemble: Ensemble, hasExpiring: 
   return isConfirmed(age, (ageMs) => ageMs >= SUSPENDED_EXPIRY.intervalMs / 2) ? [...due, leader] : due;
 }
 
+const RETAINED_SNAPSHOTS = 5;
+
+/**
+ * Deletes a replicating server's old snapshots and logs, as `PurgeTxnLog` would. Every new term writes snapshots, and the
+ * owners of an old ensemble may not purge any. The server's own files were set aside before it got the copy.
+ */
+export async function purgeReplica({ host, ensemble }: Server): Promise<void> {
+  const { snapshots, logs } = await listServerFiles(host, ensemble);
+  const oldest = snapshots.at(-RETAINED_SNAPSHOTS);
+  if (!oldest || oldest === snapshots[0]) return;
+  const firstLog = logs.findLastIndex(({ name }) => parseFileZxid(name) <= parseFileZxid(oldest.name));
+  for (const { name } of snapshots.slice(0, -RETAINED_SNAPSHOTS))
+    await removePath(host, getDataFilePath(ensemble.dataDir, name));
+  for (const { name } of logs.slice(0, Math.max(0, firstLog)))
+    await removePath(host, getDataFilePath(ensemble.dataLogDir, name));
+}
+
 export async function findLeader(ensemble: Ensemble): Promise<Server | undefined> {
   const statuses = await ensemble.status();
   return statuses.find(({ answer }) => answer?.kind === "serving" && isLeaderMode(answer.mode))?.server;
@@ -107,8 +127,8 @@ interface ExpiryRestarts {
 /**
  * Restarts these servers one at a time, the leader last, so that there is only one election.
  *
- * The restarts end early, with a warning, if the next could damage the server's ACLs, or would cost the quorum of an ensemble
- * that has clients.
+ * The restarts end early, with a warning, if the next could damage the server's ACLs, or if a return to normal would cost the
+ * quorum. Before the cutover, that could elect a leader with the short interval.
  */
 export async function restartWithExpiryMode(
   ensemble: Ensemble,
@@ -116,11 +136,12 @@ export async function restartWithExpiryMode(
   { log, warn }: Pick<HandlerContext<unknown>, "log" | "warn">,
 ): Promise<void> {
   const suspendsExpiry = wanted === "suspended";
+  if (servers.length > 0) await waitForLeader(ensemble);
+  // A server that is cut off from its peers must not hold up the others.
   const running = ensemble.selectServers(
-    listServerNames({ servers: (await ensemble.status()).filter(isProcessUp) }),
+    listServerNames({ servers: (await ensemble.status()).filter(hasLeader) }),
   );
   for (let pending = servers; pending.length > 0;) {
-    await awaitAllServersJoined(running);
     const leader = await findLeader(running);
     const next = pending.find(({ name }) => name !== leader?.name) ?? pending[0];
     if (!next) return;
@@ -132,9 +153,9 @@ export async function restartWithExpiryMode(
       // followers later.
       await next.stop({ kill: true });
       await next.start({ suspendsExpiry });
-      await awaitAllServersJoined(running);
+      if (leader) await awaitAllServersJoined(running);
     };
-    const costsQuorum = hasClients && !(await canRestartOneAndKeepQuorum(ensemble));
+    const costsQuorum = !suspendsExpiry && !(await canRestartOneAndKeepQuorum(ensemble));
     const obstacle = costsQuorum
       ? "it would cost the quorum. That lasts until the other servers are back"
       : await restartUnlessAclsAtRisk(next, restart, { isPaused: !hasClients, warn });
@@ -149,7 +170,7 @@ export async function restartWithExpiryMode(
 }
 
 const POSTPONEMENT_EFFECTS: Readonly<Record<Expiry, string>> = {
-  normal: "TTL znodes are deleted late until every server has been restarted.",
+  normal: "TTL znodes are deleted late until these servers and the leader have been restarted.",
   suspended:
     "If their leader deletes a container or TTL znode before the cutover, the data must be copied again.",
 };

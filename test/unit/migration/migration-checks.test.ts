@@ -40,7 +40,7 @@ describe("a problem that only rules out a live move", () => {
 
   test.each(["preview", "move", "standby"] as const)("leaves a live %s without a plan", async (purpose) => {
     const { plan, problems } = await prepare(purpose, { target, strategy: "live" });
-    expect(problems.map(({ code }) => code)).toEqual(["live-quotas-differ"]);
+    expect(problems.map(({ code }) => code)).toEqual(["live-quotas-enforced"]);
     expect(plan).toBeUndefined();
   });
 });

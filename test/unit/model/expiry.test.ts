@@ -1,12 +1,30 @@
 /** Tests on the fake cluster which servers a live move restarts because of containers and TTL znodes, and when. */
 import { prepareCluster, SCENARIOS } from "./scenarios";
-import { hasPulumiChanges, runPulumiUp, runStandbyUntilReady, runStatus, type Command } from "./operator";
+import {
+  buildCommandArgs,
+  hasPulumiChanges,
+  runPulumiUp,
+  runStandbyUntilReady,
+  runStatus,
+  type Command,
+} from "./operator";
 import { crashHereIfRequested } from "../../../core/migration/session/crash-point";
 import type { MigrationArgs } from "../../../core/migration/state/args";
+import { discardStandby } from "../../../core/operations/migration/standby";
 import { SUSPENDED_EXPIRY } from "../../../core/zookeeper/server/expiry";
-import { copyCluster, getLeader, getMembers, isServing, type Cluster } from "./cluster";
+import {
+  copyCluster,
+  getClientAddresses,
+  getLeader,
+  getMembers,
+  isServing,
+  LAYOUTS,
+  type Cluster,
+} from "./cluster";
 import { settleCluster } from "./invariants";
-import { startServer } from "./zookeeper";
+import { writeAsUndeclaredClient } from "./clients";
+import { runInVirtualTime } from "./operator-process";
+import { startServer, writeSnapshot } from "./zookeeper";
 
 const SCENARIO = {
   ...SCENARIOS.find(({ forwards, hasConsumer }) => forwards && hasConsumer)!,
@@ -14,6 +32,8 @@ const SCENARIO = {
 };
 const CONTAINERS: Command = { ...SCENARIO, active: "target" };
 const RESTART = /(\S+) {2}restart, so that/;
+
+afterEach(() => jest.restoreAllMocks());
 
 function withTtls(change: (args: MigrationArgs) => Partial<MigrationArgs> = () => ({})): Command {
   const configure = (args: MigrationArgs) => ({
@@ -125,4 +145,32 @@ test("a standby that is ready ends every term before the interval is over", asyn
   );
   expect(Math.min(...termsMs)).toBeGreaterThanOrEqual(SUSPENDED_EXPIRY.intervalMs / 2);
   expect(Math.max(...termsMs)).toBeLessThan(SUSPENDED_EXPIRY.intervalMs);
+});
+
+test("the snapshots of many terms are purged, and the cutover still uses the standby's copy", async () => {
+  jest.replaceProperty(SUSPENDED_EXPIRY, "intervalMs", 120_000);
+  const cluster = await prepareCluster(SCENARIO);
+  const { dataDir } = LAYOUTS.target;
+  const replicas = getMembers(cluster, "target");
+  let terms = 0;
+  const log = (line: string) => {
+    crashHereIfRequested();
+    if (!RESTART.test(line)) return;
+    if (++terms === 9) throw new Error("killed");
+    // A fake election writes no snapshot by itself.
+    for (const { disk, process } of replicas) writeSnapshot(disk, dataDir, process!.tree);
+    writeAsUndeclaredClient(cluster, getClientAddresses(cluster, "source"));
+  };
+  await expect(runStandbyUntilReady(cluster, { ...CONTAINERS, log }, { times: Infinity })).rejects.toThrow(
+    "killed",
+  );
+  for (const { disk } of replicas)
+    expect(disk.list(`${dataDir}/version-2`).filter((name) => name.startsWith("snapshot."))).toHaveLength(5);
+  expect(await runStandbyUntilReady(copyCluster(cluster), CONTAINERS)).toBeUndefined();
+  await runInVirtualTime(copyCluster(cluster), undefined, () =>
+    discardStandby(buildCommandArgs(CONTAINERS), { log: () => undefined }),
+  );
+  const lines: string[] = [];
+  expect(await runPulumiUp(cluster, { ...CONTAINERS, log: (line) => lines.push(line) })).toBeUndefined();
+  expect(lines.join("\n")).not.toContain("copy the data of");
 });

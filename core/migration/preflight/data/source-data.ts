@@ -12,7 +12,12 @@ import { USUAL_SCHEMES, type TreeSummary } from "../../../zookeeper/protocol/fil
 import { decompressSnapshot } from "../../../zookeeper/protocol/files/unpack";
 import { parseMntr } from "../../../zookeeper/protocol/four-letter-words";
 import { readSnapshotAclSchemes } from "../../../zookeeper/server/acl-schemes";
-import { getDataFilePath, type NamedFile } from "../../../zookeeper/server/data/data-directory";
+import {
+  getDataFilePath,
+  listServerFiles,
+  selectLogsToReplay,
+  type NamedFile,
+} from "../../../zookeeper/server/data/data-directory";
 import { tryMerge } from "../../../zookeeper/steps/seed/merge-files";
 import { createDigestCredentialsReader } from "../../../zookeeper/steps/tree/tree-args";
 import { createNamespace, surveyTree } from "../../../zookeeper/tree";
@@ -59,8 +64,8 @@ export const surveyRoots = memoizePerObservation(
   },
 );
 
-/** A larger tree would prolong every preview too much. Its copy is checked in the same way, also before any pause. */
-const MAX_TRIAL_MERGE_ZNODES = 200_000;
+/** Larger files would prolong every preview too much. Their copy is checked in the same way, also before any pause. */
+const MAX_TRIAL_MERGE_BYTES = 128 * 2 ** 20;
 
 /** Refuses a leader whose files do not yield the tree whose digest it has logged. */
 export async function checkDonorDigest({
@@ -69,15 +74,14 @@ export async function checkDonorDigest({
   standby,
 }: ObservedMigration): Promise<readonly Problem[]> {
   const { leader, version = "" } = ensemble;
-  if (
-    standby ||
-    !leader ||
-    !hasReleaseTrait(version, "digests") ||
-    countZnodes(ensemble) > MAX_TRIAL_MERGE_ZNODES
-  )
-    return [];
+  if (standby || !leader || !hasReleaseTrait(version, "digests")) return [];
+  const donor = source.server(leader.name);
+  const { snapshots, logs } = await listServerFiles(donor.host, source);
+  const replayed = selectLogsToReplay(logs, parseFileZxid(snapshots.at(-1)?.name ?? ""));
+  const files = [...snapshots.slice(-1), ...logs.filter(({ name }) => replayed.includes(name))];
+  if (files.reduce((sum, { bytes }) => sum + bytes, 0) > MAX_TRIAL_MERGE_BYTES) return [];
   try {
-    await tryMerge(source.server(leader.name));
+    await tryMerge(donor);
     return [];
   } catch (error) {
     if (error instanceof Refusal) return error.problems;

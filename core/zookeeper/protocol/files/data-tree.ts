@@ -72,12 +72,15 @@ export function resolvePzxid({ pzxid, cversionZxid }: PartialStat): bigint {
   return maxZxid([pzxid, cversionZxid]);
 }
 
+/** Far more creates below one parent than a leader prepares without once catching up. */
+const MAX_PIPELINED_CREATES = 2 ** 24;
+
 /**
  * Whether a create may have met a saturated counter. The leader then logs a `cversion` that depends on the requests in
  * flight, and digests of a tree that no server has, because `PrepRequestProcessor` expects the counter to wrap.
  */
 export function hasCounterOverflowed(change: TreeChange): boolean {
-  return change.kind === "create" && (change.parentCversion ?? 0) < 0;
+  return change.kind === "create" && (change.parentCversion ?? 0) < MAX_PIPELINED_CREATES - 2 ** 31;
 }
 
 /** Returns the parent of a path. The root is `""`, as in a snapshot. */

@@ -7,11 +7,13 @@ import { z } from "zod";
 import type { Step } from "../../../engine/step";
 import { formatServers, type Ensemble } from "../../server/ensemble";
 import {
+  describeSlowExpiry,
   findLeader,
   listServersWithExpiryMode,
   readZnodeExpiryMode,
   restartWithExpiryMode,
 } from "../../server/expiry";
+import { waitForLeader } from "../../server/quorum";
 import { restartMember } from "../../server/start-order";
 import { createAlwaysApplyObserver, defineEnsembleStep, nameParam } from "../definition/define-step";
 import { getRunningRelay } from "./running-relay";
@@ -31,7 +33,9 @@ export const resumeFollowerExpiry = defineEnsembleStep({
   async apply({ runtime, ensemble, log, warn }) {
     const relay = getRunningRelay(runtime);
     await relay?.endExpiryGuard();
+    await waitForLeader(ensemble);
     const leader = await findLeader(ensemble);
+    if (!leader) return warn(`no leader has answered, so ${describeSlowExpiry(formatServers(ensemble))}`);
     const suspended = await listServersWithExpiryMode(ensemble, "suspended");
     const servers = suspended.filter((server) => server !== leader);
     const restart = () => restartWithExpiryMode(ensemble, { servers, wanted: "normal" }, { log, warn });

@@ -4,6 +4,7 @@
  * resumes the replication.
  */
 import { z } from "zod";
+import { runOrSkip } from "../../../engine/ask";
 import { getErrorText, Refusal } from "../../../engine/errors";
 import { observeEnsemble } from "../../observation/observe";
 import { isDivergence } from "../../relay/diverged";
@@ -12,7 +13,7 @@ import { Relay, type RelayOptions } from "../../relay/relay";
 import { findQuorumAddress } from "../../relay/served-tree";
 import { readMyid } from "../../server/disable";
 import { hasContainerSupport, type Ensemble, type EnsemblePair } from "../../server/ensemble";
-import { listServersAboutToExpire, restartWithExpiryMode } from "../../server/expiry";
+import { listServersAboutToExpire, purgeReplica, restartWithExpiryMode } from "../../server/expiry";
 import { nameParam, type StepContextFor } from "../definition/define-step";
 import type { RuntimeContext } from "../definition/runtime";
 import { seed } from "../seed/seed";
@@ -49,7 +50,12 @@ export async function ensureRelay(
   const supportsContainers = hasContainerSupport(to);
   const expiryGuard: RelayOptions["expiryGuard"] = {
     listDueServers: (hasRelayedExpiring) => listServersAboutToExpire(to, hasExpiring || hasRelayedExpiring),
-    restart: (servers) => restartWithExpiryMode(to, { servers, wanted: "suspended" }, context),
+    async restart(servers) {
+      await restartWithExpiryMode(to, { servers, wanted: "suspended" }, context);
+      await Promise.all(
+        to.servers.map((server) => runOrSkip(`purging ${server.name}`, purgeReplica(server), log)),
+      );
+    },
   };
   const relay = await Relay.start({
     from: from.servers,

@@ -89,7 +89,9 @@ export const verifyTree = defineEnsembleStep({
     const compared = { servers, trees, ...expected };
     const started = ensemble.selectServers(servers);
     // The preflight has accepted a release without this trait only if the source lacks it too.
-    if (ensemble.side === "target" && hasReleaseTrait(ensemble.version ?? "", "oldHandshake"))
+    const needsOldHandshake =
+      ensemble.side === "target" && hasReleaseTrait(ensemble.version ?? "", "oldHandshake");
+    if (context.params.isReplicating && needsOldHandshake)
       await Promise.all(started.servers.map(probeHandshakes));
     if (context.params.isReplicating)
       return { ...compared, probe: "no test write, since the servers replicate" };

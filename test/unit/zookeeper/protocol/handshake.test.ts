@@ -1,5 +1,6 @@
 import { Duplex } from "node:stream";
 import { checkHandshakesSupported } from "../../../../core/migration/preflight/check-move";
+import { findVersionChangeObstacle } from "../../../../core/zookeeper/config/releases";
 import { createConnector } from "../../../../core/zookeeper/protocol/client/connect";
 import { JuteWriter } from "../../../../core/zookeeper/protocol/client/jute";
 import { probeHandshakes } from "../../../../core/zookeeper/server/probe";
@@ -40,4 +41,11 @@ test.each([
   expect(
     checkHandshakesSupported({ target: buildEnsembleArgs({ version }) }, { version: source }),
   ).toHaveLength(count);
+});
+
+test("only an ensemble that was installed with such a release may change back to it", () => {
+  const findObstacle = (firstVersion: string) =>
+    findVersionChangeObstacle(new Map(), { firstVersion, from: "3.9.5", to: "3.9.2" });
+  expect(findObstacle("3.9.5")).toContain("handshake");
+  expect(findObstacle("3.9.2")).toBeUndefined();
 });

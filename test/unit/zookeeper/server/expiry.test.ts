@@ -103,6 +103,18 @@ test("a replicating ensemble is restarted even without a server to spare, since 
   expect(restarted).toEqual(["zk2", "zk1"]);
 });
 
+test("a server that is cut off from its peers does not hold up a new term", async () => {
+  const { ensemble, restarted } = setUpFakeServers(["leader", "follower", "no quorum"], "suspended");
+  await restartWithExpiryMode(ensemble, { servers: [ensemble.server("zk1")], wanted: "suspended" }, SILENT);
+  expect(restarted).toEqual(["zk1"]);
+});
+
+test("a lone follower keeps the long interval before the cutover, because its restart would end the term", async () => {
+  const { ensemble, restarted } = setUpFakeServers(["leader", "follower", "stopped"], "suspended");
+  await restartWithExpiryMode(ensemble, { servers: [ensemble.server("zk2")], wanted: "normal" }, SILENT);
+  expect(restarted).toEqual([]);
+});
+
 test("restarts that would cost the quorum are postponed with a warning, and stay due", async () => {
   const { runtime, ensemble } = setUpFakeServers(["leader", "follower", "stopped"], "suspended");
   const warn = jest.fn();
