@@ -16,6 +16,7 @@ import {
   selectPreferredAddress,
 } from "./addresses";
 import type { AddressTable, Connection, Host } from "./contract";
+import { avoidTakenAddresses, type TakenAddress } from "./taken-addresses";
 
 const ipAddressSchema = z.string().refine((address) => isIP(address) !== 0);
 const addressTableSchema = z.record(z.string(), z.array(ipAddressSchema).readonly()).transform(keepNames);
@@ -32,7 +33,12 @@ export const addressRecordSchema = z.object({
   moved: addressTableSchema,
 });
 
-export type AddressRecord = z.output<typeof addressRecordSchema>;
+export type AddressRecord = z.output<typeof addressRecordSchema> & {
+  /** Observed by each discovery, and never stored. */
+  readonly taken?: readonly TakenAddress[];
+};
+
+export const EMPTY_ADDRESS_RECORD: AddressRecord = { tables: {}, hostsFiles: {}, ssh: {}, moved: {} };
 
 export interface RecordedNames {
   /** The servers' hosts, and how SSH reaches each. */
@@ -49,7 +55,7 @@ export interface RecordedNames {
  */
 export async function updateAddressRecord(
   { servers, others }: RecordedNames,
-  earlier: AddressRecord = { tables: {}, hostsFiles: {}, ssh: {}, moved: {} },
+  earlier = EMPTY_ADDRESS_RECORD,
 ): Promise<AddressRecord> {
   const connections = servers.map(({ connection }) => connection);
   const all = [...servers.map(({ host }) => host.address), ...connections.map(({ host }) => host), ...others];
@@ -103,12 +109,12 @@ export function pinAddresses(host: Host, record: AddressRecord): Host {
   const table =
     record.tables[host.address] ??
     Object.fromEntries(movedServers.map((name) => [name, listRecordedAddresses(record, name)]));
+  const dial = avoidTakenAddresses(host, record.taken);
   return {
     ...host,
     recordedAddresses: table,
     recordedHostsFile: record.hostsFiles[host.address],
-    dial: (port, address = host.address) =>
-      host.dial(port, selectPreferredAddress(table[address]) ?? address),
+    dial: (port, address = host.address) => dial(port, selectPreferredAddress(table[address]) ?? address),
     withHostLock: (options) => pinAddresses(host.withHostLock(options), record),
   };
 }

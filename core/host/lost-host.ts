@@ -2,17 +2,19 @@
 import { HostUnreachable } from "../engine/errors";
 import type { Host } from "./contract";
 
-/** Every operation rejects at once with {@link HostUnreachable}. */
-export function createLostHost(name: string, address: string): Host {
+/** Every operation rejects at once with {@link HostUnreachable}, or with `error` if the host is avoided for another reason. */
+export function createLostHost(name: string, address: string, error?: HostUnreachable): Host {
   const reject = () =>
     Promise.reject(
-      new HostUnreachable(name, {
-        code: "host-declared-lost",
-        reason: "this step needs the host, but source.lost lists it as gone for good, so it is not contacted",
-        fix:
-          "If the host works again, move it from source.lost to source.hosts, and run the same command again. " +
-          "Otherwise remove it from the other arguments that name it.",
-      }),
+      error ??
+        new HostUnreachable(name, {
+          code: "host-declared-lost",
+          reason:
+            "this step needs the host, but source.lost lists it as gone for good, so it is not contacted",
+          fix:
+            "If the host works again, move it from source.lost to source.hosts, and run the same command again. " +
+            "Otherwise remove it from the other arguments that name it.",
+        }),
     );
   const host: Host = {
     name,

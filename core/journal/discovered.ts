@@ -13,7 +13,7 @@ import { requireAnyAnswer } from "../host/reachable";
 import { removePath } from "../host/safe-paths";
 import { createMigrationDirectory, getMigrationDirectory } from "./state-directory";
 
-const getDiscoveredPath = (id: string) => `${getMigrationDirectory(id)}/discovered.json`;
+export const getDiscoveredPath = (id: string) => `${getMigrationDirectory(id)}/discovered.json`;
 
 /** Skips unreachable hosts. The write may also fail on up to half of the hosts, as it does on a full disk. */
 export async function writeDiscovered(hosts: readonly Host[], id: string, value: object): Promise<void> {

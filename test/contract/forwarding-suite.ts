@@ -205,6 +205,22 @@ export function testForwarding(getToolset: () => Toolset | Promise<Toolset>): vo
     ]).toEqual(["old sees 127.0.0.1", `client sees ${OLD}`, "kept"]);
   });
 
+  test("an address of the host itself is refused as the destination, and the forwarding goes on", async () => {
+    await expect(redirectForwarding({ ...forwarding, toAddress: SECOND_OLD })).rejects.toThrow(
+      `${SECOND_OLD} is an address of this host`,
+    );
+    expect(readGreeting(client, OLD)).toBe(FORWARDED);
+  });
+
+  test("the proxy does not keep connecting to itself once its destination's address has moved to its host", () => {
+    const countDials = () => Number(run(old, "awk '/^Tcp: [0-9]/ { print $6 }' /proc/net/snmp"));
+    const before = countDials();
+    run(old, `ip address add ${NEW}/32 dev lo`);
+    const greeting = readGreeting(old, NEW);
+    run(old, `ip address delete ${NEW}/32 dev lo`);
+    expect([greeting, countDials() - before]).toEqual(["", 1]);
+  });
+
   test("an address on which the server has not listened is not forwarded, and neither is the proxy's own port", () => {
     const proxyPort = Number(run(old, `cut -d ' ' -f 2 ${RUN_DIRECTORY}/proxy`));
     expect([

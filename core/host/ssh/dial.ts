@@ -12,7 +12,7 @@ import { isDirectConnection, lookUpLocally } from "../address-record";
 import type { Connection } from "../contract";
 import { findAgentSocket, listAuthMethods } from "./auth-methods";
 import { useSuitableClient } from "./choose-client";
-import { explainWrongHostKey, parseHostKey } from "./host-key";
+import { createHostKeyError, parseHostKey } from "./host-key";
 import { buildLoginConfig } from "./login";
 import { logInWithOpenSsh } from "./openssh/login";
 import { toSsh2Transport, type Ssh2Connection } from "./ssh2-transport";
@@ -143,10 +143,7 @@ function login(connection: Connection, context: DialContext, socket: Duplex | un
         resolve(client);
       })
       .on("error", (error: Error & { level?: string }) => {
-        if (presentedKey)
-          destroyAndReject(
-            new LoginFailed(context.name, explainWrongHostKey(connection, context, presentedKey)),
-          );
+        if (presentedKey) destroyAndReject(createHostKeyError(connection, context, presentedKey));
         else if (error.level === "handshake")
           destroyAndReject(createAlgorithmError(connection, context, error));
         // Only remember an agent's error, because ssh2 continues with the next login method.

@@ -3,8 +3,18 @@
  * an attacker in between could read the password.
  */
 import { createHash } from "node:crypto";
+import { isIP } from "node:net";
 import type { ServerHostKeyAlgorithm } from "ssh2";
-import { defineProblem, type Problem } from "../../engine/errors";
+import { defineProblem, LoginFailed, type Problem } from "../../engine/errors";
+import {
+  advise,
+  moveOption,
+  OR,
+  restoreAddresses,
+  restoreNames,
+  setting,
+  type Advice,
+} from "../../engine/remedy";
 import type { Connection } from "../contract";
 import type { DialContext } from "./transport";
 
@@ -57,11 +67,22 @@ export const hostKeyUnknownProblem = defineProblem("host-key-unknown", (where: s
 }));
 
 /** Explains a key other than the expected one. A key of another declared host must never be accepted. */
-export function explainWrongHostKey(connection: Connection, context: KeyContext, shown: Buffer): Problem {
+export function createHostKeyError(connection: Connection, context: KeyContext, shown: Buffer): LoginFailed {
   const others = Object.entries(context.otherHostKeys ?? {});
   const [owner] = others.find(([, key]) => isSameHostKey(key, formatHostKey(shown))) ?? [];
-  if (owner === undefined) return hostKeyMismatchProblem(connection, context.where, shown);
-  return hostIsAnotherProblem(connection, context, owner);
+  if (owner !== undefined) return new HostIsAnother(connection, context, owner);
+  return new LoginFailed(context.name, hostKeyMismatchProblem(connection, context.where, shown));
+}
+
+/** A host's SSH address leads to another declared host. */
+export class HostIsAnother extends LoginFailed {
+  constructor(
+    connection: Connection,
+    context: KeyContext,
+    readonly shownHost: string,
+  ) {
+    super(context.name, hostIsAnotherProblem(connection, context, shownHost));
+  }
 }
 
 /** Compares two keys as {@link parseHostKey} reads them, without their comments. */
@@ -77,13 +98,21 @@ const hostIsAnotherProblem = defineProblem(
   ({ host }: Connection, { name, where }: KeyContext, owner: string) => ({
     where: `${where}.host`,
     message: `${host} shows the host key of ${owner}, so it leads to that machine and not to ${name}.`,
-    fix:
-      "Leave hostKey as it is. If a DNS record was changed, change it back. " +
-      `Or set connection.host to the IP address of ${name}. ` +
-      "Keep the name as its address only if a migration has begun to move with that name, and is neither finalized nor destroyed.",
-    remedies: [[{ kind: "restore-names" }], []],
+    ...(isIP(host) === 0 ? adviseRestoringName(name) : adviseRestoringAddress(name, host)),
   }),
 );
+
+function adviseRestoringName(name: string): Advice {
+  return advise`Leave hostKey as it is. If a DNS record was changed, ${restoreNames("change it back")}.
+    ${OR}Or set connection.host to the IP address of ${name}.
+    Keep the name as its address only if a migration has begun to move with that name, and is neither finalized nor destroyed.`;
+}
+
+function adviseRestoringAddress(name: string, address: string): Advice {
+  return advise`Leave hostKey as it is. If the address has moved, ${restoreAddresses(`move it back to ${name}`)}, which a rollback needs.
+    ${OR}Or set connection.host to another IP address of ${name}. If a migration has begun to move with ${address}, keep that as its address.
+    ${OR}If it is an old host that is gone for good, set ${moveOption("sourceRetired", true)} and ${setting("finalized", true)}.`;
+}
 
 export const hostKeyMismatchProblem = defineProblem(
   "host-key-mismatch",

@@ -5,9 +5,16 @@
 import { isIP } from "node:net";
 import { addressRecordSchema, updateAddressRecord, type AddressRecord } from "../../host/address-record";
 import type { Connections, Hosts } from "../../host/contract";
-import { readDiscovered, removeDiscovered, writeDiscovered } from "../../journal/discovered";
+import { findTakenAddresses, type TakenAddress } from "../../host/taken-addresses";
+import {
+  getDiscoveredPath,
+  readDiscovered,
+  removeDiscovered,
+  writeDiscovered,
+} from "../../journal/discovered";
 import { getEnsembleId, type WrittenEnsemble } from "../../zookeeper/config/args";
-import type { MigrationArgs } from "../state/args";
+import type { MigrationArgs, WrittenMigration } from "../state/args";
+import type { Discovery } from "./process-state";
 import { shortenConnectTimeouts, withRuntime } from "./runtime";
 
 /**
@@ -27,6 +34,26 @@ export async function observeAddresses(
       .flatMap((hosts) => Object.entries(hosts))
       .map(([name, { connection }]) => ({ host: runtime.host(name), connection }));
     return updateAddressRecord({ servers, others }, earlier);
+  });
+}
+
+/** Finds the IP addresses that have moved since `saved` was discovered. Does not wait long for hosts that are down. */
+export function observeTakenAddresses(
+  { source, target }: WrittenMigration,
+  saved: Discovery,
+): Promise<TakenAddress[]> {
+  const { clientPort = saved.source.clientPort, dataDir = saved.source.dataDir } = source;
+  const { inContainers, peerNames } = saved.source;
+  const sides = [
+    { side: "source", hosts: source.hosts, clientPort, dataDir, inContainers },
+    { side: "target", ...target, installedPath: getDiscoveredPath(getEnsembleId(target)) },
+  ] as const;
+  const hosts = sides.map((side) => shortenConnectTimeouts(side.hosts));
+  return withRuntime({ migration: "", hosts, addressRecord: saved.target.addressRecord }, (runtime) => {
+    const servers = sides.flatMap((side) =>
+      selectHosts(runtime, side.hosts).map((host) => ({ ...side, host })),
+    );
+    return findTakenAddresses(servers, peerNames);
   });
 }
 

@@ -10,7 +10,7 @@ import { runLocally } from "../../host/local";
 import { createLostHost } from "../../host/lost-host";
 import { shareReads } from "../../host/shared-reads";
 import { openHost } from "../../host/ssh";
-import { isSameHostKey } from "../../host/ssh/host-key";
+import { HostIsAnother, isSameHostKey } from "../../host/ssh/host-key";
 import type { Lock } from "../../journal/lock";
 import { collectSecrets } from "../../report/conceal";
 import { bindArgumentsToHosts, NO_ARGUMENTS } from "../../zookeeper/steps/definition/arguments";
@@ -114,6 +114,15 @@ async function openDeclaredHost(
   args: HostArgs,
   { hosts, record }: { readonly hosts: Hosts; readonly record?: AddressRecord },
 ): Promise<Host> {
+  const taken = record?.taken?.find(({ owner, takesLogin }) => takesLogin && owner === name);
+  if (taken) {
+    const error = new HostIsAnother(
+      args.connection,
+      { name, where: `hosts.${name}.connection` },
+      taken.holder,
+    );
+    return createLostHost(name, args.address ?? args.connection.host, error);
+  }
   const getSshAddress = ({ connection }: HostArgs) => record?.ssh[connection.host] ?? connection.host;
   const others = Object.entries(hosts).filter(([other]) => other !== name);
   const otherHostKeys = Object.fromEntries(

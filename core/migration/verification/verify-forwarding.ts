@@ -30,6 +30,7 @@ import {
   findForwardingDrift,
   UNDECLARED_ADDRESS_ADVICE,
 } from "../preflight/forwarding/forwarding";
+import { listTakenAddresses } from "../preflight/network/moved-addresses";
 import type { MigrationContext } from "../state/context";
 import { findForwardingPair } from "../state/forwarding";
 
@@ -42,8 +43,9 @@ export async function verifyForwarding(
   if (history.finalized || !history.isSettledOn(history.active)) return [];
   const { kept, missing, unwanted, unobserved } = await findForwardingDrift(context);
   const move = findForwardingPair(context);
-  // A destination that does not serve has a finding of its own.
-  const working = kept.filter(
+  // A destination that does not serve has a finding of its own, and so has an address that has moved.
+  const addressed = kept.filter(({ name }) => !listTakenAddresses(args).some(({ owner }) => owner === name));
+  const working = addressed.filter(
     (server) => move && open.some(({ name }) => name === getForwardingDestination(move, server.name).name),
   );
   // Leftovers are removed after the last repointing.

@@ -29,8 +29,8 @@ import {
 } from "../config/settings";
 import { supervisorSchema, type Commands } from "../config/supervisor-schema";
 
-/** A name that is safe as an argument of `getent`. */
-export const PEER_NAME_PATTERN = /^\w[\w.-]*$/;
+/** A name or an IP address that is safe as an argument of `getent`. */
+export const PEER_NAME_PATTERN = /^\w[\w.:-]*$/;
 
 /**
  * The values discovered for an existing ensemble. They are stored on the hosts, so they are validated when read back.

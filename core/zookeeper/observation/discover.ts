@@ -2,7 +2,6 @@
  * Discovers ports, directories, supervisors and settings on the hosts, so that the user need not declare them.
  * `complete.ts` merges the result into the arguments.
  */
-import { isIP } from "node:net";
 import { ask, askEach, assumeIfUnknown, listEvidence, RETHROW_FAILED } from "../../engine/ask";
 import { getKnownValue, knownFact, tryObserve } from "../../engine/fact";
 import { prefetch } from "../../engine/observation";
@@ -133,7 +132,7 @@ export async function discoverExistingEnsemble(
   const peers = running.flatMap(({ config }) =>
     parseMembers(config.entries).flatMap((member) => member.hosts),
   );
-  const peerNames = [...new Set(peers)].filter((peer) => isIP(peer) === 0 && PEER_NAME_PATTERN.test(peer));
+  const peerNames = [...new Set(peers)].filter((peer) => PEER_NAME_PATTERN.test(peer));
   return {
     clientPort: first.clientPort,
     ...(first.tls && { tls: first.tls }),

@@ -189,7 +189,7 @@ export class Ensemble implements EnsembleTraits, ClientPorts {
   declare readonly getCommands: (server: string) => Commands;
   /** Whether servers run in containers that have a network of their own. */
   declare readonly inContainers?: boolean;
-  /** The host names in the `server.N` lines. @default the servers' addresses, as in a managed ensemble */
+  /** The host names and IP addresses in the `server.N` lines. @default the servers' addresses, as in a managed ensemble */
   declare readonly peerNames?: readonly string[];
   /**
    * Whether the hosts may forward the client port to the other ensemble, because some move in the journal forwards. If

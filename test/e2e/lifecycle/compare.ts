@@ -42,6 +42,7 @@ export function canRunOnLab({ topology, steps }: Trace): boolean {
     topology.firewall === "true" &&
     topology.ttl === "false" &&
     topology.names === "false" &&
+    topology.addresses === "fixed" &&
     events.every(canInject) &&
     !stopsInsideStep &&
     !steps.some(({ command }) => command.name === "second" || command.args.some(isModelOnly))

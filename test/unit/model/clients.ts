@@ -4,7 +4,7 @@ import { RESERVED_ADDRESS } from "../../../core/zookeeper/protocol/srvr";
 import type { Cluster, EnsembleName, Machine, ServerMachine } from "./cluster";
 import { areConnected, isPinned, isServer, isServing, LAYOUTS } from "./cluster";
 import { encodeInt, encodeSetCounterTxn } from "./data-files";
-import { resolveName } from "./names";
+import { listOwnAddresses, resolveName } from "./names";
 import { commitTxn } from "./zookeeper";
 import { splitHostAndPort } from "../../../core/host/host-and-port";
 
@@ -42,6 +42,7 @@ export function routeToClientPort(cluster: Cluster, from: Machine, address: stri
     // once forwarding has been stopped.
     const { forwarding, portRule } = server;
     if (forwarding?.hasRule && forwarding.to) {
+      if (listOwnAddresses(cluster, server).includes(forwarding.to.address)) return { failure: "closed" };
       const isLoop = isServer(from) && from.forwarding?.hasRule && from.forwarding.to?.address === address;
       if (isLoop && forwarding.to.address === from.address) return { failure: "unanswered" };
       const onward = routeToClientPort(cluster, server, forwarding.to.address, forwarding.to.port);
@@ -54,8 +55,8 @@ export function routeToClientPort(cluster: Cluster, from: Machine, address: stri
 
 export function findMachineByAddress(cluster: Cluster, from: Machine, dialled: string): Machine | undefined {
   const address = resolveName(cluster, dialled, from);
-  if (address.startsWith("127.") || address === "::1" || address === from.address) return from;
-  return cluster.servers.find((server) => server.address === address);
+  if (address.startsWith("127.") || address === "::1") return from;
+  return [from, ...cluster.servers].find((machine) => listOwnAddresses(cluster, machine).includes(address));
 }
 
 /**

@@ -205,6 +205,8 @@ export interface Cluster {
   lockOwner?: string;
   /** Set if the source's zoo.cfg uses the names of `names.ts`. Moved ones lead to the new hosts. */
   names?: "original" | "moved";
+  /** Set if the old hosts' addresses can move to the new hosts. Each old host then has a second address, which stays. */
+  addresses?: "original" | "moved";
   /** Delays elections, as if the servers that start together took the same time. */
   isElectionHeld?: boolean;
   /** The number of writes that were acknowledged to clients. */

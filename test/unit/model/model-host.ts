@@ -36,6 +36,7 @@ import {
 } from "./cluster";
 import { getProgramModel, getUserCommandModel, type CommandModel } from "./commands";
 import { settleCluster } from "./invariants";
+import { listOwnAddresses } from "./names";
 import { acceptClient, acceptLearner, createFakeSocket } from "./protocols";
 import { acceptClickHouseClient, CLICKHOUSE_HTTP_PORT, isReplica } from "./replicas";
 import { getScriptModel, type HeldModel, type ScriptContext } from "./script-models";
@@ -174,7 +175,8 @@ export class ModelHost implements Host {
     // The model has no IPv6. This file is read in the same round trip as fib_trie.
     if (path.endsWith("/if_inet6")) return undefined;
     await this.simulateRoundTrip({ lock: "claimed" });
-    if (path.endsWith("/fib_trie")) return formatFibTrie(this.machine.address);
+    if (path.endsWith("/fib_trie"))
+      return Buffer.concat(listOwnAddresses(this.cluster, this.machine).map(formatFibTrie));
     const { claim, disk } = this.machine;
     if (path === HOST_LOCK_FILE) return claim && Buffer.from(`${claim.token} ${claim.owner}\n`);
     return disk.read(stripProcessRoot(path));

@@ -1,9 +1,8 @@
 /** Runs product code on a {@link Cluster} as one process of the operator, in virtual time. */
-import { LoginFailed } from "../../../core/engine/errors";
-import { explainWrongHostKey, parseHostKey } from "../../../core/host/ssh/host-key";
+import { createHostKeyError, parseHostKey } from "../../../core/host/ssh/host-key";
 import { getMachines, type Cluster, type Machine } from "./cluster";
 import { ModelHost, type SharedHostState } from "./model-host";
-import { getHostKey, resolveName } from "./names";
+import { getHostKey, listOwnAddresses, resolveName } from "./names";
 import { NotModelled } from "./not-modelled";
 import { expireAllLeases } from "./scripts/fence";
 import { runBeside, setSurroundings, type Surroundings, type Workstation } from "./substitutes";
@@ -152,13 +151,15 @@ export class OperatorProcess {
       resolveName: (name) => resolveName(cluster, name),
       openHost: (name, { connection, address = connection.host }, { recorded, otherHostKeys } = {}) => {
         const dialled = recorded?.address ?? resolveName(cluster, connection.host);
-        const machine = getMachines(cluster).find((candidate) => candidate.address === dialled);
+        const machine = getMachines(cluster).find((candidate) =>
+          listOwnAddresses(cluster, candidate).includes(dialled),
+        );
         if (!machine) throw new NotModelled(`a host at ${connection.host}.`, "cluster.ts");
         const shown = connection.hostKey && getHostKey(machine);
         const context = { name, where: `hosts.${name}.connection`, otherHostKeys };
         const loginError =
           shown && shown !== connection.hostKey
-            ? new LoginFailed(name, explainWrongHostKey(connection, context, parseHostKey(shown)!.blob))
+            ? createHostKeyError(connection, context, parseHostKey(shown)!.blob)
             : undefined;
         const host = new ModelHost(cluster, machine, state, { name, address, loginError });
         this.hosts.push(host);

@@ -182,6 +182,9 @@ class Proxy(object):
             # A diverted connection keeps the port that was dialled. Any other has bypassed the host's rules for it.
             server = self.servers.get(connection.getsockname()[1])
             is_looping = is_from_destination and len(self.unanswered) >= MAX_UNANSWERED_FROM_DESTINATION
+            # The destination's address has moved to this host, so the connection would come straight back.
+            if connection.getsockname()[0] == self.address:
+                return reset(connection)
             if not server or is_looping or not self.admits(client[0]) or server.is_unreachable():
                 return reset(connection)
             server.is_awaited = True

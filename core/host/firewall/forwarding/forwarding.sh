@@ -59,6 +59,10 @@ write_limits() { grep -qsx "$1" "$state/limits" || write_state limits "$1"; }
 # address and loopback are diverted, because any other address might admit clients that were locked out.
 write_destination() {
   resolved=$(resolve_address "$1") || return 1
+  if [ -n "$(ip -o address show to "$resolved" 2>/dev/null)" ]; then
+    echo "the destination $resolved is an address of this host. Move it back to its own host" >&2
+    return 1
+  fi
   if [ ! -s "$state/endpoints" ]; then
     own=$(resolve_address "$3") && endpoints='' || return 1
     for pair in $2; do endpoints="$endpoints $own/${pair%:*} 127.0.0.1/${pair%:*}"; done

@@ -1,10 +1,9 @@
 /** Logs in with the system's OpenSSH client, for the logins that ssh2 lacks: certificates, ProxyCommand, GSSAPI. */
 import { existsSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
-import { LoginFailed } from "../../../engine/errors";
 import type { Connection, SystemSsh } from "../../contract";
 import { Deadline, formatMs } from "../../deadline";
-import { explainWrongHostKey, parseHostKey } from "../host-key";
+import { createHostKeyError, parseHostKey } from "../host-key";
 import { ConnectFailed, createLoginRefusedError, type DialContext, type SshTransport } from "../transport";
 import { MasterTransport } from "./master-transport";
 import { HOST_KEY_ALIAS, SshProcess } from "./ssh-process";
@@ -41,10 +40,7 @@ export async function logInWithOpenSsh(
     if (!master.output.includes(HOST_KEY_ALIAS) || !master.output.includes("Host key verification failed"))
       throw explainFailure(master, { connection, context, error });
     const shown = parseHostKey(await fetchHostKeyWithOpenSsh(connection, systemSsh, context));
-    throw new LoginFailed(
-      context.name,
-      explainWrongHostKey(connection, context, shown?.blob ?? Buffer.alloc(0)),
-    );
+    throw createHostKeyError(connection, context, shown?.blob ?? Buffer.alloc(0));
   }
 }
 

@@ -3,9 +3,13 @@
  * back in service, however far the fence has come: it thaws the server if it is frozen, and starts it if it was killed.
  */
 import { z } from "zod";
-import { HostUnreachable, MigrationError } from "../../../engine/errors";
+import { getOppositeSide } from "../../../engine/advice";
+import { ask, isConfirmed } from "../../../engine/ask";
+import { HostUnreachable, MigrationError, Refusal } from "../../../engine/errors";
 import type { Run } from "../../../engine/journal";
 import type { Step } from "../../../engine/step";
+import { isLoopback, readOwnAddresses, toRecordedAddress } from "../../../host/addresses";
+import { addressMovedProblem } from "../../../host/taken-addresses";
 import { enableForStart } from "../../server/closed";
 import type { Ensemble, Server } from "../../server/ensemble";
 import { armedFenceSchema, armFence, releaseFence, type ArmedFence } from "../../server/fence/fence";
@@ -34,7 +38,8 @@ export const arm = defineServerStep({
   }),
   describe: () => ({ action: "start the timers that limit the pause", undo: "thaw or start" }),
   observe: createAlwaysApplyObserver("armed", "not armed yet"),
-  async apply({ server, log }) {
+  async apply({ runtime, server, log }) {
+    await refuseAddressesOfDestination(server, runtime.ensemble(getOppositeSide(server.ensemble.side)));
     try {
       const fence = await replaceFence(server);
       return fence.isRunning ? { fence } : { fence, isDownButEnabled: !(await server.isDisabled()) };
@@ -88,4 +93,18 @@ function getArmStepId({ name }: Server): string {
 export async function replaceFence(server: Server): Promise<ArmedFence> {
   await releaseFence(server.endpoint);
   return armFence(server);
+}
+
+/** The preflight has checked the addresses, but the copy may have taken an hour since. A host that fails here is not armed either. */
+async function refuseAddressesOfDestination({ name, host, ensemble }: Server, to: Ensemble): Promise<void> {
+  // With different ports, one machine may rightly have the addresses of both ensembles.
+  if (ensemble.clientPort !== to.clientPort) return;
+  const ownAddresses = await ask(readOwnAddresses(host));
+  const taken = to.servers
+    .map((owner) => ({ address: toRecordedAddress(host, owner.address), owner: owner.name, holder: name }))
+    .filter(
+      ({ address }) =>
+        !isLoopback(address) && isConfirmed(ownAddresses, (addresses) => addresses.has(address)),
+    );
+  if (taken.length > 0) throw new Refusal(taken.map(addressMovedProblem));
 }

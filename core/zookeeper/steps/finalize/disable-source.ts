@@ -2,6 +2,8 @@
 import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
+import { pathExists } from "../../../host/exists";
+import { VERSION_DIR } from "../../protocol/files/file-name";
 import type { Server } from "../../server/ensemble";
 import { createAlwaysApplyObserver, defineServerStep } from "../definition/define-step";
 
@@ -18,7 +20,7 @@ export const disableSource = defineServerStep({
   async apply({ server }) {
     await server.stop({ disable: true });
     const { done, found } = await server.observeStopped();
-    if (done && (await server.isDisabled())) return;
+    if (done && ((await server.isDisabled()) || (await isUninstalled(server)))) return;
     const reason = done ? "its directories are not writable" : found;
     throw new MigrationError(
       "source-not-disabled",
@@ -26,3 +28,11 @@ export const disableSource = defineServerStep({
     );
   },
 });
+
+/**
+ * A host that was reinstalled for another use has no data from which a server could start. An unmounted disk looks the same, but the
+ * fence has disabled a majority of the servers on their disks.
+ */
+async function isUninstalled({ host, directories: { data, log } }: Server): Promise<boolean> {
+  return !(await pathExists(host, `${data}/${VERSION_DIR}`)) && !(await pathExists(host, log));
+}

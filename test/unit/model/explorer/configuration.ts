@@ -11,7 +11,7 @@ export interface Configuration {
   readonly strategy?: string;
   /** @default the topology's */
   readonly forwarding?: string;
-  /** With `names`, where the old hosts' IP addresses replace their names: `ssh` for `connection.host` alone, or `all`. */
+  /** With `names`, where the old hosts' IP addresses replace their names: `ssh` for `connection.host` alone, or `all`. With `addresses`, SSH uses those that stay. */
   readonly byAddress?: string;
   readonly heap?: string;
   readonly version?: string;

@@ -92,6 +92,16 @@ export const GRIDS: Readonly<Record<string, Grid>> = {
     RESUME_OR_REVERT,
     ["recover finalize", "recover roll-back"],
   ]),
+  "addresses-move-during-rollback": toGrid("addresses=movable; up active=target", "up active=source", [
+    ["move-addresses"],
+    RESUME_OR_REVERT,
+    ["recover finalize", "recover roll-back"],
+  ]),
+  "finalize-after-addresses-moved": toGrid(
+    "addresses=movable; up active=target; move-addresses",
+    "up finalized=true cleanUpSource=true",
+    [["", "power-off zk-old2"], RESUME_OR_REVERT, ["recover finalize", "recover roll-back"]],
+  ),
   recover: toGrid(
     `${INSTALLED}; up active=target @ intent commit#1 @ kill`,
     "recover-writes",

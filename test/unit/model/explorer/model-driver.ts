@@ -73,6 +73,7 @@ export class ModelDriver implements Driver {
     for (const server of cluster.servers)
       server.allowsTtls = server.side === "source" && topology.ttl === "true";
     if (topology.names !== "false") cluster.names = "original";
+    else if (topology.addresses !== "fixed") cluster.addresses = "original";
     const driver = new ModelDriver(topology, cluster, new Ledger(cluster));
     startExistingEnsemble(cluster, "source");
     driver.letTimePass();

@@ -12,7 +12,14 @@ const CONVENIENCE: readonly Violation["property"][] = [
   "true status",
   "true preview",
 ];
-const HARMLESS_EVENTS: readonly Event["name"][] = ["repair", "disable", "lead", "restore-names", "pin-names"];
+const HARMLESS_EVENTS: readonly Event["name"][] = [
+  "repair",
+  "disable",
+  "lead",
+  "restore-names",
+  "pin-names",
+  "restore-addresses",
+];
 
 /** Safety holds after any number of faults. */
 export function violatesSafety({ property }: Violation): boolean {

@@ -120,7 +120,8 @@ function checkForwardingRemoved({ driver: { cluster }, command, outcome, hadFaul
 function checkPreview({ driver, command, preview, outcome, hadFault, hadHostFault }: Step): Finding {
   if (!preview || command.interruption) return undefined;
   const shown = Object.values(preview.output).join();
-  if (shown.includes("while these faults last") && !hadFault)
+  // A host whose address has moved really cannot be reached there.
+  if (shown.includes("while these faults last") && !hadFault && driver.cluster.addresses !== "moved")
     return { summary: "a preview warns of faults that no host has", details: shown };
   if (!outcome)
     return driver.restarters.length > 0 ? { summary: "a preview stops or starts a server" } : undefined;
