@@ -3,12 +3,12 @@
  *
  * - `test.mjs [--check|--ci|--all] [--keep-logs]`: a tier of tiers/parts.mjs. By default, that of `npm test`.
  * - `test.mjs unit|contract… [options of Jest]`: Unit tests use all cores. Contract tests run two files at a time: they
- *   often wait, but some have short deadlines.
+ *   often wait, but some have short deadlines. With `--uutils`, their hosts have uutils instead of GNU's coreutils.
  * - `test.mjs model [options of Jest]`: only the unit tests in test/unit/model/, with a larger sample.
  * - `test.mjs journeys NAME… [options of Jest]`: these end-to-end files, on the lab `PULUMI_ZOOKEEPER_LAB`.
  * - `test.mjs journeys [GROUP…] [--keep-logs]`: these directories of test/e2e/, on several labs. By default, `journeys`.
  */
-import { spawnSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { E2E_GROUPS, getInMemoryDisksEnv, selectE2eFiles } from "./journeys.mjs";
@@ -113,7 +113,29 @@ async function runUnitTests(args, { modelCases, paths = [] }) {
 
 async function runContractTests(args) {
   await setUpContractTests();
-  runJest("--verbose", ...withDefaultWorkers(args, "2"), "--selectProjects", "contract");
+  if (args.includes("--uutils")) useUutils();
+  runJest(
+    "--verbose",
+    ...withDefaultWorkers(
+      args.filter((arg) => arg !== "--uutils"),
+      "2",
+    ),
+    "--selectProjects",
+    "contract",
+  );
+}
+
+/** Puts uutils ahead of GNU's coreutils. The tests' sshd and namespaces have their own PATHs, and read the variable. */
+function useUutils() {
+  const script = join(CHECKOUT, "scripts/rust-tools.mjs");
+  const directory = execFileSync(process.execPath, [script, "uutils"], { encoding: "utf8" })
+    .trim()
+    .split("\n")
+    .at(-1);
+  Object.assign(process.env, {
+    PULUMI_ZOOKEEPER_UUTILS: directory,
+    PATH: `${directory}:${process.env.PATH}`,
+  });
 }
 
 function withDefaultWorkers(args, workers) {

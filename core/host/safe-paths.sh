@@ -81,11 +81,14 @@ open_file() {
   # shellcheck disable=SC2034 # the caller reads it
   file_size=$3
 }
+is_empty_here() { [ -n "$(find . -maxdepth 0 -empty)" ]; }
 # shellcheck disable=SC3067 # dash, bash and BusyBox have test -O
 enter_scratch() {
   mkdir -m 0700 "./$1" || exit 1
   enter_child "$1"
   case $(stat -c %a .) in *700) [ ! -O . ] || return 0 ;; esac
+  # The mkdir of uutils adds the rights of a default ACL, so another user may have put something here before the chmod.
+  if [ -O . ] && is_empty_here && chmod 0700 . && is_empty_here; then return 0; fi
   refuse_path "$PWD is not private, although it was just created"
 }
 remove_path() (

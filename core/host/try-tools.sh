@@ -1,14 +1,32 @@
 # shellcheck shell=sh
-# `list_broken_tools` tries the programs that the other scripts use, with their options, in a temporary directory. It
-# prints each that is missing or behaves differently, such as `find -printf`. In a pipe, such a program prints nothing,
-# which would pass for "nothing found". The tools of CentOS 7 must pass. When a script needs a new option, add it here.
+# `list_broken_tools` tries the host's programs in a temporary directory, and prints each that is missing or behaves
+# differently. The tools of CentOS 7 and uutils must pass.
+#
+# Whatever changes a file is tried with the code that a move runs, because a tool may accept every option and still do something
+# else. Options that only read are tried alone: in a pipe, a program that lacks one would pass for "nothing found".
+. ./copy-attributes.sh
 . ./flush.sh
+. ./overwrite-file.sh
+. ./safe-paths.sh
 
 # expect_output NAME EXPECTED FOUND
 expect_output() { [ "$2" = "$3" ] || echo "$1"; }
 
+run_appender() (
+. ./ssh/scripts/append.sh
+)
+
+try_changing_files() {
+  expect_output "dd or mv, in replacing a file" ab "$(printf ab | write_durably ./changed && cat changed)"
+  printf ab >changed
+  expect_output "dd, in appending to a file" abcd "$(printf '%s\n\n\ncd' "$PWD/changed" | run_appender >/dev/null && cat changed)"
+  printf x >short
+  expect_output "dd, in overwriting a file" x "$(overwrite_file short changed && cat changed)"
+  expect_output "cp, in copying a file's attributes" x "$(chmod 640 file && copy_attributes file short && cat short)"
+}
+
 try_tools() {
-  for tool in chmod chown df getent pgrep ps seq setsid sha256sum xargs; do command -v "$tool" >/dev/null || echo "$tool"; done
+  for tool in chmod chown df getent pgrep ps seq setsid sha256sum truncate xargs; do command -v "$tool" >/dev/null || echo "$tool"; done
   printf 'abcd' >file
   expect_output awk b "$(echo a b | awk -v field=2 '{ print $field }')"
   expect_output "sed -E" b "$(echo a | sed -nE 's/(a)/b/p')"
@@ -19,14 +37,13 @@ try_tools() {
   expect_output "find -printf or -regextype" "4 file" \
     "$(find -H . -ignore_readdir_race -maxdepth 1 -regextype posix-extended -regex '.*/(file)' -printf '%s %f' -quit)"
   expect_output "dd iflag=skip_bytes" bc "$(dd if=file bs=64K iflag=skip_bytes,count_bytes,fullblock,nofollow skip=1 count=2 status=none)"
-  flush_paths file . || echo "dd conv=fsync"
-  { cp -pP file copy && truncate -s -1 copy; } || echo "cp -P or truncate"
-  cmp -s -n 3 file copy || echo "cmp -n"
+  try_changing_files
+  printf abc | cmp -s -n 3 file - || echo "cmp -n"
   { ln -sfT file link && touch -h -t 203001010000 link && mv -fT link moved; } || echo "ln -T, touch -h or mv -T"
   expect_output "stat -c" "4 /" "$(stat -L -c '%s %m' file | cut -c 1-3)"
-  expect_output "stat -" 4 "$(stat -c %s - <file)"
+  expect_output "stat, in opening a file" abcd "$(open_file ./file && cat)"
   expect_output "readlink -m" /missing "$(readlink -m /missing/below/..)"
-  expect_output "date +%N" 3 "$(date +%3N | tr -cd 0-9 | wc -c)"
+  expect_output "date +%N" 9 "$(date +%N | tr -cd 0-9 | wc -c)"
   timeout -k 1 60 sleep 0.01 || echo "timeout -k, or sleep with a fraction"
   flock -w 1 -s 9 9<file || echo "flock -w"
 }

@@ -73,7 +73,14 @@ export async function startNamespaceHost(
   const pid = first.pid!;
   const enter = ["-t", String(pid), "--net", "--mount", `--pid=/proc/${pid}/ns/pid_for_children`, "sh", "-c"];
   const env = {
-    PATH: `${directory}:${(toolset.python ?? PYTHON_3).directory}:/usr/bin:/bin:/usr/sbin`,
+    PATH: [
+      directory,
+      process.env.PULUMI_ZOOKEEPER_UUTILS ?? [],
+      (toolset.python ?? PYTHON_3).directory,
+      "/usr/bin:/bin:/usr/sbin",
+    ]
+      .flat()
+      .join(":"),
     LD_LIBRARY_PATH: [toolset.usr ?? [], FIREWALL]
       .flat()
       .map((usr) => join(usr, LIBRARY_DIR))

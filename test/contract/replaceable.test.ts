@@ -91,24 +91,26 @@ test("reports a full disk", async () => {
 
 const LABEL = { "security.selinux": Buffer.from("system_u:object_r:container_file_t:s0\0").toString("hex") };
 
-test.each([
-  [
-    "its ACL, label and other attributes",
-    { ...LABEL, "system.posix_acl_access": READER_ACL, "user.a": "00ff" },
-    {},
-  ],
-  ["having no ACL, although its directory has a default one", {}, { "system.posix_acl_default": READER_ACL }],
-])("a rewritten file keeps %s", async (title, ofFile, ofDirectory) => {
-  const path = createRootOwnedFile(title, 0o755, 0o640);
+test("a rewritten file keeps its ACL, label and other attributes, and gets a new timestamp", async () => {
+  const path = createRootOwnedFile("attributes", 0o755, 0o640);
   chownSync(path, 12, 34);
   utimesSync(path, 1, 1);
-  setAttributes(path, ofFile);
-  setAttributes(dirname(path), ofDirectory);
+  setAttributes(path, { ...LABEL, "system.posix_acl_access": READER_ACL, "user.a": "00ff" });
   const [before, host] = [readAttributes(path), await ssh.open({ user: "root" })];
   expect(await listReplacementProblems(host, path)).toEqual([]);
   await rewriteFile({ host, path, migration: "test" }, Buffer.from("new"));
   expect([readFileSync(path, "utf8"), readAttributes(path)]).toEqual(["new", before]);
   expect(statSync(path).mtimeMs).toBeGreaterThan(1000);
+});
+
+test("a file never gains its directory's default ACL: GNU's cp removes it, and with uutils' cp the edit is refused", async () => {
+  const path = createRootOwnedFile("inheriting", 0o755, 0o640);
+  setAttributes(dirname(path), { "system.posix_acl_default": READER_ACL });
+  const [before, host] = [readAttributes(path), await ssh.open({ user: "root" })];
+  const isGnu = (await host.run(["cp", "--version"])).stdout.includes("GNU");
+  expect(await listReplacementProblems(host, path)).toHaveLength(isGnu ? 0 : 1);
+  await Promise.allSettled([host.writeFile(path, "new")]);
+  expect([readFileSync(path, "utf8"), readAttributes(path)]).toEqual([isGnu ? "new" : "<yandex/>", before]);
 });
 
 test("a secret that replaces another user's file keeps its label, and is closed to that user and to its ACL", async () => {

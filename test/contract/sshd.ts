@@ -174,7 +174,7 @@ cp /etc/passwd /etc/shadow /etc/hosts "$2/etc"
 grep -q "^sshd:" /etc/passwd || echo "sshd:x:${HAS_SINGLE_ID ? "0:0" : "901:65534"}::/run/sshd:/usr/sbin/nologin" >> "$2/etc/passwd"
 echo "${PLAIN_USER}:x:1900:65534::/tmp:/bin/dash" >> "$2/etc/passwd"
 echo '${PLAIN_USER}:${PLAIN_USER_HASH}:19000:0:99999:7:::' >> "$2/etc/shadow"
-mount -t overlay -o "lowerdir=$1/usr:/usr" overlay /usr
+mount -t overlay -o "lowerdir=\${PULUMI_ZOOKEEPER_UUTILS:+$PULUMI_ZOOKEEPER_UUTILS/..:}$1/usr:/usr" overlay /usr
 mount -t overlay -o "lowerdir=$2/etc:$1/etc:/etc" overlay /etc
 mount --bind "$2/home" /root
 exec /usr/sbin/sshd -D -e -f "$3"`;

@@ -42,7 +42,7 @@ interface SudoFailure {
 const formatSudoersFix = (user: string) =>
   `Allow it in sudoers (\`visudo\`): \`${user} ALL=(root) NOPASSWD: /usr/bin/sh, /bin/sh\`, or log in as root.`;
 
-/** The failures of sudo that are recognized. English patterns suffice, because `buildCommandLine` sets LANGUAGE. */
+/** The failures of sudo and sudo-rs that are recognized. English patterns suffice, because `buildCommandLine` sets LANGUAGE. */
 const SUDO_FAILURES: readonly SudoFailure[] = [
   {
     code: "sudo-needs-terminal",
@@ -66,7 +66,7 @@ const SUDO_FAILURES: readonly SudoFailure[] = [
   },
   {
     code: "sudo-not-allowed",
-    pattern: /not allowed to (execute|run)|is not in the sudoers file|may not run sudo/m,
+    pattern: /not allowed to (execute|run)|is not in the sudoers file|may not run|afraid I can't do that/m,
     describe: (user) => `sudo does not allow ${user} to run commands`,
     fix: formatSudoersFix,
   },

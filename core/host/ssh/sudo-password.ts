@@ -104,7 +104,7 @@ export class SudoPassword {
         if (text.includes(`${mark}-started`)) {
           this.recordStart(hasAnswered);
           finish();
-        } else if (prompts > 1 || (hasAnswered && text.includes("incorrect password attempt"))) {
+        } else if (prompts > 1 || (hasAnswered && /incorrect (password|authentication) attempt/.test(text))) {
           this.recordRejection();
           reject(this.createRejectedError());
         } else if (prompts === 1 && !hasAnswered) {

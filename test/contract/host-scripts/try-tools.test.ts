@@ -19,12 +19,19 @@ test("this machine's tools pass", () => expect(listBrokenTools("")).toBe(""));
 
 test.each([
   ["dd", "iflag=skip_bytes", "dd iflag=skip_bytes"],
-  ["dd", "conv=fsync", "dd conv=fsync"],
+  ["mv", "-fT ./", "dd or mv, in replacing a file"],
+  ["dd", "conv=nocreat", "dd, in overwriting a file"],
+  ["cp", "--attributes-only", "cp, in copying a file's attributes"],
   ["find", "-regextype", "find -printf or -regextype"],
   ["timeout", "-k", "timeout -k, or sleep with a fraction"],
   ["flock", "-w", "flock -w"],
 ])("a %s without %s is named", (program, option, expected) => {
   expect(listBrokenTools(rejectOption(program, option))).toBe(expected);
+});
+
+test("a dd that accepts every option, but empties the file to which it has appended, is named", () => {
+  const fake = 'dd() { command dd "$@" && case $1 in bs=64k) true >/proc/self/fd/1 ;; esac; }';
+  expect(listBrokenTools(fake)).toBe("dd, in appending to a file");
 });
 
 /** By the version that introduced them. CentOS 7 has coreutils 8.22, util-linux 2.23, systemd 219 and iproute2 4.11. */

@@ -107,7 +107,7 @@ const toolFailedProblem = defineProblem(
       where: host,
       message:
         `a trial of the shell tools that a move uses has failed on this host: ${lastLine || `exit code ${code}`}. ` +
-        "It needs GNU coreutils 8.20 or newer, diffutils, findutils, procps and util-linux.",
+        "It needs GNU coreutils 8.20 or uutils 0.8 or newer, diffutils, findutils, procps and util-linux.",
       ...advise`Install or update ${repair([host], "them")}, or free some space if a disk is full.`,
     };
   },

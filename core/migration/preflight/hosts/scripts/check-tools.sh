@@ -3,4 +3,4 @@
 . ../../../../host/try-tools.sh
 
 broken=$(list_broken_tools | while read -r tool; do printf '%s; ' "$tool"; done)
-[ -z "$broken" ] || { echo "missing, or not working as GNU's: ${broken%; }" >&2; exit 1; }
+[ -z "$broken" ] || { echo "missing, or not working as expected: ${broken%; }" >&2; exit 1; }

@@ -50,7 +50,8 @@ print_shared_logs() {
   done
 }
 
-date +%s%3N | sed 's/^/clock=/'
+# The date of uutils ignores the width in `%3N`.
+date +%s%N | sed 's/\(.*\)....../clock=\1/'
 id -u | sed 's/^/uid=/'
 sed -n 's/^MemTotal: *\([0-9]*\).*/memory=\1/p' /proc/meminfo
 for tool in sha512sum tar gzip runuser sync; do command -v $tool >/dev/null || echo "missing=$tool"; done
