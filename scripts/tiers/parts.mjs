@@ -34,7 +34,7 @@ const TIERS = {
     SAMPLED_READS,
     ...toE2eParts(CI_E2E),
   ],
-  all: () => [...CI_BASE, toContractPart([]), toModelPart(0.1), READS, ...toE2eParts([], [DEMO])],
+  all: () => [...CI_BASE, toContractPart([]), UUTILS, toModelPart(0.1), READS, ...toE2eParts([], [DEMO])],
 };
 
 const SET_UP = { name: "set-up", command: "nice npm run setup", minutes: 40, runs: "set-up" };
@@ -46,6 +46,16 @@ const GRIDS = toIdlePart("grids", "npm run explore -- --grids --no-shrink");
 const READS = toIdlePart("reads", "npm run explore -- --reads");
 const SAMPLED_READS = toIdlePart("reads", "npm run explore -- --reads --sample 10");
 const DEMO = { ...toLabPart("demo", "npm run demo"), usesPulumi: true };
+
+/** The contract tests whose scripts depend on the details of coreutils. */
+const UUTILS_FILES =
+  "host-scripts/ data-directories contract/disable hostile-user replaceable safe-paths ssh-append ssh-files ssh-host-lock try-hosts";
+const UUTILS = {
+  name: "uutils",
+  command: `npm run test:contract -- --uutils ${UUTILS_FILES}`,
+  minutes: 30,
+  runs: "alone",
+};
 
 /** The slowest come first, so that no slow check starts last. */
 const STATIC_CHECKS = [

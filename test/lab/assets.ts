@@ -97,8 +97,17 @@ export type PackageGroup =
   | "old-python";
 
 /** Returns the directory of an unpacked group of Debian packages, which is downloaded on first use. */
-export async function ensurePackageGroup(group: PackageGroup): Promise<string> {
-  const output = await runSetupScript("lab-packages.mjs", group);
+export function ensurePackageGroup(group: PackageGroup): Promise<string> {
+  return querySetupDirectory("lab-packages.mjs", group);
+}
+
+/** Returns the directory with the tool's programs, which are compiled on first use. */
+export function ensureRustTool(name: "uutils" | "sudo-rs"): Promise<string> {
+  return querySetupDirectory("rust-tools.mjs", name);
+}
+
+async function querySetupDirectory(script: string, ...args: string[]): Promise<string> {
+  const output = await runSetupScript(script, ...args);
   return output.trim().split("\n").at(-1) ?? "";
 }
 

@@ -59,6 +59,7 @@ program
   )
   .option("--no-systemd", "boot the hosts with a script, as most tests do (the default without root)")
   .option("--old-hosts", "give all hosts tools like those of CentOS 7, with iptables as the only firewall")
+  .option("--rust-tools", "give all hosts uutils and sudo-rs, as Ubuntu 26.04 has; needs cargo")
   .option("--power-failures", "make `kill` discard what a host has not flushed; needs root and loop devices")
   .option("--replace", "take down a running lab first")
   .action(async (options: LabOptions) => {

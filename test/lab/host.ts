@@ -5,7 +5,15 @@
  * its disk.
  */
 import { spawn } from "node:child_process";
-import { openSync, closeSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  appendFileSync,
+  existsSync,
+  openSync,
+  closeSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { readNamespaceTcpConnections, listProcessSockets, type LabSocketAddress } from "./connections";
@@ -23,6 +31,8 @@ import {
 import { runAndCapture, type Output } from "./shell";
 import { pollUntil } from "./wait";
 import { createHostCgroup } from "./cgroup";
+
+const SERVER_LOG = "/var/log/zookeeper/zookeeper.log";
 
 export class LabHost {
   /**
@@ -79,7 +89,7 @@ export class LabHost {
 
   /**
    * Cuts the power. The link goes down first, so that no peer sees its connections close. Unflushed writes are lost only if
-   * the host has {@link disks}.
+   * the host has {@link disks}. ZooKeeper's log always ends with zero bytes afterwards.
    */
   async kill(): Promise<void> {
     const pid = this.findInitPid();
@@ -96,6 +106,9 @@ export class LabHost {
     };
     await (this.disks?.cutPower(stop) ?? stop());
     rmSync(join(getHostDir(this.name), "first-process"), { force: true });
+    // ext4 may have stored a file's new size, but not its last block.
+    const log = join(this.ownDisk, SERVER_LOG);
+    if (existsSync(log)) appendFileSync(log, Buffer.alloc(3572));
   }
 
   /** Sends SIGTERM to every process and then cuts the power, which leaves the disk in a clean state for saving. */

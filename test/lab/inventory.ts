@@ -32,6 +32,8 @@ export interface Inventory {
   readonly systemd?: boolean;
   /** Whether the hosts resemble CentOS 7. */
   readonly oldHosts?: boolean;
+  /** Whether the hosts have uutils and sudo-rs. */
+  readonly rustTools?: boolean;
   /** Whether a power cut discards unflushed writes. */
   readonly powerFailures?: boolean;
   readonly security?: Security;

@@ -42,6 +42,7 @@ import { queryServerMode, waitForLabQuorum } from "./old-zookeeper";
 import { SHELL_SEED } from "./pegasus-hosts";
 import { LoopDisks, requireLoopDevices } from "./power";
 import { ROLE_SETUPS } from "./roles";
+import { installRustTools } from "./rust-tools";
 import { seedZnodes, writeSeedSnapshotInChild } from "./seed";
 import { runOrThrow } from "./shell";
 import { requireSystemd } from "./cgroup";
@@ -78,6 +79,8 @@ export interface LabOptions extends Versions, ClickHouseOptions {
   readonly layout?: SourceLayoutName;
   /** Whether all hosts have the tools of CentOS 7, as far as `old-host.ts` imitates them. @default false */
   readonly oldHosts?: boolean;
+  /** Whether all hosts have uutils and sudo-rs, as Ubuntu 26.04 does. Needs cargo. @default false */
+  readonly rustTools?: boolean;
   /** Whether a power cut discards what was not flushed; see `power.ts`. Needs root and loop devices. @default false */
   readonly powerFailures?: boolean;
   /** Take down a running lab instead of failing. @default false */
@@ -143,6 +146,7 @@ export async function bootLab(options: LabOptions = {}): Promise<Lab> {
         packagesDir,
       }),
       oldHosts: options.oldHosts,
+      rustTools: options.rustTools,
       powerFailures: options.powerFailures,
     },
     znodes,
@@ -240,6 +244,7 @@ export class Lab {
     const { source, clickhouse, security } = this.inventory;
     const context = { everyHost: this.specs, znodes: this.znodes, source, clickhouse };
     if (this.inventory.oldHosts) await installOldTools(disk);
+    if (this.inventory.rustTools) await installRustTools(disk);
     ROLE_SETUPS[host.spec.role].put(disk, host.spec, context);
     if (this.startsFromSnapshot && host.spec.role === "old-zookeeper") {
       const seedDir = getSavedDisksDir("seed-snapshot");

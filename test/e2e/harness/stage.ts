@@ -30,7 +30,7 @@ export interface StageOptions
   extends
     Versions,
     ClickHouseOptions,
-    Pick<LabOptions, "sourceSettings" | "systemd" | "security" | "layout" | "oldHosts"> {
+    Pick<LabOptions, "sourceSettings" | "systemd" | "security" | "layout" | "oldHosts" | "rustTools"> {
   /** Znodes to load into the old ensemble. @default 500 */
   readonly znodes?: number;
   /** @default "clickhouse" */
