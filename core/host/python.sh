@@ -9,6 +9,7 @@
 # Run the interpreter with `-E -S`, so that it loads only the standard library. With `-c`, also `cd /` first, because
 # Python then imports from the working directory, which another user may control.
 . ./flush.sh
+. ./trusted-path.sh
 
 python_record=/var/lib/pulumi-zookeeper/python
 # What the programs import, except the optional `ctypes`. Debian's python3-minimal lacks some of these.
@@ -16,7 +17,9 @@ python_modules='base64, collections, contextlib, errno, fcntl, json, os, pwd, re
 
 # `try_python PATH` imports the modules in the environment of a unit. If that fails, it sets `python_failure`.
 try_python() {
-  python=$1
+  python=$1 python_failure="a user other than root can replace it"
+  # Root runs the recorded interpreter at each boot, and for every operator.
+  case $python in /bin/* | /usr/bin/*) ;; *) is_controlled_by "$python" || return 1 ;; esac
   set -- PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin "$python" -E -S -c "import $python_modules"
   if python_failure=$(cd / && /usr/bin/env -i "$@" 2>&1 </dev/null); then return 0; fi
   python_failure=$(printf '%s\n' "${python_failure:-no output}" | tail -n 1)

@@ -1,6 +1,7 @@
 /** Finds and checks real interpreters. A host is a directory that is the whole PATH; its package managers are fakes. */
 import { spawnSync } from "node:child_process";
 import {
+  chownSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
@@ -26,7 +27,7 @@ const PROGRAMS = readdirSync(CORE, { recursive: true, encoding: "utf8" })
 let directory: string;
 beforeEach(() => {
   directory = mkdtempSync(join(tmpdir(), "python-"));
-  symlinkSync("/usr/bin/tail", join(directory, "tail"));
+  for (const name of ["stat", "tail"]) symlinkSync(`/usr/bin/${name}`, join(directory, name));
 });
 afterEach(() => rmSync(directory, { recursive: true }));
 
@@ -124,6 +125,13 @@ test("an interpreter that needs the login's environment is passed over, or named
   expect(findPython(`${directory}:/usr/bin`)).toBe("/usr/bin/python3");
   const [problem] = await check(directory);
   expect(problem?.message).toMatch(new RegExp(`^${directory}/python3 .*only-on-this-path: not found`));
+});
+
+test("an interpreter that another user can replace is never chosen", async () => {
+  addProgram("python3");
+  chownSync(join(directory, "python3"), 1900, 1900);
+  expect(findPython(`${directory}:/usr/bin`)).toBe("/usr/bin/python3");
+  expect(await check(directory)).toMatchObject([{ message: expect.stringContaining("other than root") }]);
 });
 
 test("the recorded interpreter is used with any PATH, until it is removed", () => {

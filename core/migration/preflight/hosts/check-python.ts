@@ -77,7 +77,7 @@ const pythonMissingProblem = defineProblem(
   "python-missing",
   (where: string, { broken, record, packageManager }: UnusablePython) => {
     const found = broken
-      ? `${broken.path} is incomplete, broken, or works only with a login's environment (${broken.failure})`
+      ? `${broken.path} cannot be used by a service that runs as root, without a login's environment (${broken.failure})`
       : "Python is not installed";
     const command = `${packageManager} ${packageManager === "apk" ? "add" : "install"} python3`;
     const how = packageManager ? `, as root: \`${command}\`` : "";
