@@ -5,17 +5,18 @@
  * A host is not gone just because SSH cannot reach it. If other hosts still see its server, that server may have
  * clients that no check has counted.
  */
-import { askEach, RETHROW_FAILED, selectConfirmed } from "../../../engine/ask";
+import { askEach, reportUnknown, RETHROW_FAILED, selectConfirmed, selectUnknown } from "../../../engine/ask";
 import { defineProblem, Refusal } from "../../../engine/errors";
-import { findReachable } from "../../../host/reachable";
+import { pingHost } from "../../../host/reachable";
 import { isProcessUp } from "../../protocol/srvr";
 import type { Ensemble, Server } from "../../server/ensemble";
 
 /** @throws Refusal if a server still runs on a host that SSH cannot reach */
 export async function findLostServers({ servers }: Ensemble): Promise<readonly Server[]> {
-  const reachable = await findReachable(servers.map(({ host }) => host));
-  const gone = servers.filter(({ name }) => !reachable.has(name));
-  const others = servers.filter((server) => !gone.includes(server));
+  const pings = await askEach(servers, ({ host }) => pingHost(host), RETHROW_FAILED);
+  const [others, gone] = [selectConfirmed(pings), selectUnknown(pings)];
+  // No host is left that could see whether their servers run.
+  if (others.length === 0) throw new Refusal(reportUnknown(pings, "its server"));
   const problems = await Promise.all(
     gone.map(async (server) => {
       const answers = await askEach(

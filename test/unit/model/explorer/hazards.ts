@@ -298,7 +298,7 @@ export const HAZARDS: readonly Hazard[] = [
   },
   {
     name: "finalizing: elections have hidden that loss",
-    opening: `${MIGRATED}; wipe ${NEW}${"; elect zk-new1".repeat(6)}`,
+    opening: `strategy=snapshot; up active=target; wipe ${NEW}${"; elect zk-new1".repeat(6)}`,
     command: `${FINALIZE} cleanUpSource=true`,
     reports: /a tree that began empty/,
   },
