@@ -4,21 +4,24 @@
  */
 import { createReadStream, readdirSync } from "node:fs";
 import { gte } from "semver";
+import { Deadline } from "../../core/host/deadline";
 import { writeBackup } from "../../core/zookeeper/backup/backup-file";
 import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/config/setting-values";
 import { KeeperError, OPEN_ACL, type ZooKeeperClient } from "../../core/zookeeper/protocol/client";
 import { computeExpectedTree } from "../../core/zookeeper/protocol/files/expected-tree";
 import { summarizeSnapshot } from "../../core/zookeeper/protocol/files/rewrite-snapshot";
+import { Relay } from "../../core/zookeeper/relay/relay";
 import { getChildCounter, type Server } from "../../core/zookeeper/server/ensemble";
 import { mergeAndDistribute } from "../../core/zookeeper/steps/seed/merge-files";
 import { ensureAssets } from "../lab/assets";
 import { writeSeedSnapshot } from "../lab/seed";
 import { Random } from "../workload/random";
 import { setUpSshFixture } from "./ssh-fixture";
-import { Ensemble } from "./zookeeper-ensemble";
+import { Ensemble, seedEnsemble } from "./zookeeper-ensemble";
+import { listDifferences, readComparableTree } from "./zookeeper-trees";
 
 /** By default, the releases that other tests have fetched anyway. */
-const VERSIONS = (process.env["PULUMI_ZOOKEEPER_VERSIONS"] ?? "3.4.14,3.7.1").split(",");
+const VERSIONS = (process.env["PULUMI_ZOOKEEPER_VERSIONS"] ?? "3.4.5,3.4.14,3.6.4,3.7.1,3.9.4").split(",");
 const MAX = 2 ** 31 - 1;
 const COUNTERS = {
   "/young": 5,
@@ -140,3 +143,21 @@ test.each(VERSIONS)(
     }
   },
 );
+
+test("the relay replicates creates below saturated counters", async () => {
+  const [from, to] = [await startOldServer("3.7.1", 2), await createEnsemble("3.7.1", 2)];
+  const { server } = await from.leader();
+  await (await writeRound(server, "before")).close();
+  const seed = await seedEnsemble(from, to, true);
+  await to.start();
+  const relay = await Relay.start({ from: [server], to: to.servers, seed, supportsContainers: true });
+  try {
+    for (let round = 0; round < ROUNDS; round++) await (await writeRound(server, `live-${round}`)).close();
+    const checkpoint = await relay.catchUp(new Deadline(30_000));
+    await relay.confirmCommitted();
+    await relay.verify({ atLeast: checkpoint?.zxid });
+  } finally {
+    await relay.stop();
+  }
+  expect(listDifferences(await readComparableTree(from), await readComparableTree(to))).toEqual([]);
+});

@@ -4,7 +4,7 @@ import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/config/setting-val
 import type { ZooKeeperClient } from "../../core/zookeeper/protocol/client";
 import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
 import { listServerFiles } from "../../core/zookeeper/server/data/data-directory";
-import { mergeAndDistribute, type Seeded } from "../../core/zookeeper/steps/seed/merge-files";
+import { mergeAndDistribute, tryMerge, type Seeded } from "../../core/zookeeper/steps/seed/merge-files";
 import { writeSeedSnapshot } from "../lab/seed";
 import { pollUntil } from "../lab/wait";
 import { fakeEnsemble } from "../unit/runtime";
@@ -171,6 +171,7 @@ describe.each(["3.4.14", "3.7.1"] as const)("%s", (version) => {
         await expect(mergeInto(directory)).rejects.toThrow(
           new RegExp(`${reason}.*\\[donor-files-inexact\\]`, "s"),
         );
+        await expect(tryMerge(openDonor())).rejects.toThrow("[donor-files-inexact]");
         expect(readdirSync(`${directory}/version-2`).filter((name) => !name.startsWith("."))).toEqual([]);
       }));
   });
