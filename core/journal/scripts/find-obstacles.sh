@@ -4,6 +4,7 @@
 # Opening the file without truncating it changes nothing, and gives the kernel's reason if it cannot be written.
 # `env test` asks the kernel, whereas the built-in `test` of some shells assumes that root may do everything.
 . ../../host/copy-attributes.sh
+. ../../host/safe-paths.sh
 . ./mounts.sh
 : "${path?}"
 
