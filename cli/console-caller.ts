@@ -3,5 +3,8 @@ import { createTimedProgress, type Caller } from "../core/migration/session/prog
 import { setActivity } from "./activity";
 
 export function createConsoleCaller(): Caller {
-  return { ...createTimedProgress((line) => console.log(line)), announce: setActivity };
+  const progress = createTimedProgress((line) => console.log(line));
+  // Pulumi's CLI is called synchronously, so no timer can show this.
+  progress.log("reading the stack");
+  return { ...progress, announce: setActivity };
 }

@@ -92,9 +92,17 @@ function formatHeadline({ serving, active, finalized, standsAlone, running }: St
 }
 
 /** Warns if the stack file names the inactive side. The exit code is unaffected, because the hosts may be healthy. */
-function formatStackFileMismatch({ active, configured, finalized, pauses, isRecorded }: StatusResult): Row[] {
+function formatStackFileMismatch({
+  active,
+  configured,
+  finalized,
+  pauses,
+  serving,
+  isRecorded,
+}: StatusResult): Row[] {
   if (!active || !configured || finalized || active === configured) return [];
   if (active === "source" && !pauses) {
+    if (serving !== "source") return [];
     const alternative = isRecorded ? "" : "; to install only, set active to source";
     return [["Next", `not migrated yet. pulumi up would migrate${alternative}`]];
   }

@@ -1,4 +1,5 @@
 /** Implements `pulumi-zookeeper recover`, which ends the write pause of an interrupted cutover. */
+import { addProgressLog } from "../core/migration/review/progress-log";
 import type { Caller } from "../core/migration/session/progress";
 import { closeConnectionPool } from "../core/migration/session/runtime";
 import { recoverWrites } from "../core/operations/migration/recover";
@@ -8,6 +9,7 @@ import { loadStackMigration, type StackSelection } from "./stack-state";
 export async function runRecoverCommand(selection: StackSelection): Promise<void> {
   try {
     await recoverStack(selection, createConsoleCaller());
+    console.log("Next: pulumi-zookeeper status. To finish a run that has died: pulumi cancel && pulumi up");
   } finally {
     await closeConnectionPool();
   }
@@ -15,7 +17,7 @@ export async function runRecoverCommand(selection: StackSelection): Promise<void
 
 export async function recoverStack(selection: StackSelection, caller: Caller): Promise<void> {
   const args = await loadStackMigration(selection, { isUrgent: true });
-  if (!args.finalized) await recoverWrites(args, caller);
+  if (!args.finalized) await recoverWrites(args, addProgressLog(caller, args.reports));
   else
     caller.log(
       "the migration is finalized, so no cutover can be interrupted. To check it, run pulumi-zookeeper status",

@@ -110,6 +110,8 @@ export interface ConsumerDriver<Args extends ConsumerArgs, Facts extends object>
    * @default none
    */
   describeLeftovers?(runtime: RuntimeContext, consumer: Args): Promise<string[]>;
+  /** Returns a line for each server that does not answer, for `status`. Runs none of the user's commands. @default not checked */
+  describeOutages?(runtime: RuntimeContext, consumer: Args): Promise<string[]>;
   /** What the consumer needs if ZooKeeper restarts on older data. @default a general warning */
   readonly olderData?: {
     /** What happens to the consumer, and what the operator has to do afterwards. */

@@ -88,6 +88,8 @@ function formatEventsAsLines(write: (line: EventLine) => void): LineProgress {
     },
     writes({ state, subject, at }) {
       if (state === "verified" && !isResumeDue) return;
+      // Only an aborted attempt, which has reported its own freeze, ends within a longer pause.
+      isFenced &&= isFrozen || state === "paused";
       isFrozen = state === "paused";
       isResumeDue = isFenced || isFrozen;
       write({ text: `WRITES ${isFrozen ? "PAUSED" : "RESUMED"}: ${subject}`, at, isPaused: isResumeDue });

@@ -380,7 +380,9 @@ export async function observeWritePause(context: MigrationContext): Promise<Find
     undeclared === undefined ? "" : advise`, with ${restore(`consumers.${undeclared}`)} declared`;
   const { pendingMove } = history;
   const quickest =
-    pendingMove && hasArmed(pendingMove) ? advise`${RECOVER} to end the cutover at once, ${OR}or ` : "";
+    pendingMove && hasArmed(pendingMove)
+      ? advise`${RECOVER} to end the cutover at once, before you follow any advice below, ${OR}or `
+      : "";
   return createFinding("critical", `${headline}.`, advise`Run ${quickest}${UP}${condition}.`);
 }
 
@@ -409,16 +411,19 @@ async function observeConsumers(context: MigrationContext): Promise<Finding[]> {
       ...changed.map((text) => createFinding("warning", `${text}.`, UP_REPAIRS_IT)),
       ...unseen.map((text): Finding => ({ level: "unknown", text })),
     ]),
-    ...(await describeLeftovers(context)),
+    ...(await describeConsumerServers(context)),
   ];
 }
 
-/** Skips a consumer that awaits its repointing, whose test may be running. */
-async function describeLeftovers({ runtime, args, history }: MigrationContext): Promise<Finding[]> {
+async function describeConsumerServers({ runtime, args, history }: MigrationContext): Promise<Finding[]> {
   const lines = await Promise.all(
-    args.consumers
-      .filter(({ name }) => !history.awaitsRepointing(name))
-      .map(async (consumer) => getConsumerDriver(consumer).describeLeftovers?.(runtime, consumer) ?? []),
+    args.consumers.map(async (consumer) => {
+      const driver = getConsumerDriver(consumer);
+      const outages = (await driver.describeOutages?.(runtime, consumer)) ?? [];
+      // The test of a consumer that awaits its repointing may be running.
+      if (history.awaitsRepointing(consumer.name)) return outages;
+      return [...outages, ...((await driver.describeLeftovers?.(runtime, consumer)) ?? [])];
+    }),
   );
   return lines.flat().map((text) => ({ level: "warning", text }));
 }

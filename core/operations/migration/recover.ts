@@ -154,7 +154,8 @@ export async function requireWritesResumed(session: MigrationSession, confirms: 
   const pause = findWritePauseInJournal(context.history, consumers, args.abandonedConsumers);
   if (pause && !pause.isUncertain) problems.push(`${pause.headline}.`);
   if (problems.length === 0) {
-    if (confirms) progress.writes?.({ state: "resumed", subject: `clients of the ${side}`, at: new Date() });
+    if (confirms)
+      progress.writes?.({ state: "resumed", subject: `ZooKeeper on the ${side}`, at: new Date() });
     return;
   }
   throw new MigrationError("writes-not-recovered", problems.join("\n"), {

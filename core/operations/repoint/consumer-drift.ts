@@ -37,7 +37,10 @@ export async function readConsumerDrift(
   const changes = await askEach(edits, async (step) => {
     const observation = await handlers[step.kind]?.observe({ ...STANDALONE_CONTEXT, step, runtime });
     if (observation?.done !== false) return undefined;
-    return `${observation.where ?? step.host} was changed since it was repointed: ${observation.found}`;
+    const state = history.awaitsRepointing(consumer.name)
+      ? "is not repointed yet"
+      : "was changed since it was repointed";
+    return `${observation.where ?? step.host} ${state}: ${observation.found}`;
   });
   return {
     changed: listEvidence(changes).flatMap((change) => change ?? []),

@@ -67,7 +67,7 @@ async function awaitBackgroundRecovery(hold: Hold, times: number): Promise<void>
   await hold.release();
   const observeLog = async () => {
     const log = readFileSync(join(stage.pulumi.reports, "progress.log"), "utf8");
-    return log.match(/WRITES RESUMED: clients of the source/g)?.length === times ? undefined : log;
+    return log.match(/WRITES RESUMED: ZooKeeper on the source/g)?.length === times ? undefined : log;
   };
   await pollUntil("the writers are resumed", observeLog, 120_000);
 }

@@ -3,7 +3,10 @@
  * must keep serving while the operator stays away, and a later `up` must finish the move or reverse it.
  */
 import { prepareCluster, runUpWithClients, type Scenario } from "./scenarios";
+import { runPulumiUp, runStatus } from "./operator";
 import type { ActiveSide } from "../../../core/engine/operation";
+import { DialFailed } from "../../../core/host/contract";
+import { ModelHost } from "./model-host";
 import { writeAsConsumer } from "./clients";
 import { copyCluster, getClientAddresses, SIDES, type Cluster, type ReplicaMachine } from "./cluster";
 import { listViolationsAfterFinish, settleCluster } from "./invariants";
@@ -99,4 +102,35 @@ describe.each(SCENARIOS)("$title", (scenario) => {
     }
     expect(findings).toEqual([]);
   });
+});
+
+afterEach(() => jest.restoreAllMocks());
+
+test("the run and status name a ClickHouse server that does not come back after the cutover", async () => {
+  const scenario = SCENARIOS.find(({ title }) => /^clickhouse.*target/i.test(title))!;
+  const command = { ...scenario, active: scenario.to };
+  const cluster = await prepareCluster(scenario);
+  const replica = cluster.replicas[0]!;
+  const lines: string[] = [];
+  const log = (line: string) => lines.push(line);
+  const dial = Reflect.get(ModelHost.prototype, "dial");
+  jest.spyOn(ModelHost.prototype, "dial").mockImplementation(async function (this: ModelHost, port, address) {
+    if (
+      this.name === replica.name &&
+      port === 8123 &&
+      lines.some((line) => line.includes("was unavailable for"))
+    )
+      throw new DialFailed(this.name, "refused", {
+        reason: "nothing listens on port 8123",
+        fix: "Start it.",
+      });
+    return dial.call(this, port, address);
+  });
+  expect(await runPulumiUp(cluster, { ...command, log })).toContain("[clickhouse-not-restarted]");
+  expect(lines.join("\n")).toMatch(
+    /ClickHouse is not writable yet[^]*does not answer since its restart.*Waiting \d+ s more/,
+  );
+  const findings = (await runStatus(cluster, command)).findings.map(({ text }) => text).join("\n");
+  expect(findings).toContain(`${replica.name}: ClickHouse does not answer`);
+  expect(findings).toContain("is not repointed yet");
 });

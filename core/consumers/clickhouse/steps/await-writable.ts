@@ -43,6 +43,8 @@ export const observeResumed = defineClickHouseStep({
     });
     // A query to an unreachable host may take much longer than the wait.
     const health = await Promise.race([waiting, sleep(timeoutMs, undefined, { ref: false })]);
+    if (health && !health.done && health.remaining === undefined)
+      context.warn(`${context.step.host}: ClickHouse is not writable yet: ${health.found}`);
     return health?.result ?? {};
   },
 });

@@ -109,7 +109,7 @@ async function estimateSnapshotBytes(target: Ensemble, facts: EnsembleFacts): Pr
 
 const javaMissingProblem = defineProblem("source-java-missing", (host: string, java: string) => ({
   where: host,
-  message: `the server cannot start, because ${java}, which ran it before the migration, is gone.`,
+  message: `the server cannot start, because ${java}, which ran it before the migration, is gone or is a broken link.`,
   ...advise`Install ${repair([host], "that Java")} again. If the start command finds another one by now, make ${quote(java)} a link to it.`,
 }));
 

@@ -76,7 +76,7 @@ export const cutover = defineMoveStep({
     hasHigherChildVersions: z.literal(true).optional(),
   }),
   describe: ({ from }) => ({
-    action: `pause the ${from.side} and copy its last writes; give up if that takes too long`,
+    action: `run the last checks, then pause the ${from.side} and copy its last writes, within the time limit`,
     verifies:
       "the logs of both ensembles have the same transactions since the first copy, in order and with the same effect",
   }),

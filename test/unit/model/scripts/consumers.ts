@@ -2,6 +2,7 @@
 import { hasExited } from "../../../../core/consumers/steps/old-sessions";
 import { findMergedConfig } from "../../../../core/consumers/clickhouse/loaded-config";
 import { listFiles } from "../../../../core/consumers/clickhouse/observe";
+import { readInstalledVersion } from "../../../../core/consumers/clickhouse/version";
 import { modelScript } from "../script-models";
 
 modelScript(hasExited, ({ cluster }, { pid }) => cluster.consumer.process?.pid !== pid);
@@ -9,3 +10,6 @@ modelScript(hasExited, ({ cluster }, { pid }) => cluster.consumer.process?.pid !
 // The fake ClickHouse has only its main configuration file, which it merges under the default name.
 modelScript(findMergedConfig, () => undefined);
 modelScript(listFiles, () => []);
+
+// It has no binary to ask while it is down.
+modelScript(readInstalledVersion, () => undefined);
