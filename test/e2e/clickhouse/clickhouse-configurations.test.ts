@@ -8,9 +8,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { ClickHouseArgs } from "../../../core/consumers/clickhouse/args";
 import { formatProblem } from "../../../core/engine/errors";
+import { createDirectDialler } from "../../../core/host/direct";
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { formatStatusRows, observeStatus } from "../../../core/operations/migration/migration-status";
 import { previewMigration } from "../../../core/operations/migration/preview";
+import { connectZooKeeper } from "../../../core/zookeeper/protocol/client/connect";
 import type { Arguments } from "../../lab/arguments";
 import {
   CLICKHOUSE_SERVICE,
@@ -22,6 +24,9 @@ import { ENSEMBLE_FILES } from "../../lab/clickhouse-config";
 import type { HostSpec } from "../../lab/layout";
 import { probeReadOnlyTime } from "../../lab/read-only-probe";
 import { pollUntil } from "../../lab/wait";
+import { runWithFaultBetweenSteps } from "../direct/faults";
+import { expectClickHouseReplicates } from "../direct/rows";
+import { afterStep } from "../direct/run-points";
 import { Scene, captureRun } from "../direct/scene";
 
 const ZOOKEEPER_XML = ENSEMBLE_FILES["config.d"];
@@ -223,4 +228,44 @@ test("with 60 more tables, the estimated and the reported pause of a rollback by
     /^(at most )?([\d.]+) s in clickhouse, [\d.]+ s in ZooKeeper/.exec(reported) ?? [];
   expect(Number(seconds)).toBeGreaterThanOrEqual(probed.low - 1);
   expect(Number(seconds)).toBeLessThanOrEqual(probed.high + (atMost ? 5 : 1));
+});
+
+describe("with a cluster definition that comes from a znode", () => {
+  const countReportClusters = () =>
+    runOnBothReplicas((host) =>
+      queryClickHouse(host, "SELECT count() FROM system.clusters WHERE cluster = 'reports'"),
+    );
+
+  beforeAll(async () => {
+    const client = await connectZooKeeper({ host: createDirectDialler(old), port: 2181 });
+    const shard = "<shard><replica><host>ck1</host><port>9000</port></replica></shard>";
+    await client.create("/reports", Buffer.from(shard)).finally(() => client.close());
+    const text = formatConfigXml('<remote_servers><reports from_zk="/reports"/></remote_servers>');
+    await runOnBothReplicas((host) => writeHostFile(host, `${CONFIG_D}/reports.xml`, text));
+    await reloadConfigs();
+  });
+
+  test("a move by snapshot restarts the replicas, and resumes after a host has failed while it was repointed", async () => {
+    const args = buildClickHouseMigrationArgs();
+    expect(await previewMigrationAsText(args)).toContain("SELECTs fail while the replicas restart");
+    const host = scene.lab.host(ck2.name);
+
+    const { failed } = await runWithFaultBetweenSteps(
+      (onStep) => scene.up(args, onStep),
+      afterStep("ck.edit"),
+      () => host.kill(),
+    );
+
+    expect(failed).toMatch(/ck2.*\[consumer-stays-fenced\]/s);
+    await host.start();
+    expect((await scene.up(args)).failed).toBe("");
+    await expectClickHouseReplicates(scene.lab.clickhouse);
+    expect(await countReportClusters()).toEqual(["1", "1"]);
+  });
+
+  test("a rollback by snapshot leaves the tables writable", async () => {
+    expect((await scene.up({ ...buildClickHouseMigrationArgs(), active: "source" })).failed).toBe("");
+    await expectClickHouseReplicates(scene.lab.clickhouse);
+    expect(await countReportClusters()).toEqual(["1", "1"]);
+  });
 });
