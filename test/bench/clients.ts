@@ -22,6 +22,8 @@ interface Report {
   readonly resumedAt: number;
   /** The slowest call during that gap, such as `handshake at 192.0.2.11, 8012 ms`. Absent for a client that measures no gaps. */
   readonly slowestCall?: string;
+  /** How often each session had to reconnect. Absent for a client that never does. */
+  readonly disconnections?: readonly number[];
 }
 
 /** The kinds of client. Each exits with an error if it loses an acknowledged write or its session. */
@@ -86,6 +88,7 @@ async function writeInCrowd(lists: readonly string[]): Promise<Report> {
   return {
     ...worst,
     acknowledged: reports.reduce((sum, { acknowledged }) => sum + acknowledged, 0),
+    disconnections: reports.flatMap(({ disconnections = [] }) => disconnections),
     longestGapMs: worst.longestGapMs - CROWD_THINK_TIME_MS,
   };
 }
@@ -115,7 +118,7 @@ async function writeInSession(
   const stats = await Promise.all(written.map((path) => session.client.exists(path)));
   if (stats.includes(undefined)) throw new Error("an acknowledged write is missing");
   await session.client.close();
-  return { acknowledged: written.length, ...worst };
+  return { acknowledged: written.length, disconnections: [session.disconnections], ...worst };
 }
 
 /** A session that remembers its slowest call, whether or not that has succeeded. */
@@ -123,6 +126,7 @@ class TimedSession {
   private address: string;
   private current?: { readonly call: string; readonly beganAt: number };
   private slowest = NO_CALL;
+  disconnections = 0;
 
   constructor(
     private readonly addresses: readonly string[],
@@ -137,6 +141,7 @@ class TimedSession {
   }
 
   async reconnect(): Promise<void> {
+    this.disconnections++;
     const { sessionId, password, lastZxid: lastZxidSeen } = this.client.session;
     const options = { sessionTimeoutMs: SESSION_TIMEOUT_MS, resume: { sessionId, password }, lastZxidSeen };
     this.client.session.disconnectKeepingSession();

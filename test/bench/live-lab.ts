@@ -1,7 +1,7 @@
 /** A lab for a live move without consumers, where all clients are undeclared. */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { buildLabArguments, type Arguments } from "../lab/arguments";
-import { bootLab, type Lab } from "../lab/lab";
+import { bootLab, type Lab, type LabOptions } from "../lab/lab";
 import type { Role } from "../lab/layout";
 import { chooseHeapSize } from "../lab/old-zookeeper";
 
@@ -17,7 +17,7 @@ const ZNODES_WITHIN_INIT_LIMIT = 4_000_000;
 export async function withLiveLab<T>(
   znodes: number,
   action: (lab: Lab, args: Arguments) => Promise<T>,
-  { oldHosts }: { readonly oldHosts?: boolean } = {},
+  { oldHosts, sourceVersion }: Pick<LabOptions, "oldHosts" | "sourceVersion"> = {},
 ): Promise<T> {
   const autogroups = existsSync(AUTOGROUPS) ? readFileSync(AUTOGROUPS, "utf8") : undefined;
   const lab = await bootLab({
@@ -26,6 +26,7 @@ export async function withLiveLab<T>(
     startsFromSnapshot: true,
     sourceSettings: ["snapCount=100000"],
     oldHosts,
+    sourceVersion,
     replace: true,
   });
   try {
