@@ -114,7 +114,7 @@ describe("DIGEST-MD5", () => {
     );
   });
 
-  test("an ensemble that requires a login migrates with the client's session, and still requires it", async () => {
+  test("an ensemble that requires a login migrates and rolls back with the client's session, and still requires it", async () => {
     const { lab } = scene;
     await scene.restartSourceWithSettings({
       settings: ["sessionRequireClientSASLAuth=true", "4lw.commands.whitelist=*"],
@@ -129,5 +129,10 @@ describe("DIGEST-MD5", () => {
     expect(await getUnauthenticatedReadError(scene.newEnsemble[0]!)).toContain(
       "SessionClosedRequireSaslAuth",
     );
+
+    expect((await scene.destroy(args)).failed).toBe("");
+
+    await expectAuthenticatedSessionIntact(lab, client);
+    expect(await getUnauthenticatedReadError(lab.oldEnsemble[0]!)).toContain("SessionClosedRequireSaslAuth");
   });
 });
