@@ -1225,6 +1225,7 @@ export const MUTANTS: readonly Mutant[] = [
       '    await journal.write([{ event: "done", step: step.id, found: "planned" }]);\n' +
       "    const applied = before.done ?",
     caughtBy: MODEL_TESTS,
+    title: "is journaled as done",
   },
   {
     name: "a move that was killed is forgotten, and planned again",

@@ -5,6 +5,8 @@
  * hosts and their ZooKeeper servers are fakes.
  */
 import { prepareCluster, SCENARIOS, runUpWithClients, type Scenario } from "./scenarios";
+import { groupBy } from "../../../core/engine/group-by";
+import type { ActiveSide } from "../../../core/engine/operation";
 import { EXISTING_ENSEMBLE } from "../zookeeper/samples";
 import { copyCluster, SIDES, readJournal, type Cluster } from "./cluster";
 import { listViolationsAfterFinish } from "./invariants";
@@ -22,30 +24,23 @@ test("at least half of the sampled kills interrupt a move that forwards", () => 
 });
 
 test.each(SCENARIOS)("$title is resumed or reversed after a kill at any point", async (scenario) => {
-  const before = await prepareCluster(scenario);
-  const cluster = copyCluster(before);
-  const killed: Cluster[] = [];
-  const atCrashPoint = () => killed.push(copyCluster(cluster));
-  const failure = await runUpWithClients(cluster, scenario, { active: scenario.to, atCrashPoint });
-  expect(failure ?? listViolationsAfterFinish(cluster, { ...scenario, active: scenario.to }, before)).toEqual(
-    [],
-  );
-  expect(killed.length).toBeGreaterThan(25);
-  // The defaults fall back without failing, so check that the move is the one that the scenario describes.
-  const journal = readJournal(cluster.servers[0]!).slice(readJournal(before.servers[0]!).length);
-  expect(journal).toContain(`"strategy":"${scenario.strategy}"`);
-  expect(journal.includes('"forwards":true')).toBe(scenario.forwards);
+  const { before, killed } = await recordKills(scenario);
+  const kills = SIDES.flatMap((active) => killed.map((kill) => ({ ...kill, active })));
+  expect(await listFindings(scenario, before, sampleCases(kills, getSampleSize(scenario)))).toEqual([]);
+});
 
-  const cases = SIDES.flatMap((active) => killed.map((state, point) => ({ state, point, active })));
-  const findings = [];
-  for (const { state, point, active } of sampleCases(cases, getSampleSize(scenario))) {
-    const next = copyCluster(state);
-    const error = await runUpWithClients(next, scenario, { active });
-    const wrong = error ? [error] : listViolationsAfterFinish(next, { ...scenario, active }, before);
-    if (wrong.length > 0)
-      findings.push(`killed at point ${point}, then active: ${active}: ${wrong.join("; ")}`);
-  }
-  expect(findings).toEqual([]);
+// A resumed run skips what the journal calls done, so these kills are too important to leave to the sample.
+test("a migration is resumed after a kill right after any step is journaled as done", async () => {
+  const scenario = SCENARIOS[0]!;
+  const { before, killed } = await recordKills(scenario);
+  const countDoneSteps = ({ servers }: Cluster) =>
+    readJournal(servers[0]!).match(/"event":"done"/g)?.length ?? 0;
+  const kills = groupBy(killed, ({ state }) => String(countDoneSteps(state))).map(([first]) => ({
+    ...first,
+    active: scenario.to,
+  }));
+  expect(kills.length).toBeGreaterThan(10);
+  expect(await listFindings(scenario, before, kills)).toEqual([]);
 });
 
 describe.each(SCENARIOS.filter(({ to, hasConsumer }) => to === "source" && !hasConsumer))(
@@ -63,3 +58,41 @@ describe.each(SCENARIOS.filter(({ to, hasConsumer }) => to === "source" && !hasC
     });
   },
 );
+
+/** The hosts as a kill at the crash point with this index leaves them, and the side that the next command asks for. */
+interface Kill {
+  readonly state: Cluster;
+  readonly point: number;
+  readonly active: ActiveSide;
+}
+
+/** Runs the scenario's move to its end, and copies the hosts at each crash point. */
+async function recordKills(scenario: Scenario) {
+  const before = await prepareCluster(scenario);
+  const cluster = copyCluster(before);
+  const killed: Omit<Kill, "active">[] = [];
+  const atCrashPoint = () => killed.push({ state: copyCluster(cluster), point: killed.length });
+  const failure = await runUpWithClients(cluster, scenario, { active: scenario.to, atCrashPoint });
+  expect(failure ?? listViolationsAfterFinish(cluster, { ...scenario, active: scenario.to }, before)).toEqual(
+    [],
+  );
+  expect(killed.length).toBeGreaterThan(25);
+  // The defaults fall back without failing, so check that the move is the one that the scenario describes.
+  const journal = readJournal(cluster.servers[0]!).slice(readJournal(before.servers[0]!).length);
+  expect(journal).toContain(`"strategy":"${scenario.strategy}"`);
+  expect(journal.includes('"forwards":true')).toBe(scenario.forwards);
+  return { before, killed };
+}
+
+/** Runs the next command after each kill, and describes those that fail or violate an invariant. */
+async function listFindings(scenario: Scenario, before: Cluster, kills: readonly Kill[]): Promise<string[]> {
+  const findings = [];
+  for (const { state, point, active } of kills) {
+    const next = copyCluster(state);
+    const error = await runUpWithClients(next, scenario, { active });
+    const wrong = error ? [error] : listViolationsAfterFinish(next, { ...scenario, active }, before);
+    if (wrong.length > 0)
+      findings.push(`killed at point ${point}, then active: ${active}: ${wrong.join("; ")}`);
+  }
+  return findings;
+}
