@@ -5,15 +5,11 @@
  * In a fresh clone, you need no other command. Later runs reuse the cached downloads and builds.
  */
 import { spawnSync } from "node:child_process";
-import { createRequire } from "node:module";
 import { join } from "node:path";
 import { CHECKOUT, addPulumiToEnv } from "./setup/paths.mjs";
-import { runMain, setUp } from "./setup.mjs";
-import { runSetupStep, SetupError, withSetupLock } from "./setup/steps.mjs";
+import { runMain, setUp, setUpRecommendedRelease } from "./setup.mjs";
+import { SetupError } from "./setup/steps.mjs";
 import { runNodeWithLabAccess } from "./setup/user-namespace.mjs";
-import { ensureZooKeeperReleases } from "./setup/zookeeper.mjs";
-
-const require = createRequire(import.meta.url);
 
 await runMain(async () => {
   const [program, purpose, args] =
@@ -30,11 +26,3 @@ await runMain(async () => {
   const demo = ["--import", "tsx", join(CHECKOUT, "test/lab", program), ...args];
   process.exitCode = await runNodeWithLabAccess(demo, env);
 });
-
-/** Fetches the release that the demo and the pictures migrate to. That must happen here, because a lab without root has no internet. */
-function setUpRecommendedRelease() {
-  const { RECOMMENDED_VERSION } = require(join(CHECKOUT, "dist/core/zookeeper/config/releases.js"));
-  return withSetupLock("lab", () =>
-    runSetupStep("zookeeper", () => ensureZooKeeperReleases(undefined, RECOMMENDED_VERSION)),
-  );
-}

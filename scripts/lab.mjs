@@ -9,7 +9,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { CHECKOUT } from "./setup/paths.mjs";
 import { isRoot, runNodeWithLabAccess } from "./setup/user-namespace.mjs";
-import { runMain, setUp, setUpLabOnly } from "./setup.mjs";
+import { runMain, setUp, setUpLabOnly, setUpRecommendedRelease } from "./setup.mjs";
 
 const TSX = "node_modules/tsx/dist/cli.mjs";
 
@@ -22,7 +22,7 @@ await runMain(async () => {
     return;
   }
   // Only root's hosts run systemd, which is one of the tests' packages.
-  if (args[0] === "up") await setUpLabOnly(isRoot() ? "tests" : "demo");
+  if (args[0] === "up") await setUpLabOnly(isRoot() ? "tests" : "demo").then(setUpRecommendedRelease);
   process.exitCode = await runNodeWithLabAccess(argv);
 });
 

@@ -49,6 +49,18 @@ export async function setUpLabOnly(purpose = "tests") {
   ]);
 }
 
+/**
+ * Fetches the ZooKeeper release that `init` recommends, which must precede a lab without root, because that has no internet.
+ * Needs node_modules.
+ */
+export async function setUpRecommendedRelease() {
+  const tsx = await import("tsx/cjs/api");
+  const { RECOMMENDED_VERSION } = tsx.require("../core/zookeeper/config/releases.ts", import.meta.url);
+  await withSetupLock("lab", () =>
+    runSetupStep("zookeeper", () => ensureZooKeeperReleases(undefined, RECOMMENDED_VERSION)),
+  );
+}
+
 /** Precedes every other step, so that a machine that cannot host a lab is refused before any download. */
 export function setUpMachine(purpose) {
   return runSetupStep("machine", () => ensureMachine(purpose));

@@ -5,6 +5,8 @@
 import { spawn } from "node:child_process";
 import { Command, InvalidArgumentError, Option } from "commander";
 import { MigrationError } from "../../core/engine/errors";
+import { RECOMMENDED_VERSION } from "../../core/zookeeper/config/releases";
+import { findAssets } from "./assets";
 import { queryClickHouse } from "./clickhouse";
 import { CLICKHOUSE_VERSIONS, ENSEMBLE_FILES } from "./clickhouse-config";
 import { removeLab, requireLabAccess } from "./machine-state";
@@ -32,7 +34,10 @@ program
   )
   .option("--znodes <n>", "znodes to load into the old ensemble", parseWholeNumber, 0)
   .option("--source-version <version>", "ZooKeeper of the old ensemble (default: 3.4.14)")
-  .option("--target-version <version>", "ZooKeeper for the new hosts (default: 3.7.1)")
+  .option(
+    "--target-version <version>",
+    `ZooKeeper for the new hosts (default: ${RECOMMENDED_VERSION} for init, 3.7.1 in the stack file)`,
+  )
   .option(
     "--clickhouse-version <version>",
     `${CLICKHOUSE_VERSIONS.join(", ")}, or one for each replica: 24.8,25.8 (default: 25.8)`,
@@ -70,7 +75,9 @@ program
     const { layout = systemd ? "unit" : "script" } = options;
     if (layout !== "script" && !options.systemd) program.error(`The layout ${layout} needs systemd.`);
     const { inventory } = await bootLab({ ...options, systemd, layout, log });
-    log(`for init: ${buildInitOptions(inventory).join(" ")}`);
+    // The stack file keeps the published procedure's release, of whose known defects a preview warns.
+    const { target } = findAssets({ targetVersion: options.targetVersion ?? RECOMMENDED_VERSION });
+    log(`for init: ${buildInitOptions(inventory, target.release).join(" ")}`);
     if (IS_ROOTLESS)
       log("without root, the hosts run no systemd and are reachable only from: npm run lab -- shell");
     log(`ready; ${getInventoryFile()}`);

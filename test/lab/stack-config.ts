@@ -32,7 +32,7 @@ export function removeStackConfig(): void {
 }
 
 /** Returns the command-line options that point `pulumi-zookeeper init` at the lab. */
-export function buildInitOptions({ hosts, distribution }: Inventory): string[] {
+export function buildInitOptions({ hosts, distribution }: Inventory, archive = distribution.path): string[] {
   const all = Object.values(hosts);
   const [first] = all as [InventoryHost];
   const target = layout.filterByRole(all, "new-zookeeper").map(({ address }) => address);
@@ -40,7 +40,7 @@ export function buildInitOptions({ hosts, distribution }: Inventory): string[] {
     source: first.address,
     target: target.join(","),
     "ssh-key": first.keyPath,
-    distribution: distribution.path,
+    distribution: archive,
   };
   return Object.entries(options).flatMap(([name, value]) => [`--${name}`, value]);
 }
