@@ -1,6 +1,6 @@
 /**
- * Migrates the ensemble of real HDFS and HBase servers, with the consumers that `init` writes, while a client puts rows.
- * Each test continues from the state that the previous test left.
+ * Migrates and rolls back the ensemble of real HDFS and HBase servers, with the consumers that `init` writes, while a client
+ * puts rows. Each test continues from the state that the previous test left.
  */
 import { buildInitOptions } from "../../lab/stack-config";
 import { findLogTimes, HADOOP_HOSTS, startHdfsAndHBase } from "../clients/hadoop";
@@ -18,8 +18,10 @@ const readSiteFiles = () =>
   HADOOP_HOSTS.flatMap((host) => SITE_FILES.map((path) => String(stage.lab.host(host).readFile(path))));
 
 let client: Witness;
+let originalSiteFiles: string[];
 beforeAll(async () => {
   await startHdfsAndHBase(stage.lab);
+  originalSiteFiles = readSiteFiles();
   client = await Witness.startHBaseClient(stage.lab);
 }, 900_000);
 afterAll(() => client?.kill());
@@ -38,6 +40,14 @@ test("the migration repoints every role", async () => {
   const since = Date.now();
   expect(expectSuccess(await stage.pulumi.up())).toMatch(/DONE +the target is active/);
   for (const file of readSiteFiles()) expect(file).toContain(stage.lab.inventory.new);
+  await expectUndisturbedSince(since);
+});
+
+test("the rollback points every role back", async () => {
+  expectSuccess(await stage.pulumi.run(["config", "set", "active", "source"]));
+  const since = Date.now();
+  expect(expectSuccess(await stage.pulumi.up())).toMatch(/DONE +the source is active/);
+  expect(readSiteFiles()).toEqual(originalSiteFiles);
   await expectUndisturbedSince(since);
 });
 
