@@ -1,14 +1,17 @@
 /**
  * What becomes of sessions after a cutover, on real servers: their timeouts, and closing the sessions that 3.4 never
- * expires.
+ * expires. Also which handshakes a destination understands.
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { setTimeout as pause } from "node:timers/promises";
 import { gte } from "semver";
 import { closeOldSessions } from "../../core/consumers/steps/old-sessions";
+import { hasReleaseTrait } from "../../core/zookeeper/config/releases";
 import type { ConnectOptions, ZooKeeperClient } from "../../core/zookeeper/protocol/client";
 import { Relay, type RelayOptions } from "../../core/zookeeper/relay/relay";
+import { probeHandshakes } from "../../core/zookeeper/server/probe";
+import { ensureAssets } from "../lab/assets";
 import { pollUntil } from "../lab/wait";
 import { setUpSshFixture } from "./ssh-fixture";
 import { Ensemble, seedEnsemble, stopAndDrain } from "./zookeeper-ensemble";
@@ -176,3 +179,21 @@ test("3.4 keeps a dead client's session until it is closed, or until an election
   await killLeader(to);
   await waitForLockZnodes(to, []);
 });
+
+test.each([
+  ["3.9.2", false],
+  ["3.9.4", true],
+])(
+  "the table of releases and the probe agree on whether %s can serve the old handshake",
+  async (version, canServe) => {
+    await ensureAssets({ [canServe ? "targetVersion" : "sourceVersion"]: version }, console.log);
+    const ensemble = await Ensemble.create({ version, host: scene.zk1, voters: 1 });
+    ensembles.push(ensemble);
+    const { server } = await (await ensemble.start()).leader();
+
+    const outcome = await probeHandshakes(server).then(() => "accepted", String);
+
+    expect(outcome).toContain(canServe ? "accepted" : "[old-handshake-unsupported]");
+    expect(hasReleaseTrait(version, "oldHandshake")).toBe(canServe);
+  },
+);

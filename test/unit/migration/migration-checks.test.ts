@@ -45,6 +45,17 @@ describe("a problem that only rules out a live move", () => {
   });
 });
 
+test.each(["live", "snapshot", { kind: "none" }, { kind: "tree", roots: ["/app"] }])(
+  "a target that locks out older clients is refused with the strategy %j",
+  async (strategy) => {
+    const { problems } = await prepare("move", {
+      target: buildEnsembleInput({ version: "3.9.2" }),
+      strategy,
+    });
+    expect(problems.map(({ code }) => code)).toContain("target-version-locks-out-clients");
+  },
+);
+
 test("a refusal of other clients names the local sessions that rule out their forwarding", async () => {
   setServerState(OLD, "serving", { client: true });
   const target = { ...buildEnsembleInput(), zooCfg: { localSessionsEnabled: "true" } };
