@@ -60,8 +60,8 @@ export class LogComparison {
   private originals: Txn[] = [];
   private replayed: Txn[] = [];
   private result: ComparisonResult;
-  /** The destination's zxid of the last transaction that was paired. */
-  private lastPaired: bigint;
+  /** The destination's zxid up to which every transaction was paired, or was one of the relay's own requests. */
+  private lastCompared: bigint;
   /** A call that its caller has given up on keeps running, and must not read at the same time as the next one. */
   private readonly queue = createSerialQueue();
 
@@ -73,7 +73,7 @@ export class LogComparison {
   ) {
     this.originalLog = new LogTailer(options.from, start.from, options.bookmark);
     this.replayedLog = new LogTailer(options.to, start.to);
-    this.lastPaired = start.to;
+    this.lastCompared = start.to;
     this.result = { transactions: start.transactions, hasHigherChildVersions: false };
   }
 
@@ -97,7 +97,7 @@ export class LogComparison {
         if (unpaired && this.replayedLog.hasReached(bounds.to)) throw missingTxnError(unpaired);
         const { transactions } = this.result;
         if (!unpaired && this.originalLog.hasReached(bounds.from))
-          return { from: this.originalLog.last, to: this.lastPaired, transactions };
+          return { from: this.originalLog.last, to: this.lastCompared, transactions };
         onProgress?.(transactions);
       }
     });
@@ -125,9 +125,10 @@ export class LogComparison {
   private pairTransactions(): void {
     this.result = comparePairs(this.originals, this.replayed, this.result);
     const count = Math.min(this.originals.length, this.replayed.length);
-    this.lastPaired = this.replayed[count - 1]?.zxid ?? this.lastPaired;
+    this.lastCompared = this.replayed[count - 1]?.zxid ?? this.lastCompared;
     this.originals = this.originals.slice(count);
     this.replayed = this.replayed.slice(count);
+    if (this.replayed.length === 0) this.lastCompared = this.replayedLog.last;
   }
 
   private async readOriginals(upTo: bigint): Promise<void> {

@@ -69,8 +69,8 @@ export class Relay {
   private lastCommitted: bigint;
   /** Created on first use, because a relay that resumes a commit only ends the sessions. */
   private comparison: LogComparison | undefined;
-  /** The relay's position at the last comparison, and its time on the clock of `performance.now()`. */
-  private lastVerified: { readonly position: bigint; readonly at: number };
+  /** The relay's position and the destination's zxid at the last comparison, and its time on the clock of `performance.now()`. */
+  private lastVerified: { readonly position: bigint; readonly zxid: bigint; readonly at: number };
   private hasExpiring = false;
   private readonly enqueuePause = createSerialQueue();
   private readonly enqueueExpiryCheck = createSerialQueue();
@@ -87,7 +87,7 @@ export class Relay {
     private readonly recorded: RecordedComparison,
   ) {
     this.lastCommitted = applier.position;
-    this.lastVerified = { position: applier.position, at: performance.now() };
+    this.lastVerified = { position: applier.position, zxid: applier.zxid, at: performance.now() };
     this.tailer = new LogTailer(options.from, applier.position, options.bookmark);
     this.applying = applier.run(this.end.signal);
     this.tailing = this.relayTransactions();
@@ -182,15 +182,19 @@ export class Relay {
     const from = maxZxid([atLeast, position < this.lastCommitted ? position : this.lastCommitted]);
     const verified = await this.compareLogs((comparison) => comparison.compareUpTo({ from, to }, onProgress));
     this.applier.recordVerifiedPosition(verified);
-    this.lastVerified = { position, at: performance.now() };
+    this.lastVerified = { position, zxid: to, at: performance.now() };
     return verified;
   }
 
-  /** Call this regularly during a long wait, so that both logs are compared before a server purges them. */
+  /**
+   * Call this regularly during a long wait, so that both logs are compared before a server purges them. The destination
+   * writes snapshots at every election, so its logs are purged even if nothing is replicated.
+   */
   async verifyIfDue(): Promise<void> {
-    const { position, at } = this.lastVerified;
+    const { position, zxid, at } = this.lastVerified;
+    const isNewTerm = getEpoch(this.applier.zxid) > getEpoch(zxid);
     const isDue = this.applier.position !== position && performance.now() >= at + VERIFY_INTERVAL_MS;
-    if (isDue && !this.isSuspendingExpiry) await this.verify();
+    if ((isDue || isNewTerm) && !this.isSuspendingExpiry) await this.verify();
   }
 
   /**

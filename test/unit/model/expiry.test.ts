@@ -147,30 +147,38 @@ test("a standby that is ready ends every term before the interval is over", asyn
   expect(Math.max(...termsMs)).toBeLessThan(SUSPENDED_EXPIRY.intervalMs);
 });
 
-test("the snapshots of many terms are purged, and the cutover still uses the standby's copy", async () => {
-  jest.replaceProperty(SUSPENDED_EXPIRY, "intervalMs", 120_000);
-  const cluster = await prepareCluster(SCENARIO);
-  const { dataDir } = LAYOUTS.target;
-  const replicas = getMembers(cluster, "target");
-  let terms = 0;
-  const log = (line: string) => {
-    crashHereIfRequested();
-    if (!RESTART.test(line)) return;
-    if (++terms === 9) throw new Error("killed");
-    // A fake election writes no snapshot by itself.
-    for (const { disk, process } of replicas) writeSnapshot(disk, dataDir, process!.tree);
-    writeAsUndeclaredClient(cluster, getClientAddresses(cluster, "source"));
-  };
-  await expect(runStandbyUntilReady(cluster, { ...CONTAINERS, log }, { times: Infinity })).rejects.toThrow(
-    "killed",
-  );
-  for (const { disk } of replicas)
-    expect(disk.list(`${dataDir}/version-2`).filter((name) => name.startsWith("snapshot."))).toHaveLength(5);
-  expect(await runStandbyUntilReady(copyCluster(cluster), CONTAINERS)).toBeUndefined();
-  await runInVirtualTime(copyCluster(cluster), undefined, () =>
-    discardStandby(buildCommandArgs(CONTAINERS), { log: () => undefined }),
-  );
-  const lines: string[] = [];
-  expect(await runPulumiUp(cluster, { ...CONTAINERS, log: (line) => lines.push(line) })).toBeUndefined();
-  expect(lines.join("\n")).not.toContain("copy the data of");
-});
+test.each([
+  ["busy", true],
+  ["idle", false],
+])(
+  "the snapshots of many terms are purged, and the cutover still uses the copy of a source that is %s",
+  async (_, isBusy) => {
+    jest.replaceProperty(SUSPENDED_EXPIRY, "intervalMs", 120_000);
+    const cluster = await prepareCluster(SCENARIO);
+    const { dataDir } = LAYOUTS.target;
+    const replicas = getMembers(cluster, "target");
+    let terms = 0;
+    const log = (line: string) => {
+      crashHereIfRequested();
+      if (!RESTART.test(line)) return;
+      if (++terms === 9) throw new Error("killed");
+      // A fake election writes no snapshot by itself.
+      for (const { disk, process } of replicas) writeSnapshot(disk, dataDir, process!.tree);
+      if (isBusy) writeAsUndeclaredClient(cluster, getClientAddresses(cluster, "source"));
+    };
+    await expect(runStandbyUntilReady(cluster, { ...CONTAINERS, log }, { times: Infinity })).rejects.toThrow(
+      "killed",
+    );
+    for (const { disk } of replicas)
+      expect(disk.list(`${dataDir}/version-2`).filter((name) => name.startsWith("snapshot."))).toHaveLength(
+        5,
+      );
+    expect(await runStandbyUntilReady(copyCluster(cluster), CONTAINERS)).toBeUndefined();
+    await runInVirtualTime(copyCluster(cluster), undefined, () =>
+      discardStandby(buildCommandArgs(CONTAINERS), { log: () => undefined }),
+    );
+    const lines: string[] = [];
+    expect(await runPulumiUp(cluster, { ...CONTAINERS, log: (line) => lines.push(line) })).toBeUndefined();
+    expect(lines.join("\n")).not.toContain("copy the data of");
+  },
+);
