@@ -86,7 +86,7 @@ export function buildSummary(reviewed: SummaryInput): Row[] {
     ["Data", review?.size ?? ""],
     ["WRITES PAUSE", formatExpectedPauses(reviewed, brief?.pause ?? reviewed.expectedPause)],
     ["Clients", clients ? formatClients(clients) : ""],
-    ["Disconnects", describeDisconnections(reviewed)],
+    ...formatDisconnectionRows(args, plan, brief?.rehearsal !== undefined),
     ...descriptions.map(({ name, impact }): Row => [name, impact.join("; ")]),
     ["Forwarding", route.forwards ? describeForwarding(route.to) : ""],
     ["Rehearsal", brief?.rehearsal ?? ""],
@@ -118,14 +118,14 @@ export function buildSummary(reviewed: SummaryInput): Row[] {
 }
 
 /** Counts what ZooKeeper does to its clients. A consumer's own restart or reload is in that consumer's row. */
-function describeDisconnections({ args, route, plan, brief }: SummaryInput): string {
-  if (!movesWholeEnsemble(route)) return "";
+export function formatDisconnectionRows(args: MigrationArgs, plan: Plan, rehearses: boolean): Row[] {
+  if (!plan.route || !movesWholeEnsemble(plan.route)) return [];
   const restartsLeader = resumeFollowerExpiry.isIn(plan) && findTtlRestartTask(args) === undefined;
   const count = restartsLeader
     ? "twice: at the cutover, and when the leader restarts for TTL znodes, which postponeTtlRestart puts off"
     : "once";
-  const rehearsal = brief?.rehearsal ? ", plus once if on the rehearsed follower" : "";
-  return `each client ${count}${rehearsal}; elected leaders give up leadership each time`;
+  const rehearsal = rehearses ? ", plus once if on the rehearsed follower" : "";
+  return [["Disconnects", `each client ${count}${rehearsal}; elected leaders give up leadership each time`]];
 }
 
 function describeForwarding(to: ActiveSide): string {

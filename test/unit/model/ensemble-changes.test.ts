@@ -431,6 +431,7 @@ test("the preview shows every added line, and the restarts in their order", asyn
       "Edit zk1, zk2, zk3 /opt/zookeeper/apache-zookeeper-3.7.1-bin/conf/zoo.cfg\n+snapCount=5000\n+server.4=10.0.0.24:3181:4181",
       "Add zk4 (10.0.0.24, id 4)",
       "Restart zk1 (follower), then zk2 (follower), then zk3 (leader)",
+      expect.stringMatching(/^Disconnects .*stopped by hand, even with stopDuringPause/),
       "Warning 4 voters survive no more failures than 3: use an odd number",
       expect.stringContaining("ZOOKEEPER-4785"),
     ]),

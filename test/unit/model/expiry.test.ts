@@ -10,6 +10,7 @@ import {
 } from "./operator";
 import { crashHereIfRequested } from "../../../core/migration/session/crash-point";
 import type { MigrationArgs } from "../../../core/migration/state/args";
+import { previewMigration } from "../../../core/operations/migration/preview";
 import { discardStandby } from "../../../core/operations/migration/standby";
 import { SUSPENDED_EXPIRY } from "../../../core/zookeeper/server/expiry";
 import {
@@ -111,6 +112,20 @@ test("up completes each restart in which it was killed", async () => {
       getMembers(copy, "target").filter((server) => isServing(server) && !server.hasExpiryFlag),
     ).toHaveLength(3);
   }
+});
+
+test("the preview of an interrupted move still counts the restart for TTL znodes", async () => {
+  const cluster = await prepareCluster(SCENARIO);
+  let killed: Cluster | undefined;
+  const log = (line: string) => void (killed ??= RESTART.test(line) ? copyCluster(cluster) : undefined);
+  await runPulumiUp(cluster, { ...withTtls(), log });
+  settleCluster(killed!);
+  const preview = await runInVirtualTime(killed!, undefined, () =>
+    previewMigration(buildCommandArgs(withTtls()), { log: () => undefined }),
+  );
+  expect(preview).toMatchObject({
+    plan: { Resumes: expect.any(String), Disconnects: expect.stringMatching(/^each client twice/) },
+  });
 });
 
 test.each([
