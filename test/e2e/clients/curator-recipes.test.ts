@@ -5,6 +5,7 @@
  */
 import { runStandby } from "../../../core/operations/migration/standby";
 import { formatStatusRows, observeStatus } from "../../../core/operations/migration/migration-status";
+import { previewMigration } from "../../../core/operations/migration/preview";
 import { createDirectDialler } from "../../../core/host/direct";
 import type { ZooKeeperClient } from "../../../core/zookeeper/protocol/client";
 import { connectZooKeeper } from "../../../core/zookeeper/protocol/client/connect";
@@ -39,15 +40,24 @@ afterAll(() => {
   return scene?.close();
 });
 
-function buildArgs(active = "target", { allowsTtls = true } = {}) {
+function buildArgs(active = "target", { allowsTtls = true, zooCfg = {} } = {}) {
   return scene.buildArgs((args) => {
     Object.assign(args, { active });
     Object.assign(args.target, {
       startsWithData: true,
-      zooCfg: { ...(args.target["zooCfg"] as object), extendedTypesEnabled: String(allowsTtls) },
+      zooCfg: { ...(args.target["zooCfg"] as object), extendedTypesEnabled: String(allowsTtls), ...zooCfg },
       jvm: { ...(args.target["jvm"] as object), flags: [allowsTtls ? FREQUENT_EXPIRY : UNUSED_EXPIRY] },
     });
   });
+}
+
+async function withClient<Result>(
+  act: (client: ZooKeeperClient) => Promise<Result>,
+  { address } = scene.lab.oldEnsemble[0]!,
+): Promise<Result> {
+  const host = createDirectDialler(address);
+  const client = await connectZooKeeper({ host, port: ZK_CLIENT_PORT });
+  return act(client).finally(() => client.close());
 }
 
 async function locateTree(side: string): Promise<TreeLocation> {
@@ -110,12 +120,6 @@ describe("without TTL znodes", () => {
   afterEach(() => jest.restoreAllMocks());
   afterAll(() => leaders?.kill());
 
-  async function withClient<Result>(act: (client: ZooKeeperClient) => Promise<Result>): Promise<Result> {
-    const host = createDirectDialler(scene.lab.oldEnsemble[0]!.address);
-    const client = await connectZooKeeper({ host, port: ZK_CLIENT_PORT });
-    return act(client).finally(() => client.close());
-  }
-
   async function hasTargetExpired(path: string): Promise<boolean> {
     const search = `grep -rh "delete candidate container: $1" "$2" || true`;
     const { logDir } = buildPlainArgs("target").target;
@@ -175,4 +179,29 @@ describe("without TTL znodes", () => {
     expect((await scene.up(buildPlainArgs("source"))).failed).toBe("");
     expect(await leaders.sendCommand("count")).toEqual([1, 1, 1]);
   });
+});
+
+test("a tenant at its hard quota is moved by snapshot, and keeps its limit", async () => {
+  const args = buildArgs("target", { allowsTtls: false, zooCfg: { enforceQuota: "true" } });
+  await scene.installTarget(args.target);
+  await withClient(async (client) => {
+    for (const path of ["/jobs", "/zookeeper/quota/jobs"]) await client.create(path, null);
+    const limits = "count=-1,bytes=-1=;countHardLimit=2";
+    await client.create("/zookeeper/quota/jobs/zookeeper_limits", Buffer.from(limits));
+    await client.create("/zookeeper/quota/jobs/zookeeper_stats", Buffer.from("count=0,bytes=0"));
+    await client.create("/jobs/first", null);
+  });
+
+  const preview = await previewMigration(args, { log: () => undefined });
+  const { failed } = await scene.up(args);
+
+  expect(preview).toMatchObject({
+    summary: expect.arrayContaining([["Warning", expect.stringMatching(/snapshot.*enforces quotas/s)]]),
+  });
+  expect(failed).toBe("");
+  await withClient(async (client) => {
+    await client.delete("/jobs/first");
+    await client.create("/jobs/second", null);
+    await expect(client.create("/jobs/third", null)).rejects.toThrow("QuotaExceeded");
+  }, scene.newEnsemble[0]);
 });
