@@ -10,11 +10,12 @@ import type { Host } from "../../host/contract";
 import { quoteCommand } from "../../host/quote";
 import { defineScript } from "../../host/script";
 import type { Listener } from "../../host/sockets";
+import { omitExpiryFlag } from "../config/expiry-flag";
 import type { Commands } from "../config/supervisor-schema";
 import { findProcessOwner, prefixWithUser } from "./process-owner";
 import type { RunningConfig } from "./running-config";
 
-const inspectLaunchScript = defineScript<{ pid: number; confDir: string }>(
+export const inspectLaunchScript = defineScript<{ pid: number; confDir: string }>(
   __dirname,
   "scripts/inspect-launch.sh",
   { isShared: true },
@@ -24,6 +25,8 @@ const inspectLaunchScript = defineScript<{ pid: number; confDir: string }>(
   variables: new Map(
     output
       .all("variable")
+      .map((text) => (text.startsWith("_JAVA_OPTIONS=") ? omitExpiryFlag(text) : text))
+      .filter((text) => text !== "_JAVA_OPTIONS=")
       .map((text) => [text.slice(0, text.indexOf("=")), text.slice(text.indexOf("=") + 1)]),
   ),
 }));

@@ -10,6 +10,7 @@ import { ABSENT, knownFact, tryObserve, unknownFact, type Fact } from "../../eng
 import type { Host } from "../../host/contract";
 import { defineScript } from "../../host/script";
 import type { Listener } from "../../host/sockets";
+import { omitExpiryFlag } from "../config/expiry-flag";
 import { parseJvmProperties } from "../config/settings";
 import { MAIN_CLASS } from "./process";
 
@@ -65,7 +66,7 @@ export const inspectProcessScript = defineScript<{ pid: number; dataDir: string;
   strayLog: output.first("stray"),
   java: output.first("java"),
   optionsBefore: output.all("before"),
-  optionsAfter: output.all("after"),
+  optionsAfter: output.all("after").map(omitExpiryFlag),
   container: output.has("network")
     ? { subnets: output.all("subnet").map(parseSubnet), sharesRun: output.has("run") }
     : undefined,

@@ -9,12 +9,12 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { createSerialQueue } from "../../engine/serial-queue";
 import type { Deadline } from "../../host/deadline";
+import { SUSPENDED_EXPIRY } from "../config/expiry-flag";
 import { readTxnZxid } from "../protocol/files/txn";
 import { getEpoch, maxZxid } from "../protocol/files/zxid-order";
 import type { VerifiedPosition } from "../protocol/mark";
 import { createsExpiringZnode } from "../protocol/transaction";
 import type { Server } from "../server/ensemble";
-import { SUSPENDED_EXPIRY } from "../server/expiry";
 import { droppedTailError, isDivergence } from "./diverged";
 import { LogComparison, type ComparisonResult } from "./log-comparison";
 import { LogTailer, type Bookmark, type Checkpoint } from "./log-tailer";

@@ -14,6 +14,7 @@ import { Refusal } from "../../engine/errors";
 import type { HandlerContext } from "../../engine/step";
 import { removePath } from "../../host/safe-paths";
 import { defineScript } from "../../host/script";
+import { formatExpiryFlag, SUSPENDED_EXPIRY } from "../config/expiry-flag";
 import { parseFileZxid } from "../protocol/files/file-name";
 import { hasLeader, isLeaderMode } from "../protocol/srvr";
 import { restartUnlessAclsAtRisk } from "./acl-loss";
@@ -23,13 +24,6 @@ import { awaitAllServersJoined, waitForLeader } from "./quorum";
 
 /** `suspended`: the server has the long interval. */
 export type Expiry = "suspended" | "normal";
-
-/** The odd millisecond tells our flag from one that the server's owners have set. Tests shorten the interval. */
-export const SUSPENDED_EXPIRY = { intervalMs: 30 * 60_000 + 1 };
-
-export function formatExpiryFlag(): string {
-  return `-Dznode.container.checkIntervalMs=${SUSPENDED_EXPIRY.intervalMs}`;
-}
 
 /** Says what the long interval means once these servers have clients. */
 export function describeSlowExpiry(servers: string): string {

@@ -1,8 +1,13 @@
-/** Tests how the start script suspends the expiry of containers and TTL znodes. */
+/** Tests how the start script suspends the expiry of containers and TTL znodes, and that discovery ignores that. */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { formatExpiryFlag, type Expiry } from "../../../core/zookeeper/server/expiry";
+import { formatExpiryFlag } from "../../../core/zookeeper/config/expiry-flag";
+import { inspectLaunchScript } from "../../../core/zookeeper/discovery/launch-script";
+import { inspectProcessScript } from "../../../core/zookeeper/discovery/running-config";
+import type { Expiry } from "../../../core/zookeeper/server/expiry";
 import { startScript } from "../../../core/zookeeper/server/start-server";
 import { createShellHost } from "../../unit/shell";
 
@@ -72,3 +77,28 @@ describe("the start script, in a real shell with a fake systemctl", () => {
     expect(await createShellHost("zk1", SCRIPTS).exec(startScript, params)).toContain(FLAG);
   });
 });
+
+test.each([
+  [FLAG, undefined],
+  [`-Dznode.container.checkIntervalMs=500 ${FLAG}`, "-Dznode.container.checkIntervalMs=500"],
+])(
+  "the flag in %s becomes neither a setting nor a part of the start command",
+  async (options, ownOptions) => {
+    const host = createShellHost("zk1", ["inspect-launch.sh", "inspect-process.sh"]);
+    const child = spawn("/bin/sh", ["-c", "echo ready; read -r line"], { env: { _JAVA_OPTIONS: options } });
+    const params = { pid: child.pid!, dataDir: "/nonexistent", dataLogDir: "/nonexistent" };
+    try {
+      await once(child.stdout, "data");
+      const { optionsAfter } = await host.query(inspectProcessScript, params);
+      const { variables } = await host.query(inspectLaunchScript, {
+        pid: params.pid,
+        confDir: "/nonexistent",
+      });
+      expect(optionsAfter).toEqual([ownOptions ?? ""]);
+      expect(variables.get("_JAVA_OPTIONS")).toBe(ownOptions);
+    } finally {
+      child.stdin.end();
+      await once(child, "exit");
+    }
+  },
+);

@@ -9,7 +9,7 @@ import { previewMigration } from "../../../core/operations/migration/preview";
 import { createDirectDialler } from "../../../core/host/direct";
 import type { ZooKeeperClient } from "../../../core/zookeeper/protocol/client";
 import { connectZooKeeper } from "../../../core/zookeeper/protocol/client/connect";
-import { SUSPENDED_EXPIRY } from "../../../core/zookeeper/server/expiry";
+import { SUSPENDED_EXPIRY } from "../../../core/zookeeper/config/expiry-flag";
 import { ZK_CLIENT_PORT, ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../../lab/layout";
 import { pollUntil } from "../../lab/wait";
 import { Judge, listDifferences, REPLAYED_FIELDS, type Tree, type TreeLocation } from "../../workload/judge";
@@ -106,6 +106,12 @@ test("the resident client has kept its lock, leadership and registration, and no
 
 test("the resident client was disconnected at each cutover, and once for the target's TTL znodes", async () => {
   expect(await witness.sendCommand("count")).toMatchObject({ disconnections: 3 });
+});
+
+test("the long interval that the rollback has left on the source is not taken for one of its settings", async () => {
+  const preview = JSON.stringify(await previewMigration(buildArgs(), { log: () => undefined }));
+  expect(preview).toContain("checkIntervalMs=500");
+  expect(preview).not.toContain(String(SUSPENDED_EXPIRY.intervalMs));
 });
 
 describe("without TTL znodes", () => {

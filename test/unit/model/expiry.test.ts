@@ -12,7 +12,7 @@ import { crashHereIfRequested } from "../../../core/migration/session/crash-poin
 import type { MigrationArgs } from "../../../core/migration/state/args";
 import { previewMigration } from "../../../core/operations/migration/preview";
 import { discardStandby } from "../../../core/operations/migration/standby";
-import { SUSPENDED_EXPIRY } from "../../../core/zookeeper/server/expiry";
+import { SUSPENDED_EXPIRY } from "../../../core/zookeeper/config/expiry-flag";
 import {
   copyCluster,
   getClientAddresses,
