@@ -188,6 +188,8 @@ describe("without TTL znodes", () => {
 });
 
 test("a tenant at its hard quota is moved by snapshot, and keeps its limit", async () => {
+  // A move by snapshot does not forward, so it would refuse this client.
+  witness.kill();
   const args = buildArgs("target", { allowsTtls: false, zooCfg: { enforceQuota: "true" } });
   await scene.installTarget(args.target);
   await withClient(async (client) => {
