@@ -135,7 +135,7 @@ function inspectHost(host: Host, args: EnsembleArgs) {
   const params = { home, user, installDir, dataDir, dataLogDir, logDir, fencePattern: NO_LOG_PATTERN };
   return readOnce(JSON.stringify(["host", host.name, host.address, params]), host, async () => {
     const askedAt = new Date().getTime();
-    const { clockMs, ...seen } = await host.query(inspectHostScript, params, { timeoutMs: 20_000 });
+    const { clockMs, ...seen } = await host.query(inspectHostScript, params, { timeoutMs: 60_000 });
     return { ...seen, clockOffsetMs: measureClockOffset(clockMs, askedAt, new Date().getTime()) };
   });
 }
