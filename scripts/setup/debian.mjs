@@ -39,6 +39,8 @@ const OPTIONAL_PACKAGES = {
   ufw: ["ufw"],
   firewalld: ["firewalld"],
   dns: ["dnsmasq-base"],
+  qemu: ["qemu-system-x86", "qemu-system-common", "qemu-system-data", "seabios"],
+  mmdebstrap: ["mmdebstrap"],
 };
 /** Optional groups from Debian 11, without the dependencies that Debian 12 has too. */
 const DEBIAN_11_PACKAGES = {
@@ -92,16 +94,19 @@ export async function unpackGo(directory) {
   return join(directory, "usr/lib/go-1.19");
 }
 
+/** Returns the URL from which this machine's apt takes Debian. */
+export async function findDebianMirror() {
+  // `indextargets` reports only lists that have been downloaded, and a fresh machine has none.
+  await updatePackageLists();
+  const query = ["indextargets", "--format", "$(REPO_URI)", "Label: Debian", "Created-By: Packages"];
+  return execFileSync("apt-get", [...query, ...getPrivateListOptions()], { encoding: "utf8" }).split("\n")[0];
+}
+
 /** Unpacks packages from Debian 11 on this machine's mirror, with package lists of its own. */
 async function unpackFromDebian11(directory, packages) {
   const archives = join(directory, ".archives");
   mkdirSync(join(archives, "lists/partial"), { recursive: true });
-  // `indextargets` reports only lists that have been downloaded, and a fresh machine has none.
-  await updatePackageLists();
-  const query = ["indextargets", "--format", "$(REPO_URI)", "Label: Debian", "Created-By: Packages"];
-  const [mirror] = execFileSync("apt-get", [...query, ...getPrivateListOptions()], {
-    encoding: "utf8",
-  }).split("\n");
+  const mirror = await findDebianMirror();
   const keyring = "/usr/share/keyrings/debian-archive-keyring.gpg";
   writeFileSync(join(archives, "sources.list"), `deb [signed-by=${keyring}] ${mirror} bullseye main\n`);
   const options = Object.entries({

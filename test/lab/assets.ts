@@ -93,6 +93,7 @@ export type PackageGroup =
   | "ufw"
   | "firewalld"
   | "dns"
+  | "qemu"
   | "old-nftables"
   | "old-python";
 
@@ -104,6 +105,11 @@ export function ensurePackageGroup(group: PackageGroup): Promise<string> {
 /** Returns the directory with the tool's programs, which are compiled on first use. */
 export function ensureRustTool(name: "uutils" | "sudo-rs"): Promise<string> {
   return querySetupDirectory("rust-tools.mjs", name);
+}
+
+/** Returns the directory with the virtual machine's `kernel`, `initrd` and `disk`, which are built on first use. */
+export function ensureMachineImage(): Promise<string> {
+  return querySetupDirectory("virtual-machine.mjs");
 }
 
 async function querySetupDirectory(script: string, ...args: string[]): Promise<string> {

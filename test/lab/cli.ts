@@ -66,6 +66,10 @@ program
   .option("--old-hosts", "give all hosts tools like those of CentOS 7, with iptables as the only firewall")
   .option("--rust-tools", "give all hosts uutils and sudo-rs, as Ubuntu 26.04 has; needs cargo")
   .option("--power-failures", "make `kill` discard what a host has not flushed; needs root and loop devices")
+  .option(
+    "--machine <host>",
+    "make this host a virtual machine that enforces SELinux; needs root and loop devices",
+  )
   .option("--replace", "take down a running lab first")
   .action(async (options: LabOptions) => {
     const startedAt = Date.now();

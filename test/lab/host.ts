@@ -35,6 +35,8 @@ import { createHostCgroup } from "./cgroup";
 const SERVER_LOG = "/var/log/zookeeper/zookeeper.log";
 
 export class LabHost {
+  protected readonly bootTimeoutMs: number = 60_000;
+
   /**
    * @param systemd whether the host's init is the real systemd rather than a shell script
    * @param disks absent unless the lab has real power failures
@@ -56,24 +58,14 @@ export class LabHost {
   /** Powers the host on and waits for its sshd. It does not wait for the host's services. */
   async start(): Promise<void> {
     if (this.isOn()) return;
-    await this.disks?.create();
+    const command = await this.prepareBoot();
     await plugInHost(this.name);
     const directory = getHostDir(this.name);
     const console = openSync(join(directory, "console.log"), "a");
-    const layers = ROLE_SETUPS[this.spec.role].layers
-      .map((layer) => `${join(getLayersDir(), layer)}:`)
-      .join("");
-    const boot = join(__dirname, "boot/first-process.sh");
-    const child = spawn(
-      "nsenter",
-      [
-        `--net=/run/netns/${getNamespaceName(this.name)}`,
-        ...(this.systemd ? [...(await createHostCgroup(this.name)), "unshare", "--cgroup"] : ["unshare"]),
-        ..."--mount --uts --ipc --pid --fork --kill-child".split(" "),
-        ...["sh", boot, this.name, directory, layers, getLabStateDir(), this.systemd ? "systemd" : "sh"],
-      ],
-      { detached: true, stdio: ["ignore", console, console] },
-    );
+    const child = spawn("nsenter", [`--net=/run/netns/${getNamespaceName(this.name)}`, ...command], {
+      detached: true,
+      stdio: ["ignore", console, console],
+    });
     closeSync(console);
     child.unref();
     await pollUntil(`${this.name}: first process`, async () => {
@@ -82,8 +74,10 @@ export class LabHost {
       writeFileSync(join(directory, "first-process"), `${pid} ${readProcessStartTime(pid)}`);
       return undefined;
     });
-    await pollUntil(`${this.name}: sshd`, () =>
-      this.isOn() ? probeSshd(this.spec.address) : this.describeBootFailure(),
+    await pollUntil(
+      `${this.name}: sshd`,
+      () => (this.isOn() ? probeSshd(this.spec.address) : this.describeBootFailure()),
+      this.bootTimeoutMs,
     );
   }
 
@@ -197,6 +191,20 @@ export class LabHost {
       .filter(({ line }) => commandLine.test(line))
       .flatMap(({ pid }) => listProcessSockets(pid));
     return readNamespaceTcpConnections(this.findInitPid()).filter(({ socket }) => sockets.includes(socket));
+  }
+
+  /** @returns a command whose first child is the host's first process */
+  protected async prepareBoot(): Promise<string[]> {
+    await this.disks?.create();
+    const layers = ROLE_SETUPS[this.spec.role].layers
+      .map((layer) => `${join(getLayersDir(), layer)}:`)
+      .join("");
+    return [
+      ...(this.systemd ? [...(await createHostCgroup(this.name)), "unshare", "--cgroup"] : ["unshare"]),
+      ..."--mount --uts --ipc --pid --fork --kill-child".split(" "),
+      ...["sh", join(__dirname, "boot/first-process.sh"), this.name, getHostDir(this.name), layers],
+      ...[getLabStateDir(), this.systemd ? "systemd" : "sh"],
+    ];
   }
 
   private findInitPid(): number | undefined {

@@ -36,6 +36,8 @@ export interface Inventory {
   readonly rustTools?: boolean;
   /** Whether a power cut discards unflushed writes. */
   readonly powerFailures?: boolean;
+  /** The name of the host that is a virtual machine. */
+  readonly machine?: string;
   readonly security?: Security;
   /** All hosts by name, starting with the old ensemble. */
   readonly hosts: Readonly<Record<string, InventoryHost>>;

@@ -53,6 +53,7 @@ import {
   SOURCE_LAYOUTS,
   type SourceLayoutName,
 } from "./source-layouts";
+import { prepareVirtualMachine, VirtualMachine } from "./virtual-machine";
 
 export interface LabOptions extends Versions, ClickHouseOptions {
   /** Extra lines for the old servers' zoo.cfg. @default none */
@@ -83,6 +84,8 @@ export interface LabOptions extends Versions, ClickHouseOptions {
   readonly rustTools?: boolean;
   /** Whether a power cut discards what was not flushed; see `power.ts`. Needs root and loop devices. @default false */
   readonly powerFailures?: boolean;
+  /** The name of a host that is a virtual machine; see `virtual-machine.ts`. Implies `systemd`. @default none */
+  readonly machine?: string;
   /** Take down a running lab instead of failing. @default false */
   readonly replace?: boolean;
   /** Receives a progress line for each finished boot step. @default silent */
@@ -102,8 +105,9 @@ export async function bootLab(options: LabOptions = {}): Promise<Lab> {
     log = () => undefined,
     sourceSettings = [],
     layout = "script",
+    machine,
   } = options;
-  const systemd = options.systemd === true || layout !== "script";
+  const systemd = options.systemd === true || layout !== "script" || machine !== undefined;
   requireLabAccess();
   if (systemd) requireSystemd();
   if (options.powerFailures) requireLoopDevices();
@@ -116,6 +120,11 @@ export async function bootLab(options: LabOptions = {}): Promise<Lab> {
     log,
   );
   const specs = listScenarioHosts(scenario, options.hostCounts);
+  if (machine !== undefined)
+    await prepareVirtualMachine(
+      specs.find(({ name }) => name === machine),
+      layout,
+    );
   const clickhouse = filterByRole(specs, "clickhouse");
   const servers = chooseClickHouseServers(clickhouse, options, assets.clickhouse);
   const versions = [...new Set(Object.values(servers.replicas).map(({ version }) => version))];
@@ -148,13 +157,14 @@ export async function bootLab(options: LabOptions = {}): Promise<Lab> {
       oldHosts: options.oldHosts,
       rustTools: options.rustTools,
       powerFailures: options.powerFailures,
+      machine,
     },
     znodes,
     startsFromSnapshot,
   );
   await lab.bootAll((host) => lab.resetHost(host.name));
   log(`${specs.length} hosts are up: ${specs.map((spec) => spec.name).join(", ")}`);
-  await waitForLabQuorum(lab.oldEnsemble, startsFromSnapshot ? 600_000 : undefined);
+  await waitForLabQuorum(lab.oldEnsemble, startsFromSnapshot || machine ? 600_000 : undefined);
   log(`old ensemble: ${lab.inventory.source.version} (layout ${layout}) serves at ${lab.inventory.old}`);
   await Promise.all([
     createTables(clickhouse, lab.oldEnsemble).then(
@@ -197,7 +207,9 @@ export class Lab {
     private readonly startsFromSnapshot = false,
   ) {
     const createHost = (spec: HostSpec) =>
-      new LabHost(spec, inventory.systemd, inventory.powerFailures ? new LoopDisks(spec) : undefined);
+      spec.name === inventory.machine
+        ? new VirtualMachine(spec)
+        : new LabHost(spec, inventory.systemd, inventory.powerFailures ? new LoopDisks(spec) : undefined);
     this.hosts = new Map(specs.map((spec) => [spec.name, createHost(spec)]));
   }
 

@@ -47,6 +47,24 @@ export async function createNetwork(hosts: readonly HostSpec[]): Promise<void> {
 export const unplugHost = (host: string) => runIpBatch([`link set ${getLinkName(host)} down`]);
 export const plugInHost = (host: string) => runIpBatch([`link set ${getLinkName(host)} up`]);
 
+export const TAP_DEVICE = "tap0";
+
+/** Passes the host's link on to a tap device in its namespace, for a virtual machine that has the host's address. */
+export async function connectTapDevice(host: string): Promise<void> {
+  const ip = ["nsenter", `--net=/run/netns/${getNamespaceName(host)}`, "ip"];
+  if ((await runAndCapture([...ip, "link", "show", TAP_DEVICE])).code === 0) return;
+  await runIpBatch(
+    [
+      "address flush dev eth0",
+      "link add machine up type bridge forward_delay 0",
+      "link set eth0 master machine",
+      `tuntap add ${TAP_DEVICE} mode tap`,
+      `link set ${TAP_DEVICE} master machine up`,
+    ],
+    ip,
+  );
+}
+
 /** Removes all namespaces and links with the lab's prefix, including leftovers of a crashed process. */
 export async function removeNetwork(): Promise<void> {
   for (const name of await listLabNamespaces()) await runOrThrow(["ip", "netns", "del", name]);

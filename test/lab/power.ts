@@ -37,7 +37,7 @@ export function requireLoopDevices(): void {
   if (!IS_ROOTLESS && existsSync("/dev/loop-control")) return;
   throw new MigrationError(
     "lab-needs-loop-devices",
-    "Real power failures need root, and the kernel's loop devices.",
+    "Real power failures and the virtual machine need root, and the kernel's loop devices.",
   );
 }
 

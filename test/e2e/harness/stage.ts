@@ -30,7 +30,10 @@ export interface StageOptions
   extends
     Versions,
     ClickHouseOptions,
-    Pick<LabOptions, "sourceSettings" | "systemd" | "security" | "layout" | "oldHosts" | "rustTools"> {
+    Pick<
+      LabOptions,
+      "sourceSettings" | "systemd" | "security" | "layout" | "oldHosts" | "rustTools" | "machine"
+    > {
   /** Znodes to load into the old ensemble. @default 500 */
   readonly znodes?: number;
   /** @default "clickhouse" */
