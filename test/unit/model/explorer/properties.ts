@@ -4,6 +4,7 @@
  */
 import { getOppositeSide } from "../../../../core/engine/advice";
 import { getLeader, getMachines, getMembers, isServing, SIDES, type Machine } from "../cluster";
+import { getFixedAddress } from "../names";
 import type { Configuration } from "./configuration";
 import { listErrorCodes, type CommandResult } from "./driver";
 import { hasFault } from "./events";
@@ -243,12 +244,15 @@ function isOutOfSight({ cluster, stack }: ModelDriver, configuration: Configurat
       getMembers(cluster, "target").filter(({ address }) => text.includes(`"${address}"`)),
     ),
   ];
+  // Once its address has moved, SSH reaches an old host only if the state names the address that it has kept.
+  const moved = cluster.addresses === "moved" ? getMembers(cluster, "source") : [];
+  const state = JSON.stringify(stack.resources);
+  const misdirected: Machine[] = moved.filter((server) => !state.includes(`"${getFixedAddress(server)}"`));
+  const isUnreachable = (machine: Machine) =>
+    misdirected.includes(machine) || (machine.outage ?? machine.isLoginBroken);
   return groups
     .filter(({ length }) => length > 0)
-    .some(
-      (machines: readonly Machine[]) =>
-        machines.filter(({ outage, isLoginBroken }) => outage ?? isLoginBroken).length >= machines.length / 2,
-    );
+    .some((machines: readonly Machine[]) => machines.filter(isUnreachable).length >= machines.length / 2);
 }
 
 function describeDegradation(
