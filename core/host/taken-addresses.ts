@@ -116,7 +116,9 @@ async function findHolder(
   const others = all.filter((other) => other !== server);
   if (isIP(address) === 0 || isLoopback(address) || others.some((other) => other.address === address))
     return undefined;
-  const holder = others.find((other) => other.host.name === shownHost || other.ownAddresses?.has(address));
+  const holders = others.filter((other) => other.host.name === shownHost || other.ownAddresses?.has(address));
+  // A machine that has taken several addresses also answers the logins of the server's peers.
+  const holder = holders.find((other) => other.side !== side) ?? holders[0];
   // The floating address of a dead host fails over to a peer, which must not prevent a rollback.
   if (!ownAddresses) return holder?.side === side ? undefined : holder;
   if (!holder) return ownAddresses.has(address) ? undefined : traceAddress(server, others);

@@ -56,6 +56,13 @@ test.each([
   ).toHaveLength(3);
 });
 
+test("a new host that has taken two old addresses passes for neither old host", async () => {
+  const simulation = await simulate(parseSequence(moveWith("cloned source=5")));
+  const { preview } = await simulation.perform(parseCommand(FINALIZE));
+  for (const address of ["10.0.0.11", "10.0.0.14"])
+    expect(preview?.error).toContain(`${address} shows the host key of zk-new1`);
+});
+
 test("destroy is refused, and rolls back once the addresses are back", async () => {
   const simulation = await simulate(parseSequence(MOVED));
   const { preview, outcome } = await simulation.perform(parseCommand("destroy"));
