@@ -1,6 +1,6 @@
 /** Compares the old ensemble's settings with the settings that the new ensemble will get. Pure. */
 import { defineProblem, type Problem } from "../../../engine/errors";
-import { chooseWording } from "../../../engine/remedy";
+import { advise, setting as adviseSetting, chooseWording, OR } from "../../../engine/remedy";
 import type { EnsembleArgs } from "../../../zookeeper/config/args";
 import { getConfiguredSettings, PROMETHEUS_PROVIDER } from "../../../zookeeper/config/config-files";
 import {
@@ -190,7 +190,7 @@ const missingSettingProblem = defineProblem(
       message:
         `the old servers have ${isInherited(kind) ? `${name}=${value}` : name}, which the new servers would not ` +
         `have. ${key === CLOSE_SESSION_TXN ? LARGE_SESSION_HAZARD : RIGHTS_HAZARD}`,
-      fix: `${add}. To go without it, set target.notInherited: [${name}].`,
+      ...advise`${add}. ${OR}To go without it, set ${adviseSetting("target.notInherited", `[${name}]`)}.`,
     };
   },
 );

@@ -14,6 +14,7 @@ export interface Configuration {
   /** With `names`, where the old hosts' IP addresses replace their names: `ssh` for `connection.host` alone, or `all`. With `addresses`, SSH uses those that stay. */
   readonly byAddress?: string;
   readonly heap?: string;
+  readonly notInherited?: readonly string[];
   readonly version?: string;
   readonly finalized?: true;
   readonly sourceRetired?: true;
@@ -42,6 +43,8 @@ export const EDITS: Readonly<Record<string, Edit>> = {
   forwarding: (old, forwarding) => ({ ...old, forwarding }),
   byAddress: (old, byAddress) => ({ ...old, byAddress }),
   heap: (old, heap) => ({ ...old, heap }),
+  /** The value is a list in brackets, as a refusal prints it. */
+  "target.notInherited": (old, list) => ({ ...old, notInherited: list.slice(1, -1).split(",") }),
   version: (old, version) => ({ ...old, version }),
   consumer: (old, value) => ({ ...old, hasConsumer: value === "true" }),
   source: (old, value) => ({ ...old, hasSource: value === "true" }),
