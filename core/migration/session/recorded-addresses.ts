@@ -39,7 +39,7 @@ export async function observeAddresses(
 
 /** Finds the IP addresses that have moved since `saved` was discovered. Does not wait long for hosts that are down. */
 export function observeTakenAddresses(
-  { source, target }: WrittenMigration,
+  { source, target }: WrittenMigration | MigrationArgs,
   saved: Discovery,
 ): Promise<TakenAddress[]> {
   const { clientPort = saved.source.clientPort, dataDir = saved.source.dataDir } = source;

@@ -17,6 +17,7 @@ import {
 } from "../../migration/session/open";
 import { getProcessState } from "../../migration/session/process-state";
 import type { Caller } from "../../migration/session/progress";
+import { observeTakenAddresses } from "../../migration/session/recorded-addresses";
 import { getMigrationId, type MigrationArgs } from "../../migration/state/args";
 import type { MigrationContext } from "../../migration/state/context";
 import { listFencedConsumers } from "../../migration/state/history";
@@ -89,7 +90,8 @@ export async function recoverUnattended(
       if (isConfirmed(await ask(observeWithoutLock(args, (context) => !isUnfinished(context)))))
         return hasActed;
       // A host has one lock for all stacks, so its holder need not end this pause.
-      if (error instanceof LockHeld) [deadline, delayMs] = [new Deadline(timeoutMs), RETRY_DELAY_MS.first];
+      if (error instanceof LockHeld && !(await hasMisdirectedLogin(args)))
+        [deadline, delayMs] = [new Deadline(timeoutMs), RETRY_DELAY_MS.first];
       if (cancelled?.aborted || deadline.remaining() === 0) throw error;
       showProgress(caller, `recovery: will try again: ${error.text.split("\n")[0]}`);
       yields = !(
@@ -162,6 +164,12 @@ function observeWithoutLock<T>(
 
 function isLockYielding({ runtime, args }: MigrationContext): Promise<boolean> {
   return hasYieldingOwner(listJournalHosts(args).map((name) => runtime.host(name)));
+}
+
+/** If an address has moved since the run began, two logins may reach one machine, and the attempt then meets its own lock. */
+async function hasMisdirectedLogin(args: MigrationArgs): Promise<boolean> {
+  const taken = await ask(observeTakenAddresses(args, args));
+  return isConfirmed(taken, (addresses) => addresses.some(({ takesLogin }) => takesLogin));
 }
 
 /** Polls the hosts that are unreachable now, and rejects once one of them answers. Never settles if all are reachable. */

@@ -601,4 +601,8 @@ export const PAST_BUGS = {
     "default; up active=target; second onward; destroy",
   "a stack of the same name in another backend restarted and removed the ensemble":
     "default; up; second twin; second --destroy; recover finalize",
+  "the background recovery waited for its own lock for ever after the old addresses had moved":
+    "source=5 target=5 firewall=false addresses=cloned; up; break zk-new4 zk-new5; up active=target; move-addresses; recover-in-background",
+  "a target that was installed while the source was unreachable lacked a setting, and no remedy was named":
+    "source=1 forwarding=false; isolate zk-old1; up; repair zk-old1; up active=target; recover finalize",
 };
