@@ -105,8 +105,8 @@ async function checkRollback(context: MigrationContext) {
   const { problems } = await runPreviewChecks(context.runtime, planned.plan);
   if (problems.length > 0) throw new Refusal(problems);
   // The preview of a rollback omits this, because it may be urgent, and its copy begins with the same work.
-  const donor = seed.findParams(planned.plan)?.donor;
-  if (donor !== undefined) await tryMerge(context.runtime.ensemble("target").server(donor));
+  const copy = seed.findParams(planned.plan);
+  if (copy) await tryMerge(context.runtime.ensemble("target").server(copy.donor), copy);
   return planned;
 }
 

@@ -1,11 +1,11 @@
 /** Tests the rollback after the data or the old hosts have changed in the weeks since the migration. */
 import "./operator";
 import { listFilesScript } from "../../../core/zookeeper/server/data/data-directory";
-import { getMembers, isServing, type ServerMachine } from "./cluster";
+import { getMembers, isServing, LAYOUTS, type ServerMachine } from "./cluster";
 import { parseCommand, parseSequence } from "./explorer/sequence";
 import { createSimulator, type Simulation } from "./explorer/simulation";
 import { getScriptModel, modelScript } from "./script-models";
-import { electLeaders } from "./zookeeper";
+import { electLeaders, writeSnapshot } from "./zookeeper";
 
 const ROLL_BACK = parseCommand("up active=source");
 const simulate = createSimulator({ property: "durability" });
@@ -156,5 +156,20 @@ describe("if the old servers need five minutes to join", () => {
 
   test("the rollback of a small tree is given up", async () => {
     expect(await rollBackSlowly(1e6)).toBe("");
+  });
+});
+
+test("status --rollback finds a container znode that the source cannot store", async () => {
+  const { driver } = await migrate();
+  for (const { disk, process } of getMembers(driver.cluster, "target").filter(isServing)) {
+    const { tree } = process!;
+    writeSnapshot(disk, LAYOUTS.target.dataDir, {
+      ...tree,
+      counter: { ...tree.counter!, isContainer: true },
+    });
+  }
+  expect(await driver.status({ rollback: true })).toMatchObject({
+    text: expect.stringMatching(/makeZnodesPersistent.*znode-kind-unsupported/),
+    rollback: { state: "refused" },
   });
 });

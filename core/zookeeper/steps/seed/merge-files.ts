@@ -34,6 +34,7 @@ import {
 import type { Server } from "../../server/ensemble";
 import { requireEpochsComplete } from "../../server/epoch-ends";
 import { distributeSnapshot, type Distributed, type Distribution } from "./distribute";
+import { checkTreeLoadable, listKindsMadePersistent } from "./server-limits";
 
 export type Seeded = Distributed & DonorPosition;
 
@@ -78,12 +79,25 @@ export function mergeAndDistribute(
 
 /**
  * Merges the donor's files as a move would, and discards the result.
- * @throws Refusal if they do not yield the exact tree
+ * @param destination the servers that would have to load the tree
+ * @throws Refusal if the files do not yield the exact tree, or if those servers could not load it
  */
-export async function tryMerge(donor: Server): Promise<void> {
-  await runTrial(() =>
-    mergeFiles(donor, { log: () => undefined, write: (_, rewrite) => drainGenerator(rewrite({}).bytes) }),
-  );
+export async function tryMerge(
+  donor: Server,
+  destination?: Pick<Distribution["params"], "servers" | "limits">,
+): Promise<void> {
+  const write: MergeOutput<unknown>["write"] = async (_, rewrite) => {
+    const snapshot = rewrite({ asPersistent: destination && listKindsMadePersistent(destination.limits) });
+    await drainGenerator(snapshot.bytes);
+    if (!destination) return;
+    const problems = checkTreeLoadable(
+      destination.servers.join(","),
+      destination.limits,
+      snapshot.result().written,
+    );
+    if (problems.length > 0) throw new Refusal(problems);
+  };
+  await runTrial(() => mergeFiles(donor, { log: () => undefined, write }));
 }
 
 async function mergeFiles<Written>(

@@ -5,6 +5,7 @@
  * After the fence, only the few transactions since staging are checked.
  */
 import type { Problem } from "../../../engine/errors";
+import { moveOption } from "../../../engine/remedy";
 import type { WrittenTail } from "../../protocol/files/tail-writer";
 import type { Sample, TreeSummary } from "../../protocol/files/tree-summary";
 import { OpCode, UNKNOWN_TO_34 } from "../../protocol/files/txn-types";
@@ -39,6 +40,11 @@ export function listUnsupportedZnodeKinds({
     ...(containers ? [] : (["container"] as const)),
     ...(extendedTypes ? [] : (["ttl", "ttl353"] as const)),
   ]);
+}
+
+/** Undefined unless the operator has accepted that unsupported znodes become persistent. */
+export function listKindsMadePersistent(limits: ServerLimits): ReadonlySet<ZnodeKind> | undefined {
+  return limits.makesPersistent ? listUnsupportedZnodeKinds(limits) : undefined;
 }
 
 /**
@@ -120,9 +126,10 @@ function checkUnsupportedKinds(
         "These servers would delete such znodes as they start.",
       fix:
         (limits.containers
-          ? "Set extendedTypesEnabled=true in the zoo.cfg of these servers (for the target, in target.zooCfg), or "
-          : "") +
-        "stop the applications that own these znodes and let them clean up, or accept that they become persistent and are never deleted automatically: makeZnodesPersistent: true, then pulumi up.",
+          ? "Set extendedTypesEnabled=true in the zoo.cfg of these servers (for the target, in target.zooCfg), or stop"
+          : "Stop") +
+        " the applications that own these znodes, and let them clean up. To keep them as persistent znodes, which are never " +
+        `deleted automatically, set ${moveOption("makeZnodesPersistent", true).fix}.`,
     }));
 }
 
