@@ -4,7 +4,10 @@
  */
 import { appendFileSync, mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { concealSecrets } from "../../report/conceal";
 import { createTimedProgress, type Caller } from "../session/progress";
+import { collectMigrationSecrets } from "../session/secrets";
+import type { MigrationArgs } from "../state/args";
 import { resolveReportsDirectory } from "./report-files";
 
 /**
@@ -12,11 +15,7 @@ import { resolveReportsDirectory } from "./report-files";
  * @param reports the `reports` argument of the migration
  */
 export function addProgressLog(caller: Caller, reports: string): Caller {
-  const path = join(resolveReportsDirectory(reports), "progress.log");
-  ignoreWriteErrors(() => mkdirSync(dirname(path), { recursive: true }));
-  const file = createTimedProgress((line) =>
-    ignoreWriteErrors(() => appendFileSync(path, `${line}\n`, { mode: 0o600 })),
-  );
+  const file = openProgressLog(reports);
   return {
     ...caller,
     log(line) {
@@ -36,6 +35,19 @@ export function addProgressLog(caller: Caller, reports: string): Caller {
       caller.writes?.(event);
     },
   };
+}
+
+/** Ends the log with the error of an operation. Pulumi prints that itself, but its outputs may push it off the screen. */
+export function logFailure(args: MigrationArgs, { message }: Error): void {
+  openProgressLog(args.reports).log(`FAILED  ${concealSecrets(message, collectMigrationSecrets(args))}`);
+}
+
+function openProgressLog(reports: string): ReturnType<typeof createTimedProgress> {
+  const path = join(resolveReportsDirectory(reports), "progress.log");
+  ignoreWriteErrors(() => mkdirSync(dirname(path), { recursive: true }));
+  return createTimedProgress((line) =>
+    ignoreWriteErrors(() => appendFileSync(path, `${line}\n`, { mode: 0o600 })),
+  );
 }
 
 /** Ignores write errors, because Pulumi shows the lines too and a full disk must not abort a move. */

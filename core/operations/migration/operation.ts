@@ -8,7 +8,7 @@ import { MigrationError, Refusal } from "../../engine/errors";
 import { showProgress } from "../../engine/progress";
 import { advise, SAME_COMMAND } from "../../engine/remedy";
 import { LockLost } from "../../journal/lock";
-import { addProgressLog } from "../../migration/review/progress-log";
+import { addProgressLog, logFailure } from "../../migration/review/progress-log";
 import { writeReport } from "../../migration/review/report";
 import { updateKnownEntries } from "../../migration/session/last-line";
 import {
@@ -78,8 +78,10 @@ export async function runOperation<Result>(
   } catch (error) {
     const failure = await concludeFailure(args, recovery, error);
     recovery.stop();
-    if (writesReports && failure instanceof MigrationError)
+    if (writesReports && failure instanceof MigrationError) {
       await writeReport(reporting, { error: failure.message, since: began });
+      logFailure(args, failure);
+    }
     throw failure;
   }
   // The pause of a consumer lasts until its own resource has repointed it, which Pulumi may never reach.

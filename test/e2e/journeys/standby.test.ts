@@ -72,6 +72,7 @@ test("Ctrl-C in the last checks of up --plan leaves the standby as it was", asyn
     "The standby keeps its copy. To move after all, run pulumi up without --plan.",
   );
   expect(readLog()).not.toContain("WRITES");
+  expect(readLog()).toMatch(/FAILED +The move was cancelled/);
   const [report = ""] = readdirSync(stage.pulumi.reports).filter((name) => name.endsWith("-forward.html"));
   expect(readFileSync(join(stage.pulumi.reports, report), "utf8")).toMatch(
     /undone: nothing was moved[^]*has the data/,

@@ -4,6 +4,8 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { inspect } from "node:util";
 import { commandSteps } from "../../../core/consumers/steps/command";
+import { MigrationError } from "../../../core/engine/errors";
+import { runOperation } from "../../../core/operations/migration/operation";
 import { createMoveOperation } from "../../../core/engine/operation";
 import { listSteps, type Plan, type Step } from "../../../core/engine/step";
 import { getMigrationDirectory } from "../../../core/journal/state-directory";
@@ -50,6 +52,13 @@ test("a failed command that prints a secret leaves it in no journal and no log",
   const journals = findJournalsContaining(args, "hunter2");
   const log = readFileSync(join(fake.folder, "progress.log"), "utf8").includes("hunter2");
   expect({ journals, log }).toEqual({ journals: [], log: false });
+});
+
+test("the progress log ends with the error of a failed operation, without its secrets", async () => {
+  const args = { ...buildArgsWithPassword("hunter2"), reports: join(fake.folder, "failed") };
+  const act = () => Promise.reject(new MigrationError("lab-failure", "hunter2 is wrong"));
+  await expect(runOperation(args, { ...caller, writesReports: true }, { act })).rejects.toThrow("is wrong");
+  expect(readFileSync(join(args.reports, "progress.log"), "utf8")).toMatch(/FAILED +••• is wrong.*\n$/);
 });
 
 test("a secret appears in no matched text, quoted output, progress line or error cause", async () => {

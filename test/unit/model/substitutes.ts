@@ -149,6 +149,7 @@ export const SUBSTITUTES: Readonly<Record<string, (loadActual: () => never) => o
   }),
   "core/migration/review/progress-log.ts": () => ({
     addProgressLog: (caller: unknown) => caller,
+    logFailure: () => undefined,
   }),
   "core/report/page/plan-page.tsx": () => ({ renderPlanPage: () => "" }),
 
