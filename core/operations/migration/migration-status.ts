@@ -341,13 +341,20 @@ export async function readFinalizedHistory(runtime: RuntimeContext, args: Migrat
 }
 
 export async function observeServers(context: MigrationContext): Promise<ServersStatus> {
-  const [{ serving, servers, findings }, forwarded, ofStandby, former, ofNames] = await Promise.all([
-    verifyMigration(context),
-    listForwardedClients(context),
-    observeStandby(context),
-    describeFormerMembers(context.runtime.ensemble("target"), context.args.target),
-    describeBlockingNames(context),
-  ]);
+  const [{ serving, servers, findings: verified, ofQuorum }, forwarded, ofStandby, former, ofNames] =
+    await Promise.all([
+      verifyMigration(context),
+      listForwardedClients(context),
+      observeStandby(context),
+      describeFormerMembers(context.runtime.ensemble("target"), context.args.target),
+      describeBlockingNames(context),
+    ]);
+  // The findings about the quorum would advise starting servers that the cutover has frozen or closed on purpose.
+  const isFrozen =
+    serving === "neither" && (await observeWritePause(context)) && (await isQuorumPinned(context));
+  const findings = verified.filter(
+    (finding) => !isFrozen || finding.level === "unknown" || !ofQuorum.includes(finding),
+  );
   const movedNames = listMovedNames(context.args);
   const unobserved = (forwarded?.unobserved ?? []).map((problem) => toFinding("warning", problem));
   return {
@@ -381,9 +388,9 @@ export async function observeWritePause(context: MigrationContext): Promise<Find
   const { pendingMove } = history;
   const quickest =
     pendingMove && hasArmed(pendingMove)
-      ? advise`${RECOVER} to end the cutover at once, before you follow any advice below, ${OR}or `
-      : "";
-  return createFinding("critical", `${headline}.`, advise`Run ${quickest}${UP}${condition}.`);
+      ? advise`Start no server by hand. First run ${RECOVER}, which ends the cutover at once. ${OR}Afterwards, or instead, run`
+      : "Run";
+  return createFinding("critical", `${headline}.`, advise`${quickest} ${UP}${condition}.`);
 }
 
 /** Whether too many servers of the active side are pinned for the others to form a quorum. */
@@ -425,7 +432,19 @@ async function describeConsumerServers({ runtime, args, history }: MigrationCont
       return [...outages, ...((await driver.describeLeftovers?.(runtime, consumer)) ?? [])];
     }),
   );
-  return lines.flat().map((text) => ({ level: "warning", text }));
+  const unfinished = args.consumers.filter(
+    ({ name }) => !history.finalized && history.awaitsRepointing(name),
+  );
+  return [
+    ...lines.flat().map((text): Finding => ({ level: "warning", text })),
+    ...unfinished.map(({ name }) =>
+      createFinding(
+        "warning",
+        `the repointing of ${name} has not finished.`,
+        advise`To finish it, run ${UP}.`,
+      ),
+    ),
+  ];
 }
 
 /**

@@ -128,9 +128,11 @@ test("the run and status name a ClickHouse server that does not come back after 
   });
   expect(await runPulumiUp(cluster, { ...command, log })).toContain("[clickhouse-not-restarted]");
   expect(lines.join("\n")).toMatch(
-    /ClickHouse is not writable yet[^]*does not answer since its restart.*Waiting \d+ s more/,
+    /ClickHouse is not writable yet[^]*does not answer since its restart.*Waiting [0-4] s more/,
   );
-  const findings = (await runStatus(cluster, command)).findings.map(({ text }) => text).join("\n");
+  const status = await runStatus(cluster, command);
+  expect(status.pauses).toContainEqual(expect.objectContaining({ host: replica.name, bound: "at least" }));
+  const findings = status.findings.map(({ text }) => text).join("\n");
   expect(findings).toContain(`${replica.name}: ClickHouse does not answer`);
-  expect(findings).toContain("is not repointed yet");
+  expect(findings).toMatch(/is not repointed yet[^]*the repointing of \S+ has not finished/);
 });

@@ -43,6 +43,13 @@ describe("after the first up was killed in the pause", () => {
     expect((await driver.preview({ configuration })).output["data"]).toContain(findings[0]!.text);
   });
 
+  test("status does not advise starting the frozen servers", async () => {
+    const { driver } = await killFirstUpOncePinned();
+    const { text } = await driver.status();
+    expect(text).toContain("Start no server by hand. First run pulumi-zookeeper recover");
+    expect(text).not.toMatch(/start the servers|it should serve/);
+  });
+
   test("status needs no pending operation, and counts no closed server as serving", async () => {
     const { driver } = await killFirstUpOncePinned();
     driver.stack = { ...driver.stack, creating: [] };
