@@ -14,7 +14,7 @@ import { isForwardingActive, readForwardingState, type Forwarding } from "./forw
 export function getForwardingDestination({ from, to }: EnsemblePair, name: string): Server {
   const index = from.servers.indexOf(from.server(name));
   const destination = to.servers[index % to.servers.length];
-  if (!destination) throw new UnknownHost(`the forwarding destination of ${name}`, []);
+  if (!destination) throw new UnknownHost(`the server to which ${name} forwards`, []);
   return destination;
 }
 

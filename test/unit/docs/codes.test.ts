@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { INTERNAL_TERMS, listUserPages } from "../../documents";
-import { extractCodes, findCodes, listMentionedCodes } from "./error-codes";
+import { extractCodes, findCodes, findMessages, listMentionedCodes } from "./error-codes";
 
 const defined = findCodes();
 
@@ -32,4 +32,9 @@ test("codes are found in each form in which they are written, and other words ar
 
 test.each(listUserPages())("%s uses the operator's words", (page) => {
   expect(INTERNAL_TERMS.exec(readFileSync(page, "utf8"))?.[0]).toBeUndefined();
+});
+
+test("the product's messages use the operator's words", () => {
+  expect(findMessages(/WRITES ARE PAUSED/)).not.toEqual([]);
+  expect(findMessages(INTERNAL_TERMS)).toEqual([]);
 });

@@ -1,4 +1,4 @@
-/** Finds the error codes in the source code and in the documents. */
+/** Finds the error codes and the messages in the source code and in the documents. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import ts from "typescript";
@@ -13,14 +13,33 @@ interface CodeDefinition {
   readonly file: string;
 }
 
-/** Returns an entry for each place in the sources that defines an error code, sorted by code. */
-export function findCodes(): CodeDefinition[] {
+function listProductFiles(): string[] {
   return PRODUCT_DIRS.flatMap((directory) =>
     readdirSync(join(ROOT, directory), { recursive: true, encoding: "utf8" }).map((name) =>
       join(directory, name),
     ),
-  )
-    .filter((file) => file.endsWith(".ts"))
+  ).filter((file) => /\.tsx?$/.test(file));
+}
+
+/** Returns the product's texts that match `pattern`. A text of fewer than four words may be a stored name, and is left out. */
+export function findMessages(pattern: RegExp): string[] {
+  const messages: string[] = [];
+  const collectMessages = (node: ts.Node): void => {
+    const isText = ts.isStringLiteral(node) || ts.isTemplateLiteralToken(node) || ts.isJsxText(node);
+    if (isText && pattern.test(node.text) && node.text.trim().split(/\s+/).length > 3)
+      messages.push(node.text);
+    node.forEachChild(collectMessages);
+  };
+  for (const file of listProductFiles()) {
+    const source = readFileSync(join(ROOT, file), "utf8");
+    if (pattern.test(source)) collectMessages(ts.createSourceFile(file, source, ts.ScriptTarget.Latest));
+  }
+  return messages;
+}
+
+/** Returns an entry for each place in the sources that defines an error code, sorted by code. */
+export function findCodes(): CodeDefinition[] {
+  return listProductFiles()
     .flatMap((file) => extractCodes(readFileSync(join(ROOT, file), "utf8")).map((code) => ({ code, file })))
     .sort((a, b) => (a.code < b.code ? -1 : 1));
 }

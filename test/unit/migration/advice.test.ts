@@ -199,7 +199,7 @@ describe.each(SIDES)("up with active: %s", (side) => {
     failing = { source: BROKEN };
     await simulatePulumiUp("source");
     failing = { pause: BROKEN };
-    expect(await simulatePulumiUp("target")).toContain("toy paused by a rollback that did not end");
+    expect(await simulatePulumiUp("target")).toContain("Still paused by a rollback that did not end: toy.");
     await clearFailuresAndExpectUpToSucceed(side);
   });
 

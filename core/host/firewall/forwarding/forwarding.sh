@@ -60,7 +60,7 @@ write_limits() { grep -qsx "$1" "$state/limits" || write_state limits "$1"; }
 write_destination() {
   resolved=$(resolve_address "$1") || return 1
   if [ -n "$(ip -o address show to "$resolved" 2>/dev/null)" ]; then
-    echo "the destination $resolved is an address of this host. Move it back to its own host" >&2
+    echo "cannot forward, because $resolved is an address of this host. Move it back to its own host" >&2
     return 1
   fi
   if [ ! -s "$state/endpoints" ]; then

@@ -130,10 +130,10 @@ function buildTooSlowRefusal({ behind }: RelayProgress): Refusal {
   return new Refusal([
     {
       code: "live-relay-too-slow",
-      where: "relay",
+      where: "replication",
       message:
         `replication is ${behind} transactions behind, and has not caught up for ${STALL_TIMEOUT_MS / 1000} s. ` +
-        "Clients write faster than their writes can be relayed.",
+        "Clients write faster than their writes can be replicated.",
       fix: "Run the same command again when the write load is lower, or set strategy: snapshot on the migration, which pauses writes while it copies the data.",
     },
   ]);
