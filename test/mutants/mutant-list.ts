@@ -89,8 +89,8 @@ const LOCK_MUTANTS: readonly Mutant[] = [
   {
     name: "lock: a run that has lost its lock leaves its pin",
     file: "core/operations/migration/operation.ts",
-    text: "if (mayHaveLeftPause &&",
-    instead: "if (!mayHaveLeftPause &&",
+    text: "= mayHaveLeftPause &&",
+    instead: "= !mayHaveLeftPause &&",
     caughtBy: LOST_LOCK_TESTS,
     title: "advises recover",
   },

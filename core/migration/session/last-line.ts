@@ -109,7 +109,7 @@ function formatOutage({ side, state, silent }: ObservedWrites): string {
   if (silent)
     return `WRITES ARE PAUSED for the clients of ${silent.join(", ")}: the ${side} serves only at its own addresses`;
   if (state === "paused") return `WRITES ARE PAUSED: the ${side} does not accept writes from clients`;
-  return `WRITES MAY BE PAUSED: no server of the ${side} was seen to serve, but its hosts could not be asked`;
+  return `WRITES MAY BE PAUSED: the ${side} was not seen to accept writes, and too few of its hosts could be asked`;
 }
 
 /** @param declared the known consumers. The journal adds those that it has fenced, which Pulumi's state may lack */
@@ -168,7 +168,12 @@ function describeUnfinishedPause(
   return { headline, to, isUncertain: true, isOfServers: true };
 }
 
-function formatWritesPausedMessage({ headline, to }: WritePause, { active }: RequestedState): string {
+function formatWritesPausedMessage(
+  { headline, to }: WritePause,
+  { active, hasForeignPlan }: RequestedState & Pick<KnownJournal, "hasForeignPlan">,
+): string {
+  // One of the two commands would reverse what the other run has begun.
+  if (hasForeignPlan) return `${headline}.`;
   const other = getOppositeSide(to);
   const formatCommand = (side: ActiveSide) =>
     side === active ? "run the same command again." : formatActivateCommand(side);

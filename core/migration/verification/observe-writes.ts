@@ -3,6 +3,7 @@ import { listHostNames } from "../../arguments/hosts";
 import { getOppositeSide } from "../../engine/advice";
 import { askEach, selectUnconfirmed } from "../../engine/ask";
 import { verifyServing } from "../../zookeeper/observation/verify-serving";
+import { canServeClients } from "../../zookeeper/steps/cutover/commit";
 import type { ObservedWrites } from "../session/process-state";
 import type { MigrationContext } from "../state/context";
 import { findForwardingSide } from "../state/forwarding";
@@ -16,7 +17,8 @@ export async function observeWrites({ runtime, args, history }: MigrationContext
   const retired = history.finalized ? listHostNames(args.source.hosts) : [];
   const hosts = runtime.hostNames.filter((name) => !retired.includes(name)).map((name) => runtime.host(name));
   const { servers, serving } = await verifyServing(to, { clientHosts: hosts });
-  if (!servers.some(({ isOpen }) => isOpen))
+  const open = servers.filter(({ isOpen }) => isOpen).map(({ server }) => server);
+  if (!(await canServeClients(to, open)))
     return { side, state: serving === "unknown" ? "unknown" : "paused" };
 
   const isForwarded =

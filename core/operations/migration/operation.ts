@@ -29,7 +29,7 @@ import { observeWrites } from "../../migration/verification/observe-writes";
 import { RepointFailed } from "../repoint/repoint";
 import { listMissedHosts, withShortConnectTimeouts } from "./recover";
 import {
-  isConnectionFailure,
+  isAccessFailure,
   isCutoverUnfinished,
   isWorthRetrying,
   listPausedConsumers,
@@ -114,10 +114,10 @@ async function concludeFailure(
 
   // A consumer that has failed by itself stays paused, as `onFailure` asks.
   const mayHaveLeftPause =
-    isConnectionFailure(error) || (recovery.mayHavePinned && !(error instanceof RepointFailed));
+    isAccessFailure(error) || (recovery.mayHavePinned && !(error instanceof RepointFailed));
+  const isUnfinished = mayHaveLeftPause && (await withKnownHistory(args, isCutoverUnfinished));
   let failure = error;
-  if (mayHaveLeftPause && (await withKnownHistory(args, isCutoverUnfinished)))
-    failure = await recoverFromFailure(args, recovery, error);
+  if (isUnfinished) failure = await recoverFromFailure(args, recovery, error);
   else await handOverMissedHosts(args, recovery);
 
   const known = getKnownJournal(args) as KnownJournal;
@@ -130,7 +130,8 @@ async function concludeFailure(
     known.observed =
       writes.state === "known" ? writes.value : { side: findServingSide(history), state: "unknown" };
   });
-  return error instanceof LockLost && known.isOvertaken ? createOvertakenError() : failure;
+  const isOvertaken = error instanceof LockLost ? known.isOvertaken : isUnfinished && known.hasForeignPlan;
+  return isOvertaken ? createOvertakenError() : failure;
 }
 
 async function recoverFromFailure(
@@ -197,7 +198,7 @@ function withKnownHistory<T>(args: MigrationArgs, judge: (context: MigrationCont
 function createOvertakenError(): MigrationError {
   return new DecisionRequiredError(
     "run-overtaken",
-    "this run has lost its lock, and another run has continued the migration since. Your configuration may be out of date. " +
+    "this run was interrupted, and another run has continued the migration since. Your configuration may be out of date. " +
       "Run pulumi-zookeeper status, and agree with the other operator before you change anything.",
   );
 }

@@ -8,10 +8,13 @@ import { advise, repair } from "../../engine/remedy";
 import { Deadline } from "../../host/deadline";
 import { pingScript } from "../../host/reachable";
 import { hasYieldingOwner, LockHeld, LockLost, LockUnavailable } from "../../journal/lock";
+import { JournalUnavailable } from "../../journal/remote-journal";
+import { updateKnownEntries } from "../../migration/session/last-line";
 import {
   EnsembleClaimed,
   listJournalHosts,
-  readMigrationHistory,
+  readMigrationEntries,
+  toHistory,
   withMigrationRuntime,
   type MigrationSession,
 } from "../../migration/session/open";
@@ -121,14 +124,15 @@ export function isCutoverUnfinished(context: MigrationContext): boolean {
   );
 }
 
-/** Whether the failure says nothing about the work itself, which may therefore be repeated without an operator. */
-export function isConnectionFailure(error: unknown): boolean {
-  return isCausedBy(error, HostUnreachable, LockLost, LockUnavailable) && !requiresDecision(error);
+/** Whether the hosts, the lock or the journal were unavailable. The work itself may then be repeated without an operator. */
+export function isAccessFailure(error: unknown): boolean {
+  const causes = [HostUnreachable, JournalUnavailable, LockHeld, LockLost, LockUnavailable];
+  return isCausedBy(error, ...causes) && !requiresDecision(error);
 }
 
 export function isWorthRetrying(error: MigrationError): boolean {
   if (error instanceof EnsembleClaimed) return false;
-  return error instanceof RepointFailed ? isConnectionFailure(error) : error.code !== "writes-not-recovered";
+  return error instanceof RepointFailed ? isAccessFailure(error) : error.code !== "writes-not-recovered";
 }
 
 async function recoverOnce(session: MigrationSession): Promise<void> {
@@ -153,13 +157,17 @@ export function listPausedConsumers({ args, history }: MigrationContext): Migrat
   );
 }
 
+/** Also updates the cached journal, because another run may have acted since this one had the lock. */
 function observeWithoutLock<T>(
   args: MigrationArgs,
   observe: (context: MigrationContext) => T | Promise<T>,
 ): Promise<T> {
-  return withMigrationRuntime(args, async (runtime) =>
-    observe({ runtime, args, history: await readMigrationHistory(runtime, args) }),
-  );
+  return withMigrationRuntime(args, async (runtime) => {
+    const entries = await readMigrationEntries(runtime, args);
+    const known = getProcessState().journals.get(getMigrationId(args));
+    if (known) updateKnownEntries(known, entries);
+    return observe({ runtime, args, history: toHistory(entries, args) });
+  });
 }
 
 function isLockYielding({ runtime, args }: MigrationContext): Promise<boolean> {

@@ -21,6 +21,8 @@ import { useStage } from "../harness/stage";
 
 const SESSION_TIMEOUT_MS = 10_000;
 const RUN_TIMEOUT_MS = 240_000;
+/** Allows for an election on a busy machine, but not for the ten attempts with which other commands connect to a host. */
+const RECOVER_TIMEOUT_MS = 45_000;
 
 const stage = useStage({ scenario: "zookeeper", znodes: 200 });
 let active: ActiveSide = "source";
@@ -191,6 +193,7 @@ describe("if SSH to some hosts is refused", () => {
     await waitForLog(/recovery: waiting for zk-new1, zk-new2, zk-new3/);
     run.interrupt();
     expect((await run.done).output).toMatch(/keeps trying for 60 minutes[^]*WRITES MAY BE PAUSED/);
+    expect(await stage.pulumi.export()).toMatch(/"incomplete": true/);
     await runOn(stage.old, REQUIRE_PINNED);
     await runOn(stage.new, RESTORE_SSH);
     await waitForLog(/recovery: (done|failed|no server)/);
@@ -201,7 +204,7 @@ describe("if SSH to some hosts is refused", () => {
   });
 });
 
-test("a colleague with another key file and home finishes the commit of a lost machine, while Pulumi's lock is held", async () => {
+test("a colleague with another key file and home finishes the commit of a lost machine, while Pulumi's lock is held and a host of each ensemble is cut off", async () => {
   const home = mkdtempSync(join(stage.pulumi.folder, "colleague-"));
   const lostKey = join(stage.pulumi.folder, "lost-key");
   copyFileSync(stage.lab.inventory.hosts["zk-old1"]!.keyPath, lostKey);
@@ -212,14 +215,20 @@ test("a colleague with another key file and home finishes the commit of a lost m
 
   configureMove();
   expect(expectRefusal(await stage.pulumi.up())).toMatch(/the stack is currently locked[^]*s3:\/\//);
-  const recovered = await stage.pulumi.runCli(["recover"], { env: { HOME: home, PULUMI_HOME: home } });
+  const cutOff = [stage.old, stage.new].map(([first]) => stage.lab.host(first!.name));
+  await Promise.all(cutOff.map((host) => host.partition()));
+  const startedAt = Date.now();
+  const [recovered, resumedAt] = await Promise.all([
+    stage.pulumi.runCli(["recover"], { env: { HOME: home, PULUMI_HOME: home } }),
+    ledger.waitForWrite(RECOVER_TIMEOUT_MS).then(() => Date.now()),
+  ]).finally(() => Promise.all(cutOff.map((host) => host.heal())));
   active = getOppositeSide(active);
   expect(recovered).toMatchObject({
     code: 0,
     stdout: expect.stringContaining(`the ${active} accepts writes`),
   });
   await expectClientsUnharmed();
-  console.log(`recovered by a colleague: no write for ${ledger.longestGapMs} ms`);
+  console.log(`recovered by a colleague: writes resumed ${resumedAt - startedAt} ms after recover began`);
 
   expectSuccess(await stage.pulumi.run(["cancel", "--yes"]));
   expectSuccess(await stage.pulumi.up());

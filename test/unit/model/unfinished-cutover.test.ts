@@ -1,6 +1,7 @@
 /** A cutover fails between the pin and the opening of its destination. */
 import "./operator";
 import { CommandFailed } from "../../../core/engine/errors";
+import { holdLockScript } from "../../../core/journal/lock";
 import { openScript } from "../../../core/zookeeper/server/fence/open";
 import { getMembers } from "./cluster";
 import { buildProgram } from "./explorer/program";
@@ -157,4 +158,89 @@ test("the cutover of an automatic rollback is recovered too, and its consumer re
     return { name: "drop-ssh", args: ["33", "zk-old1", "zk-old2"] };
   });
   expect([error, describeWrites(stack)]).toEqual([expect.stringContaining("[cutover-recovered]"), "source"]);
+});
+
+describe("between the move and the repointing of its paused consumer", () => {
+  const OPENING = "consumer=true forwarding=false; up";
+
+  test("a run that finds the lock taken waits for it, and repoints the consumer", async () => {
+    const stack = await simulate(parseSequence(OPENING));
+    const spawn = Reflect.get(ModelHost.prototype, "spawn");
+    let freeAt: number | undefined;
+    jest.spyOn(ModelHost.prototype, "spawn").mockImplementation(async function (
+      this: ModelHost,
+      script,
+      ...rest
+    ) {
+      const isContended = (script as unknown) === holdLockScript && stack.driver.ledger.side === "target";
+      if (!isContended || Date.now() > (freeAt ??= Date.now() + 20_000))
+        return spawn.call(this, script, ...rest);
+      return { firstLine: "held by another stack", release: async () => undefined };
+    });
+    expect(await run(stack, "up active=target")).toMatch(/\[lock-held\]\nThe cutover was then recovered/);
+    expect(describeWrites(stack)).toBe("target");
+  });
+
+  test("a journal that cannot be written leaves the repointing to the detached process", async () => {
+    const stack = await simulate(parseSequence(OPENING));
+    const append = Reflect.get(ModelHost.prototype, "append");
+    let isFull = false;
+    jest.spyOn(ModelHost.prototype, "append").mockImplementation(async function (this: ModelHost, ...args) {
+      isFull ||= String(args[1]).includes('"kind":"repoint"');
+      if (isFull)
+        throw new CommandFailed(this.name, "append", { code: 1, output: "No space left on device" });
+      return append.apply(this, args);
+    });
+    expect(await run(stack, "up active=target")).toMatch(/keeps trying for 60 minutes.*WRITES ARE PAUSED/s);
+    jest.restoreAllMocks();
+    await stack.driver.recoverInBackground();
+    expect(describeWrites(stack)).toBe("target");
+  });
+});
+
+test.each([
+  ["recover", /the target has the data/],
+  ["return", /\[run-overtaken\]\nWrites are not paused.$/],
+])("a run that is recovering reports what a colleague's %s has done meanwhile", async (takeover, report) => {
+  const stack = await simulate(parseSequence("default; up"));
+  const configuration = { ...stack.configuration, active: "target" as const };
+  let droppedAt = Infinity;
+  const { error } = await stack.driver.up({ configuration }, (point) => {
+    if (point === "intent commit#1") {
+      droppedAt = Date.now();
+      return { name: "drop-ssh", args: ["33", ...NEW_HOSTS.split(" ")] };
+    }
+    if (Date.now() < droppedAt + 33_000) return undefined;
+    droppedAt = Infinity;
+    return { name: "suspend", args: [takeover, "999"] };
+  });
+  expect(error).toMatch(report);
+});
+
+test("without a firewall, a move whose destination has taken writes is rolled back although a server never started", async () => {
+  const { stack, error } = await fail("up active=target", "firewall=false; up; break zk-new1");
+  expect(error).toContain("[clients-have-written]");
+  expect([await run(stack, "up active=source"), describeWrites(stack)]).toEqual(["", "source"]);
+});
+
+test.each(["consumer=true", "rename=zk-new1"])(
+  "recover ends the pause of a failed update that has also set %s",
+  async (edit) => {
+    const stack = await simulate(parseSequence("default; up"));
+    const { driver } = stack;
+    const findMigration = () => driver.stack.resources.find(({ name }) => name === "data")!;
+    const { inputs } = findMigration();
+    await run(stack, `up active=target ${edit} @ intent tail#7 @ cut-ssh ${OLD_HOSTS}`);
+    // Unlike the fake engine, Pulumi keeps the earlier inputs after a partial failure.
+    Object.assign(findMigration(), { inputs });
+    await run(stack, `repair ${OLD_HOSTS}`);
+    expect(describeWrites(stack)).toBe("no client can write");
+    expect([await run(stack, "recover-writes"), describeWrites(stack)]).toEqual(["", "source"]);
+  },
+);
+
+test("the last lines do not take a server whose peers are pinned for one that accepts writes", async () => {
+  const { stack, error } = await fail(`${AT_PIN} @ cut-ssh ${OLD_HOSTS}`);
+  expect(listFences(stack)).toEqual(["pinned", "pinned", undefined]);
+  expect(error).toMatch(/\nWRITES (ARE|MAY BE) PAUSED/);
 });

@@ -192,8 +192,11 @@ async function redirectClients(context: Context, fences: ArmedFences) {
   return { sentOnAt, confirmedAt };
 }
 
-/** A minority is enough if it takes a write, because a closed server whose host has lost SSH still votes. */
-async function canServeClients(to: Ensemble, open: readonly Server[]): Promise<boolean> {
+/**
+ * An open minority is enough if it takes a write, because a closed server whose host has lost SSH still votes. Its mode proves
+ * nothing: a server keeps that for `syncLimit` after its peers were frozen.
+ */
+export async function canServeClients(to: Ensemble, open: readonly Server[]): Promise<boolean> {
   if (to.includesQuorum(open)) return true;
   return open.length > 0 && (await awaitConfirmedWrite(open, CONFIRM_TIMEOUT_MS)) !== undefined;
 }

@@ -4,6 +4,7 @@
  */
 import "../operator";
 import { MigrationError } from "../../../../core/engine/errors";
+import { RecoveryProcess } from "../../../../core/migration/session/recovery-process";
 import { migrationLifecycle } from "../../../../providers/zk-data-migration";
 import { getMembers, type Cluster } from "../cluster";
 import { settleCluster } from "../invariants";
@@ -97,6 +98,12 @@ describe("a sabotaged product", () => {
       MIGRATED,
       "recover finalize",
       () => jest.spyOn(migrationLifecycle, "check").mockRejectedValue(failure),
+    ],
+    [
+      "writes resume",
+      "default; up",
+      "up active=target @ intent commit#1 @ cut-ssh zk-new1 zk-new2 zk-new3",
+      () => jest.spyOn(RecoveryProcess.prototype, "handOver").mockResolvedValue(""),
     ],
     [
       "idempotence",
