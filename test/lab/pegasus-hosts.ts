@@ -18,9 +18,7 @@ import { pollUntil } from "./wait";
 export const PEGASUS_HOME = "/pegasus";
 export const PEGASUS_CONFIG = `${PEGASUS_HOME}/bin/config.ini`;
 export const PEGASUS_GUIDE = "docs/guides/pegasus.md";
-const PEGASUS_TOOLS = `${PEGASUS_HOME}/tools`;
-/** The command that starts the Pegasus shell, before `shell --cluster …`. */
-export const PEGASUS_RUN = `cd ${PEGASUS_TOOLS} && ./run.sh`;
+export const PEGASUS_TOOLS = `${PEGASUS_HOME}/tools`;
 export const PEGASUS_SERVICE = "/usr/local/bin/pegasus-service";
 export const PEGASUS_ROOT = "/pegasus/lab";
 /** Seeds the Pegasus shell's pseudo-random choice of which meta server to contact. */

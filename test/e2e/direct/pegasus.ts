@@ -16,8 +16,8 @@ import {
 import {
   formatMetaServerList,
   PEGASUS_CONFIG,
-  PEGASUS_RUN,
   PEGASUS_SERVICE,
+  PEGASUS_TOOLS,
   waitForHealthyPegasus,
   queryClusterView,
 } from "../../lab/pegasus-hosts";
@@ -116,7 +116,11 @@ export class PegasusCluster {
   async runPegasusShell(command: string): Promise<string> {
     const primary = await this.findPrimaryMeta();
     const leading = formatMetaServerList(this.metas.filter(({ name }) => name === primary));
-    return this.runOnHost(primary, `echo "$1" | (${PEGASUS_RUN} shell --cluster ${leading}) 2>&1`, command);
+    return this.runOnHost(
+      primary,
+      `echo "$1" | (cd ${PEGASUS_TOOLS} && ./run.sh shell --cluster ${leading}) 2>&1`,
+      command,
+    );
   }
 
   /** Sets timers in the config.ini of every server, and restarts all servers. */
