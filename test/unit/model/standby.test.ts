@@ -271,7 +271,7 @@ test("a standby runs the checks itself, even after its preview has passed", asyn
     target: { ...args.target, zooCfg: { ...args.target.zooCfg, enforceQuota: "true" } },
   });
   const output = await capture(runStandbyUntilReady, cluster, { ...MIGRATION, active: "target", configure });
-  expect(output).toContain("[live-quotas-differ]");
+  expect(output).toContain("[live-quotas-enforced]");
   expect(output).not.toMatch(SEEDED);
 });
 
