@@ -6,18 +6,22 @@
  * that is ahead on the target does not count as a difference: it cannot be set back, and never gives a number twice.
  */
 import { formatAcl, hasMaskedDigest, isSameAcl } from "./acl";
-import { Frontier, type ChildGroup, type Directory, type TreeVisitor } from "./frontier";
-import { joinChildPath, type Namespace } from "./namespace";
+import { Frontier, type Child, type Directory, type TreeVisitor } from "./frontier";
 import {
   addRootsToFrontier,
-  filterVisitedChildren,
   READER_SESSIONS,
   validateRootPaths,
   WALK_OPTIONS,
   type TreeOptions,
+  type TreePair,
 } from "./options";
-import { ProgressMeter } from "./progress";
-import { countChildrenEverCreated, TreeReader, type ZnodeMetadata } from "./read";
+import {
+  countChildrenEverCreated,
+  isSameData,
+  withTreeReader,
+  type TreeReader,
+  type ZnodeMetadata,
+} from "./read";
 import { BATCH_LIMITS, splitIntoBatches } from "./write";
 import { maskedAclError } from "./znode-errors";
 
@@ -45,38 +49,24 @@ export interface TreeComparison {
   readonly equal: boolean;
 }
 
-export interface CompareRequest {
-  readonly source: Namespace;
-  readonly target: Namespace;
-  readonly roots: readonly string[];
-  readonly options?: TreeOptions;
-}
-
 /** @throws TreeStoppedError if a digest is masked, because masked ACLs look equal even when they differ */
 export async function compareTrees({
   source,
   target,
   roots,
   options = {},
-}: CompareRequest): Promise<TreeComparison> {
+}: TreePair<TreeOptions>): Promise<TreeComparison> {
   validateRootPaths(source, roots);
   validateRootPaths(target, roots);
   const { readers = READER_SESSIONS } = options;
-  const from = await TreeReader.open(source, readers);
-  try {
-    const to = await TreeReader.open(target, readers);
-    try {
+  return withTreeReader(source, readers, (from) =>
+    withTreeReader(target, readers, async (to) => {
       const comparison = new Comparison(from, to, options);
       addRootsToFrontier(comparison.frontier, roots, (path) => ({ path, size: 1 }));
       await comparison.frontier.walk(comparison);
-      comparison.meter.finish();
       return comparison.result();
-    } finally {
-      await to.close();
-    }
-  } finally {
-    await from.close();
-  }
+    }),
+  );
 }
 
 interface ZnodePair {
@@ -89,7 +79,7 @@ const MAX_DIFFERENCES = 1_000;
 
 class Comparison implements TreeVisitor<Directory> {
   readonly frontier = new Frontier<Directory>(WALK_OPTIONS);
-  readonly meter: ProgressMeter;
+  private readonly compared = { znodes: 0, bytes: 0 };
   private readonly differences: TreeDifference[] = [];
   private readonly counts = { missing: 0, extra: 0, data: 0, acl: 0, sequence: 0 };
 
@@ -97,14 +87,10 @@ class Comparison implements TreeVisitor<Directory> {
     private readonly from: TreeReader,
     private readonly to: TreeReader,
     private readonly options: TreeOptions,
-  ) {
-    this.meter = new ProgressMeter(options.progress);
-  }
+  ) {}
 
-  async visit(groups: readonly ChildGroup<Directory>[]): Promise<void> {
-    const paths = groups.flatMap(({ directory, names }) =>
-      names.map((name) => joinChildPath(directory.path, name)),
-    );
+  async visit(children: readonly Child<Directory>[]): Promise<void> {
+    const paths = children.map(({ path }) => path);
     const [source, target] = await Promise.all([this.from.readMetadata(paths), this.to.readMetadata(paths)]);
     const pairs = paths.flatMap((path, index) => {
       const here = dropIfEphemeral(source[index]);
@@ -122,24 +108,15 @@ class Comparison implements TreeVisitor<Directory> {
     const paths = directories.map(({ path }) => path);
     const [source, target] = await Promise.all([this.from.listChildren(paths), this.to.listChildren(paths)]);
     for (const [index, directory] of directories.entries()) {
-      const { excluded } = this.options;
-      const here = filterVisitedChildren(
-        this.from.namespace,
-        { parent: directory.path, names: source[index]?.children ?? [] },
-        excluded,
-      );
-      const there = filterVisitedChildren(
-        this.to.namespace,
-        { parent: directory.path, names: target[index]?.children ?? [] },
-        excluded,
-      );
+      const here = this.from.selectVisited(directory.path, source[index]?.children ?? [], this.options);
+      const there = this.to.selectVisited(directory.path, target[index]?.children ?? [], this.options);
       this.frontier.addChildren(directory, [...new Set([...here, ...there])]);
     }
   }
 
   result(): TreeComparison {
-    const { meter, counts, differences } = this;
-    return { znodes: meter.znodes, bytes: meter.bytes, counts, differences, equal: differences.length === 0 };
+    const { compared, counts, differences } = this;
+    return { ...compared, counts, differences, equal: differences.length === 0 };
   }
 
   private async compareZnodes(pairs: readonly ZnodePair[]): Promise<void> {
@@ -160,12 +137,11 @@ class Comparison implements TreeVisitor<Directory> {
           expected: `next number ${wanted} or above`,
           found: `next number ${given}`,
         });
-      this.meter.znodes++;
-      this.meter.bytes += here.stat.dataLength;
+      this.compared.znodes++;
+      this.compared.bytes += here.stat.dataLength;
       const size = Math.max(here.stat.numChildren, there.stat.numChildren);
       if (size > 0) this.frontier.addDirectory({ path, size });
     }
-    this.meter.tick();
   }
 
   private compareAcl(path: string, here: ZnodeMetadata, there: ZnodeMetadata): void {
@@ -188,11 +164,6 @@ class Comparison implements TreeVisitor<Directory> {
 
 function dropIfEphemeral(described: ZnodeMetadata | undefined): ZnodeMetadata | undefined {
   return described?.stat.ephemeralOwner === 0n ? described : undefined;
-}
-
-/** Compares znode data. Null and empty data are different. A znode that is gone on both sides is the same. */
-function isSameData(left: Buffer | null | undefined, right: Buffer | null | undefined): boolean {
-  return left && right ? left.equals(right) : left === right;
 }
 
 function formatLength({ stat }: ZnodeMetadata): string {

@@ -7,14 +7,14 @@
 import type { Acl, MultiOp } from "../protocol/client";
 import { buildTemporaryAcl, canManageChildren, hasMaskedDigest, isRestricted, isSameAcl } from "./acl";
 import { NO_COUNTS, type CopyCounts } from "./copy-counts";
-import { Frontier, type ChildGroup, type Directory, type TreeVisitor } from "./frontier";
+import { Frontier, type Child, type Directory, type TreeVisitor } from "./frontier";
 import { isReservedPath, joinChildPath, type Identity } from "./namespace";
-import { filterVisitedChildren, WALK_OPTIONS, type CopyOptions } from "./options";
+import { WALK_OPTIONS, type CopyOptions } from "./options";
 import { ProgressMeter } from "./progress";
-import { countChildrenEverCreated, type TreeReader, type ZnodeMetadata } from "./read";
+import { countChildrenEverCreated, isSameData, type TreeReader, type ZnodeMetadata } from "./read";
 import { removeSubtrees } from "./remove";
 import { checkTemporaryNameIsFree, CounterAdvancer } from "./sequence-counters";
-import { splitIntoBatches, type TreeWriter } from "./write";
+import { BATCH_LIMITS, splitIntoBatches, type TreeWriter } from "./write";
 import {
   ephemeralConflictError,
   maskedAclError,
@@ -36,9 +36,7 @@ export interface CopyDirectory extends Directory {
   counter?: { readonly wanted: number; there: number };
 }
 
-interface VisitedZnode {
-  readonly path: string;
-  readonly directory: CopyDirectory;
+interface VisitedZnode extends Child<CopyDirectory> {
   /** The znode on the source. Absent if it was deleted after its parent was listed. */
   readonly here?: ZnodeMetadata;
   /** The znode on the target, if it exists there. */
@@ -86,13 +84,8 @@ export class TreeCopy implements TreeVisitor<CopyDirectory> {
     this.carrier = new CounterAdvancer(writer);
   }
 
-  /** Creates the frontier entry for the parent of a root. The parent itself is not copied. */
-  createRootParent(path: string): CopyDirectory {
-    return { path, size: 1, fresh: false, pending: 1 };
-  }
-
-  async visit(groups: readonly ChildGroup<CopyDirectory>[]): Promise<void> {
-    const znodes = await this.readBothSides(groups);
+  async visit(children: readonly Child<CopyDirectory>[]): Promise<void> {
+    const znodes = await this.readBothSides(children);
     // A persistent znode that an earlier copy wrote may since have been replaced by an ephemeral.
     const replaced = znodes.filter(({ here, there }) => there && isEphemeral(here)).map(({ path }) => path);
     if (this.options.removeExtras && replaced.length > 0) await this.removeExtras(replaced);
@@ -104,8 +97,7 @@ export class TreeCopy implements TreeVisitor<CopyDirectory> {
       else this.markChildDone(znode.directory);
     }
     if (!this.options.allowsRestricted) await this.requireAllRights(jobs);
-    for (const batch of splitIntoBatches(jobs, this.writer.limits, estimateJobBytes))
-      await this.copyBatch(batch);
+    for (const batch of splitIntoBatches(jobs, BATCH_LIMITS, estimateJobBytes)) await this.copyBatch(batch);
   }
 
   async list(directories: readonly CopyDirectory[]): Promise<void> {
@@ -118,11 +110,7 @@ export class TreeCopy implements TreeVisitor<CopyDirectory> {
     for (const [index, directory] of directories.entries()) {
       const listed = here[index];
       const before = there.get(directory.path);
-      const names = filterVisitedChildren(
-        this.from.namespace,
-        { parent: directory.path, names: listed?.children ?? [] },
-        this.options.excluded,
-      );
+      const names = this.from.selectVisited(directory.path, listed?.children ?? [], this.options);
       if (before) await this.handleExtraZnodes(directory.path, listed?.children ?? [], before.children);
       if (listed) {
         const created = before ? countChildrenEverCreated(before.stat) : 0;
@@ -139,22 +127,14 @@ export class TreeCopy implements TreeVisitor<CopyDirectory> {
     return this.carrier.runNextBatch(full);
   }
 
-  private async readBothSides(groups: readonly ChildGroup<CopyDirectory>[]): Promise<VisitedZnode[]> {
-    const items = groups.flatMap(({ directory, names }) =>
-      names.map((name) => ({ directory, path: joinChildPath(directory.path, name) })),
-    );
+  private async readBothSides(items: readonly Child<CopyDirectory>[]): Promise<VisitedZnode[]> {
     const known = items.filter(({ directory }) => !directory.fresh).map(({ path }) => path);
     const [here, found] = await Promise.all([
       this.from.readMetadata(items.map(({ path }) => path)),
       this.to.readMetadata(known),
     ]);
     const there = new Map(known.map((path, index) => [path, found[index]]));
-    return items.map(({ directory, path }, index) => ({
-      path,
-      directory,
-      here: here[index],
-      there: there.get(path),
-    }));
+    return items.map((child, index) => ({ ...child, here: here[index], there: there.get(child.path) }));
   }
 
   /** Returns the job that copies a znode, or undefined if the znode is skipped. */
@@ -269,7 +249,7 @@ export class TreeCopy implements TreeVisitor<CopyDirectory> {
     there: readonly string[],
   ): Promise<void> {
     const wanted = new Set(here);
-    const names = filterVisitedChildren(this.to.namespace, { parent, names: there }, this.options.excluded);
+    const names = this.to.selectVisited(parent, there, this.options);
     const extras = names.filter((name) => !wanted.has(name)).map((name) => joinChildPath(parent, name));
     if (extras.length === 0) return;
     if (this.options.removeExtras) return this.removeExtras(extras);
@@ -288,10 +268,4 @@ function needsAcl({ here, there }: CopyJob): boolean {
 
 function estimateJobBytes({ path, here, there }: CopyJob): number {
   return 128 + path.length + Math.max(here.stat.dataLength, there?.stat.dataLength ?? 0);
-}
-
-/** Compares znode data. Null and empty data are different, because clients can tell them apart. */
-function isSameData(left: Buffer | null | undefined, right: Buffer | null): boolean {
-  if (!left || !right) return left === right;
-  return left.equals(right);
 }

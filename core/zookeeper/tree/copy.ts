@@ -15,26 +15,18 @@
 import { Refusal, type Problem } from "../../engine/errors";
 import type { CopyCounts } from "./copy-counts";
 import { TreeCopy } from "./copy-visitor";
-import type { Namespace } from "./namespace";
 import {
   addRootsToFrontier,
   READER_SESSIONS,
   validateRootPaths,
   WRITER_SESSIONS,
   type CopyOptions,
+  type TreePair,
 } from "./options";
 import { createParents } from "./parents";
-import { TreeReader } from "./read";
+import { withTreeReader, type TreeReader } from "./read";
 import { listEnforcingSides, toAclSubject } from "./rights";
-import { TreeWriter } from "./write";
-
-export interface CopyRequest {
-  readonly source: Namespace;
-  readonly target: Namespace;
-  /** Paths below the chroots, the same on both sides. `/` leaves out the server's own `/zookeeper`. */
-  readonly roots: readonly string[];
-  readonly options?: CopyOptions;
-}
+import { withTreeWriter, type TreeWriter } from "./write";
 
 export interface TreeCopyResult extends Readonly<CopyCounts> {
   readonly seconds: number;
@@ -50,35 +42,28 @@ export async function copyTree({
   target,
   roots,
   options = {},
-}: CopyRequest): Promise<TreeCopyResult> {
+}: TreePair<CopyOptions>): Promise<TreeCopyResult> {
   validateRootPaths(source, roots);
   validateRootPaths(target, roots);
   const { readers = READER_SESSIONS } = options;
-  const from = await TreeReader.open(source, readers);
-  try {
+  const copyBetween = async (from: TreeReader, to: TreeReader, writer: TreeWriter) => {
+    for (const root of roots) await createParents(from, writer, root);
+    const identities = (await target.identities?.()) ?? [];
+    let enforcing: Promise<string[]> | undefined;
+    const listEnforcing = () => (enforcing ??= listEnforcingSides([source, target].map(toAclSubject)));
+    const copy = new TreeCopy({ from, to, writer, identities, listEnforcing }, options);
+    // The parent of a root is not copied itself.
+    addRootsToFrontier(copy.frontier, roots, (path) => ({ path, size: 1, fresh: false, pending: 1 }));
+    await copy.frontier.walk(copy);
+    copy.meter.report();
+    return { ...copy.counts, sequencePairs: copy.carrier.pairsApplied, seconds: copy.meter.seconds };
+  };
+  return withTreeReader(source, readers, async (from) => {
     await checkRootsExist(from, roots);
-    const to = await TreeReader.open(target, readers);
-    try {
-      const writer = await TreeWriter.open(target, WRITER_SESSIONS);
-      try {
-        for (const root of roots) await createParents(from, writer, root);
-        const identities = (await target.identities?.()) ?? [];
-        let enforcing: Promise<string[]> | undefined;
-        const listEnforcing = () => (enforcing ??= listEnforcingSides([source, target].map(toAclSubject)));
-        const copy = new TreeCopy({ from, to, writer, identities, listEnforcing }, options);
-        addRootsToFrontier(copy.frontier, roots, (path) => copy.createRootParent(path));
-        await copy.frontier.walk(copy);
-        copy.meter.finish();
-        return { ...copy.counts, sequencePairs: copy.carrier.pairsApplied, seconds: copy.meter.seconds };
-      } finally {
-        await writer.close();
-      }
-    } finally {
-      await to.close();
-    }
-  } finally {
-    await from.close();
-  }
+    return withTreeReader(target, readers, (to) =>
+      withTreeWriter(target, WRITER_SESSIONS, (writer) => copyBetween(from, to, writer)),
+    );
+  });
 }
 
 async function checkRootsExist(from: TreeReader, roots: readonly string[]): Promise<void> {

@@ -7,17 +7,15 @@ import { createHash } from "node:crypto";
 import { createGzip } from "node:zlib";
 import { hasMaskedDigest } from "./acl";
 import { DUMP_FORMAT, DUMP_VERSION, formatDumpLine } from "./dump-format";
-import { Frontier, type ChildGroup, type Directory, type TreeVisitor } from "./frontier";
-import { joinChildPath, type Namespace } from "./namespace";
+import { Frontier, type Child, type Directory, type TreeVisitor } from "./frontier";
+import type { Namespace } from "./namespace";
 import {
   addRootsToFrontier,
-  filterVisitedChildren,
   READER_SESSIONS,
   validateRootPaths,
   WALK_OPTIONS,
   type TreeOptions,
 } from "./options";
-import { ProgressMeter } from "./progress";
 import { countChildrenEverCreated, TreeReader, type ZnodeMetadata } from "./read";
 import { BATCH_LIMITS, splitIntoBatches } from "./write";
 import { maskedAclError } from "./znode-errors";
@@ -54,9 +52,12 @@ interface DumpDirectory extends Directory {
   counter?: { readonly wanted: number; dumped: number };
 }
 
+/** `found` is absent for a znode that is ephemeral, or has been deleted. */
+type DumpEntry = Child<DumpDirectory> & { readonly found?: ZnodeMetadata };
+
 class DumpWriter implements TreeVisitor<DumpDirectory> {
   private readonly frontier = new Frontier<DumpDirectory>(WALK_OPTIONS);
-  private readonly meter: ProgressMeter;
+  private readonly dumped = { znodes: 0, bytes: 0 };
   private draining: Promise<void> | undefined;
   private readonly sum = createHash("sha256");
 
@@ -64,9 +65,7 @@ class DumpWriter implements TreeVisitor<DumpDirectory> {
     private readonly reader: TreeReader,
     private readonly options: TreeOptions,
     private readonly gzip: ReturnType<typeof createGzip>,
-  ) {
-    this.meter = new ProgressMeter(options.progress);
-  }
+  ) {}
 
   async write(roots: readonly string[]): Promise<void> {
     const from = this.reader.namespace.name;
@@ -75,27 +74,17 @@ class DumpWriter implements TreeVisitor<DumpDirectory> {
     );
     addRootsToFrontier(this.frontier, roots, (path) => ({ path, size: 1, pending: 1 }));
     await this.frontier.walk(this);
-    const { znodes, bytes } = this.meter;
-    await this.writeText(formatDumpLine({ end: { znodes, bytes, sha256: this.sum.copy().digest("hex") } }));
-    this.meter.finish();
+    await this.writeText(formatDumpLine({ end: { ...this.dumped, sha256: this.sum.copy().digest("hex") } }));
   }
 
-  async visit(groups: readonly ChildGroup<DumpDirectory>[]): Promise<void> {
-    const items = groups.flatMap(({ directory, names }) =>
-      names.map((name) => ({ directory, path: joinChildPath(directory.path, name) })),
-    );
-    const described = await this.reader.readMetadata(items.map(({ path }) => path));
-    const entries = items.flatMap(({ directory, path }, index) => {
+  async visit(children: readonly Child<DumpDirectory>[]): Promise<void> {
+    const described = await this.reader.readMetadata(children.map(({ path }) => path));
+    const entries = children.map((child, index) => {
       const found = described[index];
-      if (found && found.stat.ephemeralOwner === 0n) return { directory, path, found };
-      return { directory, path };
+      return { ...child, found: found?.stat.ephemeralOwner === 0n ? found : undefined };
     });
-    for (const batch of splitIntoBatches(
-      entries,
-      BATCH_LIMITS,
-      (entry) => 128 + ("found" in entry ? (entry.found?.stat.dataLength ?? 0) : 0),
-    ))
-      await this.dumpBatch(batch);
+    const estimateBytes = ({ found }: DumpEntry) => 128 + (found?.stat.dataLength ?? 0);
+    for (const batch of splitIntoBatches(entries, BATCH_LIMITS, estimateBytes)) await this.dumpBatch(batch);
   }
 
   async list(directories: readonly DumpDirectory[]): Promise<void> {
@@ -103,11 +92,7 @@ class DumpWriter implements TreeVisitor<DumpDirectory> {
     let text = "";
     for (const [index, directory] of directories.entries()) {
       const found = listed[index];
-      const names = filterVisitedChildren(
-        this.reader.namespace,
-        { parent: directory.path, names: found?.children ?? [] },
-        this.options.excluded,
-      );
+      const names = this.reader.selectVisited(directory.path, found?.children ?? [], this.options);
       directory.counter = { wanted: found ? countChildrenEverCreated(found.stat) : 0, dumped: 0 };
       directory.pending = names.length;
       if (names.length === 0) text += this.formatDoneLine(directory);
@@ -116,13 +101,7 @@ class DumpWriter implements TreeVisitor<DumpDirectory> {
     await this.writeText(text);
   }
 
-  private async dumpBatch(
-    items: readonly {
-      readonly directory: DumpDirectory;
-      readonly path: string;
-      readonly found?: ZnodeMetadata;
-    }[],
-  ): Promise<void> {
+  private async dumpBatch(items: readonly DumpEntry[]): Promise<void> {
     const present = items.filter(({ found }) => found);
     const data = await this.reader.readData(present.map(({ path }) => path));
     const contents = new Map(present.map(({ path }, index) => [path, data[index]]));
@@ -137,14 +116,13 @@ class DumpWriter implements TreeVisitor<DumpDirectory> {
         const acl = found.acl.map(({ perms, scheme, id }): [number, string, string] => [perms, scheme, id]);
         text += formatDumpLine({ path, data: content?.toString("base64") ?? null, acl, children });
         if (directory.counter) directory.counter.dumped++;
-        this.meter.znodes++;
-        this.meter.bytes += found.stat.dataLength;
+        this.dumped.znodes++;
+        this.dumped.bytes += found.stat.dataLength;
         const size = found.stat.numChildren;
         if (children) parents.push({ path, size, pending: 0 });
       }
       if (--directory.pending === 0) closing += this.formatDoneLine(directory);
     }
-    this.meter.tick();
     await this.writeText(text + closing);
     for (const parent of parents) this.frontier.addDirectory(parent);
   }

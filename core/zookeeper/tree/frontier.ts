@@ -5,6 +5,8 @@
  * enough znodes left to fill a batch. So the frontier only holds the lists of a few directories, whatever the size of
  * the tree. A breadth-first walk would hold a whole level of the tree.
  */
+import { joinChildPath } from "./namespace";
+
 export interface Directory {
   /** The path without a chroot, which is the same on both sides. `""` is the parent of the root. */
   readonly path: string;
@@ -12,8 +14,13 @@ export interface Directory {
   readonly size: number;
 }
 
-/** Children of one directory. */
-export interface ChildGroup<D> {
+/** A znode to visit. */
+export interface Child<D> {
+  readonly directory: D;
+  readonly path: string;
+}
+
+interface ChildGroup<D> {
   readonly directory: D;
   readonly names: string[];
 }
@@ -21,7 +28,7 @@ export interface ChildGroup<D> {
 /** The tasks of the workers: visiting znodes, listing directories, and running deferred work. */
 export interface TreeVisitor<D extends Directory> {
   /** Handles znodes whose parents have already been handled, and adds each znode that has children to the frontier. */
-  visit(groups: readonly ChildGroup<D>[]): Promise<void>;
+  visit(children: readonly Child<D>[]): Promise<void>;
   /** Lists directories and adds their children to the frontier. */
   list(directories: readonly D[]): Promise<void>;
   /**
@@ -107,14 +114,15 @@ export class Frontier<D extends Directory> {
     return taken;
   }
 
-  private takeZnodes(): ChildGroup<D>[] {
-    const taken: ChildGroup<D>[] = [];
+  private takeZnodes(): Child<D>[] {
+    const taken: Child<D>[] = [];
     for (let left = this.options.batch; left > 0;) {
       const group = this.groups.at(-1);
       if (!group) break;
+      const { directory } = group;
       const names = group.names.splice(-left);
       if (group.names.length === 0) this.groups.pop();
-      taken.push({ directory: group.directory, names });
+      for (const name of names) taken.push({ directory, path: joinChildPath(directory.path, name) });
       left -= names.length;
       this.ready -= names.length;
     }

@@ -16,7 +16,7 @@ import { toServerPath, type Identity, type Namespace } from "./namespace";
 import { createEmptyParents } from "./parents";
 import { countChildrenEverCreated } from "./read";
 import { CounterAdvancer } from "./sequence-counters";
-import { TreeWriter } from "./write";
+import { BATCH_LIMITS, withTreeWriter, type TreeWriter } from "./write";
 
 export interface DumpContents {
   readonly from: string;
@@ -68,8 +68,7 @@ async function verifyDumpIntegrity(name: string, open: OpenDump): Promise<DumpCo
  */
 export async function loadTree(name: string, open: OpenDump, target: Namespace): Promise<DumpContents> {
   const contents = await verifyDumpIntegrity(name, open);
-  const writer = await TreeWriter.open(target, 1);
-  try {
+  return withTreeWriter(target, 1, async (writer) => {
     const present = await requireRootsAbsent(writer, contents.roots);
     const identities = (await target.identities?.()) ?? [];
     const load = new DumpLoader(writer, identities, present);
@@ -80,13 +79,9 @@ export async function loadTree(name: string, open: OpenDump, target: Namespace):
     }
     await load.finish();
     return contents;
-  } finally {
-    await writer.close();
-  }
+  });
 }
 
-const BATCH_OPERATIONS = 500;
-const BATCH_BYTES = 512 * 1024;
 const MAX_BATCHES_IN_FLIGHT = 8;
 
 class DumpLoader {
@@ -112,7 +107,7 @@ class DumpLoader {
       this.late.delete(line.done);
     }
     if ("path" in line) this.queueCreate(line);
-    if (this.operations.length >= BATCH_OPERATIONS || this.bytes >= BATCH_BYTES) await this.flush();
+    if (this.operations.length >= BATCH_LIMITS.count || this.bytes >= BATCH_LIMITS.bytes) await this.flush();
     if (!this.carrier.hasFullBatch) return;
     // The parents must be created before their counters are advanced, so send the creates first, on the same session.
     await this.flush();

@@ -1,5 +1,6 @@
 /** Options of every walk over a tree. */
 import { MigrationError } from "../../engine/errors";
+import { isAtOrBelow } from "../protocol/znode-path";
 import type { Directory, Frontier, WalkOptions } from "./frontier";
 import { isReservedPath, isValidZnodePath, splitPath, type Namespace } from "./namespace";
 import type { OnProgress } from "./progress";
@@ -9,8 +10,6 @@ export interface TreeOptions {
   readonly excluded?: (path: string) => boolean;
   /** The number of reading sessions on each side, unless the server allows fewer. @default 40 */
   readonly readers?: number;
-  /** Called about once a second, and at the end. */
-  readonly progress?: OnProgress;
 }
 
 /** Options that only a copy has. */
@@ -19,6 +18,17 @@ export interface CopyOptions extends TreeOptions {
   readonly removeExtras?: boolean;
   /** Also copy znodes whose ACLs would lock a later copy out (`rights.ts`). @default false */
   readonly allowsRestricted?: boolean;
+  /** Called about once a second, and at the end. */
+  readonly progress?: OnProgress;
+}
+
+/** The two sides of a copy or a comparison. */
+export interface TreePair<Options> {
+  readonly source: Namespace;
+  readonly target: Namespace;
+  /** Paths below the chroots, the same on both sides. `/` leaves out the server's own `/zookeeper`. */
+  readonly roots: readonly string[];
+  readonly options?: Options;
 }
 
 export const READER_SESSIONS = 40;
@@ -39,7 +49,7 @@ export function validateRootPaths(namespace: Namespace, roots: readonly string[]
       );
     if (isReservedPath(namespace, root))
       throw invalidRootError(root, "this is the server's own part of the tree. Name a path outside it.");
-    const outer = roots.find((other) => other !== root && root.startsWith(other === "/" ? "/" : `${other}/`));
+    const outer = roots.find((other) => other !== root && isAtOrBelow(root, other));
     if (outer || roots.indexOf(root) !== roots.lastIndexOf(root))
       throw invalidRootError(root, `it lies within ${outer ?? root}, another root. Leave one of them out.`);
   }
@@ -55,16 +65,4 @@ export function addRootsToFrontier<D extends Directory>(
     const { parent, name } = splitPath(root);
     frontier.addChildren(createParent(parent), [name]);
   }
-}
-
-/** Returns the children that the walk visits, which excludes /zookeeper and excluded paths. */
-export function filterVisitedChildren(
-  namespace: Namespace,
-  { parent, names }: { readonly parent: string; readonly names: readonly string[] },
-  excluded: TreeOptions["excluded"],
-): string[] {
-  return names.filter((name) => {
-    const path = `${parent === "/" ? "" : parent}/${name}`;
-    return !isReservedPath(namespace, path) && !excluded?.(path);
-  });
 }

@@ -24,16 +24,11 @@ export class ProgressMeter {
     if (this.onProgress && performance.now() - this.lastReportMs >= REPORT_INTERVAL_MS) this.report();
   }
 
-  /** Reports the final progress. */
-  finish(): void {
-    this.report();
-  }
-
   get seconds(): number {
     return (performance.now() - this.began) / 1000;
   }
 
-  private report(): void {
+  report(): void {
     this.lastReportMs = performance.now();
     const { seconds, znodes, bytes } = this;
     this.onProgress?.({ znodes, bytes, znodesPerSecond: Math.round(znodes / seconds) });

@@ -13,8 +13,8 @@ import {
   type Stat,
   type ZooKeeperClient,
 } from "../protocol/client";
-import { explainKeeperError } from "./errors";
-import { toServerPath, type Namespace } from "./namespace";
+import { isReservedPath, joinChildPath, toServerPath, type Namespace } from "./namespace";
+import type { TreeOptions } from "./options";
 import { SessionPool } from "./session-pool";
 
 export interface ZnodeMetadata {
@@ -29,6 +29,16 @@ export interface ChildListing {
 
 /** The number of requests that are sent over one session before moving to the next session. */
 const REQUESTS_PER_SLICE = 50;
+
+/** @param sessions the most sessions that the reader may open. They are closed when `work` ends. */
+export async function withTreeReader<T>(
+  namespace: Namespace,
+  sessions: number,
+  work: (reader: TreeReader) => Promise<T>,
+): Promise<T> {
+  const reader = await TreeReader.open(namespace, sessions);
+  return work(reader).finally(() => reader.close());
+}
 
 export class TreeReader {
   private constructor(
@@ -51,15 +61,12 @@ export class TreeReader {
 
   /** The ACL of a path on the server. The path may be above the chroot. */
   async readAclByServerPath(path: string): Promise<readonly Acl[]> {
-    return (await this.withExplainedErrors(this.sessions.withSession((client) => client.getACL(path)))).acl;
+    return (await this.sessions.withSession((client) => client.getACL(path))).acl;
   }
 
   /** Data of each path, all in memory at once. Undefined if there is no znode. */
   readData(paths: readonly string[]): Promise<(Buffer | null | undefined)[]> {
-    if (this.inBulk)
-      return this.withExplainedErrors(
-        this.sessions.withSession((client) => this.readDataInBulk(client, paths)),
-      );
+    if (this.inBulk) return this.sessions.withSession((client) => this.readDataInBulk(client, paths));
     return this.readInSlices(paths, (client, slice) =>
       client.getDataBatch(slice.map((path) => toServerPath(this.namespace, path))),
     );
@@ -70,6 +77,14 @@ export class TreeReader {
     return this.readInSlices(paths, (client, slice) =>
       Promise.all(slice.map((path) => ignoreNoNode(client.getChildren(toServerPath(this.namespace, path))))),
     );
+  }
+
+  /** Returns the children that a walk visits, which excludes /zookeeper and excluded paths. */
+  selectVisited(parent: string, names: readonly string[], { excluded }: TreeOptions): string[] {
+    return names.filter((name) => {
+      const path = joinChildPath(parent, name);
+      return !isReservedPath(this.namespace, path) && !excluded?.(path);
+    });
   }
 
   close(): Promise<void> {
@@ -96,15 +111,7 @@ export class TreeReader {
       reads.push(
         this.sessions.withSession((client) => read(client, paths.slice(from, from + REQUESTS_PER_SLICE))),
       );
-    return (await this.withExplainedErrors(Promise.all(reads))).flatMap((results) => results);
-  }
-
-  private async withExplainedErrors<T>(work: Promise<T>): Promise<T> {
-    try {
-      return await work;
-    } catch (error) {
-      throw explainKeeperError(this.namespace, error);
-    }
+    return (await Promise.all(reads)).flatMap((results) => results);
   }
 }
 
@@ -114,6 +121,11 @@ export class TreeReader {
  */
 export function countChildrenEverCreated(stat: BriefStat): number {
   return ((stat.cversion + stat.numChildren) >>> 0) / 2;
+}
+
+/** Null and empty data are different, because clients can tell them apart. A znode that is gone on both sides is the same. */
+export function isSameData(left: Buffer | null | undefined, right: Buffer | null | undefined): boolean {
+  return left && right ? left.equals(right) : left === right;
 }
 
 async function ignoreNoNode<T>(work: Promise<T>): Promise<T | undefined> {

@@ -8,9 +8,9 @@ import type { BriefStat, MultiOp } from "../protocol/client";
 import { TreeStoppedError, ZNODE_WRITTEN } from "./errors";
 import { joinChildPath, type Namespace } from "./namespace";
 import { READER_SESSIONS, validateRootPaths } from "./options";
-import { TreeReader } from "./read";
+import { withTreeReader, type TreeReader } from "./read";
 import { surveyTree } from "./survey";
-import { BATCH_LIMITS, splitIntoBatches, TreeWriter } from "./write";
+import { BATCH_LIMITS, splitIntoBatches, withTreeWriter, type TreeWriter } from "./write";
 import { ephemeralConflictError } from "./znode-errors";
 
 /**
@@ -37,17 +37,9 @@ export async function removeTree(
       },
     ]);
   }
-  const reader = await TreeReader.open(namespace, READER_SESSIONS);
-  try {
-    const writer = await TreeWriter.open(namespace, 1);
-    try {
-      return await removeSubtrees({ reader, writer }, roots, upToZxid);
-    } finally {
-      await writer.close();
-    }
-  } finally {
-    await reader.close();
-  }
+  return withTreeReader(namespace, READER_SESSIONS, (reader) =>
+    withTreeWriter(namespace, 1, (writer) => removeSubtrees({ reader, writer }, roots, upToZxid)),
+  );
 }
 
 /**

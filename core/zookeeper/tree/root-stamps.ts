@@ -4,7 +4,7 @@
  */
 import { z } from "zod";
 import type { Namespace } from "./namespace";
-import { TreeReader } from "./read";
+import { withTreeReader } from "./read";
 
 /** `ctime` never changes, and `cversion` never decreases. The latter also identifies `/`, which has no creation time. */
 export const rootStampSchema = z.object({ path: z.string(), ctime: z.number(), cversion: z.number() });
@@ -13,16 +13,11 @@ export type RootStamp = z.output<typeof rootStampSchema>;
 
 /** Leaves out the roots that do not exist. */
 export async function readRootStamps(namespace: Namespace, roots: readonly string[]): Promise<RootStamp[]> {
-  const reader = await TreeReader.open(namespace, 1);
-  try {
-    const listings = await reader.listChildren(roots);
-    return roots.flatMap((path, index) => {
-      const stat = listings[index]?.stat;
-      return stat ? { path, ctime: stat.ctime, cversion: stat.cversion } : [];
-    });
-  } finally {
-    await reader.close();
-  }
+  const listings = await withTreeReader(namespace, 1, (reader) => reader.listChildren(roots));
+  return roots.flatMap((path, index) => {
+    const stat = listings[index]?.stat;
+    return stat ? { path, ctime: stat.ctime, cversion: stat.cversion } : [];
+  });
 }
 
 /** Lists the paths that are missing, or are no longer the znodes that had these stamps. */

@@ -6,6 +6,7 @@
  * session costs two transactions, so a target that has nothing to read gets only one.
  */
 import type { ZooKeeperClient } from "../protocol/client";
+import { explainKeeperError } from "./errors";
 import type { Namespace } from "./namespace";
 
 export class SessionPool {
@@ -31,6 +32,8 @@ export class SessionPool {
     if (this.busy > this.clients.length) this.openExtraSession();
     try {
       return await work(this.clients[this.turn] as ZooKeeperClient);
+    } catch (error) {
+      throw explainKeeperError(this.namespace, error);
     } finally {
       this.busy--;
     }

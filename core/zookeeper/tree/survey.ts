@@ -4,25 +4,22 @@
  */
 import type { Acl } from "../protocol/client";
 import { hasMaskedDigest, isRestricted } from "./acl";
-import { Frontier, type ChildGroup, type Directory, type TreeVisitor } from "./frontier";
-import { joinChildPath, type Identity, type Namespace } from "./namespace";
+import { Frontier, type Child, type Directory, type TreeVisitor } from "./frontier";
+import type { Identity, Namespace } from "./namespace";
 import {
   addRootsToFrontier,
-  filterVisitedChildren,
   READER_SESSIONS,
   validateRootPaths,
   WALK_OPTIONS,
   type TreeOptions,
 } from "./options";
-import { ProgressMeter } from "./progress";
-import { TreeReader, type ZnodeMetadata } from "./read";
+import { withTreeReader, type TreeReader, type ZnodeMetadata } from "./read";
 
 export interface TreeSurvey {
   /** The number of znodes, excluding ephemerals. */
   readonly znodes: number;
   /** The total size of the znodes' data. */
   readonly bytes: number;
-  readonly largest?: { readonly path: string; readonly bytes: number };
   /** The znode that was created or set last, excluding ephemerals. */
   readonly newest?: { readonly path: string; readonly zxid: bigint };
   readonly ephemerals: number;
@@ -46,22 +43,18 @@ export async function surveyTree(
   options: TreeOptions = {},
 ): Promise<TreeSurvey> {
   validateRootPaths(namespace, roots);
-  const reader = await TreeReader.open(namespace, options.readers ?? READER_SESSIONS);
-  try {
+  return withTreeReader(namespace, options.readers ?? READER_SESSIONS, async (reader) => {
     const survey = new Survey(reader, (await namespace.identities?.()) ?? [], options);
     addRootsToFrontier(survey.frontier, roots, (path) => ({ path, size: 1 }));
     await survey.frontier.walk(survey);
-    survey.meter.finish();
     return survey.result();
-  } finally {
-    await reader.close();
-  }
+  });
 }
 
 class Survey implements TreeVisitor<Directory> {
   readonly frontier = new Frontier<Directory>(WALK_OPTIONS);
-  readonly meter: ProgressMeter;
-  private largest: TreeSurvey["largest"];
+  private znodes = 0;
+  private bytes = 0;
   private newest: TreeSurvey["newest"];
   private ephemerals = 0;
   private readonly masked: string[] = [];
@@ -72,14 +65,10 @@ class Survey implements TreeVisitor<Directory> {
     private readonly reader: TreeReader,
     private readonly identities: readonly Identity[],
     private readonly options: TreeOptions,
-  ) {
-    this.meter = new ProgressMeter(options.progress);
-  }
+  ) {}
 
-  async visit(groups: readonly ChildGroup<Directory>[]): Promise<void> {
-    const paths = groups.flatMap(({ directory, names }) =>
-      names.map((name) => joinChildPath(directory.path, name)),
-    );
+  async visit(children: readonly Child<Directory>[]): Promise<void> {
+    const paths = children.map(({ path }) => path);
     const described = await this.reader.readMetadata(paths);
     for (const [index, path] of paths.entries()) {
       const found = described[index];
@@ -87,35 +76,20 @@ class Survey implements TreeVisitor<Directory> {
       if (found) this.countZnode(path, found);
       if (found && size > 0) this.frontier.addDirectory({ path, size });
     }
-    this.meter.tick();
   }
 
   async list(directories: readonly Directory[]): Promise<void> {
     const listed = await this.reader.listChildren(directories.map(({ path }) => path));
     for (const [index, directory] of directories.entries()) {
-      const all = listed[index]?.children ?? [];
-      const names = filterVisitedChildren(
-        this.reader.namespace,
-        { parent: directory.path, names: all },
-        this.options.excluded,
-      );
+      const names = this.reader.selectVisited(directory.path, listed[index]?.children ?? [], this.options);
       this.frontier.addChildren(directory, names);
     }
   }
 
   result(): TreeSurvey {
-    const { largest, newest, ephemerals, masked, restricted, meter } = this;
+    const { znodes, bytes, newest, ephemerals, masked, restricted } = this;
     const optionalSchemes = [...this.schemes.values()];
-    return {
-      znodes: meter.znodes,
-      bytes: meter.bytes,
-      largest,
-      newest,
-      ephemerals,
-      masked,
-      restricted,
-      optionalSchemes,
-    };
+    return { znodes, bytes, newest, ephemerals, masked, restricted, optionalSchemes };
   }
 
   private countZnode(path: string, { acl, stat }: ZnodeMetadata): void {
@@ -123,9 +97,8 @@ class Survey implements TreeVisitor<Directory> {
       this.ephemerals++;
       return;
     }
-    this.meter.znodes++;
-    this.meter.bytes += stat.dataLength;
-    if (stat.dataLength > (this.largest?.bytes ?? 0)) this.largest = { path, bytes: stat.dataLength };
+    this.znodes++;
+    this.bytes += stat.dataLength;
     if (stat.mzxid > (this.newest?.zxid ?? 0n)) this.newest = { path, zxid: stat.mzxid };
     if (hasMaskedDigest(acl) && this.masked.length < MAX_EXAMPLES) this.masked.push(path);
     if (isRestricted(acl, this.identities) && this.restricted.length < MAX_EXAMPLES)

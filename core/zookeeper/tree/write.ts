@@ -5,43 +5,43 @@
  * still exist before their children.
  */
 import type { Acl, MultiOp, Stat, ZooKeeperClient } from "../protocol/client";
-import { explainKeeperError } from "./errors";
 import { toServerPath, type Namespace } from "./namespace";
 import { SessionPool } from "./session-pool";
 
 export interface BatchLimits {
-  /** The maximum size of a multi. A larger operation is sent in a multi of its own. @default 524288 */
+  /** The maximum size of a multi. A larger operation is sent in a multi of its own. */
   readonly bytes: number;
-  /** The maximum number of operations in a multi. @default 500 */
+  /** The maximum number of operations in a multi. */
   readonly count: number;
 }
 
 export const BATCH_LIMITS: BatchLimits = { bytes: 512 * 1024, count: 500 };
 
+/** @param sessions the most sessions that the writer may open. They are closed when `work` ends. */
+export async function withTreeWriter<T>(
+  namespace: Namespace,
+  sessions: number,
+  work: (writer: TreeWriter) => Promise<T>,
+): Promise<T> {
+  const pool = await SessionPool.open(namespace, sessions);
+  return work(new TreeWriter(namespace, pool)).finally(() => pool.close());
+}
+
 export class TreeWriter {
-  private constructor(
+  constructor(
     readonly namespace: Namespace,
     private readonly sessions: SessionPool,
-    readonly limits: BatchLimits,
   ) {}
-
-  static async open(
-    namespace: Namespace,
-    sessions: number,
-    limits: BatchLimits = BATCH_LIMITS,
-  ): Promise<TreeWriter> {
-    return new TreeWriter(namespace, await SessionPool.open(namespace, sessions), limits);
-  }
 
   /** Applies the operations in this order, all on one session. Each multi is all or nothing. */
   async apply(operations: readonly MultiOp[]): Promise<void> {
-    const batches = splitIntoBatches(operations, this.limits, (item) => this.estimateBytes(item));
+    const batches = splitIntoBatches(operations, BATCH_LIMITS, (item) => this.estimateBytes(item));
     await this.send(batches.map((batch) => batch.map(this.addChroot)));
   }
 
   /** Like {@link apply}, for pairs that must stay in one multi. */
   async applyOperationPairs(pairs: readonly (readonly [MultiOp, MultiOp])[]): Promise<void> {
-    const limits = { ...this.limits, count: Math.max(1, Math.floor(this.limits.count / 2)) };
+    const limits = { ...BATCH_LIMITS, count: BATCH_LIMITS.count / 2 };
     const estimatePairBytes = (pair: readonly MultiOp[]) =>
       pair.reduce((sum, item) => sum + this.estimateBytes(item), 0);
     await this.send(
@@ -59,12 +59,8 @@ export class TreeWriter {
   }
 
   /** Runs `work` with a pooled client, for the few requests that have no method of their own. */
-  async withClient<T>(work: (client: ZooKeeperClient) => Promise<T>): Promise<T> {
-    return this.withExplainedErrors(this.sessions.withSession(work));
-  }
-
-  close(): Promise<void> {
-    return this.sessions.close();
+  withClient<T>(work: (client: ZooKeeperClient) => Promise<T>): Promise<T> {
+    return this.sessions.withSession(work);
   }
 
   private async send(multis: readonly (readonly MultiOp[])[]): Promise<void> {
@@ -79,14 +75,6 @@ export class TreeWriter {
 
   private estimateBytes(operation: MultiOp): number {
     return estimateOperationBytes(operation) + (this.namespace.chroot?.length ?? 0);
-  }
-
-  private async withExplainedErrors<T>(work: Promise<T>): Promise<T> {
-    try {
-      return await work;
-    } catch (error) {
-      throw explainKeeperError(this.namespace, error);
-    }
   }
 }
 

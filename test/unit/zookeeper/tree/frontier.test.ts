@@ -2,7 +2,7 @@
 import {
   Frontier,
   type Directory,
-  type ChildGroup,
+  type Child,
   type TreeVisitor,
 } from "../../../../core/zookeeper/tree/frontier";
 
@@ -17,17 +17,14 @@ async function walkUniformTree(fan: number, depth: number, batch: number, worker
   let waiting = 0;
   let maxWaiting = 0;
   const visitor: TreeVisitor<Sized> = {
-    visit: async (groups: readonly ChildGroup<Sized>[]) => {
+    visit: async (children: readonly Child<Sized>[]) => {
       await Promise.resolve();
-      for (const { directory, names } of groups) {
-        for (const name of names) {
-          const path = `${directory.path}/${name}`;
-          if (!seen.has(directory.path) || seen.has(path)) throw new Error(`${path} at the wrong time`);
-          seen.add(path);
-          waiting--;
-          if (directory.depth + 1 < depth)
-            frontier.addDirectory({ path, size: fan, depth: directory.depth + 1 });
-        }
+      for (const { directory, path } of children) {
+        if (!seen.has(directory.path) || seen.has(path)) throw new Error(`${path} at the wrong time`);
+        seen.add(path);
+        waiting--;
+        if (directory.depth + 1 < depth)
+          frontier.addDirectory({ path, size: fan, depth: directory.depth + 1 });
       }
     },
     list: async (directories) => {
@@ -72,11 +69,11 @@ test("the first failure ends the walk, after all workers have stopped", async ()
   const frontier = new Frontier<Directory>({ batch: 1, workers: 3 });
   let running = 0;
   frontier.addChildren({ path: "", size: 9 }, ["a", "b", "c", "d", "e"]);
-  const visit = async ([group]: readonly ChildGroup<Directory>[]) => {
+  const visit = async ([child]: readonly Child<Directory>[]) => {
     running++;
     await Promise.resolve();
     running--;
-    if (group?.names[0] === "d") throw new Error("no");
+    if (child?.path === "/d") throw new Error("no");
   };
   await expect(frontier.walk({ visit, list: async () => {} })).rejects.toThrow("no");
   expect(running).toBe(0);
@@ -88,7 +85,7 @@ test("deferred work is done before the walk ends", async () => {
   let deferred = 0;
   const done: number[] = [];
   await frontier.walk({
-    visit: async ([group]) => void (deferred += group?.names.length ?? 0),
+    visit: async (children) => void (deferred += children.length),
     list: async () => {},
     runDeferredBatch: (full) => {
       if (deferred === 0 || full) return undefined;

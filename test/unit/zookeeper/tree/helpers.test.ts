@@ -94,7 +94,7 @@ test("the final progress is reported with the count and the rate", () => {
   const reports: TreeProgress[] = [];
   const meter = new ProgressMeter((progress) => reports.push(progress));
   meter.znodes = 3;
-  meter.finish();
+  meter.report();
   expect(reports).toMatchObject([{ znodes: 3 }]);
   const line = formatTreeProgress({
     znodes: 41_200,
