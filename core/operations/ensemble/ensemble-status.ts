@@ -29,7 +29,7 @@ import {
   type Serving,
 } from "../../zookeeper/observation/verify-serving";
 import { getZxidCounter } from "../../zookeeper/protocol/files/zxid-order";
-import { findHighestZxid, isLeaderMode } from "../../zookeeper/protocol/srvr";
+import { findHighestZxid, isLeader } from "../../zookeeper/protocol/srvr";
 import { listKeptCopies, type KeptCopy } from "../../zookeeper/server/data/backup";
 import {
   formatServers,
@@ -105,7 +105,7 @@ export function observeEnsembleStatus(
         needed: ensemble.quorum,
         members: statuses.length,
       },
-      leader: statuses.find(({ answer }) => answer?.kind === "serving" && isLeaderMode(answer.mode))?.name,
+      leader: statuses.find(isLeader)?.name,
       members: Object.fromEntries(
         statuses.map((status) => [status.name, toMemberStatus(status, leaderZxid)]),
       ),

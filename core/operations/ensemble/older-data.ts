@@ -25,6 +25,7 @@ import {
   type EnsembleArgs,
   type RestoreFrom,
 } from "../../zookeeper/config/args";
+import { getMajoritySize, hasMajority } from "../../zookeeper/config/members";
 import { formatZxid, parseFileZxid } from "../../zookeeper/protocol/files/file-name";
 import { getEpoch, maxZxid } from "../../zookeeper/protocol/files/zxid-order";
 import { listServerFiles } from "../../zookeeper/server/data/data-directory";
@@ -178,7 +179,7 @@ async function hasQuorumInEpoch(
       (await listServerFiles(host, target)).logs.some(({ name }) => getEpoch(parseFileZxid(name)) >= epoch),
     RETHROW_FAILED,
   );
-  return selectConfirmed(hasEpoch).length > servers.length / 2;
+  return selectConfirmed(hasEpoch).length >= getMajoritySize(servers.length);
 }
 
 async function readRuns(runtime: RuntimeContext): Promise<Run[]> {
@@ -280,7 +281,7 @@ async function requireLostQuorumOff({ runtime, roster, servers }: EnsembleObserv
   const flags = await Promise.all(lost.map((member) => mayHostBeUp(member, peers, ports)));
   const running = lost.filter((_, index) => flags[index]);
   const isUp = (voter: Voter) => running.some(({ address }) => address === voter.address);
-  if (listMemberLists(roster.args, servers).some((voters) => voters.filter(isUp).length > voters.length / 2))
+  if (listMemberLists(roster.args, servers).some((voters) => hasMajority(voters, isUp)))
     throw new Refusal([unfencedQuorumProblem(running.map(({ name }) => name))]);
 }
 

@@ -36,3 +36,13 @@ export function parseMembers(config: ReadonlyMap<string, string>): Member[] {
 export function normalizeServerId(id: string): string {
   return id.replace(/^0+(?=\d)/, "");
 }
+
+/** Returns how many votes a quorum of this many voters needs. */
+export function getMajoritySize(voterCount: number): number {
+  return Math.floor(voterCount / 2) + 1;
+}
+
+/** Whether the voters that pass the test are a quorum of the list. */
+export function hasMajority<Voter>(voters: readonly Voter[], test: (voter: Voter) => boolean): boolean {
+  return voters.filter(test).length >= getMajoritySize(voters.length);
+}

@@ -16,7 +16,7 @@ import type { Supervisor } from "../config/supervisor-schema";
 import { canBeZooKeeper, findServerProcesses } from "../discovery/process";
 import { readRunningConfig, type RunningConfig } from "../discovery/running-config";
 import { findSupervisor } from "../discovery/supervisor";
-import { isLeaderMode, type SrvrAnswer } from "../protocol/srvr";
+import { isLeader, type SrvrAnswer } from "../protocol/srvr";
 import { readMyid } from "../server/disable";
 import type { Ensemble, Member, Server } from "../server/ensemble";
 
@@ -73,9 +73,7 @@ export async function observeEnsemble(
   const servers = found.map((facts) =>
     isObserver(facts, found) ? { ...facts, server: { ...facts.server, observer: true as const } } : facts,
   );
-  const leaders = servers.filter(
-    ({ seen }) => seen?.answer.kind === "serving" && isLeaderMode(seen.answer.mode),
-  );
+  const leaders = servers.filter(({ seen }) => seen && isLeader(seen));
   const leader = leaders.length === 1 ? leaders[0] : undefined;
   const answer = leader?.seen?.answer;
   return {

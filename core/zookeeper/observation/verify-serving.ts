@@ -5,7 +5,7 @@ import { advise, repair, UP_WITH_REFRESH, type Advice, type Remedy } from "../..
 import { waitFor } from "../../engine/wait";
 import type { Host } from "../../host/contract";
 import { joinHostAndPort } from "../../host/host-and-port";
-import { formatAnswer, hasLeader, isLeaderMode, isProcessUp } from "../protocol/srvr";
+import { formatAnswer, hasLeader, isLeader, isProcessUp } from "../protocol/srvr";
 import { formatServers, getQuorumSize, type Ensemble, type ServerStatus } from "../server/ensemble";
 import { observeClientAccess, type ClientAccess } from "./client-access";
 
@@ -120,14 +120,14 @@ function judgeOutage(servers: readonly ClientAccess[]): Serving {
 
 function isElecting(servers: readonly ClientAccess[]): boolean {
   const { voters, quorum } = findVoters(servers);
-  const hasQuorum = voters.filter(hasLeader).length >= quorum && countLeaders(servers) === 1;
+  const hasQuorum = voters.filter(hasLeader).length >= quorum && servers.filter(isLeader).length === 1;
   return !hasQuorum && voters.filter(isProcessUp).length >= quorum;
 }
 
 function checkAcceptsWrites(ensemble: Ensemble, servers: readonly ClientAccess[]): Problem | undefined {
   const { voters, quorum } = findVoters(servers);
   const open = voters.filter(({ isOpen }) => isOpen).length;
-  const leaders = countLeaders(servers);
+  const leaders = servers.filter(isLeader).length;
   if (open >= quorum && leaders === 1) return undefined;
   const down = voters.filter(({ isOpen }) => !isOpen).map(({ name }) => name);
   return {
@@ -157,8 +157,4 @@ function findVoters(servers: readonly ClientAccess[]) {
     ({ server, answer }) => !server.observer && !(answer?.kind === "serving" && answer.mode === "observer"),
   );
   return { voters, quorum: getQuorumSize(voters.map(({ server }) => server)) };
-}
-
-function countLeaders(servers: readonly ServerStatus[]): number {
-  return servers.filter(({ answer }) => answer?.kind === "serving" && isLeaderMode(answer.mode)).length;
 }

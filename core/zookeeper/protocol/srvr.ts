@@ -45,6 +45,11 @@ export function hasLeader({ answer }: Pick<NamedSrvrAnswer, "answer">): boolean 
   return answer?.kind === "serving" && answer.mode !== "read-only";
 }
 
+/** Whether the server answers as a leader, or is standalone. */
+export function isLeader({ answer }: Pick<NamedSrvrAnswer, "answer">): boolean {
+  return answer?.kind === "serving" && isLeaderMode(answer.mode);
+}
+
 export function isLeaderMode(mode: Mode): boolean {
   return mode === "leader" || mode === "standalone";
 }

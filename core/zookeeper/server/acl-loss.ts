@@ -8,7 +8,7 @@
  */
 import { getErrorText } from "../../engine/errors";
 import { BrokenFileError } from "../protocol/files/broken-file";
-import { findHighestZxid, isLeaderMode } from "../protocol/srvr";
+import { findHighestZxid, isLeader } from "../protocol/srvr";
 import { AclHistory, type FirstAclUse } from "./acl-history";
 import type { Server } from "./ensemble";
 
@@ -110,7 +110,7 @@ async function warnOfAclsSince(
   warn: RestartOptions["warn"],
 ): Promise<void> {
   const statuses = await ensemble.status();
-  const leader = statuses.find(({ answer }) => answer?.kind === "serving" && isLeaderMode(answer.mode));
+  const leader = statuses.find(isLeader);
   const { newAcls } = await readAclFindings(leader?.server ?? ensemble.server(name));
   const path = newAcls.find((use) => use.zxid > zxid)?.path;
   if (path === undefined) return;

@@ -12,6 +12,7 @@ import type { Observation, ServerLaunch } from "../../engine/step";
 import type { Host, HostsByName } from "../../host/contract";
 import { joinHostAndPort } from "../../host/host-and-port";
 import type { ClientPorts } from "../config/client-ports";
+import { getMajoritySize } from "../config/members";
 import { hasReleaseTrait } from "../config/releases";
 import type { Commands } from "../config/supervisor-schema";
 import type { ServerPort } from "../discovery/process";
@@ -348,7 +349,7 @@ export function formatServers(ensemble: Parameters<typeof listServerNames>[0]): 
 
 /** Returns the size of a majority of the voting members. */
 export function getQuorumSize(members: readonly Member[]): number {
-  return Math.floor(members.filter(({ observer }) => !observer).length / 2) + 1;
+  return getMajoritySize(members.filter(({ observer }) => !observer).length);
 }
 
 /**

@@ -16,7 +16,7 @@ import { removePath } from "../../host/safe-paths";
 import { defineScript } from "../../host/script";
 import { formatExpiryFlag, SUSPENDED_EXPIRY } from "../config/expiry-flag";
 import { parseFileZxid } from "../protocol/files/file-name";
-import { hasLeader, isLeaderMode } from "../protocol/srvr";
+import { hasLeader, isLeader } from "../protocol/srvr";
 import { restartUnlessAclsAtRisk } from "./acl-loss";
 import { getDataFilePath, listServerFiles } from "./data/data-directory";
 import { formatServers, listServerNames, type Ensemble, type Server } from "./ensemble";
@@ -108,7 +108,7 @@ export async function purgeReplica({ host, ensemble }: Server): Promise<void> {
 
 export async function findLeader(ensemble: Ensemble): Promise<Server | undefined> {
   const statuses = await ensemble.status();
-  return statuses.find(({ answer }) => answer?.kind === "serving" && isLeaderMode(answer.mode))?.server;
+  return statuses.find(isLeader)?.server;
 }
 
 interface ExpiryRestarts {

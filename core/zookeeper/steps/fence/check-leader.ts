@@ -9,13 +9,7 @@ import { z } from "zod";
 import { Refusal } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
-import {
-  formatServerAnswers,
-  hasLeader,
-  isLeaderMode,
-  isProcessUp,
-  type NamedSrvrAnswer,
-} from "../../protocol/srvr";
+import { formatServerAnswers, hasLeader, isLeader, isProcessUp } from "../../protocol/srvr";
 import type { Server } from "../../server/ensemble";
 import { defineServerStep, type StepContextFor } from "../definition/define-step";
 import type { MoveArgs, MoveFacts } from "../definition/move";
@@ -77,12 +71,11 @@ async function observeLeadership({
 }: Context): Promise<Observation & { readonly held: boolean }> {
   const { ensemble } = server;
   const answers = await ensemble.selectServers(servers).voters.status();
-  const isQuorum = (statuses: readonly NamedSrvrAnswer[]) => statuses.length >= ensemble.quorum;
-  const isLeader = ({ answer }: NamedSrvrAnswer) => answer?.kind === "serving" && isLeaderMode(answer.mode);
   const serving = answers.filter(hasLeader);
   const hasLeaderChanged = serving.some((status) => isLeader(status) !== (status.name === server.name));
   // A leader that has just lost its followers still answers as leader, so a serving quorum is required too.
-  const hasLeaderWithQuorum = serving.some(isLeader) && isQuorum(serving);
-  const held = !hasLeaderChanged && (hasLeaderWithQuorum || !isQuorum(answers.filter(isProcessUp)));
+  const hasLeaderWithQuorum = serving.some(isLeader) && serving.length >= ensemble.quorum;
+  const canElect = answers.filter(isProcessUp).length >= ensemble.quorum;
+  const held = !hasLeaderChanged && (hasLeaderWithQuorum || !canElect);
   return { done: hasLeaderChanged || held, held, found: formatServerAnswers(answers) };
 }

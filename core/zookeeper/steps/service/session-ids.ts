@@ -15,7 +15,7 @@ import { versionSchema } from "../../../engine/read-entry";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import { hasReleaseTrait } from "../../config/releases";
-import { formatAnswer, formatServerAnswers, hasLeader, isLeaderMode, isProcessUp } from "../../protocol/srvr";
+import { formatAnswer, formatServerAnswers, hasLeader, isLeader, isProcessUp } from "../../protocol/srvr";
 import { listServerNames, type Ensemble, type Server, type ServerStatus } from "../../server/ensemble";
 import { waitForJoin } from "../../server/join-time";
 import { probeSessionId } from "../../server/probe";
@@ -159,8 +159,4 @@ async function findServingServers({ ensemble, params: { servers }, log }: Contex
   if (others.length > 0)
     log(`${formatServerAnswers(others)}: session ids not checked there. Start or restart ZooKeeper there.`);
   return answers.filter(hasLeader);
-}
-
-function isLeader({ answer }: ServerStatus): boolean {
-  return answer?.kind === "serving" && isLeaderMode(answer.mode);
 }
