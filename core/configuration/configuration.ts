@@ -13,6 +13,7 @@ import { readArguments } from "../arguments/read";
 import { getChildSchema, isMap } from "../arguments/schema-lookup";
 import { consumerSecrets } from "../consumers/drivers";
 import type { Problem } from "../engine/errors";
+import { mapValues, omitUndefined } from "../engine/json";
 import { componentSchema } from "../operations/monitoring/monitoring-args";
 import { ConnectionResolver, type PlainObject } from "./connections";
 import { checkLogins, type CompletedConnection } from "./logins";
@@ -184,13 +185,4 @@ function mapHosts(args: PlainObject, change: (where: string, host: PlainObject) 
       return inner === hostSchema ? change(place.join("."), value) : mapNestedHosts(inner, value, place);
     });
   return mapNestedHosts(componentSchema, args, []);
-}
-
-function mapValues(map: PlainObject, change: (value: unknown, key: string) => unknown): PlainObject {
-  return Object.fromEntries(Object.entries(map).map(([key, value]) => [key, change(value, key)]));
-}
-
-/** Drops undefined values, so that the resources apply their own defaults. */
-function omitUndefined(values: PlainObject): PlainObject {
-  return Object.fromEntries(Object.entries(values).filter(([, value]) => value !== undefined));
 }

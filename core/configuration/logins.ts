@@ -5,6 +5,7 @@
 import { connectionSchema } from "../arguments/hosts";
 import { isMap } from "../arguments/schema-lookup";
 import { formatFinding, type Problem } from "../engine/errors";
+import { groupBy } from "../engine/group-by";
 import { joinHostAndPort } from "../host/host-and-port";
 import { hostKeyUnknownProblem } from "../host/ssh/host-key";
 import { checkConnection } from "../host/ssh/login";
@@ -59,9 +60,8 @@ function listHostsWithoutKey(connection: unknown): string[] {
 
 function mergeDuplicateProblems(problems: readonly Problem[]): Problem[] {
   const toMergeKey = (problem: Problem) => `${formatFinding(problem)} ${problem.fix}`;
-  return [...new Set(problems.map(toMergeKey))].flatMap((text) => {
-    const same = problems.filter((problem) => toMergeKey(problem) === text);
-    const where = [...new Set(same.map((problem) => problem.where))].join(", ");
-    return same.slice(0, 1).map((problem) => ({ ...problem, where }));
-  });
+  return groupBy(problems, toMergeKey).map((same) => ({
+    ...same[0],
+    where: [...new Set(same.map(({ where }) => where))].join(", "),
+  }));
 }

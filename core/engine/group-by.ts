@@ -1,6 +1,6 @@
 /** Groups the items by key, in the order in which the keys first occur. */
-export function groupBy<Item>(items: readonly Item[], getKey: (item: Item) => string): [Item, ...Item[]][] {
-  const groups = new Map<string, [Item, ...Item[]]>();
+export function groupBy<Item>(items: readonly Item[], getKey: (item: Item) => unknown): [Item, ...Item[]][] {
+  const groups = new Map<unknown, [Item, ...Item[]]>();
   for (const item of items) {
     const group = groups.get(getKey(item));
     if (group) group.push(item);

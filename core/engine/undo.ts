@@ -1,10 +1,11 @@
 /** Undoes a run: first its guards, then every other step that it has begun. */
 import { getFailureReason, HostUnreachable, MigrationError } from "./errors";
 import { createHandlerContext, getHandler, getSecondsSince, toError, type Execution } from "./execution";
+import { groupBy } from "./group-by";
 import { findContinuation, type JournalEvent, type Run } from "./journal";
 import { announceSteps, emitStepEvent } from "./progress";
 import { advise, OR, repair, SAME_COMMAND } from "./remedy";
-import { listSteps, type Stage, type Step } from "./step";
+import { listSteps, type Step } from "./step";
 
 /**
  * Thrown by the undo of a guard ({@link Step.guardsUndo}) that objects. The guard must first revert its own changes.
@@ -158,12 +159,7 @@ async function canSkipUndo<Runtime>(
 
 /** The steps that were begun, by stage, in the order in which the stages began. */
 function groupBegunStepsByStage({ plan, begunSteps }: Run): Step[][] {
-  const stepsByStage = new Map<Stage | undefined, Step[]>();
-  for (const step of begunSteps) {
-    const stage = plan.stages.find(({ steps }) => steps.includes(step));
-    stepsByStage.set(stage, [...(stepsByStage.get(stage) ?? []), step]);
-  }
-  return [...stepsByStage.values()];
+  return groupBy(begunSteps, (step) => plan.stages.find(({ steps }) => steps.includes(step)));
 }
 
 /** Thrown when some steps could not be undone, after all other steps have been undone. */

@@ -8,6 +8,7 @@
 import type { z } from "zod";
 import { ask, askEach, RETHROW_FAILED } from "../engine/ask";
 import { CommandFailed } from "../engine/errors";
+import { parseJson } from "../engine/json";
 import type { Host } from "../host/contract";
 import { requireAnyAnswer } from "../host/reachable";
 import { removePath } from "../host/safe-paths";
@@ -65,11 +66,7 @@ export async function readDiscovered<T>(
     };
     readAll().then(resolve, reject);
   });
-  try {
-    return schema.safeParse(JSON.parse(text ?? "")).data;
-  } catch {
-    return undefined;
-  }
+  return parseJson(schema, text ?? "");
 }
 
 function findMajorityText(texts: readonly string[], voters: number): string | undefined {

@@ -1,5 +1,6 @@
 /** The file on each member of an ensemble that names its finalized migration. Such an ensemble is never removed. */
 import { z } from "zod";
+import { parseJson } from "../engine/json";
 import type { Host } from "../host/contract";
 import { createMigrationDirectory, STATE_DIRECTORY } from "./state-directory";
 
@@ -14,12 +15,7 @@ export function getFinalizedMarkFile(ensembleId: string): string {
 
 /** @returns the id of the migration, or undefined without a valid mark */
 export async function readFinalizedMark(host: Host, file: string): Promise<string | undefined> {
-  const text = String((await host.readFile(file)) ?? "");
-  try {
-    return markSchema.safeParse(JSON.parse(text)).data?.migration;
-  } catch {
-    return undefined;
-  }
+  return parseJson(markSchema, String((await host.readFile(file)) ?? ""))?.migration;
 }
 
 export async function writeFinalizedMark(host: Host, file: string, migration: string): Promise<void> {

@@ -6,6 +6,7 @@
  * the file with the targets, and no rule.
  */
 import { Refusal, type Problem } from "../engine/errors";
+import { omitUndefined } from "../engine/json";
 
 /**
  * - `serving`: clients use it, and everything is watched.
@@ -129,11 +130,6 @@ export function applyMonitoringDefaults(args: MonitoringArgs): Monitoring {
     ...omitUndefined(args),
     thresholds: { ...DEFAULT_THRESHOLDS, ...omitUndefined(args.thresholds ?? {}) },
   };
-}
-
-/** Drops undefined properties, so that they do not override a default. */
-function omitUndefined<T extends object>(value: T): T {
-  return Object.fromEntries(Object.entries(value).filter(([, field]) => field !== undefined)) as T;
 }
 
 /** The sides that exist, with the value of their label `side`. */

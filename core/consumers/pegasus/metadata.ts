@@ -8,11 +8,12 @@
  */
 import { z } from "zod";
 import { HostUnreachable, MigrationError } from "../../engine/errors";
+import { parseJson } from "../../engine/json";
 import { replaceControlCharacters } from "../../engine/stored-plan";
 import type { ZooKeeperClient } from "../../zookeeper/protocol/client";
 import { isAtOrBelow } from "../../zookeeper/protocol/znode-path";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
-import { envsSchema, parseJson } from "./read/envs";
+import { envsSchema } from "./read/envs";
 import type { TableSettings } from "./table-settings";
 
 /**

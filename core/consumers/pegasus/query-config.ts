@@ -1,9 +1,9 @@
 /** Queries a Pegasus process for its loaded options. `/config` is safe to call while the server starts. */
 import { z } from "zod";
 import { ask } from "../../engine/ask";
+import { parseJson } from "../../engine/json";
 import type { Endpoint } from "../../host/contract";
 import { requestText } from "../../host/http";
-import { parseJson } from "./read/envs";
 
 /** For an unknown option, the body is `ERR_OBJECT_NOT_FOUND: …` instead, although the status is 200. */
 const optionSchema = z.object({ value: z.string() });

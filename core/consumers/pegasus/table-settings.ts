@@ -9,11 +9,12 @@
  */
 import { z } from "zod";
 import { MigrationError } from "../../engine/errors";
+import { parseJson } from "../../engine/json";
 import { createMigrationDirectory, getMigrationDirectory } from "../../journal/state-directory";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { formatShellFailure, type ShellFailure } from "./read/answer";
 import type { App } from "./read/apps";
-import { buildAppEnvsQuery, envsSchema, parseJson, type Envs } from "./read/envs";
+import { buildAppEnvsQuery, envsSchema, type Envs } from "./read/envs";
 import { queryShell, type ShellLocation } from "./shell";
 
 const savedSchema = z.object({

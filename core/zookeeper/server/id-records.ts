@@ -1,6 +1,7 @@
 /** Which hosts have had which server ids in a managed ensemble. The records outlive the ensemble's removal. */
 import { z } from "zod";
 import { askEach, listEvidence, RETHROW_FAILED } from "../../engine/ask";
+import { parseJson } from "../../engine/json";
 import type { Host } from "../../host/contract";
 import { requireAnyAnswer } from "../../host/reachable";
 import { getMigrationDirectory } from "../../journal/state-directory";
@@ -58,13 +59,7 @@ export async function renderIdRecords(
 async function readStoredRecords(hosts: readonly Host[], ensembleId: string) {
   const files = await askEach(hosts, (host) => host.readFile(getIdRecordsPath(ensembleId)), RETHROW_FAILED);
   await requireAnyAnswer(files, "its record of server ids");
-  return listEvidence(files).flatMap((file) => {
-    try {
-      return idRecordsSchema.safeParse(JSON.parse(String(file ?? "[]"))).data ?? [];
-    } catch {
-      return [];
-    }
-  });
+  return listEvidence(files).flatMap((file) => parseJson(idRecordsSchema, String(file ?? "[]")) ?? []);
 }
 
 export function getIdRecordsPath(ensembleId: string): string {

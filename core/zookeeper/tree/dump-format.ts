@@ -11,6 +11,7 @@
  * wrong, the dump counts as damaged and nothing of it is loaded.
  */
 import { z } from "zod";
+import { parseJson } from "../../engine/json";
 
 export const DUMP_FORMAT = "pulumi-zookeeper tree dump";
 export const DUMP_VERSION = 1;
@@ -43,9 +44,5 @@ export function formatDumpLine(record: DumpLine): string {
 
 /** Undefined if the text is not a line of a dump. */
 export function parseDumpLine(text: string): DumpLine | undefined {
-  try {
-    return line.parse(JSON.parse(text));
-  } catch {
-    return undefined;
-  }
+  return parseJson(line, text);
 }

@@ -3,6 +3,7 @@
  * because envs may name the users of a table.
  */
 import { z } from "zod";
+import { parseJson } from "../../../engine/json";
 import { UnreadableAnswer } from "./answer";
 
 export const envsSchema = z.record(z.string(), z.string());
@@ -27,13 +28,4 @@ export function buildAppEnvsQuery(tables: readonly string[]) {
       throw new UnreadableAnswer(`the envs of ${tables.length} tables as JSON`, `those of ${envs.length}`);
     },
   };
-}
-
-/** Returns undefined if the text is not JSON or does not match the schema. */
-export function parseJson<T>(schema: z.ZodType<T>, text: string): T | undefined {
-  try {
-    return schema.safeParse(JSON.parse(text)).data;
-  } catch {
-    return undefined;
-  }
 }

@@ -8,6 +8,7 @@
 import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
 import type { Run } from "../../../engine/journal";
+import { omitUndefined } from "../../../engine/json";
 import {
   listSteps,
   LOCAL_HOST,
@@ -273,12 +274,6 @@ function parseJournalValue<Value>(schema: z.ZodType<Value>, stored: unknown, wha
 /** Whether a result has no fields, which is the case for a step that was observed as already done. */
 function isEmpty(result: JsonObject): boolean {
   return Object.keys(result).length === 0;
-}
-
-function omitUndefined<Fields extends object>(object: Fields): Partial<Fields> {
-  return Object.fromEntries(
-    Object.entries(object).filter(([, value]) => value !== undefined),
-  ) as Partial<Fields>;
 }
 
 export function indexHandlersByKind(
