@@ -5,8 +5,8 @@
 import type { Edit } from "../../editors/edit";
 import { findLineSecrets, findXmlSecrets } from "../../editors/secrets";
 import { decodeText, editBytes } from "../../editors/text";
+import { findEnsemble } from "../../editors/xml/find-ensemble";
 import { listEnsembles } from "../../editors/xml/list-ensembles";
-import { readZooKeeperNodes } from "../../editors/xml/read-zookeeper-nodes";
 import { setZooKeeperNodes } from "../../editors/xml/set-zookeeper-nodes";
 import { findYamlEnsemble, listYamlEnsembles } from "../../editors/yaml/find-ensemble";
 import { setYamlNodes } from "../../editors/yaml/set-zookeeper-nodes";
@@ -40,7 +40,7 @@ export function listNodesByElement(config: Buffer, path: string): ReadonlyMap<st
 /** @throws EditError if the file or the element cannot be read */
 function readNodes(config: Buffer, { path, element }: ConfigLocation): Node[] {
   const { text } = decodeText(config);
-  const nodes = isYaml(path) ? findYamlEnsemble(text, element) : readZooKeeperNodes(text, element).nodes;
+  const nodes = isYaml(path) ? findYamlEnsemble(text, element) : findEnsemble(text, element).nodes;
   return nodes.map(({ host, port }) => ({ host, port }));
 }
 

@@ -34,7 +34,7 @@ export function applyZooKeeperSettings(config: Buffer, settings: ZooKeeperSettin
   if (settings.recover !== undefined) {
     changes.push({ section: "meta_server", key: "recover_from_replica_server", value: settings.recover });
   }
-  return editBytes(config, (text) => setIniValues(text, changes).edits);
+  return editBytes(config, (text) => setIniValues(text, changes));
 }
 
 /** Returns a `hosts_list` with the new servers and the chroot of the current list. */

@@ -66,12 +66,7 @@ export function parseIni(text: string): IniSection[] {
       current.entries.push(entry);
     }
   }
-  return [...sections.values()].map(({ name, line, headerEnd, entries }) => ({
-    name,
-    line,
-    headerEnd,
-    entries,
-  }));
+  return [...sections.values()];
 }
 
 /**

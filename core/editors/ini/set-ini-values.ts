@@ -19,44 +19,25 @@ import {
   type IniSection,
 } from "./parse-ini";
 
-export interface IniEdits {
-  readonly edits: readonly Edit[];
-  /** Warnings about duplicate keys and replaced placeholders. They never quote a value. */
-  readonly warnings: readonly string[];
-}
-
 /**
  * Returns the edits that apply the changes, or no edits if the file already has those values. The result is verified
  * with both `parseIni` and npm's `ini`.
  * @throws `ini-malformed`, `section-not-found`, `value-not-expressible`, `edit-not-verified`
  */
-export function setIniValues(text: string, changes: readonly IniChange[]): IniEdits {
+export function setIniValues(text: string, changes: readonly IniChange[]): Edit[] {
   changes.forEach(assertWritableAsIni);
   assertNoDuplicateChanges(changes);
   const sections = parseIni(text);
   const edits: Edit[] = [];
-  const warnings: string[] = [];
-  for (const [name, wanted] of groupBySection(changes)) {
+  for (const name of new Set(changes.map((change) => change.section))) {
+    const wanted = changes.filter((change) => change.section === name);
     const section = sections.find((candidate) => candidate.name === name);
     if (!section) throw sectionNotFoundError(name);
-    warnings.push(...wanted.flatMap((change) => collectWarnings(text, section, change)));
     edits.push(...wanted.flatMap((change) => replaceValue(text, section, change)));
     edits.push(...insertMissingKeys(text, section, wanted));
   }
   if (edits.length > 0) verifyEditedIni(text, applyEdits(text, edits), changes);
-  return { edits, warnings };
-}
-
-function collectWarnings(text: string, section: IniSection, change: IniChange): string[] {
-  const [entry, ...others] = section.entries.filter(({ key }) => key === change.key);
-  if (!entry) return [];
-  const where = `[${section.name}] ${entry.key}: line ${entry.line}`;
-  const warnings: string[] = [];
-  if (others.length > 0)
-    warnings.push(`${where} counts, Pegasus skips line ${others.map(({ line }) => line).join(", ")}`);
-  if (entry.value !== change.value && text.slice(entry.valueStart, entry.valueEnd).includes("%{"))
-    warnings.push(`${where} held a placeholder: is this a template?`);
-  return warnings;
+  return edits;
 }
 
 function replaceValue(text: string, section: IniSection, change: IniChange): Edit[] {
@@ -125,12 +106,6 @@ function assertNoDuplicateChanges(changes: readonly IniChange[]): void {
       throw notExpressibleError(`two values for [${section}] ${key}`, "one value for each key");
     seen.add(name);
   }
-}
-
-function groupBySection(changes: readonly IniChange[]): Map<string, IniChange[]> {
-  const grouped = new Map<string, IniChange[]>();
-  for (const change of changes) grouped.set(change.section, [...(grouped.get(change.section) ?? []), change]);
-  return grouped;
 }
 
 function verifyEditedIni(before: string, after: string, changes: readonly IniChange[]): void {

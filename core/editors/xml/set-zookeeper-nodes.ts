@@ -18,8 +18,8 @@ import { findAttributeRange, isElement } from "./tree";
 /**
  * Returns the edits that set the nodes of `element` to `wanted`, or no edits if the nodes already match. Both
  * `parseXml` and `xml2js` verify that the result has exactly the wanted nodes and no other change.
- * @param element as for `readZooKeeperNodes`.
- * @throws what `readZooKeeperNodes` throws; `value-not-expressible` for an invalid host or port; `edit-not-verified`.
+ * @param element as for {@link findEnsemble}.
+ * @throws what {@link findEnsemble} throws; `value-not-expressible` for an invalid host or port; `edit-not-verified`.
  */
 export function setZooKeeperNodes(text: string, element: string, wanted: readonly WantedNode[]): Edit[] {
   wanted.forEach(assertValidNode);

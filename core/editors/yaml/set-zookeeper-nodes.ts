@@ -5,7 +5,7 @@
  * Surplus nodes are removed from the list, and missing nodes are added as copies of the last node.
  */
 import { isDeepStrictEqual } from "node:util";
-import { isMap, type Scalar } from "yaml";
+import { isMap, type Scalar, type YAMLMap } from "yaml";
 import { applyEdits, type Edit, type TextChange } from "../edit";
 import { editNotVerifiedError, notExpressibleError } from "../errors";
 import { findYamlEnsemble, readYaml, type FoundYamlNode } from "./find-ensemble";
@@ -87,24 +87,15 @@ function findNodeEnd(text: string, { map }: FoundYamlNode): number {
   return start + text.slice(start, end).trimEnd().length;
 }
 
-function getRange({
-  range,
-}: {
-  readonly range?: readonly [number, number, number] | null;
-}): [number, number] {
+function getRange({ range }: Scalar | YAMLMap): [number, number] {
   if (!range) throw new Error("a value that was read from no text");
   return [range[0], range[1]];
 }
 
 function verifyEditedYaml({ before, after }: TextChange, element: string, wanted: readonly Node[]): void {
   const actual = findYamlEnsemble(after, element).map(({ host, port }) => ({ host, port }));
-  if (
-    !isDeepStrictEqual(
-      actual,
-      wanted.map(({ host, port }) => ({ host, port })),
-    )
-  )
-    throw editNotVerifiedError("the yaml package", "other nodes");
+  const expected = wanted.map(({ host, port }) => ({ host, port }));
+  if (!isDeepStrictEqual(actual, expected)) throw editNotVerifiedError("the yaml package", "other nodes");
   if (!isDeepStrictEqual(parseWithoutNodes(before, element), parseWithoutNodes(after, element)))
     throw editNotVerifiedError("the yaml package", "a change outside the nodes");
 }

@@ -8,7 +8,7 @@ import { EditError } from "../../../core/editors/errors";
 import { getIniValue, parseIni } from "../../../core/editors/ini/parse-ini";
 import { setIniValues } from "../../../core/editors/ini/set-ini-values";
 import { decodeText, encodeText } from "../../../core/editors/text";
-import { readZooKeeperNodes } from "../../../core/editors/xml/read-zookeeper-nodes";
+import { findEnsemble } from "../../../core/editors/xml/find-ensemble";
 import { setZooKeeperNodes } from "../../../core/editors/xml/set-zookeeper-nodes";
 
 const PROPERTY_OPTIONS = { numRuns: 300, seed: 371 };
@@ -77,7 +77,7 @@ test("setting XML nodes changes only their region, yields the wanted nodes, and 
         const moved = applyEdits(text, setZooKeeperNodes(text, "zk", wanted));
         expect(moved.startsWith(before.trimEnd()) && moved.endsWith(after.trimStart())).toBe(true);
         const readNodes = (from: string) =>
-          readZooKeeperNodes(from, "zk").nodes.map(({ index: _, ...rest }) => rest);
+          findEnsemble(from, "zk").nodes.map(({ host, port, secure }) => ({ host, port, secure }));
         expect(readNodes(moved)).toEqual(wanted);
         const back = applyEdits(moved, setZooKeeperNodes(moved, "zk", nodes));
         expect(readNodes(back)).toEqual(nodes);
@@ -137,15 +137,15 @@ test("setting an ini key changes only that key's line, and can be reversed", () 
     fc.property(file, word, word, iniValue, (text, name, key, value) => {
       const section = parseIni(text)[0]?.name ?? name;
       const oldValue = getIniValue(text, section, key);
-      const change = ignoreEditError(() => setIniValues(text, [{ section, key, value }]));
-      if (!change) return;
+      const edits = ignoreEditError(() => setIniValues(text, [{ section, key, value }]));
+      if (!edits) return;
       edited++;
-      const after = applyEdits(text, change.edits);
+      const after = applyEdits(text, edits);
       expect(getIniValue(after, section, key)).toBe(value);
       const changed = after.split("\n").filter((candidate) => !text.split("\n").includes(candidate));
       expect(changed.length).toBeLessThanOrEqual(text.endsWith("\n") || oldValue !== undefined ? 1 : 2);
       if (oldValue !== undefined && oldValue !== "")
-        expect(applyEdits(after, setIniValues(after, [{ section, key, value: oldValue }]).edits)).toBe(text);
+        expect(applyEdits(after, setIniValues(after, [{ section, key, value: oldValue }]))).toBe(text);
     }),
     PROPERTY_OPTIONS,
   );

@@ -56,7 +56,7 @@ test("10 000 mangled files are each refused with a typed error or edited correct
   );
   fc.assert(
     fc.property(arbitraryMangledText(ini), (text) => {
-      countEditIfAccepted(() => setIniValues(text, [{ section: "core", key: "tool", value: "x" }]).edits);
+      countEditIfAccepted(() => setIniValues(text, [{ section: "core", key: "tool", value: "x" }]));
       countEditIfAccepted(() => [...readProperties(text)]);
     }),
     { numRuns: 4500, seed: 371 },

@@ -10,7 +10,7 @@ const shipped = readFileSync(join(__dirname, "recorded/pegasus-config.ini"), "ut
 const minimal = readFileSync(join(__dirname, "recorded/pegasus-config.min.ini"), "utf8");
 
 const setValue = (text: string, section: string, key: string, value: string) =>
-  applyEdits(text, setIniValues(text, [{ section, key, value }]).edits);
+  applyEdits(text, setIniValues(text, [{ section, key, value }]));
 
 test("reads the shipped file as Pegasus does: every section, placeholders as they are", () => {
   expect(parseIni(shipped)).toHaveLength(shipped.match(/^\[/gm)?.length ?? 0);
@@ -28,20 +28,12 @@ test.each([
   expect(moved).toBe(text.replace("%{zk.server.list}", "zk1:2181,zk2:2181/chroot"));
   expect(setValue(moved, "zookeeper", "hosts_list", "%{zk.server.list}")).toBe(text);
   expect(
-    setIniValues(moved, [{ section: "zookeeper", key: "hosts_list", value: "zk1:2181,zk2:2181/chroot" }])
-      .edits,
+    setIniValues(moved, [{ section: "zookeeper", key: "hosts_list", value: "zk1:2181,zk2:2181/chroot" }]),
   ).toEqual([]);
 });
 
-test("warns when a placeholder is replaced", () => {
-  const { warnings } = setIniValues(shipped, [
-    { section: "zookeeper", key: "hosts_list", value: "zk1:2181" },
-  ]);
-  expect(warnings).toEqual([expect.stringContaining("[zookeeper] hosts_list: line 412 held a placeholder")]);
-});
-
 test("missing keys are inserted together after the last key of their section", () => {
-  const { edits } = setIniValues(minimal, [
+  const edits = setIniValues(minimal, [
     { section: "meta_server", key: "recover_from_replica_server", value: "true" },
     { section: "meta_server", key: "meta_function_level_on_start", value: "blind" },
   ]);
@@ -79,11 +71,6 @@ test.each<[string, string, string, string, string, string]>([
   const edited = setValue(before, section, key, value);
   expect(edited).toBe(after);
   expect(getIniValue(edited, section, key)).toBe(value);
-});
-
-test("warns about a duplicate key with line numbers and without values", () => {
-  const { warnings } = setIniValues("[a]\nk = 1\nk = hidden\n", [{ section: "a", key: "k", value: "3" }]);
-  expect(warnings).toEqual(["[a] k: line 2 counts, Pegasus skips line 3"]);
 });
 
 test.each([

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { applyEdits } from "../../../core/editors/edit";
 import { EditError } from "../../../core/editors/errors";
 import { crossCheckNodes } from "../../../core/editors/xml/cross-check";
-import { readZooKeeperNodes } from "../../../core/editors/xml/read-zookeeper-nodes";
+import { findEnsemble } from "../../../core/editors/xml/find-ensemble";
 import { setZooKeeperNodes } from "../../../core/editors/xml/set-zookeeper-nodes";
 
 const metrika = readFileSync(join(__dirname, "samples/metrika.xml"), "utf8");
@@ -56,7 +56,7 @@ test.each<[string, string, string]>([
   ["UTF-16", "\ufffd<\0a\0/\0>\0", "xml-malformed"],
   ["a bottomless pit", "<a>".repeat(200_000), "xml-malformed"],
 ])("refuses: %s", (_, text, code) => {
-  expect(() => readZooKeeperNodes(text, "zookeeper")).toThrow(`[${code}]`);
+  expect(() => findEnsemble(text, "zookeeper")).toThrow(`[${code}]`);
   expect(() => setZooKeeperNodes(text, "zookeeper", [{ host: "b", port: 2181 }])).toThrow(`[${code}]`);
 });
 
@@ -68,11 +68,11 @@ test("refuses a file that only the cross-check parser cannot read", () => {
 });
 
 test("a refusal names the line, the ensembles that are there, and no secret", () => {
-  expect(() => readZooKeeperNodes(metrika, "zoo")).toThrow(
+  expect(() => findEnsemble(metrika, "zoo")).toThrow(
     "Elements with ZooKeeper nodes in this file: zookeeper-servers, cold-zookeeper-servers, " +
       "auxiliary_zookeepers/zookeeper, auxiliary_zookeepers/zookeeper2.",
   );
-  expect(() => readZooKeeperNodes(metrika.replace("</identity>", ""), "zookeeper-servers")).toThrow(
+  expect(() => findEnsemble(metrika.replace("</identity>", ""), "zookeeper-servers")).toThrow(
     "line 25: an element that is not closed",
   );
 });
@@ -93,7 +93,7 @@ test.each<[string, string]>([
   ["<a>\n]]></a>", "markup that XML does not allow"],
   [`\n${"<a>".repeat(101)}${"</a>".repeat(101)}`, "more than 100 levels"],
 ])("names the line and the mistake %#", (text, found) => {
-  expect(() => readZooKeeperNodes(text, "zookeeper")).toThrow(`line 2: ${found}`);
+  expect(() => findEnsemble(text, "zookeeper")).toThrow(`line 2: ${found}`);
 });
 
 test("the cross-check detects an edit in the wrong place", () => {

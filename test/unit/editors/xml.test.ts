@@ -3,12 +3,12 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { applyEdits } from "../../../core/editors/edit";
 import { decodeText, editBytes } from "../../../core/editors/text";
-import { readZooKeeperNodes } from "../../../core/editors/xml/read-zookeeper-nodes";
+import { findEnsemble } from "../../../core/editors/xml/find-ensemble";
 import { setZooKeeperNodes } from "../../../core/editors/xml/set-zookeeper-nodes";
 
 const sample = readFileSync(join(__dirname, "samples/metrika.xml"));
 const metrika = decodeText(sample).text;
-const oldNodes = readZooKeeperNodes(metrika, "zookeeper-servers").nodes;
+const oldNodes = findEnsemble(metrika, "zookeeper-servers").nodes;
 const newNodes = ["172.26.53.28", "172.26.64.167", "172.26.64.168"].map((host) => ({ host, port: 2182 }));
 const five = [...newNodes, { host: "zk4", port: 2181 }, { host: "zk5", port: 2181 }];
 
@@ -18,20 +18,15 @@ const setNodes = (
   nodes: readonly { host: string; port: number; secure?: boolean }[],
 ) => applyEdits(text, setZooKeeperNodes(text, element, nodes));
 const readHosts = (text: string, element: string) =>
-  readZooKeeperNodes(text, element).nodes.map(({ host }) => host);
+  findEnsemble(text, element).nodes.map(({ host }) => host);
 const wrapInEnsemble = (inner: string) => `<clickhouse><zookeeper>${inner}</zookeeper></clickhouse>`;
 
-test("reads nodes in order, and the settings beside them without the identity", () => {
-  expect(readZooKeeperNodes(metrika, "zookeeper-servers")).toEqual({
-    nodes: [
-      { host: "172.26.25.109", port: 2181, secure: false, index: "1" },
-      { host: "172.26.25.110", port: 2181, secure: false, index: "2" },
-      { host: "172.26.25.111", port: 2181, secure: false, index: "3" },
-    ],
-    root: "/ck",
-    sessionTimeoutMs: 30000,
-    hasIdentity: true,
-  });
+test("reads nodes in order", () => {
+  expect(findEnsemble(metrika, "zookeeper-servers").nodes).toMatchObject([
+    { host: "172.26.25.109", port: 2181, secure: false, index: "1" },
+    { host: "172.26.25.110", port: 2181, secure: false, index: "2" },
+    { host: "172.26.25.111", port: 2181, secure: false, index: "3" },
+  ]);
 });
 
 test("replacing three nodes changes only their hosts and ports, not the same hosts elsewhere in the file", () => {
@@ -128,13 +123,13 @@ test("secure is added on request, and removing it restores the bytes", () => {
     oldNodes.map((oldNode) => ({ ...oldNode, secure: true })),
   );
   expect(secured).toContain("<port>2181</port>\n\t    <secure>1</secure>\n\t</node>");
-  expect(readZooKeeperNodes(secured, "zookeeper-servers").nodes.every(({ secure }) => secure)).toBe(true);
+  expect(findEnsemble(secured, "zookeeper-servers").nodes.every(({ secure }) => secure)).toBe(true);
   expect(setNodes(secured, "zookeeper-servers", oldNodes)).toBe(metrika);
 });
 
 test("CDATA stays CDATA, references are read, an attribute may hold anything", () => {
   const text = `<clickhouse><a b="<node" /></clickhouse>`;
-  expect(() => readZooKeeperNodes(text, "zookeeper")).toThrow("[xml-malformed]");
+  expect(() => findEnsemble(text, "zookeeper")).toThrow("[xml-malformed]");
   const cdata = `<clickhouse><a b="zookeeper>"/><zookeeper replace="1"><node><host><![CDATA[a]]></host></node></zookeeper></clickhouse>`;
   expect(setNodes(cdata, "zookeeper", [{ host: "b", port: 2181 }])).toBe(cdata.replace("[a]", "[b]"));
   expect(readHosts(wrapInEnsemble("<node><host>zk&#45;&#x31;</host></node>"), "zookeeper")).toEqual(["zk-1"]);
@@ -162,8 +157,8 @@ test.each([0, 65536, 1.5, NaN])("port %p is refused", (port) => {
 
 test("the recorded config.xml is refused with the name of the element that holds its nodes", () => {
   const text = readFileSync(join(__dirname, "recorded/clickhouse-config-18.16.xml"), "utf8");
-  expect(() => readZooKeeperNodes(text, "zookeeper")).toThrow("[nodes-elsewhere]");
-  expect(() => readZooKeeperNodes(text, "zookeeper")).toThrow(/either here or in <zookeeper-servers>/);
+  expect(() => findEnsemble(text, "zookeeper")).toThrow("[nodes-elsewhere]");
+  expect(() => findEnsemble(text, "zookeeper")).toThrow(/either here or in <zookeeper-servers>/);
   const filled = text.replace(
     '<zookeeper incl="zookeeper-servers" optional="true" />',
     "<zookeeper><node><host>a</host></node></zookeeper>",
@@ -180,5 +175,5 @@ test("skips a document type with brackets in quotes and comments", () => {
 
 test("refuses a document type with ]> in a comment, which the library ends too early", () => {
   const text = `<!DOCTYPE clickhouse [<!-- ]> -->]>${wrapInEnsemble("<node><host>a</host></node>")}`;
-  expect(() => readZooKeeperNodes(text, "zookeeper")).toThrow("[xml-malformed]");
+  expect(() => findEnsemble(text, "zookeeper")).toThrow("[xml-malformed]");
 });

@@ -5,7 +5,7 @@ import { applyEdits, maskSecrets } from "../../../core/editors/edit";
 import { setIniValues } from "../../../core/editors/ini/set-ini-values";
 import { readProperties } from "../../../core/editors/properties/parse-properties";
 import { findLineSecrets, findXmlSecrets } from "../../../core/editors/secrets";
-import { readZooKeeperNodes } from "../../../core/editors/xml/read-zookeeper-nodes";
+import { findEnsemble } from "../../../core/editors/xml/find-ensemble";
 import { setZooKeeperNodes } from "../../../core/editors/xml/set-zookeeper-nodes";
 import { setYamlNodes } from "../../../core/editors/yaml/set-zookeeper-nodes";
 import { arbitraryMangledText, expectNoCrash } from "./fuzz";
@@ -21,7 +21,7 @@ const CFG = [readFixture("zookeeper/golden/zoo.cfg"), readFixture("zookeeper/gol
 test("a mangled metrika.xml is edited or refused", () =>
   expectNoCrash(arbitraryMangledText(XML), (text) => {
     maskSecrets(text, findXmlSecrets);
-    readZooKeeperNodes(text, "zookeeper-servers");
+    findEnsemble(text, "zookeeper-servers");
     applyEdits(text, setZooKeeperNodes(text, "zookeeper-servers", [{ host: "zk1", port: 2181 }]));
   }));
 
@@ -34,7 +34,7 @@ test("a mangled zookeeper.yaml is edited or refused", () =>
 test("a mangled config.ini is edited or refused", () =>
   expectNoCrash(arbitraryMangledText(INI), (text) => {
     maskSecrets(text, findLineSecrets);
-    applyEdits(text, setIniValues(text, [{ section: "core", key: "tool", value: "x" }]).edits);
+    applyEdits(text, setIniValues(text, [{ section: "core", key: "tool", value: "x" }]));
   }));
 
 test("a mangled zoo.cfg or log4j.properties is parsed or refused", () =>

@@ -113,9 +113,7 @@ export function estimateZnodes({ ensemble }: MigrationFacts, tree: TreeSummary |
  */
 async function queryDataSize({ source, ensemble: { leader } }: MigrationFacts): Promise<number> {
   const answer = leader && (await source.server(leader.name).sendFourLetterWord("mntr"));
-  return (
-    (answer?.kind === "answered" ? parseMntr(answer.text).numbers.get("zk_approximate_data_size") : 0) ?? 0
-  );
+  return (answer?.kind === "answered" ? parseMntr(answer.text).approximateDataSize : 0) ?? 0;
 }
 
 /** Summarises the snapshot, and searches it for the old servers' addresses in the same pass. */

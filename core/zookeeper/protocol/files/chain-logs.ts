@@ -19,22 +19,13 @@ export interface LogFacts {
 
 export interface ChainedLog {
   readonly name: string;
-  readonly firstZxid: bigint;
-  readonly lastZxid: bigint;
   readonly usedBytes: number;
-}
-
-export interface TornTail {
-  readonly name: string;
-  readonly lastGoodZxid: bigint;
-  readonly droppedBytes: number;
 }
 
 export interface LogChain {
   readonly logs: readonly ChainedLog[];
   /** The last transaction covered by the snapshot and the logs together. */
   readonly lastZxid: bigint;
-  readonly torn: TornTail | undefined;
   readonly epochEnds: readonly bigint[];
   readonly notes: readonly string[];
   readonly problems: readonly Problem[];
@@ -68,8 +59,6 @@ class LogChainBuilder {
   private readonly notes: string[] = [];
   private readonly problems: Problem[] = [];
   private readonly epochEnds: bigint[] = [];
-  /** Set if the last log with transactions is torn. Cleared when another log follows. */
-  private torn: TornTail | undefined;
   /** The last zxid that is covered so far. */
   private reached: bigint;
   private reachedIn: string;
@@ -110,19 +99,17 @@ class LogChainBuilder {
     }
     for (const { kind, after, found } of verdict.steps)
       if (kind === "new-epoch") this.checkEpochEnd(name, after, found);
-    this.logs.push({ name, firstZxid, lastZxid, usedBytes: verdict.usedBytes });
+    this.logs.push({ name, usedBytes: verdict.usedBytes });
     if (lastZxid > this.logged) this.logged = lastZxid;
     if (lastZxid > this.reached) {
       this.reached = lastZxid;
       this.reachedIn = name;
     }
-    if (end.kind !== "torn") return;
-    this.torn = { name, lastGoodZxid: lastZxid, droppedBytes: end.droppedBytes };
-    this.doubtful = name;
+    if (end.kind === "torn") this.doubtful = name;
   }
 
   end(hasEarlierLog: boolean): LogChain {
-    const { logs, notes, problems, epochEnds, torn, reached, start } = this;
+    const { logs, notes, problems, epochEnds, reached, start } = this;
     if (hasEarlierLog && logs.length > 0 && this.logged < start.zxid && getZxidCounter(start.zxid) !== 0n) {
       this.recordChainBreak(
         start.name,
@@ -130,14 +117,13 @@ class LogChainBuilder {
         "a log that holds its zxid",
       );
     }
-    return { logs, notes, problems, epochEnds, torn, lastZxid: reached };
+    return { logs, notes, problems, epochEnds, lastZxid: reached };
   }
 
   /** Checks that a log which starts at `first` continues what is covered so far. */
   private checkContinuity(name: string, first: bigint, last: bigint): void {
     const doubtful = this.doubtful;
     this.doubtful = undefined;
-    this.torn = undefined;
     if (this.logs.length === 0 && first <= this.start.zxid) return;
     if (last <= this.start.zxid) return;
     const kind = classifyZxidOrder(this.reached, first);

@@ -12,7 +12,7 @@
  */
 import type { Problem } from "../../../engine/errors";
 import type { BrokenFileError } from "./broken-file";
-import { buildLogChain, type ChainedLog, type LogFacts, type TornTail } from "./chain-logs";
+import { buildLogChain, type ChainedLog, type LogChain, type LogFacts } from "./chain-logs";
 import { formatZxid, parseFileName, parseFileZxid } from "./file-name";
 import { getZxidCounter } from "./zxid-order";
 
@@ -45,8 +45,6 @@ export interface FileSet {
   readonly logs: readonly ChainedLog[];
   /** The last transaction in the set. */
   readonly lastZxid: bigint;
-  /** The record that was being written when the server stopped. This server never acknowledged it. */
-  readonly torn: TornTail | undefined;
   /** The zxids after which the next file begins a new epoch. A log that is missing there leaves no visible gap. */
   readonly epochEnds: readonly bigint[];
   /** Newer snapshots that were skipped, and what cannot be proven from these files alone. */
@@ -90,18 +88,7 @@ export function chooseFileSet(listing: DataFileListing, minZxid: bigint | undefi
       `no log belongs to ${snapshot.name}: the files do not show whether anything was written after it`,
     );
   }
-  const { logs: chained, lastZxid, torn, epochEnds } = chain;
-  return {
-    ok: true,
-    set: {
-      snapshot: { name: snapshot.name, zxid },
-      logs: chained,
-      lastZxid,
-      torn,
-      epochEnds,
-      notes: [...notes, ...chain.notes],
-    },
-  };
+  return toChoice({ name: snapshot.name, zxid }, chain, notes);
 }
 
 /**
@@ -137,10 +124,12 @@ function chooseLogsWithoutSnapshot(
     logs,
   );
   const problems = [...chain.problems, ...checkLogsReachServerZxid(where, chain.lastZxid, minZxid)];
-  if (problems.length > 0) return { ok: false, problems };
-  const { logs: chained, lastZxid, torn, epochEnds } = chain;
-  const set = { snapshot: undefined, logs: chained, lastZxid, torn, epochEnds };
-  return { ok: true, set: { ...set, notes: [...notes, ...chain.notes] } };
+  return problems.length > 0 ? { ok: false, problems } : toChoice(undefined, chain, notes);
+}
+
+function toChoice(snapshot: FileSet["snapshot"], chain: LogChain, notes: readonly string[]): FileSetChoice {
+  const { logs, lastZxid, epochEnds } = chain;
+  return { ok: true, set: { snapshot, logs, lastZxid, epochEnds, notes: [...notes, ...chain.notes] } };
 }
 
 function listSnapshotZxids({ snapshots, listedSnapshotNames = [] }: DataFileListing): bigint[] {

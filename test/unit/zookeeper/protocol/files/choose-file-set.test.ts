@@ -134,18 +134,18 @@ describe("with a chain of three logs", () => {
     );
   });
 
-  it("allows a torn end in the newest log only, and reports what was dropped", async () => {
+  it("allows a torn end in the newest log only, and ends with its last whole record", async () => {
     const torn = await makeLogFacts(third.subarray(0, third.length - 5));
     const set = chooseOrDescribeProblems([makeIntactSnapshot(10n)], [await makeLogFacts(second), torn]);
     expect(set).toMatchObject({
       lastZxid: 29n,
-      torn: { name: "log.15", lastGoodZxid: 29n, droppedBytes: 44 },
+      logs: [{ name: "log.b" }, { name: "log.15", usedBytes: third.length - 49 }],
     });
     const empty = await makeLogFacts(Buffer.alloc(0), "log.1e");
     expect(
       chooseOrDescribeProblems([makeIntactSnapshot(10n)], [await makeLogFacts(second), torn, empty]),
     ).toMatchObject({
-      torn: { name: "log.15" },
+      lastZxid: 29n,
       logs: [{ name: "log.b" }, { name: "log.15" }],
     });
     expect(
