@@ -65,6 +65,14 @@ export function withMigrationSession<T>(
   caller: Caller,
   act: (session: MigrationSession) => Promise<T>,
 ): Promise<T> {
+  return withMigrationRuntime(args, (opened) => withSessionOnHosts({ opened, args, caller }, act));
+}
+
+/** Like {@link withMigrationSession}, on hosts that {@link withMigrationRuntime} has already opened. */
+export function withSessionOnHosts<T>(
+  { opened, args, caller }: Pick<SessionOptions, "opened" | "caller"> & { readonly args: MigrationArgs },
+  act: (session: MigrationSession) => Promise<T>,
+): Promise<T> {
   let context: MigrationContext;
   let unread: readonly string[] = [];
   // A host that was unreadable may belong to somebody else, and may return in the middle of the session.
@@ -76,24 +84,19 @@ export function withMigrationSession<T>(
     unread = unread.filter((name) => claims.unread.includes(name));
     await beforeChange(host);
   };
-  return withMigrationRuntime(args, (opened) =>
-    withSession({ ...toSessionOptions(args), opened, caller, beforeChange }, async (locked) => {
-      const session = toMigrationSession(locked, args);
-      // Reads under the lock would wait for the commands of an earlier run, which may hang.
-      context = { runtime: opened, args, history: await session.readHistory() };
-      const claims = await observeClaims(context);
-      if (claims.conflicts.length > 0) {
-        const isOwner = (await session.findOtherOwner("migration")) === undefined;
-        throw new EnsembleClaimed(
-          claims.conflicts,
-          isOwner && findClaimingMove(context.history) !== undefined,
-        );
-      }
-      if (claims.problems.length > 0) throw new Refusal(claims.problems);
-      unread = claims.unread;
-      return act(session);
-    }),
-  );
+  return withSession({ ...toSessionOptions(args), opened, caller, beforeChange }, async (locked) => {
+    const session = toMigrationSession(locked, args);
+    // Reads under the lock would wait for the commands of an earlier run, which may hang.
+    context = { runtime: opened, args, history: await session.readHistory() };
+    const claims = await observeClaims(context);
+    if (claims.conflicts.length > 0) {
+      const isOwner = (await session.findOtherOwner("migration")) === undefined;
+      throw new EnsembleClaimed(claims.conflicts, isOwner && findClaimingMove(context.history) !== undefined);
+    }
+    if (claims.problems.length > 0) throw new Refusal(claims.problems);
+    unread = claims.unread;
+    return act(session);
+  });
 }
 
 export function toMigrationSession(session: Session, args: MigrationArgs): MigrationSession {

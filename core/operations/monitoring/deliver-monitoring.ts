@@ -15,7 +15,7 @@ import {
   readMigrationEntries,
   readMigrationHistory,
   withMigrationRuntime,
-  withMigrationSession,
+  withSessionOnHosts,
 } from "../../migration/session/open";
 import { isLeftByRollback } from "../../migration/session/other-migrations";
 import { findOtherOwner, formatPreviousOwnerMessage } from "../../migration/session/owner";
@@ -38,6 +38,7 @@ import {
 import { deliverMonitoring } from "../../monitoring/deliver";
 import { buildMonitoringFiles, type MonitoringFile } from "../../monitoring/files";
 import { DEFAULT_CLIENT_PORT, getHostAddress } from "../../zookeeper/config/args";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { MonitoringArguments } from "./monitoring-args";
 
 type Roles = Readonly<Record<ActiveSide, Role>>;
@@ -70,13 +71,15 @@ export async function ensureMonitoring(
   const migration = args.migration.finalized
     ? undefined
     : await discoverMigration(args.migration).catch(ignoreUserError);
-  const roles = migration && (await isRolledBack(migration)) ? ROLES_AFTER_ROLLBACK : getRequestedRoles(args);
-  const delivery = await publishMonitoringFiles({ ...args, ...(migration && { migration }) }, roles, caller);
-  if (migration)
-    await withMigrationSession(migration, caller, (session) => session.own("monitoring")).catch(
-      ignoreUserError,
-    );
-  return delivery;
+  if (!migration) return publishMonitoringFiles(args, getRequestedRoles(args), caller);
+  return withMigrationRuntime(migration, async (opened) => {
+    const roles = (await isRolledBack(opened, migration)) ? ROLES_AFTER_ROLLBACK : getRequestedRoles(args);
+    const delivery = await publishMonitoringFiles({ ...args, migration }, roles, caller);
+    await withSessionOnHosts({ opened, args: migration, caller }, (session) =>
+      session.own("monitoring"),
+    ).catch(ignoreUserError);
+    return delivery;
+  });
 }
 
 /**
@@ -96,11 +99,9 @@ export async function resetMonitoringToSource(args: MonitoringArguments, caller:
 }
 
 /** False if the journal cannot be read, which keeps the target's availability alerts on. */
-async function isRolledBack(migration: MigrationArgs): Promise<boolean> {
+async function isRolledBack(opened: RuntimeContext, migration: MigrationArgs): Promise<boolean> {
   if (migration.active === "target") return false;
-  const history = await withMigrationRuntime(migration, (runtime) =>
-    readMigrationHistory(runtime, migration),
-  ).catch(ignoreUserError);
+  const history = await readMigrationHistory(opened, migration).catch(ignoreUserError);
   return history !== undefined && isLeftByRollback(migration.target, history);
 }
 
