@@ -15,9 +15,10 @@ export function omitUndefined<Fields extends object>(object: Fields): Fields {
   return Object.fromEntries(Object.entries(object).filter(([, value]) => value !== undefined)) as Fields;
 }
 
-export function mapValues<Value, Mapped>(
-  map: Readonly<Record<string, Value>>,
-  change: (value: Value, key: string) => Mapped,
-): Record<string, Mapped> {
-  return Object.fromEntries(Object.entries(map).map(([key, value]) => [key, change(value, key)]));
+export function mapValues<Key extends string, Value, Mapped>(
+  map: Readonly<Record<Key, Value>>,
+  change: (value: Value, key: Key) => Mapped,
+): Record<Key, Mapped> {
+  const entries = Object.entries<Value>(map).map(([key, value]) => [key, change(value, key as Key)]);
+  return Object.fromEntries(entries) as Record<Key, Mapped>;
 }

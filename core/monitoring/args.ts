@@ -6,7 +6,7 @@
  * the file with the targets, and no rule.
  */
 import { Refusal, type Problem } from "../engine/errors";
-import { omitUndefined } from "../engine/json";
+import { mapValues, omitUndefined } from "../engine/json";
 
 /**
  * - `serving`: clients use it, and everything is watched.
@@ -50,32 +50,25 @@ export interface OnCall {
   readonly contact?: string;
 }
 
-export interface Thresholds {
-  /** Share of the CPU's time. @default 0.9 */
-  readonly cpuBusy: number;
-  /** Share of the memory that is still available. @default 0.1 */
-  readonly memoryAvailable: number;
-  /** Share of a file system that is still available. @default 0.1 */
-  readonly diskAvailable: number;
-  /** Requests queued on one server. @default 100, a tenth of ZooKeeper's own globalOutstandingLimit */
-  readonly outstandingRequests: number;
-  /** The 99th percentile of request latency in milliseconds. @default 500 */
-  readonly requestLatencyMs: number;
-  /** The mean fsync time in milliseconds. ZooKeeper itself warns about any fsync above 1000. @default 100 */
-  readonly fsyncMs: number;
-  /** Growth within an hour, as a share. @default 0.2 */
-  readonly growthPerHour: number;
-  /** Watches of one server. @default 100000 */
-  readonly watches: number;
-  /** Ephemeral znodes of the ensemble. @default 50000 */
-  readonly ephemerals: number;
-  /** Share of a limit (connections, open files, heap). @default 0.8 */
-  readonly nearLimit: number;
-  /** Share of the time spent in garbage collection. @default 0.05 */
-  readonly gcTime: number;
-  /** Sessions that expire within five minutes. @default 20 */
-  readonly expiredSessions: number;
-}
+/** Each threshold's default, and what it is compared with. */
+export const THRESHOLDS = {
+  cpuBusy: [0.9, "the busy share of a host's CPU time"],
+  memoryAvailable: [0.1, "the share of a host's memory that is still available"],
+  diskAvailable: [0.1, "the share of a file system that is still available"],
+  // A tenth of ZooKeeper's own globalOutstandingLimit.
+  outstandingRequests: [100, "the requests that wait on one server"],
+  requestLatencyMs: [500, "the milliseconds that 99 of 100 requests stay below"],
+  // ZooKeeper itself warns about any fsync above 1000.
+  fsyncMs: [100, "the mean milliseconds of a write to disk"],
+  growthPerHour: [0.2, "the share by which the data grows within an hour"],
+  watches: [100_000, "the watches of one server"],
+  ephemerals: [50_000, "the ephemeral znodes of the ensemble"],
+  nearLimit: [0.8, "the used share of a limit: connections, open files, heap"],
+  gcTime: [0.05, "the share of the time that garbage collection takes"],
+  expiredSessions: [20, "the sessions that expire within five minutes"],
+} as const;
+
+type Thresholds = Readonly<Record<keyof typeof THRESHOLDS, number>>;
 
 export interface MonitoringArgs {
   readonly old?: MonitoredSide;
@@ -101,21 +94,6 @@ export type Monitoring = Required<Omit<MonitoringArgs, "old" | "thresholds">> & 
   readonly thresholds: Thresholds;
 };
 
-export const DEFAULT_THRESHOLDS: Thresholds = {
-  cpuBusy: 0.9,
-  memoryAvailable: 0.1,
-  diskAvailable: 0.1,
-  outstandingRequests: 100,
-  requestLatencyMs: 500,
-  fsyncMs: 100,
-  growthPerHour: 0.2,
-  watches: 100_000,
-  ephemerals: 50_000,
-  nearLimit: 0.8,
-  gcTime: 0.05,
-  expiredSessions: 20,
-};
-
 /** Fills in the defaults. @throws {@link Refusal} for arguments with which a rule would not work. */
 export function applyMonitoringDefaults(args: MonitoringArgs): Monitoring {
   const problems = [...checkSides(args), ...checkContacts(args.onCall)];
@@ -128,7 +106,7 @@ export function applyMonitoringDefaults(args: MonitoringArgs): Monitoring {
     clientHosts: 1,
     bothServe: false,
     ...omitUndefined(args),
-    thresholds: { ...DEFAULT_THRESHOLDS, ...omitUndefined(args.thresholds ?? {}) },
+    thresholds: mapValues(THRESHOLDS, ([fallback], name) => args.thresholds?.[name] ?? fallback),
   };
 }
 

@@ -2,40 +2,18 @@
 import { z } from "zod";
 import { absolutePath, port } from "../../arguments/fields";
 import { hostsSchema } from "../../arguments/hosts";
+import { mapValues } from "../../engine/json";
 import { migrationSchema } from "../../migration/state/schema";
-import { DEFAULT_THRESHOLDS } from "../../monitoring/args";
+import { THRESHOLDS } from "../../monitoring/args";
 
 const nodeExporterSchema = z
   .union([port, z.literal(false)])
   .default(9100)
   .describe("the port of the node exporter on every host, or false if there is none");
-/** What each threshold is compared with. */
-const THRESHOLD_DESCRIPTIONS: Readonly<Record<keyof typeof DEFAULT_THRESHOLDS, string>> = {
-  cpuBusy: "the busy share of a host's CPU time",
-  memoryAvailable: "the share of a host's memory that is still available",
-  diskAvailable: "the share of a file system that is still available",
-  outstandingRequests: "the requests that wait on one server",
-  requestLatencyMs: "the milliseconds that 99 of 100 requests stay below",
-  fsyncMs: "the mean milliseconds of a write to disk",
-  growthPerHour: "the share by which the data grows within an hour",
-  watches: "the watches of one server",
-  ephemerals: "the ephemeral znodes of the ensemble",
-  nearLimit: "the used share of a limit: connections, open files, heap",
-  gcTime: "the share of the time that garbage collection takes",
-  expiredSessions: "the sessions that expire within five minutes",
-};
-const createThresholdSchema = (name: keyof typeof DEFAULT_THRESHOLDS) =>
-  z
-    .number()
-    .positive()
-    .optional()
-    .describe(`${THRESHOLD_DESCRIPTIONS[name]} (${DEFAULT_THRESHOLDS[name]} if it is left out)`);
-const thresholds = Object.fromEntries(
-  (Object.keys(DEFAULT_THRESHOLDS) as (keyof typeof DEFAULT_THRESHOLDS)[]).map((name) => [
-    name,
-    createThresholdSchema(name),
-  ]),
-) as Record<keyof typeof DEFAULT_THRESHOLDS, ReturnType<typeof createThresholdSchema>>;
+
+const thresholds = mapValues(THRESHOLDS, ([fallback, description]) =>
+  z.number().positive().optional().describe(`${description} (${fallback} if it is left out)`),
+);
 
 /** The settings of monitoring that do not follow from the migration. */
 const optionFields = {
