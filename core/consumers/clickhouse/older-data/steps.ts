@@ -57,7 +57,6 @@ export const olderDataProcedure: OlderDataProcedure<ClickHouseArgs> = {
 export const detachTables = defineClickHouseStep({
   kind: "ck.detachTables",
   role: "fence",
-  params: z.object({}),
   describe: () => ({ action: "detach the replicated tables", undo: "attach them" }),
   async observe(context) {
     if (isAboutToApply(context)) return NOT_APPLIED_YET;
@@ -106,7 +105,6 @@ async function listTablesToDetach(context: Context) {
 export const rebuildTables = defineClickHouseStep({
   kind: "ck.rebuildTables",
   role: "rebuild",
-  params: z.object({}),
   result: z.object({ notice: z.string() }),
   describe: () => ({
     action:

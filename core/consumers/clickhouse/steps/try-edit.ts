@@ -3,7 +3,6 @@
  * be replaced is detected before any writer is fenced. Also records the file locations, in case the server is down
  * later.
  */
-import { z } from "zod";
 import { Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { readEditedFile, rewriteFile } from "../../../journal/originals";
@@ -26,7 +25,6 @@ export const tryEdit = defineClickHouseStep({
   kind: "ck.tryEdit",
   role: "check",
   preview: { name: "a trial write of the consumers' files", runs: "never" },
-  params: z.object({}),
   describe: ({ shown = formatFiles() }) => ({
     action: `rewrite ${shown} unchanged, to test write access`,
   }),

@@ -2,7 +2,6 @@
  * Reloads a server's unchanged configuration, which keeps its session. This verifies that the user has the grant and
  * that no file is broken. A broken file can go unnoticed, because the server keeps its previous configuration.
  */
-import { z } from "zod";
 import { getErrorText, Refusal, type MigrationError } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import { isRollback } from "../../driver";
@@ -26,7 +25,6 @@ export const tryReload = defineClickHouseStep({
   kind: "ck.tryReload",
   role: "check",
   preview: { name: "SYSTEM RELOAD CONFIG", runs: "never" },
-  params: z.object({}),
   describe: () => ({ action: "reload the configuration unchanged, to test that it loads" }),
   async observe(context): Promise<Observation> {
     if (context.applied || !context.has(context.step.id))

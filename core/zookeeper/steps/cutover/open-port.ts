@@ -2,7 +2,6 @@
  * Makes sure that a destination server is open to clients. The commit opens a quorum of the servers without waiting for
  * the rest, so this step usually has nothing to do, but it is deferred if its host is unreachable or broken.
  */
-import { z } from "zod";
 import type { Step } from "../../../engine/step";
 import { formatClientPorts } from "../../config/client-ports";
 import { isRecordedAsClosed, openToClients } from "../../server/closed";
@@ -18,7 +17,6 @@ export function openPortStep(server: Server): Step {
 export const openPort = defineServerStep({
   kind: "zk.openPort",
   role: "resume",
-  params: z.object({}),
   describe: ({ server }) => ({
     action: `check that client port ${formatClientPorts(server.ensemble)} is open`,
   }),

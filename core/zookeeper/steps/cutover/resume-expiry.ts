@@ -27,7 +27,6 @@ export const resumeFollowerExpiry = defineEnsembleStep({
   kind: "zk.resumeFollowerExpiry",
   id: "resume expiry on the followers",
   role: "prepare",
-  params: z.object({}),
   describe: () => ({ action: "restart the followers that would delete TTL znodes late" }),
   observe: createAlwaysApplyObserver("restarted", "not restarted yet"),
   async apply({ runtime, ensemble, log, warn }) {

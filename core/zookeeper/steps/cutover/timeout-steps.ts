@@ -25,7 +25,6 @@ export const restoreTimeouts = defineMoveStep({
   kind: "zk.restoreTimeouts",
   id: "restore session timeouts",
   role: "prepare",
-  params: z.object({}),
   describe: () => ({ action: "restore the original timeouts of the kept sessions" }),
   observe: createAlwaysApplyObserver("restored", "not restored yet"),
   async apply(context) {
@@ -53,7 +52,6 @@ export const detachSessions = defineMoveStep({
   kind: "zk.detachSessions",
   id: "detach sessions",
   role: "cleanup",
-  params: z.object({}),
   /** The sessions that survived the cutover, in decimal. Absent if another process has run the cutover. */
   result: z.object({ sessions: z.array(zxidParam).optional() }),
   describe: () => ({ action: "stop keeping the clients' sessions alive" }),

@@ -116,8 +116,8 @@ export interface StepDefinition<Params, Result, Subject> {
   readonly role: Role;
   /** Required for every check that runs before the write pause. */
   readonly preview?: PreviewCheck;
-  /** Holds names and facts found during planning, and never a command, path, port, address or secret. */
-  readonly params: z.ZodObject & z.ZodType<Params>;
+  /** Holds names and facts found during planning, and never a command, path, port, address or secret. @default none */
+  readonly params?: z.ZodObject & z.ZodType<Params>;
   /** The schema of the value that `apply` returns for later steps, the report and the rollback. */
   readonly result?: z.ZodType<Result>;
   /** Must be pure. The subject is built from the arguments alone, so observed facts must come from the params. */
@@ -165,15 +165,19 @@ export type StepContextFor<Params extends z.ZodType, Subject> = StepContext<z.ou
 export function createStepDefiner<Names extends z.ZodRawShape, Subject extends object>(
   scope: Scope<Names, Subject>,
 ) {
-  return <Params extends Storable<Params>, Result extends Storable<Result> = JsonObject>(
+  return <
+    Params extends Storable<Params> = Record<string, never>,
+    Result extends Storable<Result> = JsonObject,
+  >(
     definition: StepDefinition<Params, Result, Subject>,
   ): DefinedStep<Params, Result, Subject> => {
     const { kind, id, role, observe, apply, undo, canSkipUndo } = definition;
-    const all = z.strictObject({ ...scope.names.shape, ...definition.params.shape });
+    const schema = (definition.params ?? z.object({})) as z.ZodObject & z.ZodType<Params>;
+    const all = z.strictObject({ ...scope.names.shape, ...schema.shape });
     const resolveStoredStep = (step: StoredStep, args: Arguments) => {
       const stored = parseJournalValue(all, step.params, `the params of ${JSON.stringify(step.id)}`);
       const subject = scope.find(scope.names.parse(stored), args, step.host);
-      return { ...subject, params: definition.params.parse(stored) as Params };
+      return { ...subject, params: schema.parse(stored) as Params };
     };
     const buildStepTexts = (step: Subject & { readonly params: Params }, hostName: string): StepTexts => {
       const { action, ...texts } = definition.describe({ ...step, hostName });
@@ -215,7 +219,7 @@ export function createStepDefiner<Names extends z.ZodRawShape, Subject extends o
         };
       },
       isIn: (plan) => findFirstStep(plan) !== undefined,
-      findParams: (plan) => definition.params.safeParse(findFirstStep(plan)?.params).data,
+      findParams: (plan) => schema.safeParse(findFirstStep(plan)?.params).data,
       findResult(run, stepId = requireStepId({ kind, id })) {
         const result = run?.results.get(stepId);
         const isNone = result && isEmpty(result) && definition.result?.safeParse(result).error;

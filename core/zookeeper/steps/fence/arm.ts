@@ -26,7 +26,6 @@ export function armStep(server: Server): Step {
 export const arm = defineServerStep({
   kind: "zk.arm",
   role: "prepare",
-  params: z.object({}),
   result: z.object({
     /** Absent if the server could not be armed. The freeze decides whether enough servers are armed. */
     fence: armedFenceSchema.optional(),

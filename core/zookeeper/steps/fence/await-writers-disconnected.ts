@@ -43,7 +43,6 @@ export function awaitWritersDisconnectedStep(consumer: Writers["consumer"], from
 export const awaitWritersDisconnected = defineWritersStep({
   kind: "zk.awaitWritersDisconnected",
   role: "fence",
-  params: z.object({}),
   describe: ({ consumer }) => ({
     action: `no connection left from ${consumer.writers.addresses.join(", ")}`,
   }),

@@ -2,7 +2,6 @@
  * Checks that the abandoned ensemble is not serving. An operator or a reboot may have restarted it, and consumers that
  * still point to it would then write data that the destination lacks.
  */
-import { z } from "zod";
 import { DecisionRequiredError } from "../../../engine/advice";
 import { ask, askEach, isConfirmed, listEvidence, RETHROW_FAILED } from "../../../engine/ask";
 import { getKnownValue } from "../../../engine/fact";
@@ -30,7 +29,6 @@ export const checkFenced = defineEnsembleStep({
   kind: "zk.checkFenced",
   id: "check fenced",
   role: "check",
-  params: z.object({}),
   describe: ({ ensemble }) => ({
     action: `the ${ensemble.side === "source" ? "old" : "new"} ensemble does not serve`,
   }),

@@ -1,5 +1,4 @@
 /** Makes sure that a source server is stopped and disabled, because nothing checks it again after finalizing. */
-import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { pathExists } from "../../../host/exists";
@@ -14,7 +13,6 @@ export function disableSourceStep(server: Server): Step {
 export const disableSource = defineServerStep({
   kind: "zk.disableSource",
   role: "fence",
-  params: z.object({}),
   describe: () => ({ action: "make sure that ZooKeeper is stopped and disabled" }),
   observe: createAlwaysApplyObserver("stopped and disabled", "not checked yet"),
   async apply({ server }) {

@@ -2,7 +2,6 @@
  * Records on a target host that the migration is finalized and can no longer be rolled back. `pulumi destroy` then
  * removes the resources without touching any host, even if Pulumi's state was lost.
  */
-import { z } from "zod";
 import type { Step } from "../../../engine/step";
 import { getFinalizedMarkFile, writeFinalizedMark } from "../../../journal/finalized-marks";
 import { getEnsembleId } from "../../config/args";
@@ -17,7 +16,6 @@ export function markFinalizedStep(server: Server): Step {
 export const markFinalized = defineServerStep({
   kind: "zk.finalize",
   role: "cleanup",
-  params: z.object({}),
   describe: () => ({ action: "mark the rollback as closed" }),
   async observe({ runtime, host }) {
     const done = (await host.readFile(getMarkFile(runtime))) !== undefined;

@@ -2,7 +2,6 @@
  * Waits until a started server exposes its metrics. Otherwise the server would silently be missing from dashboards and
  * alerts.
  */
-import { z } from "zod";
 import type { Observation, Step } from "../../../engine/step";
 import { observeToleratingErrors, waitFor } from "../../../engine/wait";
 import type { Host } from "../../../host/contract";
@@ -18,7 +17,6 @@ export const checkMetrics = defineInstallStep({
   kind: "zk.checkMetrics",
   role: "check",
   preview: { name: "the metrics endpoint", runs: "unlessHostsChange" },
-  params: z.object({}),
   describe: ({ installed }) => ({ action: `metrics answer on port ${getMetricsPort(installed)}` }),
   observe: ({ host, installed }) => observeMetrics(host, getMetricsPort(installed)),
   async apply({ host, installed }) {

@@ -1,6 +1,5 @@
 /** Copies a release's archive to a host and checks its SHA-512 there. Nothing is unpacked before that. */
 import { createReadStream } from "node:fs";
-import { z } from "zod";
 import { Refusal } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import type { Host } from "../../../host/contract";
@@ -25,7 +24,6 @@ export function fetchStep(installed: EnsembleArgs, name: string): Step {
 export const fetchRelease = defineInstallStep({
   kind: "zk.fetch",
   role: "prepare",
-  params: z.object({}),
   describe({ installed }) {
     const { url, path } = installed.distribution;
     return { action: `${url === undefined ? `receive ${path}` : `fetch ${url}`}, check its SHA-512` };

@@ -69,7 +69,6 @@ export function startUnchangedStep(installed: EnsembleArgs, name: string): Step 
 export const startUnchanged = defineInstallStep({
   kind: "zk.startUnchanged",
   role: "restart",
-  params: z.object({}),
   describe: () => ({ action: "start with the files that it has" }),
   observe: ({ runtime, step }) => observeStarted(runtime.ensemble("target").server(step.host)),
   apply: async (context) => (await findInstalledServer(context)).start(),
@@ -115,7 +114,6 @@ export function restoreStep(installed: EnsembleArgs, name: string): Step {
 export const restore = defineInstallStep({
   kind: "zk.restoreFiles",
   role: "prepare",
-  params: z.object({}),
   describe: () => ({ action: "restore its previous files" }),
   observe: createAlwaysApplyObserver("restored", "not restored yet"),
   apply: ({ host, installed }) => restorePreviousFiles(host, installed),
@@ -129,7 +127,6 @@ export function retireStep(installed: EnsembleArgs, name: string): Step {
 export const retire = defineInstallStep({
   kind: "zk.retire",
   role: "cleanup",
-  params: z.object({}),
   describe: () => ({ action: "stop, and disable it so that it cannot return" }),
   async observe({ runtime, host, applied }) {
     const server = runtime.ensemble("target").server(host.name);

@@ -3,7 +3,6 @@
  * too.
  */
 import { posix } from "node:path";
-import { z } from "zod";
 import type { Step } from "../../../engine/step";
 import type { Host } from "../../../host/contract";
 import { defineScript } from "../../../host/script";
@@ -83,7 +82,6 @@ export function removeStep(installed: EnsembleArgs, name: string): Step {
 export const remove = defineInstallStep({
   kind: "zk.remove",
   role: "cleanup",
-  params: z.object({}),
   describe({ installed, hostName }) {
     const removed = listRemovals(installed, hostName);
     const directories = [...new Set(removed.directories.map(({ path }) => path))];

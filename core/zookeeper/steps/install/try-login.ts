@@ -6,7 +6,6 @@
  * to. Instead, each new host briefly runs an empty standalone server with the same settings and files, and ZooKeeper's
  * own client logs in with the host's certificate and either a password from the JAAS file or the host's keytab.
  */
-import { z } from "zod";
 import { listHostNames } from "../../../arguments/hosts";
 import { Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
@@ -57,7 +56,6 @@ export const tryLogin = defineInstallStep({
   kind: "zk.tryLogin",
   role: "check",
   preview: { name: "a client's login", runs: "unlessHostsChange" },
-  params: z.object({}),
   describe: () => ({
     action: "try a client's login against a temporary server with the same settings",
   }),

@@ -2,7 +2,6 @@
  * Unpacks a release into a hidden directory and renames it when it is complete, so that an interrupted run leaves
  * nothing that looks installed.
  */
-import { z } from "zod";
 import type { Step } from "../../../engine/step";
 import { defineScript } from "../../../host/script";
 import { getReleaseDirectory, type EnsembleArgs } from "../../config/args";
@@ -25,7 +24,6 @@ export function unpackStep(installed: EnsembleArgs, name: string): Step {
 export const unpack = defineInstallStep({
   kind: "zk.unpack",
   role: "prepare",
-  params: z.object({}),
   describe: ({ installed }) => ({
     action: `unpack into ${getReleaseDirectory(installed)}, run as ${installed.runAs}`,
   }),

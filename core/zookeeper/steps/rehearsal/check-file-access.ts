@@ -2,7 +2,6 @@
  * Checks that a source server could use the files that a rollback writes for it. A 3.4 server that may not read its only
  * snapshot starts with an empty tree.
  */
-import { z } from "zod";
 import { defineProblem, Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { defineScript } from "../../../host/script";
@@ -40,7 +39,6 @@ export const checkFileAccess = defineServerStep({
   kind: "zk.checkFileAccess",
   role: "check",
   preview: { name: "file permissions", runs: "never" },
-  params: z.object({}),
   describe: () => ({ action: "check that the server can read the files of a rollback" }),
   observe: createAlwaysApplyObserver("checked", "not checked yet"),
   async apply({ host, server: { endpoint, directories }, log }) {

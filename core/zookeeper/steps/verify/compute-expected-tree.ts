@@ -2,7 +2,7 @@
  * Computes the tree that the servers must hold from the files that they received. This runs while the servers load the
  * same files, so the verification does not lengthen the write pause.
  */
-import { z } from "zod";
+import type { z } from "zod";
 import type { Step } from "../../../engine/step";
 import { computeExpectedTree } from "../../protocol/files/expected-tree";
 import { getDataFilePath } from "../../server/data/data-directory";
@@ -30,7 +30,6 @@ export const computeExpectedTreeDefinition = defineServerStep({
   id: "expected tree",
   role: "check",
   preview: { name: "verifying the copied data", runs: "never" },
-  params: z.object({}),
   result: expectedTreeSchema,
   describe: () => ({ action: "compute from the files what each server must hold" }),
   observe: createAlwaysApplyObserver("computed", "not computed yet"),

@@ -2,7 +2,6 @@
  * Has an offline server load the seed, for a target that will start only during the write pause. Nothing else shows in
  * time that its release can load the data with its heap. What that server writes is compared, and never distributed.
  */
-import { z } from "zod";
 import { MigrationError, Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { pathExists } from "../../../host/exists";
@@ -26,7 +25,6 @@ export const trySeed = defineServerStep({
   id: "try seed",
   role: "check",
   preview: { name: "loading the copied data", runs: "never" },
-  params: z.object({}),
   describe: () => ({
     action: "check that a temporary ZooKeeper server loads the copied data",
     undo: "remove staged files",
@@ -62,7 +60,6 @@ export const cleanStaging = defineServerStep({
   kind: "zk.cleanStaging",
   id: "clean staging",
   role: "cleanup",
-  params: z.object({}),
   describe: () => ({ action: "remove staged files" }),
   async observe({ server }) {
     const isThere = await pathExists(server.host, getStagingDirectory(server));
