@@ -4,11 +4,10 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import { diffConfigFiles } from "../../consumers/config-files";
-import type { ConsumerMove, ConsumerState } from "../../consumers/driver";
+import type { ConsumerMove } from "../../consumers/driver";
 import { mergeProblems, type Problem } from "../../engine/errors";
 import { toPlanRows } from "../../engine/plan-text";
 import type { Progress } from "../../engine/progress";
-import type { Route } from "../../engine/route";
 import type { Plan } from "../../engine/step";
 import { isConsumerForwarded } from "../../engine/timeline";
 import { concealSecrets } from "../../report/conceal";
@@ -16,7 +15,6 @@ import type { Diff, Row } from "../../report/model";
 import { renderPlanPage, type PlanReview } from "../../report/page/plan-page";
 import { planRepointStages } from "../plan/consumer-stages";
 import { collectEnsembleWarnings } from "../preflight/settings/ensemble-warnings";
-import type { ExpectedPause } from "../prepare/describe-data";
 import { collectMigrationSecrets } from "../session/secrets";
 import { getMigrationId, type MigrationArgs, type RepointArgs, type WrittenMigration } from "../state/args";
 import {
@@ -25,7 +23,6 @@ import {
   listOfflineConsumers,
   predictStateAfterMove,
 } from "../state/consumers";
-import type { ReviewedChoices } from "../state/route";
 import type { EnsembleReview } from "./ensemble-review";
 import {
   describeRollback,
@@ -35,29 +32,17 @@ import {
   predictSourceState,
 } from "./report-facts";
 import { writePage } from "./report-files";
-import type { ClientsBrief, Review, ReviewBrief } from "./review";
-import { buildSummary, findPauseStepRange, splitSummary } from "./summary";
+import type { Review } from "./review";
+import { buildSummary, findPauseStepRange, splitSummary, type SummaryInput } from "./summary";
 
-export interface PlanToShow {
-  readonly args: MigrationArgs;
-  readonly route: Route;
-  readonly chosen?: ReviewedChoices;
+export interface PlanToShow extends Omit<SummaryInput, "plan"> {
   /** Absent when the plan is refused. */
   readonly plan?: Plan;
   /** The installation's review. Present only for a move to the target. */
   readonly install?: EnsembleReview;
-  readonly review?: Review;
-  readonly brief?: ReviewBrief;
-  /** For a rollback, which has no `brief`. */
-  readonly expectedPause?: ExpectedPause;
-  /** For a rollback. */
-  readonly clients?: ClientsBrief;
   readonly problems?: readonly Problem[];
-  readonly consumers: readonly ConsumerState[];
   /** The commands that replace `args.verify` in the repointings. */
   readonly ownVerify?: MigrationArgs["verify"];
-  /** The checks before the pause that the preview has not run. */
-  readonly leftToUp?: readonly string[];
 }
 
 export interface ShownPlan {

@@ -25,8 +25,8 @@ export async function writePage(
 }
 
 /** A relative path is resolved against the directory of the program's Pulumi.yaml. */
-export function resolveReportsDirectory(reports: string, from = process.cwd()): string {
-  return resolveLocalPath(reports, from);
+export function resolveReportsDirectory(reports: string): string {
+  return resolveLocalPath(reports);
 }
 
 /** An empty file beside the plans. Its time of modification is the start of the last preview. */

@@ -47,11 +47,11 @@ export async function writeReport(
     const history = await withMigrationRuntime(args, (runtime) => readMigrationHistory(runtime, args));
     // A standby that has outlived a failed move is not what this command has done.
     const runs = history.runs.filter((run) => !failure || run !== history.standby);
-    const last = runs[runs.length - 1];
+    const last = runs.at(-1);
     // The operation was refused before it did anything, so there is nothing to report.
-    if (!last || (failure && getLastEntryTime(last) < failure.since)) return undefined;
+    if (!last || (failure && (last.entries.at(-1)?.at ?? last.begun) < failure.since)) return undefined;
     const report = buildLatestMoveReport(args, runs, failure?.error);
-    const moveRuns = findLatestMoveRuns(runs);
+    const moveRuns = groupRunsByReport(runs).at(-1) ?? [];
     const name = `${formatTimestamp(report)}-${getOperationLabel(moveRuns[0])}`;
     const page = await writePage(args, name, { html: renderReportPage(report), data: report });
     progress.log(
@@ -70,7 +70,7 @@ export async function writeReport(
 
 /** Builds the report about the latest move and its repointings. */
 function buildLatestMoveReport(args: MigrationArgs, runs: readonly Run[], error: string | undefined): Report {
-  const moveRuns = findLatestMoveRuns(runs);
+  const moveRuns = groupRunsByReport(runs).at(-1) ?? [];
   const history = readHistory(runs);
   const migrationRoute = findMigrationRoute(history);
   const route = findMoveRun(moveRuns).plan.route ?? migrationRoute ?? getRequestedRoute(args, "target");
@@ -78,7 +78,7 @@ function buildLatestMoveReport(args: MigrationArgs, runs: readonly Run[], error:
     migration: getMigrationId(args),
     facts: [
       ...formatMigrationFacts(args, route, describeSourceState(history)),
-      ["versions", formatProviderAndNodeVersions()],
+      ["versions", `pulumi-zookeeper ${readPackageVersion()}, Node.js ${process.versions.node}`],
     ],
     accepted: listAcceptedRisks(args, route),
     onCall: formatOnCallRows(args),
@@ -89,10 +89,6 @@ function buildLatestMoveReport(args: MigrationArgs, runs: readonly Run[], error:
     written: new Date().toISOString(),
   });
   return concealSecrets(report, collectMigrationSecrets(args));
-}
-
-function findLatestMoveRuns(runs: readonly Run[]): Run[] {
-  return groupRunsByReport(runs).at(-1) ?? [];
 }
 
 /** Returns the operation's part of the report's file name: `forward`, `back`, `repoint` or `finalize`. */
@@ -108,12 +104,4 @@ function getOperationLabel(run: Run | undefined): string {
  */
 function formatTimestamp({ runs, written }: Report): string {
   return (runs[0]?.begun ?? written).replace(/[-:]|\.\d+/g, "");
-}
-
-function getLastEntryTime({ entries, begun }: Run): string {
-  return entries[entries.length - 1]?.at ?? begun;
-}
-
-function formatProviderAndNodeVersions(): string {
-  return `pulumi-zookeeper ${readPackageVersion()}, Node.js ${process.versions.node}`;
 }

@@ -46,6 +46,7 @@ export interface SummaryInput {
   readonly expectedPause?: ExpectedPause;
   /** For a rollback. */
   readonly clients?: ClientsBrief;
+  /** The checks before the pause that the preview has not run. */
   readonly leftToUp?: readonly string[];
 }
 
