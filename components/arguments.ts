@@ -1058,62 +1058,7 @@ export interface ConsumerRepoint {
   readonly verify?: (string | Command)[];
 }
 
-export interface ZooKeeperMonitoring {
-  /**
-   * How the old ensemble is watched.
-   */
-  readonly source?: MonitoringSource;
-  /**
-   * How the new ensemble is watched.
-   */
-  readonly target?: MonitoringTarget;
-  /**
-   * The address of docs/guides/alerts.md, for anyone who is on call.
-   */
-  readonly runbook?: string;
-  /**
-   * How often Prometheus scrapes. Example: `15s`.
-   */
-  readonly scrapeInterval?: string;
-  /**
-   * The most connections that one client may have.
-   */
-  readonly maxClientCnxns?: number;
-  /**
-   * How many hosts are clients.
-   */
-  readonly clientHosts?: number;
-  /**
-   * The values at which alerts fire.
-   */
-  readonly thresholds?: MonitoringThresholds;
-  /**
-   * The directory of the files on the machine that runs Pulumi.
-   * @default "monitoring"
-   */
-  readonly files?: string;
-  /**
-   * The directory of the files on the Prometheus host.
-   * @default "/etc/prometheus/zookeeper"
-   */
-  readonly directory?: string;
-  /**
-   * The Prometheus host, by a short name (if it is left out, the files are only written here). Example: `{ prometheus: { connection: { host: prometheus.example.com } } }`.
-   */
-  readonly host?: Readonly<Record<string, Host>>;
-  /**
-   * The main configuration on the Prometheus host.
-   * @default "/etc/prometheus/prometheus.yml"
-   */
-  readonly config?: string;
-  /**
-   * The path of promtool on the Prometheus host.
-   */
-  readonly promtool?: string;
-  /**
-   * The program that makes Prometheus read its configuration again, with its arguments. Example: `[systemctl, reload, prometheus]`.
-   */
-  readonly reload?: (string)[];
+export interface ZooKeeperMonitoring extends Monitoring {
   /**
    * The migration whose sides are watched.
    */

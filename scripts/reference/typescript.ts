@@ -8,13 +8,19 @@ const FILE_HEADER = `/**
  */
 `;
 
+/** The types whose schema extends that of another type. */
+const BASE_TYPES: Readonly<Record<string, string>> = { ZooKeeperMonitoring: "Monitoring" };
+
 export function renderArgumentTypes({ types }: Model): string {
   // The component's type is not generated: its consumers and checks have another form, see
   // components/zookeeper-migration.ts.
   const written = [...types.values()].filter(({ name }) => name !== "ZooKeeperMigration");
-  const interfaces = written.map(({ name, fields }) =>
-    [`export interface ${name} {`, ...fields.map(renderProperty), "}", ""].join("\n"),
-  );
+  const interfaces = written.map(({ name, fields }) => {
+    const base = types.get(BASE_TYPES[name] ?? "");
+    const inherited = base?.fields.map(renderProperty) ?? [];
+    const own = fields.map(renderProperty).filter((property) => !inherited.includes(property));
+    return [`export interface ${name} ${base ? `extends ${base.name} ` : ""}{`, ...own, "}", ""].join("\n");
+  });
   return [FILE_HEADER, ...interfaces].join("\n");
 }
 
