@@ -5,7 +5,7 @@ import { EditError } from "../editors/errors";
 import { decodeText } from "../editors/text";
 import { defineProblem, type Problem } from "../engine/errors";
 import type { Host } from "../host/contract";
-import { readInterruptedWriteContent } from "../journal/in-place";
+import { readCurrentContent } from "../journal/in-place";
 import { checkReplaceable } from "../journal/replaceable";
 import type { Ensemble, EnsemblePair } from "../zookeeper/server/ensemble";
 import type { RuntimeContext } from "../zookeeper/steps/definition/runtime";
@@ -51,13 +51,7 @@ export function loadConfigFiles(
   { runtime, host }: HostScope,
   files: readonly ConfigFile[],
 ): Promise<LoadedConfigFile[]> {
-  const readFileContent = async (path: string) => {
-    const [cutOff, file] = await Promise.all([
-      readInterruptedWriteContent({ host, migration: runtime.migration, path }),
-      host.readFile(path),
-    ]);
-    return cutOff ?? file;
-  };
+  const readFileContent = (path: string) => readCurrentContent({ host, migration: runtime.migration, path });
   return Promise.all(
     files.map(async (file) => ({
       ...file,

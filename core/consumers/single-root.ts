@@ -1,5 +1,6 @@
 /** Refuses a consumer whose hosts belong to several clusters that merely share the ensemble. Pure. */
 import { defineProblem, type Problem } from "../engine/errors";
+import { groupBy } from "../engine/group-by";
 
 /**
  * @param setting what the consumer's configuration calls its root znode
@@ -10,10 +11,9 @@ export function checkSingleRoot(
   setting: string,
   roots: readonly { readonly host: string; readonly root: string }[],
 ): Problem[] {
-  const clusters = [...new Set(roots.map(({ root }) => root))].map((root) => {
-    const hosts = roots.filter((server) => server.root === root).map(({ host }) => host);
-    return `${root} on ${hosts.join(", ")}`;
-  });
+  const clusters = groupBy(roots, ({ root }) => root).map(
+    (group) => `${group[0].root} on ${group.map(({ host }) => host).join(", ")}`,
+  );
   return clusters.length > 1 ? [mixedClustersProblem(consumer, setting, clusters)] : [];
 }
 

@@ -44,6 +44,15 @@ export function readInterruptedWriteContent(file: EditedFile): Promise<Buffer | 
   return file.host.readFile(getSavedContentPath(file));
 }
 
+/** Reads a file, or what it will contain once an interrupted write is finished. Undefined if there is no such file. */
+export async function readCurrentContent(file: EditedFile): Promise<Buffer | undefined> {
+  const [cutOff, content] = await Promise.all([
+    readInterruptedWriteContent(file),
+    file.host.readFile(file.path),
+  ]);
+  return cutOff ?? content;
+}
+
 /** Where the new content is saved until the write in place is finished. */
 export function getSavedContentPath({ migration, path }: EditedFile): string {
   return `${getMigrationDirectory(migration)}/in-place${path}`;

@@ -7,7 +7,7 @@
  * earlier attempts.
  */
 import { randomBytes } from "node:crypto";
-import { HostUnreachable, MigrationError } from "../../engine/errors";
+import { gatherInOrder, HostUnreachable, MigrationError } from "../../engine/errors";
 import type { JsonObject } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import { MAIN_ENSEMBLE } from "./loaded-config";
@@ -142,10 +142,7 @@ async function runOnReplicas(
   action: (replica: Replica) => Promise<unknown>,
 ): Promise<void> {
   for (const replica of replicas.filter(({ engine }) => engine === REPLICATED_ENGINE)) await action(replica);
-  const settled = await Promise.allSettled(
-    replicas.filter(({ engine }) => engine !== REPLICATED_ENGINE).map(action),
-  );
-  for (const outcome of settled) if (outcome.status === "rejected") throw outcome.reason;
+  await gatherInOrder(replicas.filter(({ engine }) => engine !== REPLICATED_ENGINE).map(action));
 }
 
 /** Drops the tables whose names start with `name`. */

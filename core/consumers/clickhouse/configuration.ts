@@ -9,8 +9,9 @@ import { z } from "zod";
 import { EditError } from "../../editors/errors";
 import { ask } from "../../engine/ask";
 import type { MigrationError } from "../../engine/errors";
+import { parseJson } from "../../engine/json";
 import type { Host } from "../../host/contract";
-import { readInterruptedWriteContent } from "../../journal/in-place";
+import { readCurrentContent } from "../../journal/in-place";
 import { readOriginal } from "../../journal/originals";
 import { createMigrationDirectory, getMigrationDirectory } from "../../journal/state-directory";
 import type { HostContext } from "../driver";
@@ -128,11 +129,7 @@ export function readConfigFiles(
   paths: readonly string[],
 ): Promise<ParsedFile[]> {
   const readAndParseFile = async (path: string): Promise<ParsedFile> => {
-    const [cutOff, file] = await Promise.all([
-      readInterruptedWriteContent({ host, migration, path }),
-      host.readFile(path),
-    ]);
-    const content = cutOff ?? file;
+    const content = await readCurrentContent({ host, migration, path });
     try {
       return { path, content, elements: content ? listNodesByElement(content, path) : new Map() };
     } catch (error) {
@@ -161,12 +158,7 @@ export async function saveConfigLocations(
  */
 async function loadConfigLocations(context: ConfigContext): Promise<ConfigLocation[] | undefined> {
   const file = await context.host.readFile(getConfigLocationsPath(context));
-  try {
-    return file && recordSchema.safeParse(JSON.parse(file.toString("utf8"))).data;
-  } catch (error) {
-    if (error instanceof SyntaxError) return undefined;
-    throw error;
-  }
+  return file && parseJson(recordSchema, file.toString("utf8"));
 }
 
 function getConfigLocationsPath({ runtime, consumer }: ConfigContext): string {

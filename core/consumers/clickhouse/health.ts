@@ -1,5 +1,6 @@
 /** Reads the state of a server's replicated tables, and explains their problems. */
 import { HostUnreachable, type MigrationError, type Problem } from "../../engine/errors";
+import { groupBy } from "../../engine/group-by";
 import { chooseWording } from "../../engine/remedy";
 import { DialFailed, formatEndpoint } from "../../host/contract";
 import { TlsFailed } from "../../host/http";
@@ -92,18 +93,14 @@ type HealthProblem = Pick<Problem, "code" | "fix"> & { readonly found: string };
 export function findReplicaProblems(
   replicas: readonly (LocalReplicaState | ReplicaFacts)[],
 ): HealthProblem[] {
-  const byProblem = new Map<string, { tables: string[]; first: HealthProblem }>();
-  for (const replica of replicas) {
-    const first = findReplicaProblem(replica);
-    if (!first) continue;
-    const same = byProblem.get(first.found) ?? { tables: [], first };
-    same.tables.push(replica.table);
-    byProblem.set(first.found, same);
-  }
-  return [...byProblem.values()].map(({ tables, first }) => {
-    const others = tables.length - 1;
+  const problems = replicas.flatMap((replica) => {
+    const problem = findReplicaProblem(replica);
+    return problem ? { table: replica.table, problem } : [];
+  });
+  return groupBy(problems, ({ problem }) => problem.found).map(([{ table, problem }, ...same]) => {
+    const others = same.length;
     const more = others === 0 ? "" : `, like ${others} more table${others === 1 ? "" : "s"}`;
-    return { ...first, found: `${tables[0]} ${first.found}${more}` };
+    return { ...problem, found: `${table} ${problem.found}${more}` };
   });
 }
 

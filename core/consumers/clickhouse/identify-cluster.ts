@@ -1,6 +1,6 @@
 /** Finds out which cluster a ClickHouse server belongs to, for `init`, which has no password yet. */
 import { posix } from "node:path";
-import { MigrationError } from "../../engine/errors";
+import { ask, assumeIfUnknown } from "../../engine/ask";
 import { isLoopback } from "../../host/addresses";
 import { defineScript } from "../../host/script";
 import type { ClusterIdentity } from "../driver";
@@ -13,10 +13,10 @@ import { query, type ClickHouseServer } from "./query";
  */
 export async function identifyCluster(server: ClickHouseServer, pid: number): Promise<ClusterIdentity> {
   const [id, links] = await Promise.all([
-    readRootZnode(server, pid).catch(ignoreUnreadable),
-    readSharedTablesAndHosts(server).catch(ignoreUnreadable),
+    ask(readRootZnode(server, pid)),
+    ask(readSharedTablesAndHosts(server)),
   ]);
-  return { id, links };
+  return { id: assumeIfUnknown(id, undefined), links: assumeIfUnknown(links, undefined) };
 }
 
 async function readRootZnode(server: ClickHouseServer, pid: number): Promise<string | undefined> {
@@ -42,9 +42,4 @@ async function readSharedTablesAndHosts(server: ClickHouseServer): Promise<strin
     ...tables.map(([path]) => `table ${path}`),
     ...remote.flatMap(([cluster, host]) => (ownClusters.has(cluster) ? [`host ${host}`] : [])),
   ];
-}
-
-function ignoreUnreadable(error: unknown): undefined {
-  if (error instanceof MigrationError) return undefined;
-  throw error;
 }

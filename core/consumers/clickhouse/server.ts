@@ -1,11 +1,15 @@
 /** Builds the connection settings for querying a ClickHouse server from the consumer's arguments. */
 import { readFileSync } from "node:fs";
+import { listHostNames } from "../../arguments/hosts";
 import { Refusal } from "../../engine/errors";
 import type { Host } from "../../host/contract";
 import type { TlsOptions } from "../../host/http";
 import { resolveLocalPath } from "../../host/local-path";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { ClickHouseArgs } from "./args";
 import type { ClickHouseServer } from "./query";
+
+type ConsumerContext = { readonly runtime: RuntimeContext; readonly consumer: ClickHouseArgs };
 
 /** @throws Refusal if `query.caFile` cannot be read */
 export function toClickHouseServer(context: {
@@ -21,6 +25,12 @@ export function toClickHouseServer(context: {
     password,
     tls: https ? loadTlsOptions(query) : undefined,
   };
+}
+
+export function listServers({ runtime, consumer }: ConsumerContext): ClickHouseServer[] {
+  return listHostNames(consumer.hosts).map((name) =>
+    toClickHouseServer({ host: runtime.host(name), consumer }),
+  );
 }
 
 /** The port of the HTTP or HTTPS interface, which is open whenever the server runs. */

@@ -6,6 +6,7 @@
  */
 import { posix } from "node:path";
 import { MigrationError } from "../../engine/errors";
+import { withClient } from "../../zookeeper/protocol/client";
 import { hasLeader } from "../../zookeeper/protocol/srvr";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import type { HostContext } from "../driver";
@@ -56,12 +57,9 @@ async function readEphemeralOwners(ensemble: Ensemble, paths: readonly string[])
       `no server of the ${ensemble.side} serves, so ClickHouse's ZooKeeper sessions cannot be identified. ` +
         "Restore that ensemble's quorum, and run the same command again.",
     );
-  const client = await serving.server.connect();
-  try {
+  return withClient(serving.server.connect(), async (client) => {
     await client.sync();
     const stats = await Promise.all(paths.map((path) => client.exists(path)));
     return [...new Set(stats.flatMap((stat) => stat?.ephemeralOwner || []))];
-  } finally {
-    await client.close();
-  }
+  });
 }

@@ -26,18 +26,15 @@ export async function findUndeclaredReplicas(
   servers: readonly RespondingServer[],
 ): Promise<UndeclaredReplica[]> {
   const all = servers.flatMap(({ server, replicas }) => replicas.map((replica) => ({ server, replica })));
-  const found = all.find(({ replica: { path, active, total } }) => {
-    const declared = new Set(
-      all.filter((entry) => entry.replica.path === path).map((entry) => entry.replica.name),
-    );
-    // Skip tables with inactive replicas, because the health check reports those.
-    return active === total && total > declared.size;
-  });
+  const listDeclared = (path: string) =>
+    all.flatMap(({ replica }) => (replica.path === path ? replica.name : []));
+  // Skip tables with inactive replicas, because the health check reports those.
+  const found = all.find(
+    ({ replica: { path, active, total } }) => active === total && total > new Set(listDeclared(path)).size,
+  );
   if (!found) return [];
   const { server, replica } = found;
-  const declared = all
-    .filter((entry) => entry.replica.path === replica.path)
-    .map((entry) => entry.replica.name);
+  const declared = listDeclared(replica.path);
   const unknown = {
     table: replica.table,
     replica: `${replica.total - declared.length} more`,

@@ -6,7 +6,7 @@ import { z } from "zod";
 import { readProperties } from "../../editors/properties/parse-properties";
 import { MigrationError } from "../../engine/errors";
 import type { Host } from "../../host/contract";
-import type { ZooKeeperClient } from "../../zookeeper/protocol/client";
+import { withClient, type ZooKeeperClient } from "../../zookeeper/protocol/client";
 import { hasLeader } from "../../zookeeper/protocol/srvr";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 
@@ -54,8 +54,7 @@ export async function readCluster(ensemble: Ensemble, chroot: string): Promise<C
       "kafka-without-zookeeper",
       `no server of the ${ensemble.side} serves, so Kafka's state cannot be read from ZooKeeper. Restore that ensemble's quorum first.`,
     );
-  const client = await serving.server.connect({ chroot });
-  try {
+  return withClient(serving.server.connect({ chroot }), async (client) => {
     await client.sync();
     const [{ children: brokers }, [controller], underReplicated] = await Promise.all([
       client.getChildren("/brokers/ids"),
@@ -63,9 +62,7 @@ export async function readCluster(ensemble: Ensemble, chroot: string): Promise<C
       findUnderReplicated(client),
     ]);
     return { brokers, controller: controller && String(controller.brokerid), underReplicated };
-  } finally {
-    await client.close();
-  }
+  });
 }
 
 const controllerSchema = z.object({ brokerid: z.number() });

@@ -10,7 +10,7 @@ import { z } from "zod";
 import { HostUnreachable, MigrationError } from "../../engine/errors";
 import { parseJson } from "../../engine/json";
 import { replaceControlCharacters } from "../../engine/stored-plan";
-import type { ZooKeeperClient } from "../../zookeeper/protocol/client";
+import { withClient, type ZooKeeperClient } from "../../zookeeper/protocol/client";
 import { isAtOrBelow } from "../../zookeeper/protocol/znode-path";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { envsSchema } from "./read/envs";
@@ -37,13 +37,10 @@ export async function withEnsembleClient<T>(
   );
   for (const server of servers) {
     try {
-      const client = await server.connect();
-      try {
+      return await withClient(server.connect(), async (client) => {
         await client.sync();
-        return await use(client);
-      } finally {
-        await client.close();
-      }
+        return use(client);
+      });
     } catch (error) {
       if (!(error instanceof HostUnreachable)) throw error;
       failure = error;

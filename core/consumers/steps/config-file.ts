@@ -104,7 +104,6 @@ export function defineTrialWriteStep<Args extends ConsumerArgs>(kind: string, fi
     kind,
     role: "check",
     preview: { name: "a trial write of the consumers' files", runs: "never" },
-    params: z.object({}),
     describe: ({ consumer, shown = files.formatFiles(consumer) }) => ({
       action: `rewrite ${shown} unchanged, to test write access`,
     }),

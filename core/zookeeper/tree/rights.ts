@@ -3,7 +3,7 @@
  * final copy, or that of a rollback, must then be able to repeat that change on the other side.
  */
 import { randomUUID } from "node:crypto";
-import { OPEN_ACL, type Acl } from "../protocol/client";
+import { OPEN_ACL, withClient, type Acl } from "../protocol/client";
 import { Code, MultiFailed } from "../protocol/client/errors";
 import type { TreeAclError } from "./errors";
 import type { Namespace } from "./namespace";
@@ -58,8 +58,7 @@ export function toAclSubject(namespace: Namespace): AclSubject {
 /** The multi's last operation always fails, so that it changes nothing. */
 async function canCreateAndChange(namespace: Namespace, acl: readonly Acl[]): Promise<boolean> {
   const path = `/zookeeper/pulumi-zookeeper-${randomUUID()}`;
-  const client = await namespace.open();
-  try {
+  return withClient(namespace.open(), async (client) => {
     const failure = await client
       .multi([
         { kind: "create", path, data: null, acl },
@@ -71,7 +70,5 @@ async function canCreateAndChange(namespace: Namespace, acl: readonly Acl[]): Pr
         return error.keeperCode;
       });
     return failure === Code.badVersion;
-  } finally {
-    await client.close();
-  }
+  });
 }

@@ -17,7 +17,7 @@ import {
 } from "../../../zookeeper/steps/definition/define-step";
 import type { OlderDataProcedure } from "../../driver";
 import type { ClickHouseArgs } from "../args";
-import { toClickHouseServer } from "../server";
+import { listServers, toClickHouseServer } from "../server";
 import { defineClickHouseStep, type Context } from "../steps/define";
 import { checkTablesRebuildable } from "./check";
 import { rebuildHeldTables } from "./rebuild";
@@ -125,10 +125,4 @@ async function finishInterruptedHold(context: Context): Promise<void> {
   if (!records.some((record) => record?.tables.some(({ share }) => !share))) return;
   const missed = servers.filter((_, index) => !records[index]);
   await gatherOrRefuse(missed.map(({ host }) => holdTables({ ...context, host })));
-}
-
-function listServers({ runtime, consumer }: Pick<Context, "runtime" | "consumer">) {
-  return listHostNames(consumer.hosts).map((name) =>
-    toClickHouseServer({ host: runtime.host(name), consumer }),
-  );
 }

@@ -1,12 +1,11 @@
 /** Creates, fills, reads and drops a replicated table: before the fence, and again after the repointing. */
 import { z } from "zod";
-import { listHostNames } from "../../../arguments/hosts";
 import type { Step } from "../../../engine/step";
 import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import { runClickHouseCanary } from "../canary";
 import { MAIN_ENSEMBLE } from "../loaded-config";
 import type { ReplicaServerFacts } from "../observe";
-import { toClickHouseServer } from "../server";
+import { listServers } from "../server";
 import { defineClickHouseStep, type Subject } from "./define";
 
 /** Returns no steps if the canary is disabled. */
@@ -39,9 +38,7 @@ export const tryCanary = defineClickHouseStep({
   observe: createAlwaysApplyObserver("the canary worked", "not tried yet"),
   async apply({ runtime, consumer, params: { ensemble } }) {
     const { database, cluster } = consumer.query;
-    const servers = listHostNames(consumer.hosts).map((name) =>
-      toClickHouseServer({ host: runtime.host(name), consumer }),
-    );
+    const servers = listServers({ runtime, consumer });
     return runClickHouseCanary(servers, { database, cluster, ensemble, migration: runtime.migration });
   },
 });

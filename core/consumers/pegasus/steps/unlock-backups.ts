@@ -6,7 +6,7 @@
 import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { KeeperError } from "../../../zookeeper/protocol/client";
+import { KeeperError, withClient } from "../../../zookeeper/protocol/client";
 import type { Server } from "../../../zookeeper/server/ensemble";
 import { observePortFree } from "../../../zookeeper/server/stop-server";
 import { createAlwaysApplyObserver, nameParam } from "../../../zookeeper/steps/definition/define-step";
@@ -73,8 +73,7 @@ async function deleteStoppedBackupLockNodes(
 ): Promise<number> {
   const { runtime } = context;
   const metas = listDeclaredMetas(context).filter(({ name }) => context.params.backups.includes(name));
-  const client = await via.connect();
-  try {
+  return withClient(via.connect(), async (client) => {
     let removed = 0;
     for (const child of (await client.getChildren(queue)).children) {
       const owner = String((await client.getData(`${queue}/${child}`)).data);
@@ -86,7 +85,5 @@ async function deleteStoppedBackupLockNodes(
       removed++;
     }
     return removed;
-  } finally {
-    await client.close();
-  }
+  });
 }

@@ -44,6 +44,15 @@ interface Call {
   readonly dataBytes?: number;
 }
 
+/** Runs `work` with a client that is being connected, and then ends its session. */
+export async function withClient<T>(
+  connecting: Promise<ZooKeeperClient>,
+  work: (client: ZooKeeperClient) => Promise<T>,
+): Promise<T> {
+  const client = await connecting;
+  return work(client).finally(() => client.close());
+}
+
 export class ZooKeeperClient {
   private readonly chroot: string;
   private readonly acls = new AclReader();

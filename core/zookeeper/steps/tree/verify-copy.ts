@@ -5,6 +5,7 @@
 import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
+import { withClient } from "../../protocol/client";
 import { compareTrees, type TreeComparison } from "../../tree/compare";
 import { copyTree } from "../../tree/copy";
 import type { Namespace } from "../../tree/namespace";
@@ -77,14 +78,11 @@ export async function copyAndVerify(
   return { znodes: compared.znodes, bytes: compared.bytes };
 }
 
-async function readLastZxid(namespace: Namespace): Promise<bigint> {
-  const client = await namespace.open();
-  try {
+function readLastZxid(namespace: Namespace): Promise<bigint> {
+  return withClient(namespace.open(), async (client) => {
     await client.sync();
     return client.session.lastZxid;
-  } finally {
-    await client.close();
-  }
+  });
 }
 
 function formatDifferences({ counts, differences }: TreeComparison): string {
