@@ -1,5 +1,6 @@
 /** Decides which of the recognized processes form one consumer. Pure. */
 import type { RecognizedConsumer } from "../../core/consumers/driver";
+import { groupBy } from "../../core/engine/group-by";
 
 interface RecognizedProcess {
   readonly recognized: RecognizedConsumer;
@@ -12,12 +13,9 @@ interface RecognizedProcess {
 export function groupConsumers<Process extends RecognizedProcess>(
   processes: readonly Process[],
 ): Process[][] {
-  const keys = processes.map(({ recognized: { cluster, tool: _tool, ...settings } }) =>
-    JSON.stringify([settings, cluster?.id]),
-  );
-  return [...new Set(keys)].flatMap((key) =>
-    splitByLinks(processes.filter((_, index) => keys[index] === key)),
-  );
+  const getKey = ({ recognized: { cluster, tool: _tool, ...settings } }: Process) =>
+    JSON.stringify([settings, cluster?.id]);
+  return groupBy(processes, getKey).flatMap(splitByLinks);
 }
 
 /**
@@ -55,12 +53,9 @@ function splitByLinks<Process extends RecognizedProcess>(processes: readonly Pro
     const merged = new Set([...links, ...touched.flatMap((component) => [...component])]);
     components = [...components.filter((component) => !touched.includes(component)), merged];
   }
-  const firstLinks = processes.map((process) => getLinks(process)[0]);
-  const memberships = firstLinks.map((link) => {
-    const deciding = link ?? firstLinks.find((other) => other !== undefined);
+  const firstLink = processes.flatMap(getLinks)[0];
+  return groupBy(processes, (process) => {
+    const deciding = getLinks(process)[0] ?? firstLink;
     return components.find((component) => deciding !== undefined && component.has(deciding));
   });
-  return [...new Set(memberships)].map((component) =>
-    processes.filter((_, index) => memberships[index] === component),
-  );
 }

@@ -10,6 +10,7 @@ import {
   UnknownHost,
   type Problem,
 } from "../../../engine/errors";
+import { groupBy } from "../../../engine/group-by";
 import { runTrial } from "../../../engine/observation";
 import type { UserCommand } from "../../../host/contract";
 import { runLocally } from "../../../host/local";
@@ -48,15 +49,8 @@ interface DeclaredCommand extends Pick<UserCommand, "run" | "on"> {
 
 export async function checkUserCommands(runtime: RuntimeContext, args: MigrationArgs): Promise<Problem[]> {
   const commands = listUserCommands(args);
-  const places = [...new Set(commands.map(({ on }) => on))];
   const missing = await Promise.all(
-    places.map((place) =>
-      checkCommandsOnHost(
-        runtime,
-        place,
-        commands.filter(({ on }) => on === place),
-      ),
-    ),
+    groupBy(commands, ({ on }) => on).map((ofHost) => checkCommandsOnHost(runtime, ofHost[0].on, ofHost)),
   );
   return groupIntoProblems([...commands.flatMap(checkServiceVerb), ...missing.flat()]);
 }
@@ -82,19 +76,16 @@ function checkServiceVerb(command: DeclaredCommand): FailedCommand[] {
 /** One problem for each command, even if several hosts run it. */
 function groupIntoProblems(missing: readonly FailedCommand[]): Problem[] {
   const getKey = ({ where, run, why }: FailedCommand) => JSON.stringify([where, run, why]);
-  return missing
-    .filter((failure, index) => missing.findIndex((other) => getKey(other) === getKey(failure)) === index)
-    .map((failure) => {
-      const places = missing
-        .filter((other) => getKey(other) === getKey(failure))
-        .map(({ on }) => on ?? "this machine");
-      return {
-        code: "command-cannot-run",
-        where: failure.where,
-        message: `\`${failure.run}\` cannot run on ${places.join(", ")}: ${failure.why}.`,
-        fix: "Correct the command, or install what it needs.",
-      };
-    });
+  return groupBy(missing, getKey).map((same) => {
+    const [failure] = same;
+    const places = same.map(({ on }) => on ?? "this machine");
+    return {
+      code: "command-cannot-run",
+      where: failure.where,
+      message: `\`${failure.run}\` cannot run on ${places.join(", ")}: ${failure.why}.`,
+      fix: "Correct the command, or install what it needs.",
+    };
+  });
 }
 
 function listUserCommands({ source, consumers, verify }: MigrationArgs): DeclaredCommand[] {

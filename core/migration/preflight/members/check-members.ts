@@ -9,6 +9,7 @@ import { readProperties } from "../../../editors/properties/parse-properties";
 import { ask, askEach, listEvidence, RETHROW_FAILED } from "../../../engine/ask";
 import { defineProblem, type Problem } from "../../../engine/errors";
 import { getKnownValue } from "../../../engine/fact";
+import { groupBy } from "../../../engine/group-by";
 import { advise, OR, restore } from "../../../engine/remedy";
 import { isLoopback, readOwnAddresses, resolveNames } from "../../../host/addresses";
 import { checkUnlessDown, requireAnyAnswer } from "../../../host/reachable";
@@ -156,11 +157,9 @@ function checkUndeclaredMembers(
       where: view.where,
     }));
   });
-  return problems
-    .filter(({ member }, index) => problems.findIndex((first) => first.member.id === member.id) === index)
-    .map(({ where, member }) =>
-      undeclaredMemberProblem(where, `${member.line} is a member that is not in ${side}.hosts`, side),
-    );
+  return groupBy(problems, ({ member }) => member.id).map(([{ where, member }]) =>
+    undeclaredMemberProblem(where, `${member.line} is a member that is not in ${side}.hosts`, side),
+  );
 }
 
 const undeclaredMemberProblem = defineProblem(
