@@ -1,13 +1,7 @@
 /** Apache Pegasus as a consumer: its meta servers keep the cluster's metadata in ZooKeeper. */
 import type { Route } from "../../engine/route";
 import { listSteps, type Step } from "../../engine/step";
-import {
-  type ConsumerDriver,
-  type ConsumerHistory,
-  type ConsumerMove,
-  type ConsumerPlacement,
-  type ConsumerState,
-} from "../driver";
+import type { ConsumerDriver, ConsumerHistory, ConsumerMove, ConsumerPlacement } from "../driver";
 import { pegasusSchema, type PegasusArgs } from "./args";
 import {
   checkPegasus,
@@ -176,18 +170,11 @@ function findUnfencedMove({ name }: PegasusArgs, { precedingMove }: ConsumerHist
   return precedingMove && !listSteps(precedingMove).some(isOwnStop) ? precedingMove.route : undefined;
 }
 
+/** Gives an offline plan placeholder facts with only the lease duration. */
 function fillMissingFacts(move: ConsumerMove<PegasusArgs, PegasusFacts>): PegasusMove {
-  return { ...move, facts: resolveFacts(move) };
-}
-
-/** Returns the observed facts or, for an offline plan, placeholder facts with only the lease duration. */
-function resolveFacts({
-  consumer,
-  facts,
-  earlierFacts,
-  past,
-}: ConsumerState<PegasusArgs, PegasusFacts>): PegasusFacts {
-  if (facts) return facts;
+  const { consumer, facts, earlierFacts, past } = move;
+  if (facts) return { ...move, facts };
   const record = earlierFacts?.record ?? (past && findLastClusterRecord(consumer, past));
-  return buildOfflineFacts(consumer, record?.leaseSeconds ?? earlierFacts?.leaseWindow.stoppedAfter);
+  const leaseSeconds = record?.leaseSeconds ?? earlierFacts?.leaseWindow.stoppedAfter;
+  return { ...move, facts: buildOfflineFacts(consumer, leaseSeconds) };
 }

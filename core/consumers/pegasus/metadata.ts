@@ -7,6 +7,7 @@
  *   apps/<id>/duplication/<id>, backup/<policy>, bulk_load/<table>, ranger_policy_meta_root      not rebuilt
  */
 import { z } from "zod";
+import { ask, assumeIfUnknown } from "../../engine/ask";
 import { HostUnreachable, MigrationError } from "../../engine/errors";
 import { parseJson } from "../../engine/json";
 import { replaceControlCharacters } from "../../engine/stored-plan";
@@ -93,11 +94,9 @@ export function isDropped({ status }: { readonly status: string }): boolean {
   return status.endsWith("DROPPED");
 }
 
-/** A summary of the metadata below a cluster's root. */
+/** A summary of the metadata below a cluster's root. `tables` and `lost` are empty while it has the {@link RECOVERY_MARKER}. */
 export interface Metadata {
   readonly holdsTables: boolean;
-  /** Whether a recovery has begun and has not yet restored the settings. If so, `tables` and `lost` are empty. */
-  readonly isRecovering: boolean;
   /** Includes dropped tables. */
   readonly tables: readonly TableSettings[];
   /** Descriptions of everything that a recovery would lose. */
@@ -112,12 +111,8 @@ export async function observeMetadata(
   ensemble: Ensemble,
   where: { readonly root: string; readonly lock: string },
 ): Promise<Metadata | undefined> {
-  try {
-    return await withEnsembleClient(ensemble, (client) => readMetadata(client, where));
-  } catch (error) {
-    if (error instanceof MigrationError) return undefined;
-    throw error;
-  }
+  const metadata = await ask(withEnsembleClient(ensemble, (client) => readMetadata(client, where)));
+  return assumeIfUnknown(metadata, undefined);
 }
 
 /**
@@ -130,13 +125,9 @@ export async function observeOtherMetas(
   queue: string,
   stopped: readonly { readonly names: readonly string[] }[],
 ): Promise<string[] | undefined> {
-  try {
-    const owners = await withEnsembleClient(ensemble, (client) => readLockOwners(client, queue));
-    return owners.filter((owner) => !stopped.some(({ names }) => names.includes(owner)));
-  } catch (error) {
-    if (error instanceof MigrationError) return undefined;
-    throw error;
-  }
+  const owners = await ask(withEnsembleClient(ensemble, (client) => readLockOwners(client, queue)));
+  if (owners.state === "unknown") return undefined;
+  return owners.value.filter((owner) => !stopped.some(({ names }) => names.includes(owner)));
 }
 
 async function readLockOwners(client: ZooKeeperClient, queue: string): Promise<string[]> {
@@ -154,7 +145,7 @@ async function readMetadata(
 ): Promise<Metadata> {
   const [children, znodes] = await Promise.all([listChildren(client, root), readTables(client, root)]);
   const holdsTables = znodes.length > 0;
-  if (children.includes(RECOVERY_MARKER)) return { holdsTables, isRecovering: true, tables: [], lost: [] };
+  if (children.includes(RECOVERY_MARKER)) return { holdsTables, tables: [], lost: [] };
   const below = await Promise.all(znodes.map((znode) => inspectTableZnode(client, znode)));
   const known = ["apps", "backup", "bulk_load", "ranger_policy_meta_root", "dsn.meta.server.leader"];
   const unknown = children.filter((name) => !known.includes(name) && !isAtOrBelow(lock, `${root}/${name}`));
@@ -175,7 +166,7 @@ async function readMetadata(
       ...below.flatMap((table) => table.unknown),
     ]),
   ];
-  return { holdsTables, isRecovering: false, tables: znodes.flatMap(toTableSettings), lost };
+  return { holdsTables, tables: znodes.flatMap(toTableSettings), lost };
 }
 
 /**

@@ -250,16 +250,13 @@ export async function observeCluster(
   shell: ShellLocation,
   metas: readonly Pick<MetaFacts, "name" | "names">[],
 ): Promise<ClusterState | string> {
-  try {
-    const answer = await queryShell(runtime, shell, CLUSTER_STATE_QUERY);
-    if (!answer.ok) return formatShellFailure(answer.failure);
-    const leads = answer.value.info.primaryMetaServer;
-    const primary = metas.find((meta) => leads !== undefined && meta.names.includes(leads))?.name;
-    return { ...answer.value, primary };
-  } catch (error) {
-    if (error instanceof MigrationError) return error.text;
-    throw error;
-  }
+  const request = await ask(queryShell(runtime, shell, CLUSTER_STATE_QUERY));
+  if (request.state === "unknown") return request.error.text;
+  const answer = request.value;
+  if (!answer.ok) return formatShellFailure(answer.failure);
+  const leads = answer.value.info.primaryMetaServer;
+  const primary = metas.find((meta) => leads !== undefined && meta.names.includes(leads))?.name;
+  return { ...answer.value, primary };
 }
 
 /**

@@ -54,7 +54,7 @@ async function observeMove(
   }: Situation = {},
 ) {
   const tables = (more.tableIds ?? []).map((id) => ({ id, name: `t${id}`, envs: {}, isDropped: false }));
-  jest.mocked(observeMetadata).mockResolvedValue({ holdsTables, isRecovering: false, tables, lost: [] });
+  jest.mocked(observeMetadata).mockResolvedValue({ holdsTables, tables, lost: [] });
   jest.mocked(observeOtherMetas).mockResolvedValue(otherMetas);
   const runtime = new FakeRuntime(METAS);
   for (const host of runtime.hosts.values()) {

@@ -21,10 +21,6 @@ export function readCount(row: Row, column: string): number {
   return Number(value);
 }
 
-export function readOptionalCount(row: Row, column: string): number | undefined {
-  return row[column] === undefined ? undefined : readCount(row, column);
-}
-
 export function readFlag(row: Row, column: string): boolean {
   const value = readText(row, column);
   if (value !== "true" && value !== "false") throw new UnreadableAnswer(`${column} as true or false`, value);

@@ -6,7 +6,7 @@
  */
 import { splitHostAndPort } from "../../../host/host-and-port";
 import { UnreadableAnswer } from "./answer";
-import { readCount, readOptionalCount, readText } from "./fields";
+import { readCount, readText } from "./fields";
 import { getSectionPairs, getSectionRows, readSections, type Row } from "./sections";
 
 export interface ReplicaServer {
@@ -51,6 +51,6 @@ function toReplicaServer(row: Row): ReplicaServer {
   return {
     address: readText(row, "address"),
     alive: status === "ALIVE",
-    primaries: readOptionalCount(row, "primary_count"),
+    primaries: row["primary_count"] === undefined ? undefined : readCount(row, "primary_count"),
   };
 }
