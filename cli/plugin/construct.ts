@@ -5,6 +5,7 @@ import { checkSecretsStayHidden } from "../../components/wiring/secrets";
 import { readOutput, throwIfProblems } from "../../components/wiring/wiring";
 import { ZooKeeperMigration, type ZooKeeperMigrationArgs } from "../../components/zookeeper-migration";
 import { isMap } from "../../core/arguments/schema-lookup";
+import { mapValues } from "../../core/engine/json";
 import { resolveLocalPath } from "../../core/host/local-path";
 import { COMPONENT_TYPE } from "../../core/migration/session/component-type";
 import { componentSchema } from "../../core/operations/monitoring/monitoring-args";
@@ -51,11 +52,6 @@ async function toMapOfOutputs(key: string, value: unknown): Promise<unknown> {
     throw new pulumi.RunError(
       `${key}: not known before other resources are created; expected a map. Write it out.`,
     );
-  return Object.fromEntries(
-    // Unlike `apply`, a lifted property keeps the known entries of a map that has unknown ones.
-    Object.keys(all).map((entryKey) => [
-      entryKey,
-      (value as pulumi.Output<Record<string, unknown>>)[entryKey],
-    ]),
-  );
+  // Unlike `apply`, a lifted property keeps the known entries of a map that has unknown ones.
+  return mapValues(all, (_, entryKey) => (value as pulumi.Output<Record<string, unknown>>)[entryKey]);
 }

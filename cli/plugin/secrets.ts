@@ -6,6 +6,7 @@
  */
 import { runtime } from "@pulumi/pulumi";
 import { getChildSchema, getFieldMetadata, isMap } from "../../core/arguments/schema-lookup";
+import { mapValues } from "../../core/engine/json";
 
 export interface SecretSources {
   /** Schema of the arguments. */
@@ -26,7 +27,5 @@ export function wrapSecrets(value: unknown, { schema, came }: SecretSources): un
   if (Array.isArray(value))
     return value.map((element, index) => wrapSecrets(element, getChildSecretSources(index)));
   if (!isMap(value)) return value;
-  return Object.fromEntries(
-    Object.entries(value).map(([key, inner]) => [key, wrapSecrets(inner, getChildSecretSources(key))]),
-  );
+  return mapValues(value, (inner, key) => wrapSecrets(inner, getChildSecretSources(key)));
 }

@@ -7,6 +7,7 @@
  */
 import { getChildSchema, getFieldMetadata, isMap, resolveSchema } from "../../core/arguments/schema-lookup";
 import { defineProblem, type Problem } from "../../core/engine/errors";
+import { mapValues } from "../../core/engine/json";
 import { collectSecrets } from "../../core/report/conceal";
 import * as pulumi from "./sdk";
 import { readOutput } from "./wiring";
@@ -22,12 +23,7 @@ export function markSecrets(schema: unknown, value: unknown): unknown {
   if (Array.isArray(value))
     return value.map((element, index) => markSecrets(getChildSchema(schema, value, index), element));
   if (!isMap(value)) return value;
-  return Object.fromEntries(
-    Object.entries(value).map(([key, inner]) => [
-      key,
-      markSecrets(getChildSchema(schema, value, key), inner),
-    ]),
-  );
+  return mapValues(value, (inner, key) => markSecrets(getChildSchema(schema, value, key), inner));
 }
 
 /**
@@ -64,7 +60,7 @@ export function unwrapSecrets(value: unknown): unknown {
   if (pulumi.isRpcSecret(value)) return unwrapSecrets(pulumi.unwrapRpcSecret(value));
   if (Array.isArray(value)) return value.map(unwrapSecrets);
   if (!isMap(value)) return value;
-  return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, unwrapSecrets(inner)]));
+  return mapValues(value, unwrapSecrets);
 }
 
 interface Argument {

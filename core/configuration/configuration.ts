@@ -63,9 +63,7 @@ export function readConfiguration(
   texts: Readonly<Record<string, string>>,
   open: (configFile?: string) => SshConfigLookup = createSshConfigLookup,
 ): StackConfiguration {
-  const written = Object.fromEntries(
-    Object.entries(texts).map(([key, text]) => [key, parseConfigValue(text)]),
-  );
+  const written = mapValues(texts, parseConfigValue);
   const read = readArguments(stackSchema, written);
   const wrong = "problems" in read ? read.problems : [];
   // Wrong values are reported and then left out, so that the rest can be checked too.

@@ -3,6 +3,7 @@
  * and plan pages use it, and `session/conceal-secrets.ts` does for the journal, the progress and errors.
  */
 import { getChildSchema, getFieldMetadata } from "../arguments/schema-lookup";
+import { mapValues } from "../engine/json";
 
 const REDACTED = "•••";
 
@@ -40,7 +41,5 @@ function replaceSecrets(value: unknown, secrets: readonly string[]): unknown {
   }
   if (Array.isArray(value)) return value.map((element) => replaceSecrets(element, secrets));
   if (typeof value !== "object" || value === null) return value;
-  return Object.fromEntries(
-    Object.entries(value).map(([key, inner]) => [key, replaceSecrets(inner, secrets)]),
-  );
+  return mapValues(value, (inner) => replaceSecrets(inner, secrets));
 }

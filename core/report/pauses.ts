@@ -1,4 +1,5 @@
 /** The pauses of a move, as the terminal, `progress.log`, the report and `status` state them. Read from the journal. */
+import { groupBy } from "../engine/group-by";
 import { createInterval, toEnclosingInterval } from "../engine/interval";
 import type { Run } from "../engine/journal";
 import { movesWholeEnsemble } from "../engine/route";
@@ -85,9 +86,8 @@ export function formatPauses(pauses: readonly Pause[]): string {
 
 /** Returns the longest pause of each party, the longest first. */
 export function listLongestPauses(pauses: readonly Pause[]): Pause[] {
-  return [...new Set(pauses.map(({ name }) => name))]
-    .flatMap((party): Pause | [] => {
-      const own = pauses.filter(({ name }) => name === party);
+  return groupBy(pauses, ({ name }) => name)
+    .flatMap((own): Pause | [] => {
       // A pause whose end was not observed may be the longest, so there is no upper bound then.
       const isOpenEnded = own.some(({ bound }) => bound === "at least");
       const longest = findLongestPause(own.filter(({ bound }) => !isOpenEnded || bound !== "at most"));

@@ -2,6 +2,7 @@
 import { isIP } from "node:net";
 import { hostsSchema } from "../../arguments/hosts";
 import { CommandFailed, gatherOrRefuse, Refusal, UnknownHost } from "../../engine/errors";
+import { mapValues } from "../../engine/json";
 import { runChange } from "../../engine/observation";
 import { LOCAL_HOST } from "../../engine/step";
 import { pinAddresses, type AddressRecord } from "../../host/address-record";
@@ -150,15 +151,10 @@ const QUICK_DIAL_SECONDS = 5;
 
 /** Returns the same hosts with one short connection attempt, for a query that must not wait for hosts that are down. */
 export function shortenConnectTimeouts(hosts: Hosts): Hosts {
-  return Object.fromEntries(
-    Object.entries(hosts).map(([name, host]) => {
-      const perDialTimeout = Math.min(
-        host.connection.perDialTimeout ?? QUICK_DIAL_SECONDS,
-        QUICK_DIAL_SECONDS,
-      );
-      return [name, { ...host, connection: { ...host.connection, dialErrorLimit: 1, perDialTimeout } }];
-    }),
-  );
+  return mapValues(hosts, (host) => {
+    const perDialTimeout = Math.min(host.connection.perDialTimeout ?? QUICK_DIAL_SECONDS, QUICK_DIAL_SECONDS);
+    return { ...host, connection: { ...host.connection, dialErrorLimit: 1, perDialTimeout } };
+  });
 }
 
 /**
