@@ -17,15 +17,9 @@ import { canBeZooKeeper, findServerProcesses } from "../discovery/process";
 import { readRunningConfig, type RunningConfig } from "../discovery/running-config";
 import { findSupervisor } from "../discovery/supervisor";
 import { isLeader, type SrvrAnswer } from "../protocol/srvr";
+import { parseSizeAndName, type NamedFile } from "../server/data/data-directory";
 import { readMyid } from "../server/disable";
 import type { Ensemble, Member, Server } from "../server/ensemble";
-
-/** A file in a `version-2` directory. */
-export interface StoredFile {
-  /** The base name, such as `snapshot.100000005`. */
-  readonly name: string;
-  readonly bytes: number;
-}
 
 export interface ServerFacts {
   readonly server: Member;
@@ -50,8 +44,8 @@ export interface ObservedServer {
   /** The server's id in the ensemble, which is known even while the server is stopped. */
   readonly myid?: string;
   readonly answer: SrvrAnswer;
-  readonly snapshots: readonly StoredFile[];
-  readonly logs: readonly StoredFile[];
+  readonly snapshots: readonly NamedFile[];
+  readonly logs: readonly NamedFile[];
 }
 
 export interface EnsembleFacts {
@@ -142,11 +136,8 @@ export const listStoredFilesScript = defineScript<{ dataDir: string; dataLogDir:
   logs: parseStoredFiles(output.all("logs"), "log."),
 }));
 
-function parseStoredFiles(lines: readonly string[], prefix: string): StoredFile[] {
-  return lines.flatMap((line) => {
-    const name = line.slice(line.indexOf(" ") + 1);
-    return name.startsWith(prefix) ? { bytes: parseInt(line, 10), name } : [];
-  });
+function parseStoredFiles(lines: readonly string[], prefix: string): NamedFile[] {
+  return lines.map(parseSizeAndName).filter(({ name }) => name.startsWith(prefix));
 }
 
 /** Takes two round trips if the server uses the declared directories. */

@@ -7,6 +7,7 @@ import type { Duplex } from "node:stream";
 import { compareHostNames } from "../../arguments/hosts";
 import { ask, RETHROW_FAILED, type FailedRequest } from "../../engine/ask";
 import { UnknownHost } from "../../engine/errors";
+import { omitUndefined } from "../../engine/json";
 import type { ActiveSide } from "../../engine/operation";
 import type { Observation, ServerLaunch } from "../../engine/step";
 import type { Host, HostsByName } from "../../host/contract";
@@ -296,10 +297,8 @@ export class Ensemble implements EnsembleTraits, ClientPorts {
     const servers = this.#settings.servers.map(({ name, address, observer }) =>
       observer || observers.includes(name) ? { name, address, observer: true as const } : { name, address },
     );
-    const found = Object.fromEntries(
-      Object.entries<unknown>(traits).filter(([, value]) => value !== undefined),
-    );
-    return new Ensemble({ ...this.#settings, ...found, servers }, this.#makeServer, this.#hosts);
+    const settings = { ...this.#settings, ...omitUndefined(traits), servers };
+    return new Ensemble(settings, this.#makeServer, this.#hosts);
   }
 
   /** Returns a copy that connects to the TLS port, if the ensemble has one. */

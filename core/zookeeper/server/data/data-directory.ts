@@ -69,7 +69,7 @@ export function selectLogsToReplay(logs: readonly NamedFile[], zxid: bigint): st
   return logs.filter((log) => log === first || parseFileZxid(log.name) > zxid + 1n).map(({ name }) => name);
 }
 
-function parseSizeAndName(line: string): NamedFile {
+export function parseSizeAndName(line: string): NamedFile {
   const blank = line.indexOf(" ");
   return { bytes: Number(line.slice(0, blank)), name: line.slice(blank + 1) };
 }

@@ -7,7 +7,7 @@
  */
 import { z } from "zod";
 import { buildStages, type Stage } from "../../../engine/step";
-import { backUpVersionDirs, observeBackup, type Backup } from "../../server/data/backup";
+import { backUpVersionDirs, observeBackup, toBackup } from "../../server/data/backup";
 import type { Ensemble, Server } from "../../server/ensemble";
 import { defineServerStep, type StepContextFor } from "../definition/define-step";
 import { startStep } from "../service/start";
@@ -43,16 +43,12 @@ export const retireData = defineServerStep({
     if ((await observeDataBackedUp(context)).done) return;
     const { server } = context;
     await requireServerStopped(server);
-    await backUpVersionDirs(server.host, toBackup(context));
+    await backUpVersionDirs(server.host, toBackup(server, context.run));
     await server.disable();
   },
 });
 
-async function observeDataBackedUp(context: Context) {
-  const found = await observeBackup(context.server.host, toBackup(context));
+async function observeDataBackedUp({ server, run }: Context) {
+  const found = await observeBackup(server.host, toBackup(server, run));
   return { done: found === "empty" || found.startsWith("files in "), found };
-}
-
-function toBackup({ server: { directories }, run }: Context): Backup {
-  return { dataDir: directories.data, dataLogDir: directories.log, run };
 }

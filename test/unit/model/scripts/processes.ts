@@ -4,7 +4,8 @@ import { findListenersScript, readSocketsScript } from "../../../../core/host/so
 import { findAllServersScript } from "../../../../core/zookeeper/discovery/process";
 import { inspectProcessScript } from "../../../../core/zookeeper/discovery/running-config";
 import { findSupervisorScript } from "../../../../core/zookeeper/discovery/supervisor";
-import { listStoredFilesScript, type StoredFile } from "../../../../core/zookeeper/observation/observe";
+import { listStoredFilesScript } from "../../../../core/zookeeper/observation/observe";
+import type { NamedFile } from "../../../../core/zookeeper/server/data/data-directory";
 import { selectListeners, selectSockets, type Sockets } from "../../sockets";
 import { isServer, JAVA, LAYOUTS, QUORUM_PORT, SERVER_CONFIG } from "../cluster";
 import type { Disk } from "../disk";
@@ -71,7 +72,7 @@ function listSockets({ cluster, machine }: ScriptContext): Sockets {
   };
 }
 
-function listStoredFiles(disk: Disk, folder: string, prefix: string): StoredFile[] {
+function listStoredFiles(disk: Disk, folder: string, prefix: string): NamedFile[] {
   return disk.list(`${folder}/version-2`).flatMap((name) => {
     const content = disk.stat(`${folder}/version-2/${name}`)?.content;
     return content && name.startsWith(prefix) ? { name, bytes: content.length } : [];
