@@ -307,6 +307,16 @@ export async function gatherOrRefuse<T>(promises: readonly Promise<T>[]): Promis
   return settled.flatMap((outcome) => (outcome.status === "fulfilled" ? [outcome.value] : []));
 }
 
+/** Returns the problems that `check` finds, or the problems of the Refusal that it throws. */
+export async function collectRefusalProblems(check: () => Promise<readonly Problem[]>): Promise<Problem[]> {
+  try {
+    return [...(await check())];
+  } catch (error) {
+    if (error instanceof Refusal) return [...error.problems];
+    throw error;
+  }
+}
+
 /** Resolves to the result of the request, or to undefined if the host is no longer declared in the arguments. */
 export async function ifDeclared<T>(request: () => Promise<T>): Promise<T | undefined> {
   try {

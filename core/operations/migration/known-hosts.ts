@@ -1,7 +1,7 @@
 /** Checks of single hosts, for a program whose other hosts do not exist yet. They change nothing. */
 import { listHostNames } from "../../arguments/hosts";
 import { ask, assumeIfUnknown, RETHROW_FAILED } from "../../engine/ask";
-import { defineProblem, HostUnreachable, Refusal, type Problem } from "../../engine/errors";
+import { collectRefusalProblems, defineProblem, HostUnreachable, type Problem } from "../../engine/errors";
 import { waitFor } from "../../engine/wait";
 import type { Host, Hosts } from "../../host/contract";
 import { pingScript } from "../../host/reachable";
@@ -30,7 +30,7 @@ const BOOT_POLL_MS = 2_000;
 
 /** Checks the login, the privileges and the tools of each host. */
 export function checkKnownHosts(hosts: Hosts): Promise<Problem[]> {
-  return collectProblems(() =>
+  return collectRefusalProblems(() =>
     withHosts(hosts, async (runtime, opened) => {
       const failures = (await Promise.all(opened.map(findConnectFailure))).filter(
         (error) => error !== undefined,
@@ -43,7 +43,7 @@ export function checkKnownHosts(hosts: Hosts): Promise<Problem[]> {
 
 /** Checks the release, and that it can be installed on these members, of which there may be none. */
 export function checkKnownMembers(written: WrittenEnsemble): Promise<Problem[]> {
-  return collectProblems(async () => {
+  return collectRefusalProblems(async () => {
     if (listHostNames(written.hosts).length === 0)
       return checkLocalArchive({ ...written, version: getVersion(written) });
     const args = await discoverEnsemble(written);
@@ -57,7 +57,7 @@ export function checkKnownMembers(written: WrittenEnsemble): Promise<Problem[]> 
 
 /** Checks that the source serves, and that its directories and commands are given or can be discovered. */
 export function checkKnownSource(source: WrittenExisting): Promise<Problem[]> {
-  return collectProblems(() =>
+  return collectRefusalProblems(() =>
     withHosts(source.hosts, async (runtime, opened) => {
       const args = completeExistingArgs(source, await discoverExistingEnsemble(opened, source));
       return checkQuorumServes(await observeEnsemble(buildReadOnlyEnsemble(source, args).withHosts(runtime)));
@@ -103,15 +103,6 @@ function withHosts<T>(
 async function findConnectFailure(host: Host): Promise<HostUnreachable | undefined> {
   const ping = await ask(host.exec(pingScript, {}), RETHROW_FAILED);
   return ping.state === "unknown" && ping.error instanceof HostUnreachable ? ping.error : undefined;
-}
-
-async function collectProblems(check: () => Promise<readonly Problem[]>): Promise<Problem[]> {
-  try {
-    return [...(await check())];
-  } catch (error) {
-    if (error instanceof Refusal) return [...error.problems];
-    throw error;
-  }
 }
 
 const knownHostUnreachableProblem = defineProblem(

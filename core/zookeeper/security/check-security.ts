@@ -2,7 +2,7 @@
 import type { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
 import { listHostNames } from "../../arguments/hosts";
-import { defineProblem, Refusal, type Problem } from "../../engine/errors";
+import { collectRefusalProblems, defineProblem, type Problem } from "../../engine/errors";
 import { resolveNames } from "../../host/addresses";
 import type { Host, HostsByName } from "../../host/contract";
 import { defineScript } from "../../host/script";
@@ -43,16 +43,6 @@ export async function checkSecurity(hosts: HostsByName, args: EnsembleArgs): Pro
   );
   const problems = (await Promise.all(checks)).flat();
   return [...problems, ...read.flatMap((credentials) => checkCertificates(credentials, read))];
-}
-
-/** Returns the problems that `check` finds, or the problems of the Refusal that it throws. */
-export async function collectRefusalProblems(check: () => Promise<Problem[]>): Promise<Problem[]> {
-  try {
-    return await check();
-  } catch (error) {
-    if (error instanceof Refusal) return [...error.problems];
-    throw error;
-  }
 }
 
 function checkSettings(settings: Settings, version: string): Problem[] {

@@ -1,5 +1,5 @@
 /** Reads the source's data, which is the slow part of a preview. Each read happens once for each observation. */
-import { Refusal, type Problem } from "../../../engine/errors";
+import { collectRefusalProblems, type Problem } from "../../../engine/errors";
 import { reportThroughput } from "../../../engine/progress";
 import { getConfiguredSettings } from "../../../zookeeper/config/config-files";
 import { hasReleaseTrait } from "../../../zookeeper/config/releases";
@@ -80,13 +80,7 @@ export async function checkDonorDigest({
   const replayed = selectLogsToReplay(logs, parseFileZxid(snapshots.at(-1)?.name ?? ""));
   const files = [...snapshots.slice(-1), ...logs.filter(({ name }) => replayed.includes(name))];
   if (files.reduce((sum, { bytes }) => sum + bytes, 0) > MAX_TRIAL_MERGE_BYTES) return [];
-  try {
-    await tryMerge(donor);
-    return [];
-  } catch (error) {
-    if (error instanceof Refusal) return error.problems;
-    throw error;
-  }
+  return collectRefusalProblems(() => tryMerge(donor).then(() => []));
 }
 
 export async function checkTargetHeap(migration: ObservedMigration): Promise<Problem[]> {

@@ -3,7 +3,7 @@
  * servers. Passwords are compared but never shown.
  */
 import { isDeepStrictEqual } from "node:util";
-import { defineProblem, Refusal, type Problem } from "../../../engine/errors";
+import { collectRefusalProblems, defineProblem, Refusal, type Problem } from "../../../engine/errors";
 import { getKnownValue } from "../../../engine/fact";
 import { isLoopback } from "../../../host/addresses";
 import type { EnsembleArgs } from "../../../zookeeper/config/args";
@@ -12,7 +12,6 @@ import { JAAS } from "../../../zookeeper/config/settings";
 import type { EnsembleFacts } from "../../../zookeeper/observation/observe";
 import {
   allowsClientAuth,
-  collectRefusalProblems,
   getPrincipal,
   isCertificateForAddress,
   isPrincipalForHost,
