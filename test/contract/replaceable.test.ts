@@ -103,14 +103,32 @@ test("a rewritten file keeps its ACL, label and other attributes, and gets a new
   expect(statSync(path).mtimeMs).toBeGreaterThan(1000);
 });
 
-test("a file never gains its directory's default ACL: GNU's cp removes it, and with uutils' cp the edit is refused", async () => {
-  const path = createRootOwnedFile("inheriting", 0o755, 0o640);
-  setAttributes(dirname(path), { "system.posix_acl_default": READER_ACL });
+test.each([
+  ["no extended attribute", {}],
+  ["an attribute other than an ACL", { "user.a": "00ff" }],
+])(
+  "a file with %s never gains its directory's default ACL: GNU's cp removes it, and with uutils' cp the edit is refused",
+  async (name, attributes) => {
+    const path = createRootOwnedFile(name.replaceAll(" ", "-"), 0o755, 0o640);
+    setAttributes(path, attributes);
+    setAttributes(dirname(path), { "system.posix_acl_default": READER_ACL });
+    const [before, host] = [readAttributes(path), await ssh.open({ user: "root" })];
+    const isGnu = (await host.run(["cp", "--version"])).stdout.includes("GNU");
+    expect(await listReplacementProblems(host, path)).toHaveLength(isGnu ? 0 : 1);
+    await Promise.allSettled([host.writeFile(path, "new")]);
+    expect([readFileSync(path, "utf8"), readAttributes(path)]).toEqual([isGnu ? "new" : "<yandex/>", before]);
+    expect(readdirSync(dirname(path))).toEqual(["metrika.xml"]);
+  },
+);
+
+test("a file with its own ACL keeps it in a directory with another default ACL", async () => {
+  const path = createRootOwnedFile("two-acls", 0o755, 0o640);
+  setAttributes(path, { "system.posix_acl_access": READER_ACL });
+  setAttributes(dirname(path), { "system.posix_acl_default": READER_ACL.replace("8603", "8703") });
   const [before, host] = [readAttributes(path), await ssh.open({ user: "root" })];
-  const isGnu = (await host.run(["cp", "--version"])).stdout.includes("GNU");
-  expect(await listReplacementProblems(host, path)).toHaveLength(isGnu ? 0 : 1);
-  await Promise.allSettled([host.writeFile(path, "new")]);
-  expect([readFileSync(path, "utf8"), readAttributes(path)]).toEqual([isGnu ? "new" : "<yandex/>", before]);
+  expect(await listReplacementProblems(host, path)).toEqual([]);
+  await host.writeFile(path, "new");
+  expect([readFileSync(path, "utf8"), readAttributes(path)]).toEqual(["new", before]);
 });
 
 test("a secret that replaces another user's file keeps its label, and is closed to that user and to its ACL", async () => {
