@@ -16,9 +16,11 @@ export const disableSource = defineServerStep({
   describe: () => ({ action: "make sure that ZooKeeper is stopped and disabled" }),
   observe: createAlwaysApplyObserver("stopped and disabled", "not checked yet"),
   async apply({ server }) {
+    // On such a host, whatever listens on the client port is somebody else's.
+    if (await isUninstalled(server)) return;
     await server.stop({ disable: true });
     const { done, found } = await server.observeStopped();
-    if (done && ((await server.isDisabled()) || (await isUninstalled(server)))) return;
+    if (done && (await server.isDisabled())) return;
     const reason = done ? "its directories are not writable" : found;
     throw new MigrationError(
       "source-not-disabled",

@@ -87,6 +87,17 @@ test.each([
   });
 });
 
+test("finalizing does not kill another program that has the client port of a reinstalled old host", async () => {
+  const simulation = await simulate(parseSequence("source=1 strategy=snapshot; preview"));
+  const getOldHost = () => getMembers(simulation.driver.cluster, "source")[0]!;
+  const silentListener = { ...getOldHost().process!, isHung: true };
+  await simulation.perform(parseCommand("up active=target"));
+  getOldHost().disk.remove(LAYOUTS.source.dataDir);
+  getOldHost().process = silentListener;
+  const { outcome } = await simulation.perform(parseCommand("up finalized=true"));
+  expect([outcome?.error, simulation.state, getOldHost().process?.isHung]).toEqual(["", "finalized", true]);
+});
+
 test("an old host that was reinstalled without ZooKeeper does not prevent finalizing", async () => {
   const simulation = await simulate(parseSequence("source=1; up active=target"));
   for (const { disk } of getMembers(simulation.driver.cluster, "source")) disk.remove(LAYOUTS.source.dataDir);
