@@ -28,6 +28,7 @@ const migration = new ZkDataMigration("data", {
       configPath: "/pegasus/bin/config.ini",
       start: "/usr/local/bin/start-meta",
       stop: "/usr/local/bin/stop-meta",
+      // Before Pegasus 2.4, --cluster needs IP addresses.
       shell: "cd /pegasus/tools && ./run.sh shell --cluster pg-meta1:34601,pg-meta2:34601",
       method: "recover",
       acceptLost: false, // the preview refuses if a recovery would lose something, and lists it

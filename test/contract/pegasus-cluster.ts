@@ -120,11 +120,11 @@ export class PegasusCluster {
   }
 
   /** Like {@link runShell}, but the shell knows every meta server and may pick one that is stopped. */
-  runShellWithAllMetas(command: string): Promise<ShellRun> {
+  runShellWithAllMetas(command: string, metas = this.metas): Promise<ShellRun> {
     return this.spawnShell(command, [
       join(PEGASUS_BUNDLE_DIR, "shell.cjs"),
       "--cluster",
-      this.metas.join(","),
+      metas.join(","),
       "--release",
       this.release,
     ]);

@@ -222,6 +222,19 @@ describe("how the real servers failed", () => {
 });
 
 test.each([
+  ["2.3", "aborts", { failure: { kind: "aborted", text: expect.stringContaining("invalid address") } }],
+  ["2.4", "starts", { ok: true }],
+] as const)("the shell of %s %s if --cluster has a host name", async (release, _, answer) => {
+  const other = await PegasusCluster.create(release);
+  try {
+    const run = await other.runShellWithAllMetas("exit", ["meta.example.com:34601"]);
+    expect(parseShellOutput(run, String)).toMatchObject(answer);
+  } finally {
+    await other.remove();
+  }
+});
+
+test.each([
   ["2.3", "crashes"],
   ["2.5", "succeeds"],
 ] as const)(

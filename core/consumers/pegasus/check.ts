@@ -353,7 +353,7 @@ function checkShell({ consumer: { name }, facts: { cluster, shell, shellFailure 
 export const shellFailedProblem = defineProblem("pegasus-shell-failed", (name: string, reason: string) => ({
   where: `consumers.${name}.shell`,
   message: `this command does not give a working Pegasus shell: ${reason}.`,
-  fix: "Write it as `cd DIRECTORY && ./run.sh shell --cluster ADDRESS:PORT,…`, with the directory of Pegasus's tools. In 2.5.0, first run `mkdir -p build/latest && ln -s ../.. build/latest/output` there. If the argument has `on`, name a host that is up.",
+  fix: "Write it as `cd DIRECTORY && ./run.sh shell --cluster ADDRESS:PORT,…`, with the directory of Pegasus's tools. Before 2.4, the shell accepts only IP addresses. In 2.5.0, first run `mkdir -p build/latest && ln -s ../.. build/latest/output` there. If the argument has `on`, name a host that is up.",
 }));
 
 const notAnsweringProblem = defineProblem("pegasus-not-answering", (where: string, facts: PegasusFacts) => ({

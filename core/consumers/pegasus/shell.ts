@@ -127,7 +127,8 @@ export const runShell = defineScript<ShellParams>(__dirname, "scripts/run-shell.
   runsUserCommand: true,
 }).returning<RunResult>(({ code, stdout, stderr }) => ({ code, stdout, stderr }));
 
-const CLUSTER = /(--cluster(?:=|\s+)["']?)([\w.,:[\]-]+)/g;
+/** `-m` is run.sh's short form of `--cluster`. It counts only right after `shell`, because other programs have it too. */
+const CLUSTER = /((?:--cluster(?:=|\s+)|\bshell\s+-m\s+)["']?)([\w.,:[\]-]+)/g;
 
 /** Returns the entries of the command's `--cluster` list. */
 export function listClusterOption(run: string): string[] {

@@ -89,6 +89,17 @@ test.each([
   await expectOnlyProblem(runtime, code);
 });
 
+test("a shell that aborts on a host name, as it does before 2.4, is told to use addresses", async () => {
+  const runtime = createCluster({ release: "2.3.0" });
+  const stdout = "Pegasus Shell 2.3.0\n";
+  runtime
+    .host("pg-meta1")
+    .on(runShell, () => ({ code: 0, stdout, stderr: "invalid address 'pg-meta1:34601'" }));
+  expect(pegasus.check(await observeMove(runtime), true)).toMatchObject([
+    { code: "pegasus-shell-failed", fix: expect.stringContaining("only IP addresses") },
+  ]);
+});
+
 test("a --cluster with a mistyped meta server is refused, although the other one answers", () =>
   expectOnlyProblem(createCluster(), "pegasus-shell-omits-meta", {
     shell: `./run.sh shell --cluster ${FIRST},${THIRD}`,

@@ -115,6 +115,7 @@ test.each([
     "docker exec -i pg ./run.sh shell --cluster=a:1 -n prod",
   ],
   ["run.sh shell --cluster 'a:1,b:1' | cat", "run.sh shell --cluster 'a:1' | cat"],
+  ["runuser -m -u pg -- ./run.sh shell -m a:1,b:1", "runuser -m -u pg -- ./run.sh shell -m a:1"],
   // These commands are not rewritten: the meta list is hidden in a wrapper script or a variable, or would become empty.
   ["/root/my-shell", "/root/my-shell"],
   ["run.sh shell --cluster $METAS", "run.sh shell --cluster $METAS"],

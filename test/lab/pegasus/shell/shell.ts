@@ -111,6 +111,7 @@ export async function runShell(context: ShellContext, input: NodeJS.ReadableStre
   writeStdout('Type "help" for more information.\nType "Ctrl-D" or "Ctrl-C" to exit the shell.\n\n');
   if (context.release === "2.6") writeStdout("log_dir is not set, use './pegasus_shell.data/log' instead\n");
   writeStdout("The config file is: config.ini\n");
+  if (context.release === "2.3") abortOnHostName(context.metas);
   writeStdout(
     `The cluster name is: ${context.clusterName}\nThe cluster meta list is: ${context.metas.join(",")}\n`,
   );
@@ -124,6 +125,16 @@ export async function runShell(context: ShellContext, input: NodeJS.ReadableStre
       writeStdout(`USAGE: ${formatUsage(name, command)}`);
   }
   writeStdout("dsn exit with code 0\n");
+}
+
+/** Before 2.4, `replica_helper::load_meta_servers` asserts that each meta server is given by its address. */
+function abortOnHostName(metas: readonly string[]): void {
+  const named = metas.find((meta) => !/^(localhost|[\d.]+):\d+$/.test(meta));
+  if (named === undefined) return;
+  writeStderr(
+    `${formatLogPrefix("F")} : load_meta_servers(): invalid address '${named}' specified in config\n`,
+  );
+  process.exit(134);
 }
 
 function abortOnUnknownCommand(name: string): never {
