@@ -25,7 +25,7 @@ import { getMigrationId, type MigrationArgs } from "../../migration/state/args";
 import type { MigrationContext } from "../../migration/state/context";
 import { listFencedConsumers } from "../../migration/state/history";
 import { arm } from "../../zookeeper/steps/fence/arm";
-import { RepointFailed, repointInOrder } from "../repoint/repoint";
+import { ConsumerCutOff, RepointFailed, repointInOrder } from "../repoint/repoint";
 import {
   completeCutover,
   findInterruptedCutover,
@@ -124,9 +124,9 @@ export function isCutoverUnfinished(context: MigrationContext): boolean {
   );
 }
 
-/** Whether the hosts, the lock or the journal were unavailable. The work itself may then be repeated without an operator. */
+/** Whether hosts, the network, the lock or the journal were unavailable. The work itself may then be repeated without an operator. */
 export function isAccessFailure(error: unknown): boolean {
-  const causes = [HostUnreachable, JournalUnavailable, LockHeld, LockLost, LockUnavailable];
+  const causes = [ConsumerCutOff, HostUnreachable, JournalUnavailable, LockHeld, LockLost, LockUnavailable];
   return isCausedBy(error, ...causes) && !requiresDecision(error);
 }
 

@@ -5,7 +5,7 @@
 import { z } from "zod";
 import { diffConfigFiles } from "../../consumers/config-files";
 import { requiresDecision, RunFailedError } from "../../engine/advice";
-import { ask, assumeIfUnknown } from "../../engine/ask";
+import { ask, assumeIfUnknown, isConfirmed } from "../../engine/ask";
 import { MigrationError } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import { formatOperation, type ActiveSide } from "../../engine/operation";
@@ -29,10 +29,12 @@ import { planRepoint, type RepointRequest } from "../../migration/prepare/repoin
 import { readMigrationHistory, withMigrationRuntime } from "../../migration/session/open";
 import type { Session } from "../../migration/session/session";
 import type { MigrationArgs, RepointArgs } from "../../migration/state/args";
+import { listConsumerEndpoints } from "../../migration/state/consumers";
 import { readHistory, type History } from "../../migration/state/history";
 import { decideRepointAction, listEarlierRepointings, type RepointAction } from "../../migration/state/next";
 import type { ReviewedChoices } from "../../migration/state/route";
 import type { Row } from "../../report/model";
+import { probePort } from "../../zookeeper/protocol/try-port";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { NO_DRIFT, readConsumerDrift, type Drift } from "./consumer-drift";
 
@@ -151,8 +153,23 @@ export async function repointConsumer(session: Session, request: RepointRequest)
     const runs = await session.runs().catch(() => history.runs);
     const down = assumeIfUnknown(await ask(findForwardingOutage({ runtime, history })), []);
     const failure = { consumer: consumer.name, to, cause: error, first: adviseRestoringForwarding(down) };
-    throw readHistory(runs).isReleased(consumer.name) ? new NotRestarted(failure) : new StaysFenced(failure);
+    if (readHistory(runs).isReleased(consumer.name)) throw new NotRestarted(failure);
+    const isCutOff = down.length > 0 || isConfirmed(await ask(hasIsolatedHost(runtime, request)));
+    throw isCutOff ? new ConsumerCutOff(failure) : new StaysFenced(failure);
   }
+}
+
+/** Whether one of the consumer's hosts gets no answer from any host of the ensemble, not even a rejection. */
+async function hasIsolatedHost(
+  runtime: RuntimeContext,
+  { consumer, migration, to }: RepointRequest,
+): Promise<boolean> {
+  const { servers } = runtime.ensemble(to);
+  const args = { ...migration, consumers: [consumer] };
+  const probes = listConsumerEndpoints({ runtime, args }, to).map((endpoint) =>
+    Promise.all(servers.map(({ address }) => probePort({ ...endpoint, address }))),
+  );
+  return (await Promise.all(probes)).some((results) => results.every(({ kind }) => kind === "unanswered"));
 }
 
 const warningsSchema = z.object({ warnings: z.array(z.string()) });
@@ -221,6 +238,9 @@ class StaysFenced extends RepointFailed {
     });
   }
 }
+
+/** The consumer has no way to the servers. It may become healthy once the network is back, so the recovery keeps trying. */
+export class ConsumerCutOff extends StaysFenced {}
 
 /**
  * The error for a repointing that failed after the consumer had reconnected by itself, so its writers are not paused.

@@ -603,6 +603,10 @@ export const PAST_BUGS = {
     "default; up; second twin; second --destroy; recover finalize",
   "the background recovery waited for its own lock for ever after the old addresses had moved":
     "source=5 target=5 firewall=false addresses=cloned; up; break zk-new4 zk-new5; up active=target; move-addresses; recover-in-background",
+  "a consumer stayed paused after the partition that had failed its health check":
+    "observers=true consumer=true; up active=target @ intent pause writers of app 1#2 @ partition zk-new1 zk-new2 zk-new3",
+  "a consumer without forwarding stayed paused after such a partition":
+    "consumer=true forwarding=false; up active=target @ intent commit#2 @ partition zk-new1 zk-new2 zk-new3",
   "a target that was installed while the source was unreachable lacked a setting, and no remedy was named":
     "source=1 forwarding=false; isolate zk-old1; up; repair zk-old1; up active=target; recover finalize",
 };

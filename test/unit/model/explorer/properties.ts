@@ -121,8 +121,10 @@ function checkForwardingRemoved({ driver: { cluster }, command, outcome, hadFaul
 function checkPreview({ driver, command, preview, outcome, hadFault, hadHostFault }: Step): Finding {
   if (!preview || command.interruption) return undefined;
   const shown = Object.values(preview.output).join();
-  // A host whose address has moved really cannot be reached there.
-  if (shown.includes("while these faults last") && !hadFault && driver.cluster.addresses !== "moved")
+  // A server really cannot be reached if its address has moved, or if its host has yet to stop forwarding its port.
+  const isPortElsewhere =
+    driver.cluster.addresses === "moved" || /steps deferred on.*stop forwarding/s.test(shown);
+  if (shown.includes("while these faults last") && !hadFault && !isPortElsewhere)
     return { summary: "a preview warns of faults that no host has", details: shown };
   if (!outcome)
     return driver.restarters.length > 0 ? { summary: "a preview stops or starts a server" } : undefined;
