@@ -3,12 +3,13 @@ import { once } from "node:events";
 import { connect } from "node:net";
 import { DialFailed, type Dialler } from "./contract";
 
-export function createDirectDialler(address: string, name = address): Dialler {
+/** @param signal destroys the sockets, also while they connect */
+export function createDirectDialler(address: string, name = address, signal?: AbortSignal): Dialler {
   return {
     name,
     address,
     dial: async (port, targetAddress = address) => {
-      const socket = connect(port, targetAddress);
+      const socket = connect({ port, host: targetAddress, signal });
       try {
         await once(socket, "connect");
         return socket.setNoDelay(true);

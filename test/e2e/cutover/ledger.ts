@@ -132,10 +132,12 @@ export class Ledger {
 }
 
 export function connectToServer(address: string, options: ConnectOptions = {}): Promise<ZooKeeperClient> {
-  const endpoint = { host: createDirectDialler(address), port: ZK_CLIENT_PORT };
+  const attempt = new AbortController();
+  const endpoint = { host: createDirectDialler(address, address, attempt.signal), port: ZK_CLIENT_PORT };
   const connecting = connectZooKeeper(endpoint, { sessionTimeoutMs: SESSION_TIMEOUT_MS, ...options });
   return withTimeout(connecting).catch((error: unknown) => {
-    connecting.then(({ session }) => session.disconnectKeepingSession()).catch(() => undefined);
+    // The kernel would keep dialling a host without power for two minutes, and Jest would wait for that socket.
+    attempt.abort();
     throw error;
   });
 }
