@@ -186,7 +186,7 @@ describe("between the move and the repointing of its paused consumer", () => {
     const append = Reflect.get(ModelHost.prototype, "append");
     let isFull = false;
     jest.spyOn(ModelHost.prototype, "append").mockImplementation(async function (this: ModelHost, ...args) {
-      isFull ||= String(args[1]).includes('"kind":"repoint"');
+      isFull ||= args[1].includes('"kind":"repoint"');
       if (isFull)
         throw new CommandFailed(this.name, "append", { code: 1, output: "No space left on device" });
       return append.apply(this, args);
