@@ -388,7 +388,8 @@ export async function observeWritePause(context: MigrationContext): Promise<Find
   const { pendingMove } = history;
   const quickest =
     pendingMove && hasArmed(pendingMove)
-      ? advise`Start no server by hand. First run ${RECOVER}, which ends the cutover at once. ${OR}Afterwards, or instead, run`
+      ? advise`Start no server by hand. First run ${RECOVER}, which resumes writes on the ensemble that has the data.
+        ${OR}Afterwards, or instead, run pulumi cancel if the stack is locked, and`
       : "Run";
   return createFinding("critical", `${headline}.`, advise`${quickest} ${UP}${condition}.`);
 }

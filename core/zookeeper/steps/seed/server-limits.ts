@@ -123,7 +123,7 @@ function checkUnsupportedKinds(
       where,
       message:
         `the data has ${count} ${name} znode${count === 1 ? "" : "s"}, for example ${paths.join(", ")}. ` +
-        "These servers would delete such znodes as they start.",
+        `These servers would delete them${limits.containers ? "" : ", because they need ZooKeeper 3.5 or newer"}.`,
       fix:
         (limits.containers
           ? "Set extendedTypesEnabled=true in the zoo.cfg of these servers (for the target, in target.zooCfg), or stop"

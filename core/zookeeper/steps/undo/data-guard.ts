@@ -50,7 +50,7 @@ export const dataGuard = defineMoveStep({
   result: z.object({ zxid: zxidParam.optional() }),
   describe: ({ params }) => ({
     action: "record the last acknowledged zxid",
-    undo: `proceed only if the files of ${params.servers.join(", ")} still reach that zxid`,
+    undo: `check that the files of ${params.servers.join(", ")} still have the last acknowledged write`,
   }),
   observe: createAlwaysApplyObserver("recorded", "not recorded yet"),
   async apply({ from, params }) {
