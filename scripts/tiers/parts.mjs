@@ -88,6 +88,7 @@ const SLOW_CONTRACT_FILES = [
 
 /** These start first, so that all cores finish together. */
 const LONGEST_PARTS = [
+  "virtual-machine",
   "examples-pegasus",
   "example-clickhouse",
   "cutover-faults",
