@@ -8,7 +8,7 @@ directory=$1 mirror=$2
 root=$directory/root
 
 system=linux-image-cloud-amd64,systemd-sysv,udev,dbus,libpam-systemd,kmod,e2fsprogs
-selinux=selinux-policy-default,policycoreutils,auditd
+selinux="selinux-policy-default,policycoreutils,auditd"
 tools=openssh-server,sudo,openjdk-17-jre-headless,python3,iproute2,procps,nftables
 
 # Java's package needs the directory for its manual pages. The initrd gets only the drivers that QEMU's devices need.
