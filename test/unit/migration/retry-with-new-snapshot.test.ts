@@ -69,7 +69,10 @@ describe.each<ActiveSide>(["target", "source"])("to the %s", (to) => {
     if (to === "source") await moveData(args, "target", caller);
     failing = { [step]: fail };
     await expect(moveData(args, to, caller)).rejects.toThrow(
-      new RegExp(`un the same command again.*the ${getOppositeSide(to)} (still serves|serves again)`, "s"),
+      new RegExp(
+        `un the same command again.*the ${getOppositeSide(to)} (still )?serves, with all its data`,
+        "s",
+      ),
     );
 
     [applied, failing] = [[], {}];
