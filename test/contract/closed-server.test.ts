@@ -101,6 +101,9 @@ describe.each([
   test("rejects former members on its quorum port until it is opened", async () => {
     expect(listAdmittedPeers()).toEqual([OTHER]);
     machine.run(toolset.flush);
+    expect(listAdmittedPeers()).toEqual([OTHER]);
+    // A reboot also removes the IPsec policies, which outlast a reload of the firewall.
+    machine.run("ip xfrm policy flush");
     expect(listAdmittedPeers()).toEqual([FORMER, OTHER]);
     expect(machine.run(`sh ${RECORD}`)).toMatchObject({ status: 0, stdout: "" });
     expect(listAdmittedPeers()).toEqual([OTHER]);
