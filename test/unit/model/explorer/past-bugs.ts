@@ -606,7 +606,7 @@ export const PAST_BUGS = {
   "a consumer stayed paused after the partition that had failed its health check":
     "observers=true consumer=true; up active=target @ intent pause writers of app 1#2 @ partition zk-new1 zk-new2 zk-new3",
   "a consumer without forwarding stayed paused after such a partition":
-    "consumer=true forwarding=false; up active=target @ intent commit#2 @ partition zk-new1 zk-new2 zk-new3",
+    "forwarding=false consumer=true; up active=target @ intent commit#2 @ partition zk-new1 zk-new2 zk-new3",
   "a target that was installed while the source was unreachable lacked a setting, and no remedy was named":
     "source=1 forwarding=false; isolate zk-old1; up; repair zk-old1; up active=target; recover finalize",
 };
