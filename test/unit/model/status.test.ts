@@ -45,7 +45,8 @@ describe("after the first up was killed in the pause", () => {
 
   test("status does not advise starting the frozen servers", async () => {
     const { driver } = await killFirstUpOncePinned();
-    const { text } = await driver.status();
+    const { text, servers } = await driver.status();
+    expect(Object.values(servers.source ?? {})).toEqual(["frozen", "frozen", "frozen"]);
     expect(text).toContain("Start no server by hand. First run pulumi-zookeeper recover");
     expect(text).not.toMatch(/start the servers|it should serve/);
   });
