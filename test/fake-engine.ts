@@ -134,7 +134,8 @@ export class FakeEngine {
       this.record(old, [{ ...old, inputs, outs, hasInitErrors: false }]);
     } catch (error) {
       const partial = readPartialState(error);
-      if (partial) this.record(old, [{ ...old, inputs, ...partial }]);
+      // Pulumi keeps the old inputs of an update that has failed partially.
+      if (partial) this.record(old, [{ ...old, ...partial }]);
       throw error;
     } finally {
       this.save({});
