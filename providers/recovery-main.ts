@@ -16,7 +16,7 @@ async function main(): Promise<void> {
       timeoutMs: BACKGROUND_RECOVERY_MINUTES * 60_000,
       awaitsEveryHost: true,
     });
-    caller.log(hasActed ? "recovery: done" : "recovery: no server was left frozen");
+    caller.log(hasActed ? "recovery: done" : "recovery: no pause was left to end");
   } catch (error) {
     caller.log(`recovery: failed: ${getErrorText(error)}`);
   }

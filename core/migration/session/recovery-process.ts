@@ -21,8 +21,8 @@ export const BACKGROUND_RECOVERY_MINUTES = 60;
 export class RecoveryProcess {
   /** The operation must report its progress here, because its phases tell when the process is needed. */
   readonly caller: Caller;
-  /** Whether the operation has reached a phase that may pin servers. */
-  mayHavePinned = false;
+  /** Whether the operation has reached a phase that may pause writes. */
+  mayHavePaused = false;
   private child?: ChildProcess;
 
   constructor(
@@ -59,8 +59,8 @@ export class RecoveryProcess {
   }
 
   private followPhase(event: PhaseEvent): void {
-    const isFirstRisk = mayLeavePin(event) && !this.mayHavePinned;
-    this.mayHavePinned ||= isFirstRisk;
+    const isFirstRisk = mayLeavePause(event) && !this.mayHavePaused;
+    this.mayHavePaused ||= isFirstRisk;
     const { recoveryProgram } = getProcessState();
     if (recoveryProgram === undefined || event.operation.kind !== "move") return;
     this.child ??= startProcess(recoveryProgram, this.caller);
@@ -91,8 +91,8 @@ function killProcess(child: ChildProcess | undefined): void {
   child?.removeAllListeners("exit").kill("SIGKILL");
 }
 
-/** Whether a run that stops in this phase, or before its next clean-up, may leave servers pinned. */
-function mayLeavePin({ operation, phase }: PhaseEvent): boolean {
+/** Whether a run that stops in this phase, or before its next clean-up, may leave writes paused. */
+function mayLeavePause({ operation, phase }: PhaseEvent): boolean {
   return operation.kind === "move" && (phase === "fence" || phase === "cutover" || phase === "undo");
 }
 

@@ -105,7 +105,7 @@ async function concludeFailure(
 ): Promise<unknown> {
   if (!(error instanceof MigrationError)) {
     // After a bug, a new process is more likely to succeed.
-    if (recovery.mayHavePinned) recovery.caller.log(await recovery.handOver());
+    if (recovery.mayHavePaused) recovery.caller.log(await recovery.handOver());
     return error;
   }
   // Only the other stack knows which servers should accept writes.
@@ -114,7 +114,7 @@ async function concludeFailure(
 
   // A consumer that has failed by itself stays paused, as `onFailure` asks.
   const mayHaveLeftPause =
-    isAccessFailure(error) || (recovery.mayHavePinned && !(error instanceof RepointFailed));
+    isAccessFailure(error) || (recovery.mayHavePaused && !(error instanceof RepointFailed));
   const isUnfinished = mayHaveLeftPause && (await withKnownHistory(args, isCutoverUnfinished));
   let failure = error;
   if (isUnfinished) failure = await recoverFromFailure(args, recovery, error);
@@ -176,7 +176,7 @@ function findFirstFailure(error: Error): Error {
 
 /** A run does not wait for a minority of the hosts, which may be gone for good. */
 async function handOverMissedHosts(args: MigrationArgs, recovery: RecoveryProcess): Promise<void> {
-  const hasCutOver = recovery.mayHavePinned || getProcessState().waitingRecoveries.has(getMigrationId(args));
+  const hasCutOver = recovery.mayHavePaused || getProcessState().waitingRecoveries.has(getMigrationId(args));
   const missed = hasCutOver ? await withKnownHistory(args, listMissedHosts) : [];
   if (missed.length > 0)
     recovery.caller.log(

@@ -7,6 +7,7 @@ import { MigrationError } from "../../engine/errors";
 import { isPastPointOfNoReturn } from "../../engine/execute";
 import type { Move } from "../../engine/operation";
 import { advise, UP } from "../../engine/remedy";
+import { movesWholeEnsemble } from "../../engine/route";
 import { BEST_EFFORT, buildStages } from "../../engine/step";
 import { CannotUndo } from "../../engine/undo";
 import { requirePausedConsumersDeclared } from "../../migration/preflight/clients/check-consumers";
@@ -106,10 +107,13 @@ export async function settleInterruptedCutover(session: MigrationSession): Promi
   }
 }
 
-/** Returns the unfinished move if it may have frozen servers, or has paused writers in order to do so. */
+/** Returns the unfinished move if it may have frozen servers or has paused writers. */
 export function findInterruptedCutover(history: History): OperationRun<Move> | undefined {
   const run = history.pendingMove;
-  if (!run || !arm.isIn(run.plan)) return undefined;
+  if (!run) return undefined;
+  const { route } = run.plan;
+  // A restart on older files abandons an origin that is lost, so its undo would resume no writes.
+  if (!arm.isIn(run.plan) && (!route || movesWholeEnsemble(route))) return undefined;
   const hasPausedWriters = hasFenced(run) && (run.isUndoing || listFencedConsumers(history).length > 0);
   return hasArmed(run) || hasPausedWriters ? run : undefined;
 }

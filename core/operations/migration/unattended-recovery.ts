@@ -24,7 +24,6 @@ import { observeTakenAddresses } from "../../migration/session/recorded-addresse
 import { getMigrationId, type MigrationArgs } from "../../migration/state/args";
 import type { MigrationContext } from "../../migration/state/context";
 import { listFencedConsumers } from "../../migration/state/history";
-import { arm } from "../../zookeeper/steps/fence/arm";
 import { ConsumerCutOff, RepointFailed, repointInOrder } from "../repoint/repoint";
 import {
   completeCutover,
@@ -148,9 +147,8 @@ async function recoverOnce(session: MigrationSession): Promise<void> {
 export function listPausedConsumers({ args, history }: MigrationContext): MigrationArgs["consumers"] {
   const { active } = history;
   const isWanted = active === args.active || (active === "source" && args.onFailure === "rollBack");
-  const move = isWanted && history.isSettledOn(active) ? history.findLastMoveTo(active) : undefined;
-  if (!move || !arm.isIn(move.plan) || getProcessState().journals.get(getMigrationId(args))?.hasForeignPlan)
-    return [];
+  const isOutdated = getProcessState().journals.get(getMigrationId(args))?.hasForeignPlan;
+  if (!isWanted || isOutdated || !history.isSettledOn(active)) return [];
   const fenced = listFencedConsumers(history);
   return args.consumers.filter(
     ({ name }) => fenced.includes(name) && history.awaitsRepointing(name) && !history.isReleased(name),

@@ -111,7 +111,7 @@ async function blockUp(step: string) {
 
 test("if Pulumi is killed once the commit is journaled, the move is finished without a command", async () => {
   (await blockUp("journaled")).run.end();
-  await waitForLog(/recovery: (done|failed|no server)/);
+  await waitForLog(/recovery: (done|failed|no pause)/);
   expect(readLog()).toContain("recovery: done");
   active = getOppositeSide(active);
   expectSuccess(await stage.pulumi.run(["cancel", "--yes"]));
@@ -196,7 +196,7 @@ describe("if SSH to some hosts is refused", () => {
     expect(await stage.pulumi.export()).toMatch(/"incomplete": true/);
     await runOn(stage.old, REQUIRE_PINNED);
     await runOn(stage.new, RESTORE_SSH);
-    await waitForLog(/recovery: (done|failed|no server)/);
+    await waitForLog(/recovery: (done|failed|no pause)/);
     active = "target";
     await expectClientsUnharmed();
     expect(expectSuccess(await stage.pulumi.up())).toMatch(/DONE +the target is active/);

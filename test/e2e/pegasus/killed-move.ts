@@ -1,8 +1,9 @@
-/** Kills `pulumi up` in the middle of a Pegasus move, resumes the move, and rolls it back. */
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
+/** Kills `pulumi up` in the middle of a Pegasus move. */
+import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { waitFor } from "../../../core/engine/wait";
 import { PegasusClients } from "../../lab/pegasus/clients";
+import { pollUntil } from "../../lab/wait";
 import { PegasusCluster } from "../direct/pegasus";
 import { expectSuccess } from "../harness/expect";
 import type { StackConfig, Stage } from "../harness/stage";
@@ -19,7 +20,8 @@ export async function expectKilledMoveResumesAndRollsBack(
   stage.configure(configure);
 
   const { lost } = await PegasusClients.measureClientImpact(pegasus.metas, async () => {
-    await killUpOnceMetasAreStopped(stage, pegasus);
+    await killUpOnceMetasAreStopped(stage, pegasus, "loseMachine");
+    expect(await pegasus.areAllMetasStopped()).toBe(true);
     expectSuccess(await stage.pulumi.run(["cancel", "--yes"]));
     expect(expectSuccess(await stage.pulumi.up())).toContain("resuming: ");
     await pegasus.expectHealthyOnEnsemble("new", before);
@@ -31,8 +33,29 @@ export async function expectKilledMoveResumesAndRollsBack(
   expect(lost).toEqual([]);
 }
 
+/** Expects that Pegasus serves from the source again, although no command follows the kill. */
+export async function expectKilledMoveIsUndoneInBackground(stage: Stage): Promise<void> {
+  const pegasus = new PegasusCluster(stage.lab);
+  const before = await pegasus.readStateOnceHealthy();
+  const logPath = join(stage.pulumi.reports, "progress.log");
+  rmSync(logPath, { force: true });
+
+  await killUpOnceMetasAreStopped(stage, pegasus, "end");
+
+  const readLog = () => readFileSync(logPath, "utf8");
+  const observeEnd = async () => (/recovery: (done|failed|no pause)/.test(readLog()) ? undefined : readLog());
+  await pollUntil("the end of the recovery", observeEnd, RUN_TIMEOUT_MS);
+  expect(readLog()).toContain("recovery: done");
+  await pegasus.expectHealthyOnEnsemble("old", before);
+  expectSuccess(await stage.pulumi.run(["cancel", "--yes"]));
+}
+
 /** The provider blocks at each of its journal entries, so the kill hits the same step on a machine of any speed. */
-async function killUpOnceMetasAreStopped({ pulumi }: Stage, pegasus: PegasusCluster): Promise<void> {
+async function killUpOnceMetasAreStopped(
+  { pulumi }: Stage,
+  pegasus: PegasusCluster,
+  kill: "end" | "loseMachine",
+): Promise<void> {
   const directory = mkdtempSync(join(pulumi.folder, "crash-point-"));
   const file = join(directory, "entries.json");
   const NODE_OPTIONS = `${process.env.NODE_OPTIONS} --require "${require.resolve("../lifecycle/crash-points.cjs")}"`;
@@ -48,9 +71,8 @@ async function killUpOnceMetasAreStopped({ pulumi }: Stage, pegasus: PegasusClus
     return { done: false, found: run.output };
   };
   const { found } = await waitFor(observeCrashPoint, { timeoutMs: RUN_TIMEOUT_MS, everyMs: 10 });
-  run.end();
+  run[kill]();
   await run.done;
   rmSync(directory, { recursive: true });
   expect(found).toBe("stopped");
-  expect(await pegasus.areAllMetasStopped()).toBe(true);
 }

@@ -1,6 +1,6 @@
 /**
- * Follows Pegasus's published procedure `recover` through Pulumi: with a kill, and then with a loss. The second test
- * continues from the state that the first one left.
+ * Follows Pegasus's published procedure `recover` through Pulumi: with kills, and then with a loss. Each test continues
+ * from the state that the previous one left.
  */
 import { connectZooKeeper } from "../../../core/zookeeper/protocol/client/connect";
 import { createNamespace, removeTree } from "../../../core/zookeeper/tree";
@@ -11,7 +11,7 @@ import { createLabHostDialler } from "../direct/dial";
 import { PegasusCluster } from "../direct/pegasus";
 import { expectRefusal, expectSuccess } from "../harness/expect";
 import { useStage, type StackConfig } from "../harness/stage";
-import { expectKilledMoveResumesAndRollsBack } from "./killed-move";
+import { expectKilledMoveIsUndoneInBackground, expectKilledMoveResumesAndRollsBack } from "./killed-move";
 
 const stage = useStage({ znodes: 300, scenario: "pegasus-single" });
 
@@ -20,6 +20,14 @@ function configureRecovery(config: StackConfig, choices: object = {}): void {
   Object.assign(pegasus, { method: "recover", healthTimeoutSeconds: 90, ...choices });
   config.options["strategy"] = { kind: "none" };
 }
+
+test.each([
+  ["copy", undefined],
+  ["recover", configureRecovery],
+])("if Pulumi is killed in a move by %s, the meta servers return without a command", async (_, configure) => {
+  stage.configure(configure);
+  await expectKilledMoveIsUndoneInBackground(stage);
+});
 
 test("a move that is killed while the meta servers are stopped is resumed, and rolls back", async () => {
   await expectKilledMoveResumesAndRollsBack(stage, configureRecovery);

@@ -8,6 +8,7 @@ import { DecisionRequiredError } from "../../../core/engine/advice";
 import type { Loss } from "../../../core/engine/consent";
 import { HostUnreachable, Refusal, MigrationError } from "../../../core/engine/errors";
 import type { ActiveSide } from "../../../core/engine/operation";
+import type * as Recovery from "../../../core/operations/migration/unattended-recovery";
 import type { Lifecycle, Properties } from "../../../providers/lifecycle/lifecycle";
 import { migrationLifecycle } from "../../../providers/zk-data-migration";
 import { repointLifecycle } from "../../../providers/consumer-repoint";
@@ -25,8 +26,28 @@ jest.mock("../../../core/consumers/pegasus/driver", () => ({
   pegasus: jest.requireActual<{ toy: unknown }>("./toy-consumer").toy,
 }));
 
+// The fake servers take no writes.
+jest.mock("../../../core/zookeeper/server/probe", () => ({
+  ...jest.requireActual<object>("../../../core/zookeeper/server/probe"),
+  awaitConfirmedWrite: async () => new Date(),
+}));
+// The injected failures last, so the recovery gets one attempt instead of two minutes.
+jest.mock("../../../core/operations/migration/unattended-recovery", () => {
+  const actual = jest.requireActual<typeof Recovery>(
+    "../../../core/operations/migration/unattended-recovery",
+  );
+  const recoverUnattended: typeof actual.recoverUnattended = (args, caller) =>
+    actual.recoverUnattended(args, caller, { timeoutMs: 0 });
+  return { ...actual, recoverUnattended };
+});
+
 const consumer = { kind: "toy", name: "toy", players: { toy1: { connection: { host: "10.0.0.61" } } } };
 const BROKEN = new MigrationError("fake-failure", "broken");
+const UNREACHABLE = new HostUnreachable("toy1", {
+  code: "ssh-unreachable",
+  reason: "no answer",
+  fix: "Start it.",
+});
 
 let state: { on: string; isPaused: boolean };
 /** The errors to inject, by step id or under the key `undo`. */
@@ -127,6 +148,18 @@ test("a repointing fails after the writers were resumed: the same command finish
   await clearFailuresAndExpectUpToSucceed("target");
 });
 
+test("a consumer whose host was out of reach after a move of no data is resumed without another command", async () => {
+  const outages = [UNREACHABLE];
+  Object.defineProperty(failing, "target", { get: () => outages[0] });
+  const handler = handlers[play.kind]!;
+  jest.replaceProperty(handlers, play.kind, {
+    ...handler,
+    apply: (context) => handler.apply(context).finally(() => context.step.id === "target" && outages.pop()),
+  });
+  expect(await simulatePulumiUp("target")).toContain("[cutover-recovered]");
+  expect(state).toEqual({ on: "target", isPaused: false });
+});
+
 test("after an automatic rollback, up moves again", async () => {
   failing = { target: BROKEN };
   expect(await simulatePulumiUp("target", ROLL_BACK)).toMatch(/Rolled back.*run pulumi up again/);
@@ -173,7 +206,9 @@ describe.each(SIDES)("up with active: %s", (side) => {
     const injectPauseFailure = () => ((failing["pause"] = BROKEN), BROKEN);
     Object.defineProperty(failing, "target", { get: injectPauseFailure });
     const failed = await simulatePulumiUp("target", ROLL_BACK);
-    expect(failed).toMatch(/failed too.*Continue to source: pulumi config set active source/s);
+    expect(failed).toMatch(
+      /failed too: toy1: pause: broken.*return to source: pulumi config set active source/s,
+    );
     expect(failed).not.toContain("Repeating the command continues the rollback");
     await clearFailuresAndExpectUpToSucceed(side, ROLL_BACK);
   });
@@ -187,10 +222,18 @@ describe.each(SIDES)("up with active: %s", (side) => {
     await clearFailuresAndExpectUpToSucceed(side);
   });
 
-  test("after a rollback that stopped past its fence", async () => {
+  test("after a rollback that stopped past its fence, and could not be recovered", async () => {
+    await clearFailuresAndExpectUpToSucceed("target");
+    failing = { pause: BROKEN, undo: UNREACHABLE };
+    expect(await simulatePulumiUp("source")).toContain("Repeating the command continues the rollback");
+    await clearFailuresAndExpectUpToSucceed(side);
+  });
+
+  test("after a rollback that failed past its fence, and has resumed the consumer on the target", async () => {
     await clearFailuresAndExpectUpToSucceed("target");
     failing = { pause: BROKEN };
-    expect(await simulatePulumiUp("source")).toContain("Repeating the command continues the rollback");
+    expect(await simulatePulumiUp("source")).toContain("[cutover-recovered]");
+    expect(state).toEqual({ on: "target", isPaused: false });
     await clearFailuresAndExpectUpToSucceed(side);
   });
 
@@ -213,10 +256,7 @@ describe.each(SIDES)("up with active: %s", (side) => {
 
   test.each(SIDES)("after a move to the %s that could not be undone", async (to) => {
     if (to === "source") await clearFailuresAndExpectUpToSucceed("target");
-    failing = {
-      pause: createRefusal(),
-      undo: new HostUnreachable("toy1", { code: "ssh-unreachable", reason: "no answer", fix: "Start it." }),
-    };
+    failing = { pause: createRefusal(), undo: UNREACHABLE };
     expect(await simulatePulumiUp(to)).toMatch(
       new RegExp(`Bring the host back.*the same command continues to the ${to}`, "s"),
     );
