@@ -19,7 +19,6 @@ const DISK_HOLD_FILE = "/etc/hold-disk";
 const stage = useStage({ scenario: "zookeeper", machine: MACHINE, znodes: 50 });
 
 let systemDenials: readonly string[];
-let writer: SessionWriter;
 
 const runOnMachine = (text: string) =>
   runOrThrow(stage.lab.host(MACHINE).buildNsenterCommand(["sh", "-ec", text]));
@@ -47,6 +46,13 @@ async function activate(active: "source" | "target"): Promise<string> {
   return expectSuccess(await stage.pulumi.up());
 }
 
+/** Each move gets a new session, because a power cut can outlast one, and an expired session checks no write. */
+async function expectMoveKeepsWrites(to: "source" | "target"): Promise<void> {
+  const writer = await SessionWriter.start(stage.lab.inventory.old, { keep: 500 });
+  expect(await activate(to)).toMatch(new RegExp(`DONE +the ${to} is active`));
+  expect(await writer.end()).toMatchObject({ missing: [], lost: "" });
+}
+
 beforeAll(async () => {
   expect(await runOnMachine("systemctl is-system-running --wait; getenforce")).toBe("running\nEnforcing\n");
   await runOnMachine(`
@@ -72,8 +78,7 @@ test("the migration succeeds after power cuts, which leave zero bytes in a log",
   await Promise.all([MACHINE, "zk-new2"].map(cutPowerAndBoot));
   expect(stage.lab.host("zk-new2").readFile("/var/log/zookeeper/zookeeper.log")?.includes(0)).toBe(true);
   await waitForLabQuorum(stage.new, SERVER_START_TIMEOUT_MS);
-  writer = await SessionWriter.start(stage.lab.inventory.old, { keep: 500 });
-  expect(await activate("target")).toMatch(/DONE +the target is active/);
+  await expectMoveKeepsWrites("target");
 });
 
 test("after another power cut, the server waits for its data disk, and starts from a script that systemd may not execute", async () => {
@@ -91,8 +96,7 @@ test("after another power cut, the server waits for its data disk, and starts fr
 });
 
 test("the rollback keeps every write, and the forwarding's unit may use the firewall", async () => {
-  expect(await activate("source")).toMatch(/DONE +the source is active/);
-  expect(await writer.end()).toMatchObject({ missing: [] });
+  await expectMoveKeepsWrites("source");
 
   // SELinux confines nft only when a unit starts it, so the keeper is made to load the rules.
   const table = `inet pulumi_zookeeper_forward_${ZK_CLIENT_PORT}`;
