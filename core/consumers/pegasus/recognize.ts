@@ -10,6 +10,7 @@ import { defineScript } from "../../host/script";
 import { findProcessOwner, quoteCommandAs } from "../../zookeeper/discovery/process-owner";
 import { buildSupervisorCommands, findSupervisor } from "../../zookeeper/discovery/supervisor";
 import type { RecognizedConsumer } from "../driver";
+import { SERVER_ADDRESS } from "./args";
 import { shellFailedProblem } from "./check";
 import { checkOneMetaOnHost } from "./check-declaration";
 import { parseChroot, readClusterRoot, readMetaPort, readServerList, readZooKeeperSettings } from "./config";
@@ -36,6 +37,8 @@ export async function recognizeMetaServer(
   const config = path === undefined ? undefined : await host.readFile(path);
   if (path === undefined || !config) return undefined;
   const [metas, port] = [readServerList(config), readMetaPort(config)];
+  // Another user may be able to write config.ini, and the candidates run as the server's owner.
+  const validMetas = metas.every((meta) => SERVER_ADDRESS.test(meta)) ? metas : undefined;
   const names = await observeMetaNames(host, { port, config, shell: "" });
   const problems = checkOneMetaOnHost({ name: host.name, port, names }, metas);
   if (problems.length > 0) throw new Refusal(problems);
@@ -61,8 +64,8 @@ export async function recognizeMetaServer(
     },
     tool: {
       key: "shell",
-      question: `the command that runs Pegasus's shell on a meta's host, such as: ${buildShellCommand(owner || "USER", "DIRECTORY", metas)}`,
-      candidates: tools.map((directory) => buildShellCommand(owner, directory, metas)),
+      question: `the command that runs Pegasus's shell on a meta's host, such as: ${buildShellCommand(owner || "USER", "DIRECTORY", validMetas ?? ["METAS"])}`,
+      candidates: validMetas ? tools.map((directory) => buildShellCommand(owner, directory, validMetas)) : [],
       tryOn: (connected, command) => tryShell(connected, command, config),
       toProblem: shellFailedProblem,
     },

@@ -12,10 +12,11 @@ import {
   mkdtempSync,
   readFileSync,
   rmSync,
+  symlinkSync,
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { chooseTool } from "../../../cli/init/choose-tool";
 import { groupConsumers } from "../../../cli/init/group-consumers";
 import { OperatorPrompt } from "../../../cli/init/operator";
@@ -131,11 +132,39 @@ test.each([
   expect((await recognizeMeta(process)).tool.candidates).toEqual([]);
 });
 
+/** Adds a link to a program in another directory. */
+function linkTo(tools: string, directoryMode: number, fileMode: number): void {
+  const program = join(directory, "elsewhere/shell");
+  mkdirSync(dirname(program));
+  writeFileSync(program, "");
+  chmodSync(dirname(program), directoryMode);
+  chmodSync(program, fileMode);
+  symlinkSync(program, join(tools, "shell"));
+}
+
+test("a link to a program that only root can change does not rule a run.sh out", async () => {
+  const tools = installTools();
+  linkTo(tools, 0o755, 0o755);
+  expect((await recognizeMeta()).tool.candidates).toEqual([formatShell(tools)]);
+});
+
+test("no script is tried with a server_list that could become part of its sed program", async () => {
+  installTools();
+  const { tool } = await recognizeMeta({ metas: "10.0.0.1:34601/^;e/tmp/payload^;s/a/b" });
+  expect([tool.candidates, tool.question]).toEqual([[], expect.not.stringContaining("payload")]);
+});
+
 test.each<[string, (tools: string) => void]>([
   ["belongs to another user", (tools) => chownSync(join(tools, "run.sh"), 65534, 0)],
   ["anybody can replace", (tools) => chmodSync(tools, 0o777)],
   ["starts another user's program", (tools) => chownSync(join(tools, "pegasus_shell.txt"), 65534, 0)],
   ["is below another user's directory", () => chownSync(directory, 65534, 0)],
+  ["starts a link to a file that anybody can change", (tools) => linkTo(tools, 0o755, 0o777)],
+  ["starts a link into a directory that anybody can change", (tools) => linkTo(tools, 0o777, 0o755)],
+  [
+    "starts a link whose file anybody can create",
+    (tools) => symlinkSync("/tmp/absent", join(tools, "shell")),
+  ],
   ["is not Pegasus's", (tools) => writeFileSync(join(tools, "run.sh"), "#!/bin/sh\n")],
 ])("a run.sh that %s is not tried", async (_, change) => {
   change(installTools());

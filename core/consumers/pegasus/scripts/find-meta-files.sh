@@ -4,15 +4,14 @@
 #
 # The script will be run as `owner`, so it is left out if anybody but that user or root could change what it starts.
 . ../../../host/print-field.sh
+. ../../../host/trusted-path.sh
 : "${pid?}" "${config?}" "${owner?}"
 
-# Prints a path in or above the working directory that another user can change. A sticky parent, such as /tmp, is safe.
-find_untrusted() {
-  find . '(' ! -type l -perm /022 -o ! -user root ! -user "$owner" ')' -print -quit || return
-  while [ "$PWD" != / ]; do
-    cd .. || return
-    find . -maxdepth 0 '(' -perm /022 ! -perm -1000 -o ! -user root ! -user "$owner" ')' || return
-  done
+# Tests that only root and the owner can change a directory, what is in it, and what its links lead to.
+is_tree_trusted() {
+  is_controlled_by "$1" "$owner" &&
+    untrusted=$(find -L "$1" ! -type l '(' -perm /022 -o ! -user root ! -user "$owner" ')' -print -quit) && [ -z "$untrusted" ] &&
+    find -L "$1" -xtype l | while IFS= read -r link; do is_controlled_by "$link" "$owner" || exit 1; done
 }
 
 directory=$(readlink "/proc/$pid/cwd") || exit 1
@@ -21,7 +20,6 @@ case $config in /*) print_field config "$config" ;; *) print_field config "$dire
 for tools in "$directory" "$directory/.." "$directory/../.." "$directory"/../*tools* "$directory"/../../*tools*; do
   if [ -f "$tools/run.sh" ] && grep -q pegasus_shell "$tools/run.sh"; then
     tools=$(readlink -f "$tools")
-    untrusted=$(cd "$tools" && find_untrusted) || continue
-    [ -n "$untrusted" ] || print_field tools "$tools"
+    if is_tree_trusted "$tools"; then print_field tools "$tools"; fi
   fi
 done
