@@ -1,9 +1,12 @@
 /** Tests whether a server is reloaded or restarted, how the reconnection is verified, and how the server is fenced. */
+import { PassThrough } from "node:stream";
 import { readConfiguration } from "../../../core/consumers/clickhouse/configuration";
 import type { ReplicaServerFacts } from "../../../core/consumers/clickhouse/observe";
 import { planFence, planRepoint, type Move } from "../../../core/consumers/clickhouse/plan";
 import { reconnect, reconnectStep } from "../../../core/consumers/clickhouse/steps/reconnect";
+import { ask } from "../../../core/engine/ask";
 import { listSteps } from "../../../core/engine/step";
+import { DialFailed } from "../../../core/host/contract";
 import {
   fakeSingleServerEnsemble,
   fakeConsumerMove,
@@ -141,6 +144,22 @@ test("a reload that never works is reported with the server's reason", async () 
     withFastClock(createReconnectFixture({ ...ON_SOURCE, answer: failReloadStatement }).apply),
   ).rejects.toThrow("Code: 347. drop.xml");
 });
+
+test.each([true, false])(
+  "after a failed reload with from_zk, a server is restarted only if the old addresses are silent: %s",
+  async (areSilent) => {
+    const answer = (sql: string) => (sql.includes("RELOAD") ? new Error("Code: 347. drop.xml") : undefined);
+    const { host, apply } = createReconnectFixture({ ...ON_SOURCE, znode: "/clusters", answer });
+    const dial = host.dial.bind(host);
+    host.dial = async (port, address) => {
+      if (port !== 2181) return dial(port, address);
+      if (areSilent) throw new DialFailed("ck1", "refused", { reason: "refused", fix: "" });
+      return new PassThrough();
+    };
+    const outcome = await ask(withFastClock(apply));
+    expect([outcome.state === "known", host.userCommands.includes(RESTART)]).toEqual([areSilent, areSilent]);
+  },
+);
 
 test("a server that does not come up after its restart is reported as not answering", async () => {
   const { host, apply } = createReconnectFixture({ running: false, version: "18.16.1" });
