@@ -3,7 +3,7 @@
  * in order to repoint clients, and what answers there must then not be mistaken for an old server.
  */
 import { isIP } from "node:net";
-import { ask, RETHROW_FAILED, type Answer } from "../engine/ask";
+import { ask, type Answer, type RETHROW_FAILED } from "../engine/ask";
 import { defineProblem } from "../engine/errors";
 import { advise, restoreAddresses } from "../engine/remedy";
 import { isLoopback, readOwnAddresses, toRecordedAddress } from "./addresses";
@@ -44,16 +44,18 @@ interface ObservedServer extends AddressedServer {
 /**
  * Reports only what a host that answers proves, so a host that is down may have taken further addresses.
  * @param sourcePeers the hosts in the source's `server.N` lines
+ * @param onFailure by default, a host whose commands fail counts as down, so that it cannot hold up a recovery
  */
 export async function findTakenAddresses(
   servers: readonly AddressedServer[],
   sourcePeers: readonly string[] = [],
+  onFailure?: typeof RETHROW_FAILED,
 ): Promise<TakenAddress[]> {
-  const observed = await Promise.all(servers.map((server) => observeServer(server, servers)));
+  const observed = await Promise.all(servers.map((server) => observeServer(server, servers, onFailure)));
   const taken: TakenAddress[] = [];
   // The servers are examined one at a time, because a trace would see the connections of the others.
   for (const server of observed) {
-    const holder = await findHolder(server, observed);
+    const holder = await findHolder(server, observed, onFailure);
     if (!holder) continue;
     const { address, host } = server;
     taken.push({
@@ -95,12 +97,13 @@ export const addressMovedProblem = defineProblem(
 async function observeServer(
   server: AddressedServer,
   all: readonly AddressedServer[],
+  onFailure?: typeof RETHROW_FAILED,
 ): Promise<ObservedServer> {
   const { host } = server;
   // A host may resolve its own name to a loopback address, so the other hosts' records count too.
   const recorded = [server, ...all].map((other) => toRecordedAddress(other.host, host.address));
   const address = normalizeAddress(recorded.find((ip) => isIP(ip) !== 0 && !isLoopback(ip)) ?? host.address);
-  const answer = await ask(readOwnAddresses(host), RETHROW_FAILED);
+  const answer = await ask(readOwnAddresses(host), onFailure);
   if (answer.state === "known") return { ...server, address, ownAddresses: answer.value };
   const isSshAddress = (host.sshAddress ?? host.address) === host.address;
   const shownHost =
@@ -111,6 +114,7 @@ async function observeServer(
 async function findHolder(
   server: ObservedServer,
   all: readonly ObservedServer[],
+  onFailure?: typeof RETHROW_FAILED,
 ): Promise<ObservedServer | undefined> {
   const { address, side, ownAddresses, shownHost } = server;
   const others = all.filter((other) => other !== server);
@@ -121,7 +125,7 @@ async function findHolder(
   const holder = holders.find((other) => other.side !== side) ?? holders[0];
   // The floating address of a dead host fails over to a peer, which must not prevent a rollback.
   if (!ownAddresses) return holder?.side === side ? undefined : holder;
-  if (!holder) return ownAddresses.has(address) ? undefined : traceAddress(server, others);
+  if (!holder) return ownAddresses.has(address) ? undefined : traceAddress(server, others, onFailure);
   if (!isSameMachine(server, holder)) return holder;
   // One machine may run a server of each ensemble, but not on the same port or in the same directory.
   const collides = server.clientPort === holder.clientPort || server.dataDir === holder.dataDir;
@@ -143,6 +147,7 @@ const MAX_TRACED_CONNECTIONS = 4;
 async function traceAddress(
   server: ObservedServer,
   others: readonly ObservedServer[],
+  onFailure?: typeof RETHROW_FAILED,
 ): Promise<ObservedServer | undefined> {
   // A host does not list the connections to its containers.
   if (server.clientPort === undefined || server.inContainers) return undefined;
@@ -150,7 +155,7 @@ async function traceAddress(
   for (let count = 0; count < MAX_TRACED_CONNECTIONS; count++) {
     const reached: Answer<ObservedServer[]> = await ask(
       traceConnection(server, server.clientPort, [server, ...candidates]),
-      RETHROW_FAILED,
+      onFailure,
     );
     if (reached.state === "unknown" || reached.value.includes(server)) return undefined;
     candidates = reached.value;

@@ -3,6 +3,7 @@
  * target's own resource does not know the migration's id, so it gets a copy, which lasts until finalizing.
  */
 import { isIP } from "node:net";
+import { RETHROW_FAILED } from "../../engine/ask";
 import { addressRecordSchema, updateAddressRecord, type AddressRecord } from "../../host/address-record";
 import type { Connections, Hosts } from "../../host/contract";
 import { findTakenAddresses, type TakenAddress } from "../../host/taken-addresses";
@@ -37,9 +38,12 @@ export async function observeAddresses(
   });
 }
 
-/** Finds the IP addresses that have moved since `saved` was discovered. Does not wait long for hosts that are down. */
+/**
+ * Finds the IP addresses that have moved since `saved` was discovered. Does not wait long for hosts that are down. Unlike a move,
+ * finalizing does not check the addresses again, so it fails if a host cannot tell its own.
+ */
 export function observeTakenAddresses(
-  { source, target }: WrittenMigration | MigrationArgs,
+  { source, target, finalized }: WrittenMigration | MigrationArgs,
   saved: Discovery,
 ): Promise<TakenAddress[]> {
   const { clientPort = saved.source.clientPort, dataDir = saved.source.dataDir } = source;
@@ -53,7 +57,7 @@ export function observeTakenAddresses(
     const servers = sides.flatMap((side) =>
       selectHosts(runtime, side.hosts).map((host) => ({ ...side, host })),
     );
-    return findTakenAddresses(servers, peerNames);
+    return findTakenAddresses(servers, peerNames, finalized ? RETHROW_FAILED : undefined);
   });
 }
 

@@ -2,7 +2,7 @@
 import { ask, assumeIfUnknown } from "../../engine/ask";
 import { MigrationError } from "../../engine/errors";
 import type { ActiveSide } from "../../engine/operation";
-import { requireMovesJournaled } from "../../migration/preflight/ownership/missing-journal";
+import { requireMovesJournaled } from "../../migration/prepare/missing-journal";
 import { readMigrationHistory, withMigrationRuntime } from "../../migration/session/open";
 import { shortenConnectTimeouts } from "../../migration/session/runtime";
 import type { MigrationArgs } from "../../migration/state/args";

@@ -16,7 +16,7 @@ import {
   type MovedName,
 } from "../../migration/preflight/network/moved-names";
 import { findClaimingMove, observeClaims } from "../../migration/preflight/ownership/claims";
-import { requireMovesJournaled } from "../../migration/preflight/ownership/missing-journal";
+import { requireMovesJournaled } from "../../migration/prepare/missing-journal";
 import { planConsumerRebuilds } from "../../migration/prepare/older-data";
 import { findWritePauseInJournal } from "../../migration/session/last-line";
 import { readMigrationHistory, toHistory, withMigrationRuntime } from "../../migration/session/open";

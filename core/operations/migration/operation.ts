@@ -156,10 +156,11 @@ async function recoverFromFailure(
     });
   }
   const last = outcome.error;
-  if (isFinal)
-    return new MigrationError(last.code, `${findFirstFailure(error).message}\n${last.message}`, {
-      cause: last,
-    });
+  if (isFinal) {
+    // The recovery often fails for the same reason as the run.
+    const distinct = new Set(`${findFirstFailure(error).message}\n${last.message}`.split("\n"));
+    return new MigrationError(last.code, [...distinct].join("\n"), { cause: last });
+  }
   const lines = [
     error.message,
     `The recovery has not succeeded yet: ${last.text.split("\n")[0]}`,

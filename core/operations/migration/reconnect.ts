@@ -4,7 +4,7 @@
  */
 import { defineProblem, MigrationError, Refusal } from "../../engine/errors";
 import { waitFor } from "../../engine/wait";
-import { requireMovesJournaled } from "../../migration/preflight/ownership/missing-journal";
+import { requireMovesJournaled } from "../../migration/prepare/missing-journal";
 import { readMigrationHistory, withMigrationRuntime } from "../../migration/session/open";
 import type { Caller } from "../../migration/session/progress";
 import type { MigrationArgs } from "../../migration/state/args";

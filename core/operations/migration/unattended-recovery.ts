@@ -24,6 +24,7 @@ import { observeTakenAddresses } from "../../migration/session/recorded-addresse
 import { getMigrationId, type MigrationArgs } from "../../migration/state/args";
 import type { MigrationContext } from "../../migration/state/context";
 import { listFencedConsumers } from "../../migration/state/history";
+import { verifyMigration } from "../../migration/verification/verification";
 import { ConsumerCutOff, RepointFailed, repointInOrder } from "../repoint/repoint";
 import {
   completeCutover,
@@ -91,14 +92,14 @@ export async function recoverUnattended(
       if (!(error instanceof MigrationError) || !isWorthRetrying(error)) throw error;
       if (isConfirmed(await ask(observeWithoutLock(args, (context) => !isUnfinished(context)))))
         return hasActed;
-      // A host has one lock for all stacks, so its holder need not end this pause.
-      if (error instanceof LockHeld && !(await hasMisdirectedLogin(args)))
-        [deadline, delayMs] = [new Deadline(timeoutMs), RETRY_DELAY_MS.first];
-      if (cancelled?.aborted || deadline.remaining() === 0) throw error;
-      showProgress(caller, `recovery: will try again: ${error.text.split("\n")[0]}`);
       yields = !(
         error instanceof LockHeld && isConfirmed(await ask(observeWithoutLock(args, isLockYielding)))
       );
+      // A host has one lock for all stacks, so its holder need not end this pause. Two recoveries must not prolong each other.
+      if (error instanceof LockHeld && yields && !(await hasMisdirectedLogin(args)))
+        [deadline, delayMs] = [new Deadline(timeoutMs), RETRY_DELAY_MS.first];
+      if (cancelled?.aborted || deadline.remaining() === 0) throw error;
+      showProgress(caller, `recovery: will try again: ${error.text.split("\n")[0]}`);
       const delay = sleep(Math.min(delayMs, deadline.remaining()), undefined, { signal: watching.signal });
       await ask(Promise.race([delay, hostReturned]));
     } finally {
@@ -139,8 +140,34 @@ async function recoverOnce(session: MigrationSession): Promise<void> {
   if (!(await settleInterruptedCutover(session))) await completeCutover(session);
   const context = await session.readContext();
   const { active } = context.history;
-  for (const consumer of listPausedConsumers(context))
-    await repointInOrder(session, { consumer, migration: { ...args, active }, to: active });
+  const paused = listPausedConsumers(context);
+  if (paused.length > 0) await requireFitForConsumers(context);
+  // A consumer that fails must not keep the others paused.
+  const failures: MigrationError[] = [];
+  for (const consumer of paused) {
+    const outcome = await ask(
+      repointInOrder(session, { consumer, migration: { ...args, active }, to: active }),
+    );
+    if (outcome.state === "unknown") failures.push(outcome.error);
+  }
+  const failure = failures.find(isWorthRetrying) ?? failures[0];
+  if (failure) throw failure;
+}
+
+/** Writers that resume on an ensemble which has lost its data would make a rollback cost their writes too. */
+async function requireFitForConsumers(context: MigrationContext): Promise<void> {
+  const { side, findings, ofQuorum } = await verifyMigration(context, { awaitsElection: true });
+  const critical = findings.filter(({ level }) => level === "critical");
+  if (critical.length === 0) return;
+  // A quorum may return by itself. Everything else needs an operator.
+  const code = critical.every((finding) => ofQuorum.includes(finding))
+    ? "no-quorum-yet"
+    : "writes-not-recovered";
+  const lines = [
+    `The consumers stay paused, because the ${side} cannot be used.`,
+    ...critical.map(({ text }) => text),
+  ];
+  throw new MigrationError(code, lines.join("\n"));
 }
 
 /** Lists the consumers that this run's cutover has left paused. After another run, its arguments may be out of date. */

@@ -35,6 +35,7 @@ import { decideRepointAction, listEarlierRepointings, type RepointAction } from 
 import type { ReviewedChoices } from "../../migration/state/route";
 import type { Row } from "../../report/model";
 import { probePort } from "../../zookeeper/protocol/try-port";
+import { hasServingQuorum } from "../../zookeeper/server/quorum";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { NO_DRIFT, readConsumerDrift, type Drift } from "./consumer-drift";
 
@@ -154,7 +155,10 @@ export async function repointConsumer(session: Session, request: RepointRequest)
     const down = assumeIfUnknown(await ask(findForwardingOutage({ runtime, history })), []);
     const failure = { consumer: consumer.name, to, cause: error, first: adviseRestoringForwarding(down) };
     if (readHistory(runs).isReleased(consumer.name)) throw new NotRestarted(failure);
-    const isCutOff = down.length > 0 || isConfirmed(await ask(hasIsolatedHost(runtime, request)));
+    const isCutOff =
+      down.length > 0 ||
+      !isConfirmed(await ask(hasServingQuorum(runtime.ensemble(to)))) ||
+      isConfirmed(await ask(hasIsolatedHost(runtime, request)));
     throw isCutOff ? new ConsumerCutOff(failure) : new StaysFenced(failure);
   }
 }
@@ -239,7 +243,7 @@ class StaysFenced extends RepointFailed {
   }
 }
 
-/** The consumer has no way to the servers. It may become healthy once the network is back, so the recovery keeps trying. */
+/** The consumer reaches no quorum. It may become healthy once the network or the servers are back, so the recovery keeps trying. */
 export class ConsumerCutOff extends StaysFenced {}
 
 /**

@@ -3,6 +3,7 @@ import "./operator";
 import { CommandFailed } from "../../../core/engine/errors";
 import { holdLockScript } from "../../../core/journal/lock";
 import { openScript } from "../../../core/zookeeper/server/fence/open";
+import { findLastMatchScript } from "../../../core/zookeeper/steps/verify/loaded-tree";
 import { getMembers } from "./cluster";
 import { buildProgram } from "./explorer/program";
 import { describeOutage } from "./explorer/properties";
@@ -113,6 +114,28 @@ test.each(["the state", "the stack file"])(
   },
 );
 
+test.each(["zk-old3", "zk-new3"])(
+  "recover resumes writes although every command fails on %s",
+  async (name) => {
+    const { stack } = await fail(`${AT_PIN} @ cut-ssh ${OLD_HOSTS}`);
+    await run(stack, `repair ${OLD_HOSTS}`);
+    for (const method of ["readFile", "query", "exec"] as const) {
+      const original = Reflect.get(ModelHost.prototype, method) as (...args: unknown[]) => Promise<never>;
+      jest.spyOn(ModelHost.prototype, method).mockImplementation(async function (
+        this: ModelHost,
+        ...args: unknown[]
+      ) {
+        if (this.name === name)
+          throw new CommandFailed(name, "sh", { code: 126, output: "Input/output error" });
+        return original.apply(this, args);
+      });
+    }
+    expect(describeWrites(stack)).toBe("no client can write");
+    await run(stack, "recover-writes");
+    expect(describeWrites(stack)).toBe("source");
+  },
+);
+
 test("a run that another has reversed says so, and advises no move", async () => {
   const { stack, error } = await fail(`${AT_COMMIT} @ suspend return 999`);
   expect(error).toMatch(/\[run-overtaken\]\nWrites are not paused.$/);
@@ -181,6 +204,24 @@ describe("between the move and the repointing of its paused consumer", () => {
     expect(describeWrites(stack)).toBe("target");
   });
 
+  test("a target that has lost its data gets no writers", async () => {
+    const { stack, error } = await fail(`up active=target @ end#1 @ wipe ${NEW_HOSTS}`, OPENING);
+    await stack.driver.recoverInBackground();
+    expect(stack.driver.cluster.consumer.areWritersPaused).toBe(true);
+    expect(error).toMatch(/acknowledged-writes-missing.*\nWRITES ARE PAUSED/s);
+  });
+
+  test.each(["end#1", "intent restart app app1#1"])(
+    "a target that loses its quorum at %s gets the consumer once it is back",
+    async (point) => {
+      const { stack } = await fail(`up active=target @ ${point} @ power-off zk-new1 zk-new2`, OPENING);
+      await run(stack, "repair zk-new1 zk-new2");
+      expect(describeWrites(stack)).toBe("the consumer's writers are paused");
+      await stack.driver.recoverInBackground();
+      expect(describeWrites(stack)).toBe("target");
+    },
+  );
+
   test("a journal that cannot be written leaves the repointing to the detached process", async () => {
     const stack = await simulate(parseSequence(OPENING));
     const append = Reflect.get(ModelHost.prototype, "append");
@@ -223,16 +264,34 @@ test("without a firewall, a move whose destination has taken writes is rolled ba
   expect([await run(stack, "up active=source"), describeWrites(stack)]).toEqual(["", "source"]);
 });
 
+test("a destination that has loaded another tree is not copied back, although a server never started", async () => {
+  const { stack } = await fail("up active=target", "firewall=false; up; break zk-new1");
+  const query = Reflect.get(ModelHost.prototype, "query");
+  jest.spyOn(ModelHost.prototype, "query").mockImplementation(async function (
+    this: ModelHost,
+    script,
+    ...rest
+  ) {
+    if ((script as unknown) === findLastMatchScript) return "highest zxid is 0x1, digest is 1";
+    return query.call(this, script, ...rest);
+  });
+  expect(await run(stack, "up active=source")).toContain("[loaded-tree-differs]");
+});
+
+test("an old host that has missed a rollback does not make the journal look incomplete", async () => {
+  const opening = "default; up active=target; power-off zk-old3";
+  const { stack } = await fail("up active=source @ end#1 @ power-off zk-old2", opening);
+  await run(stack, "repair zk-old3");
+  expect((await stack.driver.status()).text).not.toContain("journal-lacks-move");
+  await run(stack, "repair zk-old2");
+  expect([await run(stack, "up active=source"), describeWrites(stack)]).toEqual(["", "source"]);
+});
+
 test.each(["consumer=true", "rename=zk-new1"])(
   "recover ends the pause of a failed update that has also set %s",
   async (edit) => {
     const stack = await simulate(parseSequence("default; up"));
-    const { driver } = stack;
-    const findMigration = () => driver.stack.resources.find(({ name }) => name === "data")!;
-    const { inputs } = findMigration();
     await run(stack, `up active=target ${edit} @ intent tail#7 @ cut-ssh ${OLD_HOSTS}`);
-    // Unlike the fake engine, Pulumi keeps the earlier inputs after a partial failure.
-    Object.assign(findMigration(), { inputs });
     await run(stack, `repair ${OLD_HOSTS}`);
     expect(describeWrites(stack)).toBe("no client can write");
     expect([await run(stack, "recover-writes"), describeWrites(stack)]).toEqual(["", "source"]);

@@ -9,10 +9,11 @@ import { z } from "zod";
 import { Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { hasReleaseTrait } from "../../config/releases";
+import { hasLeader } from "../../protocol/srvr";
 import { getDataFilePath } from "../../server/data/data-directory";
 import { flushSnapshots } from "../../server/data/flush-snapshots";
 import { requireDigestsAgree } from "../../server/digest-agreement";
-import type { Ensemble } from "../../server/ensemble";
+import type { Ensemble, ServerStatus } from "../../server/ensemble";
 import { probeHandshakes, probeWrite } from "../../server/probe";
 import { readServerWrites } from "../../server/writes-since";
 import {
@@ -79,6 +80,10 @@ export const verifyTree = defineEnsembleStep({
     const expected = context.params.isReplicating
       ? { znodes, digest, aclDigest, zxid: lastZxid }
       : result(computeExpectedTreeDefinition);
+    if (context.runtime.state.isLeavingDestination) {
+      const serving = (await ensemble.selectServers(servers).status({ quick: true })).filter(hasLeader);
+      if (serving.length < servers.length) return compareBeforeReversal(context, serving, expected);
+    }
     const trees = await compareTrees(context, expected).catch(async (error: unknown) => {
       if (!(error instanceof Refusal) || !(await hasClientWrites(context, expected))) throw error;
       return compareTrees(context, { ...expected, hasChanged: true });
@@ -102,6 +107,27 @@ export const verifyTree = defineEnsembleStep({
     };
   },
 });
+
+/** A broken server must not block the rollback, but the others must have loaded the right tree, because it is copied back. */
+async function compareBeforeReversal(
+  context: Context,
+  serving: readonly ServerStatus[],
+  expected: ExpectedTree,
+) {
+  const compared = await Promise.all(
+    serving.map(({ server }) =>
+      compareLoadedTree(server, context.result(seed).name, { ...expected, hasChanged: true }),
+    ),
+  );
+  const problems = compared.flatMap((differences) => differences ?? []);
+  if (problems.length > 0) throw new Refusal(problems);
+  return {
+    ...expected,
+    servers: context.params.servers,
+    trees: [],
+    probe: "no test write, since the move is reversed",
+  };
+}
 
 /**
  * Whether a client has written to the new servers. A destination without a firewall rule is open as soon as it starts,

@@ -224,6 +224,12 @@ export const HAZARDS: readonly Hazard[] = [
     reports: /writes-would-be-replaced/,
   },
   {
+    name: "rollback: the old addresses have moved",
+    opening: "addresses=movable; up active=target; move-addresses",
+    command: ROLL_BACK,
+    reports: /address-moved/,
+  },
+  {
     name: "rollback: peer names moved",
     opening: "names=peers; up active=target; move-names",
     command: ROLL_BACK,

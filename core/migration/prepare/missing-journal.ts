@@ -1,13 +1,14 @@
 /** A journal may be emptied, deleted or restored from an old backup, so its silence does not prove that no data has moved. */
-import { getOppositeSide } from "../../../engine/advice";
-import { askEach, selectConfirmed } from "../../../engine/ask";
-import { defineProblem, Refusal } from "../../../engine/errors";
-import type { Run } from "../../../engine/journal";
-import { listSteps } from "../../../engine/step";
-import { getMigrationDirectory } from "../../../journal/state-directory";
-import { isSourceRetired } from "../../state/args";
-import type { MigrationContext } from "../../state/context";
-import { BUILT_IN_ZNODE_COUNT } from "../data/check-unused";
+import { getOppositeSide } from "../../engine/advice";
+import { askEach, selectConfirmed } from "../../engine/ask";
+import { defineProblem, Refusal } from "../../engine/errors";
+import type { Run } from "../../engine/journal";
+import { movesWholeEnsemble } from "../../engine/route";
+import { getMigrationDirectory } from "../../journal/state-directory";
+import { BUILT_IN_ZNODE_COUNT } from "../preflight/data/check-unused";
+import { isSourceRetired } from "../state/args";
+import type { MigrationContext } from "../state/context";
+import { listDeferredSteps } from "./deferred";
 
 /** @throws Refusal if Pulumi's state or the servers show a move that the journal lacks */
 export async function requireMovesJournaled(context: MigrationContext): Promise<void> {
@@ -30,7 +31,9 @@ async function hasLeftActiveSide({ runtime, args, history }: MigrationContext): 
   if (history.pendingMove) return false;
   const active = runtime.ensemble(history.active);
   // A server that has missed the last move is still disabled by the one before.
-  const missed = listSteps({ stages: history.deferred }).map(({ host }) => host);
+  const missed = listDeferredSteps({ runtime, history })
+    .flat()
+    .map(({ host }) => host);
   const disabled = await askEach(
     active.servers,
     async (server) => !missed.includes(server.name) && server.isDisabled(),
@@ -38,6 +41,9 @@ async function hasLeftActiveSide({ runtime, args, history }: MigrationContext): 
   const enabled = selectConfirmed(disabled, (isDisabled) => !isDisabled);
   if (selectConfirmed(disabled).length === 0 || active.includesQuorum(enabled)) return false;
   if (args.stored?.activeSide === getOppositeSide(active.side)) return true;
+  // After a move of subtrees, the other side serves its own data.
+  const route = history.findLastMoveTo(history.active)?.plan.route;
+  if (route && !movesWholeEnsemble(route)) return false;
   const statuses = await runtime.ensemble(getOppositeSide(active.side)).status();
   return statuses.some(({ answer }) => answer?.kind === "serving" && answer.nodeCount > BUILT_IN_ZNODE_COUNT);
 }
