@@ -73,7 +73,7 @@ function startRelayProcess(old: Ensemble, { to, seed, supportsContainers }: Rela
     peers.map(({ server, quorum }) => ({
       clientPort: server.endpoint.port,
       quorum,
-      dataLogDir: server.directories.log,
+      dataLogDir: server.ensemble.dataLogDir,
     }));
   const input: RelayInput = {
     connection: scene.sshd.connection,

@@ -142,9 +142,9 @@ function parseStoredFiles(lines: readonly string[], prefix: string): NamedFile[]
 
 /** Takes two round trips if the server uses the declared directories. */
 async function inspectServer(server: Server, findsSupervisor: boolean): Promise<ObservedServer> {
-  const { host, endpoint, directories } = server;
-  const declared = { dataDir: directories.data, dataLogDir: directories.log };
-  prefetch(() => readMyid(host, directories.data));
+  const { host, endpoint, ensemble } = server;
+  const declared = { dataDir: ensemble.dataDir, dataLogDir: ensemble.dataLogDir };
+  prefetch(() => readMyid(host, declared.dataDir));
   const [listeners, files] = await Promise.all([
     findServerProcesses(endpoint),
     host.query(listStoredFilesScript, declared),
@@ -158,7 +158,7 @@ async function inspectServer(server: Server, findsSupervisor: boolean): Promise<
     running ? observeSupervisor(running) : ABSENT,
     server.status(),
   ]);
-  const myid = await readMyid(host, getKnownValue(config)?.directories.dataDir ?? directories.data);
+  const myid = await readMyid(host, getKnownValue(config)?.directories.dataDir ?? declared.dataDir);
   return { process, config, supervisor, myid: myid && normalizeServerId(myid), answer, ...files };
 }
 

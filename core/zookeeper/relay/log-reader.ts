@@ -178,12 +178,11 @@ export class LogReader {
   }
 
   private listDataFiles(): Promise<DataFiles> {
-    const { host, directories } = this.server;
-    return listServerFiles(host, { dataDir: directories.data, dataLogDir: directories.log });
+    return listServerFiles(this.server.host, this.server.ensemble);
   }
 
   private get logDirectory(): string {
-    return getVersionDir(this.server.directories.log);
+    return getVersionDir(this.server.ensemble.dataLogDir);
   }
 
   private gapError(found: string): Refusal {

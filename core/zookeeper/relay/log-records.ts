@@ -55,7 +55,7 @@ export async function readLogRecords(
   { length, window }: ReadRange,
 ): Promise<LogRecords | undefined> {
   const { log, bytes: start } = position;
-  window ??= await server.host.readRange(getDataFilePath(server.directories.log, log), { start, length });
+  window ??= await server.host.readRange(getDataFilePath(server.ensemble.dataLogDir, log), { start, length });
   if (!window) return undefined;
   const records: LogRecords["records"][number][] = [];
   const { end, usedBytes } = await drainGenerator(

@@ -61,7 +61,7 @@ export class LogTail {
     const [name] = selectLogsToReplay(logs, zxid);
     const log = logs.find((file) => file.name === name);
     if (!log) return new LogTail(server, undefined);
-    const position = await seekLog(server.host, { ...log, dataLogDir: server.directories.log }, zxid);
+    const position = await seekLog(server.host, { ...log, dataLogDir: server.ensemble.dataLogDir }, zxid);
     return new LogTail(server, position ?? { log: log.name, bytes: 0 });
   }
 
@@ -162,7 +162,7 @@ export function mergeLogTails(tails: Iterable<readonly Buffer[]>, epoch: bigint,
 
 /** @returns undefined if the log has no record */
 async function findRecordNearEnd(server: Server, log: string): Promise<LogPosition | undefined> {
-  const path = getDataFilePath(server.directories.log, log);
+  const path = getDataFilePath(server.ensemble.dataLogDir, log);
   const end = await server.host.query(measureLogScript, { path });
   const start = Math.max(0, end - SEARCH_WINDOW_BYTES);
   const length = 2 * SEARCH_WINDOW_BYTES;

@@ -42,7 +42,7 @@ export async function measureWriteRate(
   const transactions = await measureTxnRate(leader, 1_000);
   const [newest] = [...logs].sort((a, b) => (parseFileZxid(a.name) > parseFileZxid(b.name) ? -1 : 1));
   if (!newest || transactions < BUSY_TXNS_PER_SECOND) return undefined;
-  const head = await leader.host.readRange(getDataFilePath(leader.directories.log, newest.name), {
+  const head = await leader.host.readRange(getDataFilePath(leader.ensemble.dataLogDir, newest.name), {
     start: 0,
     length: SAMPLE_BYTES,
   });

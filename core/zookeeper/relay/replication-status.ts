@@ -195,7 +195,7 @@ async function findRelayPosition(
   upTo: bigint,
   seed: bigint,
 ): Promise<Pick<ReplicationStatus, "position" | "comparison">> {
-  const dataLogDir = leader.directories.log;
+  const dataLogDir = leader.ensemble.dataLogDir;
   const { logs } = await listServerFiles(leader.host, { dataDir: dataLogDir, dataLogDir });
   let checkpoints = new CheckpointReader();
   let comparison: RecordedComparison = { unreadUpTo: upTo };

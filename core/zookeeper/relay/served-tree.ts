@@ -40,7 +40,7 @@ export async function readLeaderTree(ensemble: Ensemble): Promise<ServedTree> {
       "the ensemble's znodes cannot be read, because it has no single leader. Check the servers' logs, and run the same command again once the ensemble has a leader.",
     );
   const leader = ensemble.server(facts.server.name);
-  const quorum = findQuorumAddress(facts, await readMyid(leader.host, leader.directories.data));
+  const quorum = findQuorumAddress(facts, await readMyid(leader.host, leader.ensemble.dataDir));
   if (!quorum) return { leader, tree: undefined };
   const summary = new TreeSummarizer();
   try {

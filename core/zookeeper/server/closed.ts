@@ -138,7 +138,7 @@ export async function openToClients(server: Server): Promise<void> {
 
 /** The parameters with which {@link unmarkClosedScript} lets a server start at boot. */
 export function toUnmarkClosedParams(server: Server): UnmarkClosedParams {
-  return { ...getClosedPaths(server), link: getStartBlockingTxnLogPath(server.directories.log) };
+  return { ...getClosedPaths(server), link: getStartBlockingTxnLogPath(server.ensemble.dataLogDir) };
 }
 
 /** Cleans up the host of a stopped server whose copy is abandoned. The link stays, so the server cannot start by itself. */

@@ -34,7 +34,6 @@ export interface Server {
   readonly host: Host;
   /** The client port on the server's host, as the firewall and the kernel's socket list see it. */
   readonly endpoint: ServerPort;
-  readonly directories: { readonly data: string; readonly log: string };
 
   /** Sends `srvr` and parses the answer. @throws HostUnreachable */
   status(options?: StatusOptions): Promise<SrvrAnswer>;

@@ -32,8 +32,8 @@ export async function readLastLoggedZxid(server: Server): Promise<bigint | undef
   return snapshotZxid;
 }
 
-async function readLastZxidOfLog({ host, directories }: Server, name: string) {
-  const path = getDataFilePath(directories.log, name);
+async function readLastZxidOfLog({ host, ensemble }: Server, name: string) {
+  const path = getDataFilePath(ensemble.dataLogDir, name);
   const window = await buffer(await host.readStream(path, { withoutPadding: true, lastBytes: WINDOW_BYTES }));
   const offset = findValidRecordOffset(window);
   if (offset >= 0) {

@@ -59,10 +59,6 @@ class RemoteServer implements Server {
     return this.#buildEndpoint(this.ensemble.clientPort);
   }
 
-  get directories(): Server["directories"] {
-    return { data: this.ensemble.dataDir, log: this.ensemble.dataLogDir };
-  }
-
   status({ quick, from, address, port = this.ensemble.clientPort }: StatusOptions = {}): Promise<SrvrAnswer> {
     const endpoint = {
       ...this.endpoint,

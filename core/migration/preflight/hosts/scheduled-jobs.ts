@@ -39,16 +39,14 @@ export async function warnOfScheduledJobs({ servers }: Ensemble): Promise<Compar
 }
 
 /** The crontabs, timers and tmpfiles.d files that mention the server's directories, directly or in a script that they run. */
-async function findJobsTouchingData({ host, directories }: Server): Promise<string[]> {
+async function findJobsTouchingData({ host, ensemble }: Server): Promise<string[]> {
+  const { dataDir, dataLogDir } = ensemble;
   const { realPaths, commands, tmpfilesRules } = await host.query(
     listScheduledJobsScript,
-    {
-      dataDir: directories.data,
-      dataLogDir: directories.log,
-    },
+    { dataDir, dataLogDir },
     { timeoutMs: 30_000 },
   );
-  const versionDirs = [directories.data, directories.log, ...realPaths].map(getVersionDir);
+  const versionDirs = [dataDir, dataLogDir, ...realPaths].map(getVersionDir);
   const selectFilesTouchingData = (
     lines: readonly JobLine[],
     touches: (line: string, dataPath: string) => boolean,

@@ -190,12 +190,12 @@ export interface HostLatency {
 
 /** Changes nothing but the directories' ctime. */
 export async function measureHostLatency(server: Server, timeoutMs: number): Promise<HostLatency> {
-  const { host, directories } = server;
+  const { host, ensemble } = server;
   const began = performance.now();
   await server.status({ quick: true });
   // `srvr` takes two round trips: one to connect, and one to ask.
   const roundTripMs = (performance.now() - began) / 2;
-  const params = { dataDir: directories.data, dataLogDir: directories.log, journalDir: STATE_DIRECTORY };
+  const params = { dataDir: ensemble.dataDir, dataLogDir: ensemble.dataLogDir, journalDir: STATE_DIRECTORY };
   // With an option, the script stays out of the warmed-up shell, which a slow disk must not occupy.
   return { roundTripMs, ...(await host.query(measureFlushScript, params, { timeoutMs })) };
 }

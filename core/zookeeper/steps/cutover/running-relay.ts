@@ -104,7 +104,7 @@ async function findQuorumPeers(ensemble: Ensemble): Promise<Peer[]> {
       // If the ensemble is down, a placeholder is returned, and the relay then reports that there is no leader.
       if (!config && seen?.config.state !== "unknown")
         return { server, quorum: { address: server.address, port: 0 } };
-      const id = await readMyid(server.host, server.directories.data);
+      const id = await readMyid(server.host, server.ensemble.dataDir);
       const own = config && seen && seen.config.state !== "known" ? { ...seen, config } : seen;
       const quorum = findQuorumAddress({ server, seen: own }, id);
       if (!quorum) throw buildStandaloneRefusal(server.name);

@@ -30,8 +30,8 @@ export const cleanSource = defineServerStep({
   kind: "zk.cleanSource",
   role: "cleanup",
   params,
-  describe: ({ server: { directories } }) => ({
-    action: `remove the old ensemble's data: version-2 and our ${BACKUP_PREFIX}… in ${[...new Set([directories.data, directories.log])].join(" and ")}`,
+  describe: ({ server: { ensemble } }) => ({
+    action: `remove the old ensemble's data: version-2 and our ${BACKUP_PREFIX}… in ${[...new Set([ensemble.dataDir, ensemble.dataLogDir])].join(" and ")}`,
   }),
   async observe({ server }) {
     const paths = await listSourceData(server);
@@ -39,7 +39,7 @@ export const cleanSource = defineServerStep({
   },
   async apply(context) {
     const { server } = context;
-    const { host, directories } = server;
+    const { host, ensemble } = server;
     const { done, found } = await server.observeStopped(STOP_PROBE_TIMEOUT_MS.preview);
     if (!done) {
       throw new MigrationError(
@@ -49,7 +49,7 @@ export const cleanSource = defineServerStep({
     }
     await requireTargetHasData(context);
     await host
-      .exec(removeSourceDataScript, { dataDir: directories.data, dataLogDir: directories.log })
+      .exec(removeSourceDataScript, { dataDir: ensemble.dataDir, dataLogDir: ensemble.dataLogDir })
       .catch((cause: unknown) => {
         if (!(cause instanceof CommandFailed)) throw cause;
         throw new MigrationError("source-not-cleaned", `${cause.text}.`, {
@@ -83,8 +83,8 @@ const targetDownProblem = defineProblem("target-down-before-cleanup", (target: E
 }));
 
 /** Lists, in sorted order, the directories whose content {@link cleanSource} would delete on a server's host. */
-export async function listSourceData({ host, directories }: Server): Promise<string[]> {
-  return host.query(listSourceDataScript, { dataDir: directories.data, dataLogDir: directories.log });
+export async function listSourceData({ host, ensemble }: Server): Promise<string[]> {
+  return host.query(listSourceDataScript, { dataDir: ensemble.dataDir, dataLogDir: ensemble.dataLogDir });
 }
 
 export const listSourceDataScript = defineScript<DataDirectories>(

@@ -33,6 +33,6 @@ export const disableSource = defineServerStep({
  * A host that was reinstalled for another use has no data from which a server could start. An unmounted disk looks the same, but the
  * fence has disabled a majority of the servers on their disks.
  */
-async function isUninstalled({ host, directories: { data, log } }: Server): Promise<boolean> {
-  return !(await pathExists(host, `${data}/${VERSION_DIR}`)) && !(await pathExists(host, log));
+async function isUninstalled({ host, ensemble: { dataDir, dataLogDir } }: Server): Promise<boolean> {
+  return !(await pathExists(host, `${dataDir}/${VERSION_DIR}`)) && !(await pathExists(host, dataLogDir));
 }

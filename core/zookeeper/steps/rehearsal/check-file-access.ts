@@ -41,12 +41,12 @@ export const checkFileAccess = defineServerStep({
   preview: { name: "file permissions", runs: "never" },
   describe: () => ({ action: "check that the server can read the files of a rollback" }),
   observe: createAlwaysApplyObserver("checked", "not checked yet"),
-  async apply({ host, server: { endpoint, directories }, log }) {
+  async apply({ host, server: { endpoint, ensemble }, log }) {
     const { isStopped, denied } = await host.exec(checkFileAccessScript, {
       port: endpoint.port,
       containedWith: endpoint.containedWith,
-      dataDir: directories.data,
-      dataLogDir: directories.log,
+      dataDir: ensemble.dataDir,
+      dataLogDir: ensemble.dataLogDir,
     });
     if (denied) throw new Refusal([filesUnreadableProblem(host.name, denied)]);
     if (isStopped) log("the server is not running, so its access to the files of a rollback is untested");

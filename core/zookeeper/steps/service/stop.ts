@@ -9,7 +9,7 @@ import type { Run } from "../../../engine/journal";
 import { buildStages, listSteps, type Observation, type Plan, type Step } from "../../../engine/step";
 import { pathExists } from "../../../host/exists";
 import { discardClosedState } from "../../server/closed";
-import { hasBackup } from "../../server/data/backup";
+import { hasBackup, toBackup } from "../../server/data/backup";
 import { listServerFiles } from "../../server/data/data-directory";
 import { getStartBlockingTxnLogPath } from "../../server/disable";
 import type { Ensemble, Server } from "../../server/ensemble";
@@ -108,10 +108,9 @@ export const stop = defineServerStep({
   }),
   observe: observeStillStopped,
   async apply({ server, run, params: { disable, isFinal } }) {
-    const { dataDir, dataLogDir } = server.ensemble;
     // A run that starts over stops servers that hold its earlier copy. They are disabled so that no supervisor restarts
     // them on that copy.
-    const disables = disable === true || (await hasBackup(server.host, { dataDir, dataLogDir, run }));
+    const disables = disable === true || (await hasBackup(server.host, toBackup(server, run)));
     await server.stop({ disable: disables, detach: disable });
     // The move that made this server active may never have reached its host to open the port.
     if (isFinal) await discardClosedState(server);
@@ -159,7 +158,7 @@ async function observeStillStopped(context: Context): Promise<Observation<never>
 
 /** For a resumed run. The backup leaves a file in the new `version-2`, which only the server's start removes. */
 async function hasLostPreparedFiles(context: Context): Promise<boolean> {
-  const { name, host, directories } = context.server;
+  const { name, host, ensemble } = context.server;
   if (context.params.note !== "its data is replaced" || !context.has(`back up ${name}`)) return false;
-  return !(await pathExists(host, getStartBlockingTxnLogPath(directories.log)));
+  return !(await pathExists(host, getStartBlockingTxnLogPath(ensemble.dataLogDir)));
 }

@@ -145,7 +145,7 @@ async function describeMissingTxns(server: Server, required: bigint): Promise<st
   try {
     const zxid = await readLastLoggedZxid(server);
     if (zxid === undefined) return `${server.name} has a corrupt log`;
-    if (zxid === 0n) return `${server.name} has no transactions in ${server.directories.log}`;
+    if (zxid === 0n) return `${server.name} has no transactions in ${server.ensemble.dataLogDir}`;
     return zxid < required ? `the files of ${server.name} end at ${formatZxid(zxid)}` : undefined;
   } catch (error) {
     if (error instanceof HostUnreachable) return undefined;

@@ -33,7 +33,7 @@ export const computeExpectedTreeDefinition = defineServerStep({
   result: expectedTreeSchema,
   describe: () => ({ action: "compute from the files what each server must hold" }),
   observe: createAlwaysApplyObserver("computed", "not computed yet"),
-  async apply({ server: { host, directories, ensemble }, result }) {
+  async apply({ server: { host, ensemble }, result }) {
     const { name, lastZxid: zxid, znodes, digest, aclDigest } = result(seed);
     const { log, zxid: end } = result(tail);
     if (log === undefined) return { znodes, digest, aclDigest, zxid };
@@ -42,9 +42,9 @@ export const computeExpectedTreeDefinition = defineServerStep({
       open: async () => (await host.readStream(path)) as AsyncIterable<Buffer>,
     });
     const { lastZxid, ...sums } = await computeExpectedTree(
-      toFileSource(getDataFilePath(directories.data, name)),
+      toFileSource(getDataFilePath(ensemble.dataDir, name)),
       { znodes, digest, aclDigest, childCounter: getChildCounter(ensemble) },
-      toFileSource(getDataFilePath(directories.log, log)),
+      toFileSource(getDataFilePath(ensemble.dataLogDir, log)),
     );
     if (lastZxid?.toString() !== end) {
       throw new Error(`${host.name}: the log ends at ${lastZxid}, not at ${end} as it was written`);

@@ -68,6 +68,6 @@ export const cleanStaging = defineServerStep({
   apply: ({ server }) => removeStagedFiles(server.host, getStagingDirectory(server)),
 });
 
-function getStagingDirectory({ directories }: Server): string {
-  return `${directories.data}/.pulumi-zookeeper-staging`;
+function getStagingDirectory({ ensemble }: Server): string {
+  return `${ensemble.dataDir}/.pulumi-zookeeper-staging`;
 }

@@ -15,7 +15,7 @@ class FakeServer {
   zxid = 0n;
   /** A hook that runs before each file read and directory listing, so that a test can change the files in between. */
   beforeAccess = () => {};
-  readonly directories = { data: "/data", log: "/data" };
+  readonly ensemble = { dataDir: "/data", dataLogDir: "/data" };
   readonly host = {
     query: async () => {
       this.beforeAccess();

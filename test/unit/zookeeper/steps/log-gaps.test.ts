@@ -103,7 +103,11 @@ test.each<Row>([
 });
 
 async function readLastZxidViaRelay(host: FakeDiskHost): Promise<bigint> {
-  const server = { name: host.name, host, directories: { data: "/logs", log: "/logs" } } as unknown as Server;
+  const server = {
+    name: host.name,
+    host,
+    ensemble: { dataDir: "/logs", dataLogDir: "/logs" },
+  } as unknown as Server;
   let last = AFTER;
   // Read up to a later, empty epoch, which makes the reader prove that it has seen the end of the logs.
   for await (const payloads of new LogReader(server, AFTER).upTo(9n * EPOCH))
