@@ -6,10 +6,8 @@ import { listTxnChanges, type Txn } from "../protocol/files/txn";
 import { OpCode } from "../protocol/files/txn-types";
 import { decompressSnapshot } from "../protocol/files/unpack";
 import type { ZnodeView } from "../protocol/files/znode";
-import { getDataFilePath, listServerFiles } from "./data/data-directory";
-import { seekLogs } from "./data/seek-log";
-import { walkLogs } from "./data/walk-logs";
-import { findNewestCompleteSnapshot } from "./donor-files";
+import { getDataFilePath } from "./data/data-directory";
+import { findNewestCompleteSnapshot, walkServerLogs } from "./donor-files";
 import type { Server } from "./ensemble";
 
 /** An encoded ACL list as a Latin-1 string, so that it can be a key. */
@@ -60,21 +58,13 @@ export class AclHistory {
    * @throws BrokenFileError if a transaction cannot be decoded
    */
   static async read(server: Server, earlierTxns = 0n, maxZnodes = Infinity): Promise<AclHistory | undefined> {
-    const { host, ensemble } = server;
-    const { dataLogDir } = ensemble;
     const snapshot = (await findNewestCompleteSnapshot(server))?.name;
     const history = new AclHistory(server, snapshot);
     const after = snapshot === undefined ? 0n : parseFileZxid(snapshot) - earlierTxns;
-    const { logs } = await listServerFiles(host, ensemble);
-    const end = await seekLogs(host, { dataLogDir, logs }, after);
     const isTooLong = () => history.changed.size > maxZnodes;
-    const isIntact = await walkLogs(
-      host,
-      { dataLogDir, logs, after, end, isDone: isTooLong },
-      (txn, file) => {
-        if (!isTooLong()) history.apply(txn, file);
-      },
-    );
+    const isIntact = await walkServerLogs(server, { after, isDone: isTooLong }, (txn, file) => {
+      if (!isTooLong()) history.apply(txn, file);
+    });
     return isIntact && !isTooLong() ? history : undefined;
   }
 

@@ -5,10 +5,8 @@ import { readSnapshotHead } from "../protocol/files/snapshot";
 import { parseAclSchemes } from "../protocol/files/tree-summary";
 import { listTxnChanges } from "../protocol/files/txn";
 import { decompressSnapshot } from "../protocol/files/unpack";
-import { getDataFilePath, listServerFiles } from "./data/data-directory";
-import { seekLogs } from "./data/seek-log";
-import { walkLogs } from "./data/walk-logs";
-import { findNewestCompleteSnapshot } from "./donor-files";
+import { getDataFilePath } from "./data/data-directory";
+import { findNewestCompleteSnapshot, walkServerLogs } from "./donor-files";
 import type { Server } from "./ensemble";
 
 /**
@@ -19,14 +17,10 @@ import type { Server } from "./ensemble";
  * @throws BrokenFileError if the snapshot's head or a transaction cannot be decoded
  */
 export async function readAclSchemes(server: Server): Promise<ReadonlySet<string> | undefined> {
-  const { host, ensemble } = server;
-  const { dataLogDir } = ensemble;
   const { schemes, after } = await readSnapshotAclSchemes(server);
   const addSchemes = (list: Buffer) => parseAclSchemes(list).forEach((scheme) => schemes.add(scheme));
 
-  const { logs } = await listServerFiles(host, ensemble);
-  const end = await seekLogs(host, { dataLogDir, logs }, after);
-  const isIntact = await walkLogs(host, { dataLogDir, logs, after, end }, (txn, file) => {
+  const isIntact = await walkServerLogs(server, { after }, (txn, file) => {
     for (const change of listTxnChanges(file, txn)) if ("acl" in change) addSchemes(change.acl);
   });
   return isIntact ? schemes : undefined;

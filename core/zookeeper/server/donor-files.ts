@@ -7,11 +7,11 @@ import { parseFileName, parseFileZxid } from "../protocol/files/file-name";
 import type { Bytes } from "../protocol/files/jute-stream";
 import { CannotMergeError, type LogChanges } from "../protocol/files/log-changes";
 import { SNAPSHOT_END_MARK } from "../protocol/files/snapshot";
-import { readTxnZxid } from "../protocol/files/txn";
+import { readTxnZxid, type Txn } from "../protocol/files/txn";
 import { decompressSnapshot } from "../protocol/files/unpack";
 import { getDataFilePath, listServerFiles, type NamedFile } from "./data/data-directory";
 import { seekLog } from "./data/seek-log";
-import { streamLogs } from "./data/walk-logs";
+import { streamLogs, walkLogs } from "./data/walk-logs";
 import { getChildCounter, type Server } from "./ensemble";
 import { readLastLoggedZxid } from "./last-logged";
 
@@ -104,4 +104,21 @@ export async function findLoggedTxn({ host, ensemble }: Server, zxid: bigint): P
   });
   for await (const _ of reading) if (first) break;
   return first && readTxnZxid(first) === zxid ? first : undefined;
+}
+
+/**
+ * Visits each transaction after the given zxid, without reading the earlier part of the first log.
+ * @param options.isDone asked after each log. @default every log is read
+ * @returns false if a log is corrupt
+ */
+export async function walkServerLogs(
+  { host, ensemble }: Server,
+  { after, isDone }: { readonly after: bigint; readonly isDone?: () => boolean },
+  visit: (txn: Txn, file: string) => void,
+): Promise<boolean> {
+  const { dataLogDir } = ensemble;
+  const { logs } = await listServerFiles(host, ensemble);
+  const first = logs.findLast(({ name }) => parseFileZxid(name) <= after);
+  const end = first && (await seekLog(host, { ...first, dataLogDir }, after));
+  return walkLogs(host, { dataLogDir, logs, after, end, isDone }, visit);
 }

@@ -5,7 +5,6 @@
  * nearly always needs the last records of a log that is otherwise obsolete, and can be larger than the snapshot.
  */
 import type { Host } from "../../../host/contract";
-import { parseFileZxid } from "../../protocol/files/file-name";
 import { findValidRecordOffset, FRAME_BYTES } from "../../protocol/files/log-end";
 import { readTxnZxid } from "../../protocol/files/txn";
 import { getDataFilePath, type NamedFile } from "./data-directory";
@@ -37,14 +36,4 @@ export async function seekLog(
     else high = middle;
   }
   return low === 0 ? undefined : { log: log.name, bytes: low };
-}
-
-/** Like {@link seekLog}, in the last of a server's logs that begins at or before `zxid`. */
-export async function seekLogs(
-  host: Pick<Host, "readRange">,
-  { dataLogDir, logs }: { readonly dataLogDir: string; readonly logs: readonly NamedFile[] },
-  zxid: bigint,
-): Promise<LogPosition | undefined> {
-  const log = logs.findLast(({ name }) => parseFileZxid(name) <= zxid);
-  return log && seekLog(host, { ...log, dataLogDir }, zxid);
 }

@@ -13,13 +13,11 @@ import { listTxnChanges } from "../../protocol/files/txn";
 import { classifyEphemeralOwner, type ZnodeKind } from "../../protocol/files/znode";
 import { hasLeader, isLeaderMode } from "../../protocol/srvr";
 import { isAtOrBelow } from "../../protocol/znode-path";
-import { listServerFiles } from "../../server/data/data-directory";
-import { seekLogs } from "../../server/data/seek-log";
-import { walkLogs } from "../../server/data/walk-logs";
 import {
   awaitLogsReachReportedZxid,
   findNewestCompleteSnapshot,
   streamSnapshot,
+  walkServerLogs,
 } from "../../server/donor-files";
 import { formatServers, type Ensemble, type Server } from "../../server/ensemble";
 
@@ -99,18 +97,14 @@ async function findExpiringZnodes(
       },
     );
 
-  const { host, ensemble } = server;
-  const { dataLogDir } = ensemble;
-  const { logs } = await listServerFiles(host, ensemble);
-  const end = await seekLogs(host, { dataLogDir, logs }, after);
-  const isIntact = await walkLogs(host, { dataLogDir, logs, after, end }, (txn, file) => {
+  const isIntact = await walkServerLogs(server, { after }, (txn, file) => {
     for (const change of listTxnChanges(file, txn)) {
       if (change.kind === "create" && isExpiring(classifyEphemeralOwner(change.ephemeralOwner)))
         add(change.path);
       if (change.kind === "delete" && checked !== undefined) found.delete(change.path);
     }
   });
-  if (!isIntact) throw new CannotMergeError(`a log in ${dataLogDir} is damaged`);
+  if (!isIntact) throw new CannotMergeError(`a log in ${server.ensemble.dataLogDir} is damaged`);
   return [...found];
 }
 
