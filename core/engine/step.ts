@@ -139,13 +139,15 @@ export function tolerateBrokenMinority(hostCount: number): StageQuorum {
 export interface SourceTraits {
   /** Absent if no server has reported it. */
   readonly version?: string;
-  /** In bytes. */
+  /** The size limit for requests and znodes, in bytes. ZooKeeper's default is 1 048 575. */
   readonly juteMaxBuffer: number;
+  /** Whether `extendedTypesEnabled=true`. Without it, servers mistake TTL znodes for dead ephemerals and delete them at start. */
   readonly extendedTypes: boolean;
+  /** Whether any server has `enforceQuota=true`. @default false */
   readonly enforcesQuotas?: boolean;
-  /** 0 means no limit. Absent if no server's configuration was read. */
+  /** The limit of connections for each client address, or 0 for none. Absent if no server's configuration was read. */
   readonly maxClientCnxns?: number;
-  /** Absent if no server's configuration was read. */
+  /** The election ports in the `server.N` lines. Absent if no server's configuration was read. */
   readonly electionPorts?: readonly number[];
   /** `initLimit` × `tickTime`. Absent for a standalone server, or if no configuration was read. */
   readonly initLimitMs?: number;

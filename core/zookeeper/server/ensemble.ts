@@ -9,7 +9,7 @@ import { ask, RETHROW_FAILED, type FailedRequest } from "../../engine/ask";
 import { UnknownHost } from "../../engine/errors";
 import { omitUndefined } from "../../engine/json";
 import type { ActiveSide } from "../../engine/operation";
-import type { Observation, ServerLaunch } from "../../engine/step";
+import type { Observation, SourceTraits } from "../../engine/step";
 import type { Host, HostsByName } from "../../host/contract";
 import { joinHostAndPort } from "../../host/host-and-port";
 import type { ClientPorts } from "../config/client-ports";
@@ -121,27 +121,7 @@ export interface ServerStatus {
  * Properties that, for an ensemble that this package did not install, can only be read from running servers. Steps
  * get them from their plan (`Plan.sourceTraits`).
  */
-export interface EnsembleTraits {
-  /** The installed or reported ZooKeeper version. Undefined if the servers were never observed running. */
-  readonly version?: string;
-  /** The size limit for requests and znodes, in bytes. ZooKeeper's default is 1 048 575. */
-  readonly juteMaxBuffer: number;
-  /**
-   * Whether `extendedTypesEnabled=true`. Without it, servers mistake TTL znodes for dead ephemerals and delete them at
-   * start.
-   */
-  readonly extendedTypes: boolean;
-  /** Whether any server has `enforceQuota=true`. @default false */
-  readonly enforcesQuotas?: boolean;
-  /** The limit of connections for each client address, or 0 for none. Undefined if it was never observed. */
-  readonly maxClientCnxns?: number;
-  /** The election ports in the `server.N` lines. Undefined if no server's configuration was read. */
-  readonly electionPorts?: readonly number[];
-  /** `initLimit` × `tickTime`. Undefined for a standalone server, or if no configuration was read. */
-  readonly initLimitMs?: number;
-  /** How the running servers were started, by name. */
-  readonly launches?: Readonly<Record<string, ServerLaunch>>;
-}
+export type EnsembleTraits = Omit<SourceTraits, "observers">;
 
 export type Member = Pick<Server, "name" | "address" | "observer">;
 
