@@ -9,6 +9,7 @@ import { createNamespace, listAclObstacles, surveyTree, toAclSubject } from "../
 import { copyTree } from "../../core/zookeeper/tree/copy";
 import { pollUntil } from "../lab/wait";
 import { fakeEnsemble } from "../unit/runtime";
+import { create2 } from "./create2";
 import { setUpSshFixture } from "./ssh-fixture";
 import { createLoopbackDialler, startZooKeeper, type ZooKeeper } from "./zookeeper";
 
@@ -142,7 +143,7 @@ describe("containers and TTL znodes", () => {
   test("are refused below the roots, whether the logs or the snapshot have them", async () => {
     for (const path of ["/jobs", "/jobs2"]) await source.create(path, null);
     await source.create("/jobs/lease", Buffer.from("holder"), { mode: { ttlMs: 3_600_000 } });
-    const { stat } = await source.create2("/jobs/locks", null, { mode: "container" });
+    const { stat } = await create2(source, { path: "/jobs/locks", data: null, mode: "container" });
     const refusal = /^tree-expiring-znodes: (?=.*\/jobs\/lease)(?=.*\/jobs\/locks)/;
     expect((await check("/jobs")).found).toMatch(refusal);
 

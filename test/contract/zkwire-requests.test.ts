@@ -2,6 +2,7 @@
 import { Code, KeeperError, OPEN_ACL, type MultiOp } from "../../core/zookeeper/protocol/client";
 import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
 import { MultiFailed } from "../../core/zookeeper/protocol/client/errors";
+import { create2 } from "./create2";
 import { captureRejection } from "./rejection";
 import { setUpZooKeeperFixture } from "./zookeeper-fixture";
 import { createLoopbackDialler, startZooKeeper } from "./zookeeper";
@@ -140,7 +141,7 @@ describe("features of newer versions", () => {
   test("create2 is for 3.5 and later", async () => {
     const server = await startZooKeeper("3.7.1");
     const client = await connectZooKeeper({ host: here, port: server.port });
-    const made = await client.create2("/two", Buffer.from("x"));
+    const made = await create2(client, { path: "/two", data: Buffer.from("x") });
     expect(made).toMatchObject({ path: "/two", stat: { version: 0, dataLength: 1 } });
     await expect(client.create("/container", null, { mode: "container" })).resolves.toBe("/container");
     await expect(

@@ -7,6 +7,7 @@ import type { Dialler } from "../../core/host/contract";
 import { KeeperError, OPEN_ACL, type ZooKeeperClient } from "../../core/zookeeper/protocol/client";
 import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
 import { SessionExpired } from "../../core/zookeeper/protocol/client/errors";
+import { create2 } from "./create2";
 
 const SESSION = { sessionTimeoutMs: 20_000, requestTimeoutMs: 5_000 };
 
@@ -155,7 +156,9 @@ export class Load {
         return void (await client.create(root, null)); // exists already, so this transaction fails
       case 8:
         if (!this.options.knowsCreate2) return;
-        return recordPath((await client.create2(`${root}/c-`, data, { mode: "persistentSequential" })).path);
+        return recordPath(
+          (await create2(client, { path: `${root}/c-`, data, mode: "persistentSequential" })).path,
+        );
       case 9:
         return recordPath(await client.create(`${root}/a-${round}`, data, { acl: [...OPEN_ACL, ...DIGEST] }));
       default:

@@ -5,6 +5,7 @@ import { Code, KeeperError, type ZooKeeperClient } from "../../core/zookeeper/pr
 import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
 import { SessionExpired } from "../../core/zookeeper/protocol/client/errors";
 import { maxZxid } from "../../core/zookeeper/protocol/files/zxid-order";
+import { create2 } from "../contract/create2";
 import { createLoopbackDialler } from "../contract/zookeeper";
 import { CLIENTS, generateRounds, type Features, type Request, type Round, type Turn } from "./generator";
 
@@ -205,8 +206,9 @@ export class Workload {
 function sendRequest(client: ZooKeeperClient, request: Request): Promise<unknown> {
   switch (request.kind) {
     case "create":
+      return client.create(request.path, request.data, request);
     case "create2":
-      return client[request.kind](request.path, request.data, request);
+      return create2(client, request);
     case "setData":
       return client.setData(request.path, request.data, request.version);
     case "setACL":

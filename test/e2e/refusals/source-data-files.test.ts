@@ -110,7 +110,7 @@ test("a rollback to 3.4 needs makeZnodesPersistent to make TTL and container zno
   await scene.installTarget(args.target);
   expect(await scene.migrate(args)).toMatchObject({ failed: "" });
   const client = await connectZooKeeper({ host: createLabHostDialler(scene.newEnsemble[0]), port: 2181 });
-  await client.create2("/lease", Buffer.from("x"), { mode: { ttlMs: 3_600_000 } });
+  await client.create("/lease", Buffer.from("x"), { mode: { ttlMs: 3_600_000 } });
   await client.create("/box", null, { mode: "container" });
   await client.create("/box/child", null);
   await client.create("/kept", Buffer.from("written on the new side"));

@@ -66,22 +66,10 @@ export class ZooKeeperClient {
 
   /** Returns the path of the new znode, with its sequence number if the mode adds one. */
   async create(path: string, data: Buffer | null, options: CreateOptions = {}): Promise<string> {
-    const call = { type: getCreateOpCode(options.mode, OpCode.create), operation: "create", path };
+    const call = { type: getCreateOpCode(options.mode), operation: "create", path };
     const node = { ...options, path: this.prependChroot(path), data };
     const body = await this.call({ ...call, dataBytes: data?.length }, (to) => writeCreateRequest(to, node));
     return this.stripChroot(body.string());
-  }
-
-  /** Like {@link create}, but also returns the znode's stat. Needs 3.5: a 3.4 server answers `Unimplemented`. */
-  async create2(
-    path: string,
-    data: Buffer | null,
-    options: CreateOptions = {},
-  ): Promise<{ readonly path: string; readonly stat: Stat }> {
-    const call = { type: getCreateOpCode(options.mode, OpCode.create2), operation: "create2", path };
-    const node = { ...options, path: this.prependChroot(path), data };
-    const body = await this.call({ ...call, dataBytes: data?.length }, (to) => writeCreateRequest(to, node));
-    return { path: this.stripChroot(body.string()), stat: readStat(body) };
   }
 
   /** @param version the expected data version, or −1 for any */

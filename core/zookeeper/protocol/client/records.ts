@@ -150,10 +150,9 @@ export function writeAcl(to: JuteWriter, acl: readonly Acl[]): void {
   to.vector(acl, ({ perms, scheme, id }) => to.int(perms).string(scheme).string(id));
 }
 
-/** Returns the opcode for a create mode. @param plain create or create2, for modes without their own opcode */
-export function getCreateOpCode(mode: CreateMode | undefined, plain: number): number {
+export function getCreateOpCode(mode: CreateMode | undefined): number {
   if (mode === "container") return OpCode.createContainer;
-  return typeof mode === "object" ? OpCode.createTTL : plain;
+  return typeof mode === "object" ? OpCode.createTTL : OpCode.create;
 }
 
 /** A znode to create. */
@@ -180,7 +179,7 @@ export function writeMultiOperation(
   const writeHeader = (code: number) => to.int(code).boolean(false).int(-1);
   switch (operation.kind) {
     case "create":
-      writeHeader(getCreateOpCode(operation.mode, OpCode.create));
+      writeHeader(getCreateOpCode(operation.mode));
       return writeCreateRequest(to, { ...operation, path });
     case "delete":
       writeHeader(OpCode.delete)
