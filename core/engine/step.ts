@@ -198,7 +198,6 @@ export interface Plan {
  * @typeParam Result what the step returns
  */
 export interface Observation<Result = JsonObject> {
-  /** Whether the step is done. */
   readonly done: boolean;
   /** What was found, for messages: `pid 4711 listens on 2181`. */
   readonly found: string;

@@ -15,7 +15,6 @@ import { join } from "node:path";
 import type { ResidentRequest, RunResult, Script, ShellText } from "./contract";
 import { readShellText } from "./script";
 
-/** A process of a resident program. */
 export interface ResidentProcess {
   /** @returns the answer, without its line break */
   send(line: string): Promise<string>;

@@ -11,7 +11,6 @@ import { buildGetQuery, READ_TIMEOUT_SECONDS, type RecordRead } from "./read/get
 import { queryShell, type ShellLocation } from "./shell";
 
 export interface TableRead extends RecordRead {
-  /** The table's id. */
   readonly id: number;
 }
 

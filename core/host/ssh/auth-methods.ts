@@ -32,7 +32,6 @@ export function listAuthMethods(connection: Connection): AuthMethod[] {
   ];
 }
 
-/** Socket of the agent to use. */
 export function findAgentSocket(connection: Connection): string | undefined {
   const { agentSocketPath } = connection;
   const usesLoginAgent = agentSocketPath === "SSH_AUTH_SOCK" || !hasExplicitAuthMethod(connection);

@@ -24,7 +24,6 @@ const MAX_CONCURRENT_PROGRAMS = 8;
 /** The attempts take about 0.1 s, which is enough for sshd to forget the programs that have ended. */
 const REFUSALS_BEFORE_NEXT_LOGIN = 5;
 
-/** The channel of a program that was started. */
 export interface ProgramChannel extends StartedProgram {
   /** Lets the next program start. May be called more than once. */
   free(): void;

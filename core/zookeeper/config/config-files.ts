@@ -109,7 +109,6 @@ function renderZooCfg(args: EnsembleArgs): string {
   return formatJavaProperties(entries);
 }
 
-/** Formats entries as a Java properties file. */
 export function formatJavaProperties(entries: Readonly<Record<string, string>>): string {
   return joinLines(Object.entries(entries).map(([key, value]) => `${key}=${value.replaceAll("\\", "\\\\")}`));
 }

@@ -51,7 +51,6 @@ export class LogTailer {
   newest: bigint | undefined;
   /** Set shortly before the cutover, to poll more often. */
   isHurried = false;
-  /** The latest checkpoint. */
   checkpoint: Checkpoint | undefined;
   private leader = "";
   private reader: LogReader | undefined;

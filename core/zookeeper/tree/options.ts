@@ -12,7 +12,6 @@ export interface TreeOptions {
   readonly readers?: number;
 }
 
-/** Options that only a copy has. */
 export interface CopyOptions extends TreeOptions {
   /** Delete what only the target has, except ephemerals and excluded znodes. @default false */
   readonly removeExtras?: boolean;

@@ -155,7 +155,6 @@ export function getCreateOpCode(mode: CreateMode | undefined): number {
   return typeof mode === "object" ? OpCode.createTTL : OpCode.create;
 }
 
-/** A znode to create. */
 export interface NewNode extends CreateOptions {
   readonly path: string;
   readonly data: Buffer | null;

@@ -49,7 +49,6 @@ export interface ObservedHost extends JavaFacts {
   readonly installation?: HostInstallation;
   /** The version of a release that somebody else has configured for the same dataDir: `3.6.4`. */
   readonly otherVersion?: string;
-  /** Whether the release is unpacked. */
   readonly unpacked: boolean;
   readonly runsSystemd?: boolean;
   /** The path of an unrelated unit file with the same name as the unit that would be installed. */
