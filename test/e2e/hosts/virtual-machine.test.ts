@@ -48,8 +48,11 @@ async function activate(active: "source" | "target"): Promise<string> {
 
 /** Each move gets a new session, because a power cut can outlast one, and an expired session checks no write. */
 async function expectMoveKeepsWrites(to: "source" | "target"): Promise<void> {
-  const writer = await SessionWriter.start(stage.lab.inventory.old, { keep: 500 });
-  expect(await activate(to)).toMatch(new RegExp(`DONE +the ${to} is active`));
+  // A faster writer would keep the emulated processor so busy that the checks time out.
+  const writer = await SessionWriter.start(stage.lab.inventory.old, { pauseMs: 1000 });
+  const output = await activate(to);
+  expect(output).toMatch(new RegExp(`DONE +the ${to} is active`));
+  expect(output).not.toContain("are not forwarded");
   expect(await writer.end()).toMatchObject({ missing: [], lost: "" });
 }
 

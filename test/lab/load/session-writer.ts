@@ -29,13 +29,17 @@ export class SessionWriter {
   /**
    * Starts to write, and waits for the first acknowledged write.
    * @param options `keep`: how many of the newest znodes to retain (default: all); older znodes are deleted. `inOrder`:
-   * try the servers in the given order instead of randomly
+   * try the servers in the given order instead of randomly. `pauseMs`: between two writes (default: 10)
    */
   static async start(
     connectString: string,
-    { keep = Infinity, inOrder = false }: { readonly keep?: number; readonly inOrder?: boolean } = {},
+    {
+      keep = Infinity,
+      inOrder = false,
+      pauseMs = 10,
+    }: { readonly keep?: number; readonly inOrder?: boolean; readonly pauseMs?: number } = {},
   ): Promise<SessionWriter> {
-    const child = fork(__filename, [connectString, String(keep), String(inOrder)], {
+    const child = fork(__filename, [connectString, String(keep), String(inOrder), String(pauseMs)], {
       execArgv: ["--import", "tsx"],
     });
     await receiveMessage(child);
@@ -76,7 +80,7 @@ const EPHEMERAL_PATH = `/held-${process.pid}`;
 
 async function writeUntilStopped(
   session: ZooKeeperSession,
-  keep: number,
+  { keep, pauseMs }: { readonly keep: number; readonly pauseMs: number },
   notifyParent: (message: SessionWriteResult | "writing") => void,
 ) {
   await session.create(EPHEMERAL_PATH, "", "ephemeral");
@@ -102,7 +106,7 @@ async function writeUntilStopped(
     }
     // Delete the oldest znode, and stop tracking it even if the delete is not acknowledged, since it may be gone.
     if (kept.length > keep) await awaitWriteAcknowledged(session.remove(`${WRITES_PATH}/${kept.shift()}`));
-    await sleep(10);
+    await sleep(pauseMs);
   }
   updateLongestGap();
   const { missing, lost } = await verifyWrites(session, kept);
@@ -137,11 +141,15 @@ async function verifyWrites(session: ZooKeeperSession, kept: readonly string[]) 
 }
 
 if (require.main === module) {
-  const [connectString = "", keep, inOrder] = process.argv.slice(2);
+  const [connectString = "", keep, inOrder, pauseMs] = process.argv.slice(2);
   // Exit once the parent process has died or has received the result.
   process.once("disconnect", () => process.exit());
   void openNativeSession(connectString, {
     timeoutMs: SESSION_TIMEOUT_MS,
     inOrder: inOrder === "true",
-  }).then((session) => writeUntilStopped(session, Number(keep), (message) => process.send?.(message)));
+  }).then((session) =>
+    writeUntilStopped(session, { keep: Number(keep), pauseMs: Number(pauseMs) }, (message) =>
+      process.send?.(message),
+    ),
+  );
 }
