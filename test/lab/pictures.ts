@@ -25,7 +25,12 @@ const TERMINAL_CSS = `
 
 async function main(): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), "pictures-"));
-  const lab = await bootLab({ znodes: 10_000, targetVersion: RECOMMENDED_VERSION, log: console.log });
+  const lab = await bootLab({
+    znodes: 10_000,
+    systemd: true,
+    targetVersion: RECOMMENDED_VERSION,
+    log: console.log,
+  });
   const browser = await openBrowser();
   try {
     mkdirSync(PICTURES_DIR, { recursive: true });
