@@ -132,7 +132,8 @@ export function isAccessFailure(error: unknown): boolean {
 
 export function isWorthRetrying(error: MigrationError): boolean {
   if (error instanceof EnsembleClaimed) return false;
-  return error instanceof RepointFailed ? isAccessFailure(error) : error.code !== "writes-not-recovered";
+  if (error instanceof RepointFailed) return isAccessFailure(error);
+  return error.code !== "writes-not-recovered" && error.code !== "consumers-not-resumed";
 }
 
 async function recoverOnce(session: MigrationSession): Promise<void> {
@@ -159,15 +160,12 @@ async function requireFitForConsumers(context: MigrationContext): Promise<void> 
   const { side, findings, ofQuorum } = await verifyMigration(context, { awaitsElection: true });
   const critical = findings.filter(({ level }) => level === "critical");
   if (critical.length === 0) return;
+  const findingLines = critical.map(({ text }) => text).join("\n");
+  const message = `The consumers stay paused, because the ${side} cannot be used.\n${findingLines}`;
   // A quorum may return by itself. Everything else needs an operator.
-  const code = critical.every((finding) => ofQuorum.includes(finding))
-    ? "no-quorum-yet"
-    : "writes-not-recovered";
-  const lines = [
-    `The consumers stay paused, because the ${side} cannot be used.`,
-    ...critical.map(({ text }) => text),
-  ];
-  throw new MigrationError(code, lines.join("\n"));
+  if (critical.every((finding) => ofQuorum.includes(finding)))
+    throw new MigrationError("no-quorum-yet", message);
+  throw new MigrationError("consumers-not-resumed", message);
 }
 
 /** Lists the consumers that this run's cutover has left paused. After another run, its arguments may be out of date. */
