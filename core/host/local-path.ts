@@ -4,8 +4,8 @@ import { homedir } from "node:os";
 import { dirname, isAbsolute, join, relative, resolve } from "node:path";
 
 /** `~` is the home of the user who runs Pulumi. A relative path starts in the directory that has Pulumi.yaml. */
-export function resolveLocalPath(userPath: string): string {
-  return resolve(findProjectDirectory(process.cwd()) ?? ".", userPath.replace(/^~(?=\/|$)/, homedir()));
+export function resolveLocalPath(userPath: string, from = process.cwd()): string {
+  return resolve(findProjectDirectory(from) ?? ".", userPath.replace(/^~(?=\/|$)/, homedir()));
 }
 
 /**

@@ -4,13 +4,14 @@ import { once } from "node:events";
 import { createServer, type AddressInfo } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
 import { openHost } from "../../core/host/ssh";
-import { Code, ConnectionLost, type ZooKeeperClient } from "../../core/zookeeper/protocol/client";
-import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
 import {
+  Code,
+  ConnectionLost,
   RequestTooLarge,
-  RequestTimedOut,
-  SessionExpired,
-} from "../../core/zookeeper/protocol/client/errors";
+  type ZooKeeperClient,
+} from "../../core/zookeeper/protocol/client";
+import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
+import { RequestTimedOut, SessionExpired } from "../../core/zookeeper/protocol/client/errors";
 import { captureRejection } from "./rejection";
 import { startSshd } from "./sshd";
 import { setUpZooKeeperFixture } from "./zookeeper-fixture";

@@ -3,7 +3,6 @@
  *
  * A new program for each request would cost one more round trip, and three times the work on the host.
  */
-import { createSerialQueue } from "../../engine/serial-queue";
 import { Deadline } from "../deadline";
 import { startProgram, type ExecContext, type RemoteProgram } from "./program";
 
@@ -14,7 +13,7 @@ export type ResponseParser<Answer> = (chunk: Buffer) => Answer | undefined;
 
 export class Coprocess {
   private program: Promise<RemoteProgram> | undefined;
-  private readonly enqueue = createSerialQueue();
+  private last: Promise<unknown> = Promise.resolve();
   /** The program on the host exits after this time, because it would not notice a cut network and would run forever. */
   protected readonly lifeSeconds: number = 60;
   /** A coprocess of this age is replaced, so that its last request ends before `lifeSeconds` is over. */
@@ -38,7 +37,7 @@ export class Coprocess {
    * @param timeoutMs at most {@link lifeSeconds} minus 30 s
    */
   sendRequest<Answer>(request: Buffer, read: ResponseParser<Answer>, timeoutMs = 15_000): Promise<Answer> {
-    return this.enqueue(async () => {
+    const response = this.last.then(async () => {
       if (performance.now() - this.startedAt > this.maxReuseAgeMs) await this.end();
       try {
         const program = await (this.program ??= this.start());
@@ -48,17 +47,21 @@ export class Coprocess {
         throw error;
       }
     });
+    this.last = response.catch(() => undefined);
+    return response;
   }
 
   /** Replaces the coprocess now, so that it is not replaced during the next few seconds, when a request must be quick. */
   renew(): Promise<void> {
-    return this.enqueue(async () => {
+    const renewed = this.last.then(async () => {
       await this.end();
       await (this.program = this.start()).catch((error: unknown) => {
         this.program = undefined;
         throw error;
       });
     });
+    this.last = renewed.catch(() => undefined);
+    return renewed;
   }
 
   async end(): Promise<void> {

@@ -114,7 +114,7 @@ export async function startFramedProgram(
   ended.catch(() => {});
   const program: RemoteProgram = {
     channel,
-    description,
+    description: description,
     ended,
     write(chunk, onWritten) {
       if (!channel.writableEnded) channel.write(chunk, (error) => !error && onWritten?.());
@@ -186,7 +186,7 @@ function waitForExit({
   link,
   streams: { out, err },
   login,
-  description,
+  description: description,
 }: RunningProgram): Promise<number> {
   const { channel } = started;
   return new Promise((resolve, reject) => {

@@ -5,7 +5,6 @@
  * does not ask would leave it for the program, which might write it into a file.
  */
 import { defineProblem, HostUnreachable, LoginFailed } from "../../engine/errors";
-import { createSerialQueue } from "../../engine/serial-queue";
 import type { Connection } from "../contract";
 import type { Deadline } from "../deadline";
 import { createOutputMark } from "../output";
@@ -43,7 +42,7 @@ export class SudoPassword {
   /** The pause after the next rejection. A password that has never worked is not sent again. */
   private nextPauseMs = Infinity;
   private withheldUntil = 0;
-  private readonly enqueue = createSerialQueue();
+  private lastAttempt: Promise<unknown> = Promise.resolve();
 
   constructor(
     private readonly name: string,
@@ -70,7 +69,9 @@ export class SudoPassword {
     };
     if (this.verdict === "accepted") return attempt();
     // Concurrent attempts with a wrong password would lock the account at once.
-    return this.enqueue(attempt);
+    const queued = this.lastAttempt.then(attempt);
+    this.lastAttempt = queued.catch(() => undefined);
+    return queued;
   }
 
   private async authenticate(started: StartedCommand, mark: string): Promise<StartedCommand> {

@@ -204,6 +204,7 @@ export class TreeCopy implements TreeVisitor<CopyDirectory> {
     this.counts.znodes++;
     this.meter.znodes++;
     this.counts.bytes += here.stat.dataLength;
+    this.meter.bytes += here.stat.dataLength;
     if (!there) {
       this.counts.created++;
       if (directory.counter) directory.counter.there++;

@@ -6,7 +6,7 @@
  */
 import { createHash } from "node:crypto";
 import { HostUnreachable, MigrationError } from "../../engine/errors";
-import type { ZooKeeperClient } from "../protocol/client";
+import type { ConnectOptions, ZooKeeperClient } from "../protocol/client";
 import type { Server } from "../server/ensemble";
 
 export interface Namespace {
@@ -32,6 +32,7 @@ export interface NamespaceOptions {
   readonly chroot?: string;
   /** `user:password` for each digest identity. Called for each session. The result is never stored. */
   readonly digest?: () => readonly string[] | Promise<readonly string[]>;
+  readonly connect?: Omit<ConnectOptions, "chroot">;
 }
 
 /** A namespace on the servers of one ensemble. @throws MigrationError if the chroot is not a path */
@@ -55,7 +56,7 @@ export function createNamespace(options: NamespaceOptions): Namespace {
           "Check its hosts in the arguments, start its servers, and run the same command again.",
       );
     try {
-      return await server.connect();
+      return await server.connect(options.connect);
     } catch (error) {
       if (!(error instanceof HostUnreachable)) throw error;
       unreachable.add(server);

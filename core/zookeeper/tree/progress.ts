@@ -1,6 +1,8 @@
 /** How far a walk has come. The total is unknown, because counting it would double the reading. */
 export interface TreeProgress {
   readonly znodes: number;
+  /** The total size of the visited znodes' data. */
+  readonly bytes: number;
   /** The average since the start of the walk. */
   readonly znodesPerSecond: number;
 }
@@ -11,6 +13,7 @@ const REPORT_INTERVAL_MS = 1_000;
 
 export class ProgressMeter {
   znodes = 0;
+  bytes = 0;
   private readonly began = performance.now();
   private lastReportMs = performance.now();
 
@@ -27,8 +30,8 @@ export class ProgressMeter {
 
   report(): void {
     this.lastReportMs = performance.now();
-    const { seconds, znodes } = this;
-    this.onProgress?.({ znodes, znodesPerSecond: Math.round(znodes / seconds) });
+    const { seconds, znodes, bytes } = this;
+    this.onProgress?.({ znodes, bytes, znodesPerSecond: Math.round(znodes / seconds) });
   }
 }
 

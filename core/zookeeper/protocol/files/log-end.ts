@@ -19,8 +19,8 @@ export const END_OF_RECORD = 0x42;
 export type LogEnd =
   /** The last record is followed only by zeros or by the end of the file. */
   | { readonly kind: "clean" }
-  /** The log ends with a partial record. */
-  | { readonly kind: "torn" }
+  /** The log ends with a partial record. `droppedBytes` is its size up to the last non-zero byte. */
+  | { readonly kind: "torn"; readonly offset: number; readonly droppedBytes: number }
   /** Shorter than a file header, for example empty. A server does not start with such a log. */
   | { readonly kind: "no-header" }
   | { readonly kind: "corrupt"; readonly broken: BrokenFileError };
@@ -32,6 +32,7 @@ const ZEROS = Buffer.alloc(64 * 1024);
  * @param maxTornBytes how many bytes may belong to a partial record; all later bytes must be zero
  */
 export async function classifyLogEnd(reader: JuteStream, maxTornBytes: number): Promise<LogEnd> {
+  const offset = reader.position;
   const rest = reader.buffer.subarray(reader.at);
   const inside = findValidRecordOffset(rest);
   if (inside >= 0) {
@@ -50,7 +51,7 @@ export async function classifyLogEnd(reader: JuteStream, maxTornBytes: number): 
     if (measureUnpaddedLength(chunk) > 0) return createDataAfterEndResult(reader, 0);
     reader.skip(chunk.length);
   }
-  return droppedBytes === 0 ? { kind: "clean" } : { kind: "torn" };
+  return droppedBytes === 0 ? { kind: "clean" } : { kind: "torn", offset, droppedBytes };
 }
 
 function createDataAfterEndResult(reader: JuteStream, offset: number): LogEnd {

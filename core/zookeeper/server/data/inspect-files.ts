@@ -7,6 +7,7 @@ import { BrokenFileError } from "../../protocol/files/broken-file";
 import {
   chooseFileSet,
   type DataFileListing,
+  type FileSet,
   type SnapshotFacts,
 } from "../../protocol/files/choose-file-set";
 import { drainGenerator } from "../../protocol/files/drain";
@@ -23,7 +24,7 @@ import {
 import { streamLogs } from "./walk-logs";
 
 export type FileUsability =
-  | { readonly kind: "usable"; readonly lastZxid: bigint }
+  | { readonly kind: "usable"; readonly lastZxid: bigint; readonly set: FileSet }
   | { readonly kind: "unusable"; readonly why: string };
 
 /**
@@ -38,7 +39,7 @@ export async function checkFilesUsable(
   if (!listed || (listed.snapshots.length === 0 && listed.logs.length === 0))
     return { kind: "unusable", why: "no snapshot and no log" };
   const chosen = chooseFileSet(await inspectDataFiles(host, directories), undefined);
-  if (chosen.ok) return { kind: "usable", lastZxid: chosen.set.lastZxid };
+  if (chosen.ok) return { kind: "usable", lastZxid: chosen.set.lastZxid, set: chosen.set };
   return {
     kind: "unusable",
     why: chosen.problems.map(({ where, found }) => `${where}: ${found}`).join("; "),

@@ -28,6 +28,8 @@ import {
 } from "../definition/define-step";
 import { chooseHostMark, testPortForwarding } from "./try-forwarding";
 
+const params = z.object({});
+
 /** Tries the forwarding on a spare port, and then prepares it for the client port, so that the pause has little to do. */
 export function prepareForwardingStep(move: EnsemblePair): Step {
   return prepareForwardingDefinition.step(move, { params: {} });
@@ -37,6 +39,7 @@ export const prepareForwardingDefinition = defineMoveStep({
   kind: "zk.prepareForwarding",
   id: "prepare forwarding",
   role: "prepare",
+  params,
   result: z.object({
     /** The undeclared addresses that clients have dialled. The verification sends `srvr` there, and nothing else. */
     dialled: z.array(z.union([z.ipv4(), z.ipv6()])),
@@ -107,6 +110,7 @@ export function keepForwardingStep(server: Server): Step {
 const keepForwardingDefinition = defineServerStep({
   kind: "zk.keepForwarding",
   role: "cleanup",
+  params,
   describe: () => ({
     action: "keep forwarding after a reload of the firewall, and with systemd after a reboot",
   }),
@@ -129,6 +133,7 @@ export function stopForwardingStep(server: Server): Step {
 const stopForwardingDefinition = defineServerStep({
   kind: "zk.stopForwarding",
   role: "resume",
+  params,
   describe: ({ server }) => ({ action: `stop forwarding port ${server.ensemble.clientPort}` }),
   observe: createAlwaysApplyObserver("not forwarded", "perhaps forwarded"),
   apply: ({ server }) => stopForwarding(server.endpoint),
@@ -141,6 +146,7 @@ export function removeForwardingStep(server: Server): Step {
 export const removeForwardingDefinition = defineServerStep({
   kind: "zk.removeForwarding",
   role: "cleanup",
+  params,
   describe: ({ server }) => ({ action: `remove the forwarding of port ${server.ensemble.clientPort}` }),
   observe: ({ server }) => observeForwarding(server, "none"),
   apply: ({ server }) => removeForwarding(server.endpoint),

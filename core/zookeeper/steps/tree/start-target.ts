@@ -5,10 +5,11 @@
  * applications' znodes. The files are backed up so that the target starts empty. None of this is undone, because a
  * target of this strategy may serve other clients from the moment it runs.
  */
+import { z } from "zod";
 import { buildStages, type Stage } from "../../../engine/step";
 import { backUpVersionDirs, observeBackup, toBackup } from "../../server/data/backup";
 import type { Ensemble, Server } from "../../server/ensemble";
-import { defineServerStep } from "../definition/define-step";
+import { defineServerStep, type StepContextFor } from "../definition/define-step";
 import { startStep } from "../service/start";
 import { stopStep } from "../service/stop";
 import { requireServerStopped } from "../undo/back-up-data";
@@ -28,9 +29,13 @@ export function planTargetStart(target: Ensemble, { outdated }: StoppedTarget): 
   );
 }
 
+const params = z.object({});
+type Context = StepContextFor<typeof params, { readonly server: Server }>;
+
 export const retireData = defineServerStep({
   kind: "tree.retireData",
   role: "prepare",
+  params,
   describe: () => ({ action: "rename the outdated version-2 to version-2.aside-…, so that it starts empty" }),
   observe: observeDataBackedUp,
   async apply(context) {
@@ -43,7 +48,7 @@ export const retireData = defineServerStep({
   },
 });
 
-async function observeDataBackedUp({ server, run }: { readonly server: Server; readonly run: string }) {
+async function observeDataBackedUp({ server, run }: Context) {
   const found = await observeBackup(server.host, toBackup(server, run));
   return { done: found === "empty" || found.startsWith("files in "), found };
 }

@@ -96,7 +96,11 @@ test("the final progress is reported with the count and the rate", () => {
   meter.znodes = 3;
   meter.report();
   expect(reports).toMatchObject([{ znodes: 3 }]);
-  const line = formatTreeProgress({ znodes: 41_200, znodesPerSecond: 12_900 });
+  const line = formatTreeProgress({
+    znodes: 41_200,
+    bytes: 0,
+    znodesPerSecond: 12_900,
+  });
   expect(line).toBe("41 200 znodes, 12 900/s");
 });
 
