@@ -398,10 +398,12 @@ export function testForwarding(getToolset: () => Toolset | Promise<Toolset>): vo
     await waitUntilForwarded();
   });
 
-  test("the keeper replaces a proxy that hangs", async () => {
+  test("the keeper replaces a proxy that hangs, even if there is no room to try another one first", async () => {
+    run(old, `touch ${RUN_DIRECTORY}/trial`);
     const hung = run(old, `kill -s STOP ${PROXY_PID} && echo ${PROXY_PID}`);
     const findHung = async () => (["", hung].includes(run(old, `echo ${PROXY_PID}`)) ? hung : undefined);
     await pollUntil("another proxy runs", findHung, 120_000);
+    run(old, `rm ${RUN_DIRECTORY}/trial`);
     await waitUntilForwarded();
   }, 150_000);
 

@@ -10,7 +10,8 @@ keep() {
   beat=
   [ ! -e "$run/heartbeat" ] || read -r beat <"$run/heartbeat"
   if [ "$beat" = "$last_beat" ]; then silent_rounds=$((silent_rounds + 1)); else last_beat=$beat silent_rounds=0; fi
-  if [ "$silent_rounds" -ge "$max_silent_rounds" ]; then silent_rounds=0; retire_proxy; fi
+  # A hung proxy serves nobody, so it is stopped even if no replacement can start. Its clients then try their next address.
+  if [ "$silent_rounds" -ge "$max_silent_rounds" ]; then silent_rounds=0; stop_proxy; fi
   reconcile
 }
 
