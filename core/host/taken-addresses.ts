@@ -127,10 +127,12 @@ async function findHolder(
   if (!ownAddresses) return holder?.side === side ? undefined : holder;
   if (!holder) return ownAddresses.has(address) ? undefined : traceAddress(server, others, onFailure);
   if (!isSameMachine(server, holder)) return holder;
+  // Two logins of one ensemble reach the same machine, which a run can lock only once.
+  if (side === holder.side) return all.indexOf(holder) < all.indexOf(server) ? holder : undefined;
   // One machine may run a server of each ensemble, but not on the same port or in the same directory.
   const collides = server.clientPort === holder.clientPort || server.dataDir === holder.dataDir;
   const installedPath = server.installedPath ?? holder.installedPath;
-  if (!collides || side === holder.side || installedPath === undefined) return undefined;
+  if (!collides || installedPath === undefined) return undefined;
   const machineSide = (await pathExists(holder.host, installedPath)) ? "target" : "source";
   return machineSide === holder.side ? holder : undefined;
 }

@@ -609,4 +609,8 @@ export const PAST_BUGS = {
     "forwarding=false consumer=true; up active=target @ intent commit#2 @ partition zk-new1 zk-new2 zk-new3",
   "a target that was installed while the source was unreachable lacked a setting, and no remedy was named":
     "source=1 forwarding=false; isolate zk-old1; up; repair zk-old1; up active=target; recover finalize",
+  "after an unfinished installation, the preview accepted a new member that up refused":
+    "default; up --refresh @ intent start zk-new3#2 @ kill zk-new1; up --unknown heap=512m @ intent stop zk-new2#2 @ go-offline; up add=zk-new4",
+  "a run met its own lock after two old addresses had moved to one other machine":
+    "source=5 target=1 addresses=cloned; up active=target; up heap=640m @ intent stop zk-new1#2 @ break zk-new1; repair zk-new1; move-addresses; up revert=1 heap=512m",
 };
