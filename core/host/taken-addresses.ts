@@ -3,13 +3,14 @@
  * in order to repoint clients, and what answers there must then not be mistaken for an old server.
  */
 import { isIP } from "node:net";
-import { ask, type Answer, type RETHROW_FAILED } from "../engine/ask";
+import { ask, type Answer } from "../engine/ask";
 import { defineProblem } from "../engine/errors";
 import { advise, restoreAddresses } from "../engine/remedy";
 import { isLoopback, readOwnAddresses, toRecordedAddress } from "./addresses";
 import { DialFailed, type Host } from "./contract";
 import { pathExists } from "./exists";
 import { normalizeAddress } from "./host-and-port";
+import { askUnlessDown } from "./reachable";
 import { listTcpConnections } from "./sockets";
 import { HostIsAnother } from "./ssh/host-key";
 
@@ -44,18 +45,18 @@ interface ObservedServer extends AddressedServer {
 /**
  * Reports only what a host that answers proves, so a host that is down may have taken further addresses.
  * @param sourcePeers the hosts in the source's `server.N` lines
- * @param onFailure by default, a host whose commands fail counts as down, so that it cannot hold up a recovery
+ * @param options.isStrict whether to refuse if a host that is up does not answer. Otherwise it counts as down, and cannot hold up a recovery
  */
 export async function findTakenAddresses(
   servers: readonly AddressedServer[],
   sourcePeers: readonly string[] = [],
-  onFailure?: typeof RETHROW_FAILED,
+  { isStrict = false } = {},
 ): Promise<TakenAddress[]> {
-  const observed = await Promise.all(servers.map((server) => observeServer(server, servers, onFailure)));
+  const observed = await Promise.all(servers.map((server) => observeServer(server, servers, isStrict)));
   const taken: TakenAddress[] = [];
   // The servers are examined one at a time, because a trace would see the connections of the others.
   for (const server of observed) {
-    const holder = await findHolder(server, observed, onFailure);
+    const holder = await findHolder(server, observed, isStrict);
     if (!holder) continue;
     const { address, host } = server;
     taken.push({
@@ -97,13 +98,14 @@ export const addressMovedProblem = defineProblem(
 async function observeServer(
   server: AddressedServer,
   all: readonly AddressedServer[],
-  onFailure?: typeof RETHROW_FAILED,
+  isStrict: boolean,
 ): Promise<ObservedServer> {
   const { host } = server;
   // A host may resolve its own name to a loopback address, so the other hosts' records count too.
   const recorded = [server, ...all].map((other) => toRecordedAddress(other.host, host.address));
   const address = normalizeAddress(recorded.find((ip) => isIP(ip) !== 0 && !isLoopback(ip)) ?? host.address);
-  const answer = await ask(readOwnAddresses(host), onFailure);
+  const read = readOwnAddresses(host);
+  const answer = await (isStrict ? askUnlessDown(host, "its IP addresses", read) : ask(read));
   if (answer.state === "known") return { ...server, address, ownAddresses: answer.value };
   const isSshAddress = (host.sshAddress ?? host.address) === host.address;
   const shownHost =
@@ -114,7 +116,7 @@ async function observeServer(
 async function findHolder(
   server: ObservedServer,
   all: readonly ObservedServer[],
-  onFailure?: typeof RETHROW_FAILED,
+  isStrict: boolean,
 ): Promise<ObservedServer | undefined> {
   const { address, side, ownAddresses, shownHost } = server;
   const others = all.filter((other) => other !== server);
@@ -125,7 +127,7 @@ async function findHolder(
   const holder = holders.find((other) => other.side !== side) ?? holders[0];
   // The floating address of a dead host fails over to a peer, which must not prevent a rollback.
   if (!ownAddresses) return holder?.side === side ? undefined : holder;
-  if (!holder) return ownAddresses.has(address) ? undefined : traceAddress(server, others, onFailure);
+  if (!holder) return ownAddresses.has(address) ? undefined : traceAddress(server, others, isStrict);
   if (!isSameMachine(server, holder)) return holder;
   // Two logins of one ensemble reach the same machine, which a run can lock only once.
   if (side === holder.side) return all.indexOf(holder) < all.indexOf(server) ? holder : undefined;
@@ -149,7 +151,7 @@ const MAX_TRACED_CONNECTIONS = 4;
 async function traceAddress(
   server: ObservedServer,
   others: readonly ObservedServer[],
-  onFailure?: typeof RETHROW_FAILED,
+  isStrict: boolean,
 ): Promise<ObservedServer | undefined> {
   // A host does not list the connections to its containers.
   if (server.clientPort === undefined || server.inContainers) return undefined;
@@ -157,7 +159,7 @@ async function traceAddress(
   for (let count = 0; count < MAX_TRACED_CONNECTIONS; count++) {
     const reached: Answer<ObservedServer[]> = await ask(
       traceConnection(server, server.clientPort, [server, ...candidates]),
-      onFailure,
+      { rethrowsFailed: isStrict },
     );
     if (reached.state === "unknown" || reached.value.includes(server)) return undefined;
     candidates = reached.value;

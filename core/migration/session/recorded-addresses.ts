@@ -3,7 +3,6 @@
  * target's own resource does not know the migration's id, so it gets a copy, which lasts until finalizing.
  */
 import { isIP } from "node:net";
-import { RETHROW_FAILED } from "../../engine/ask";
 import { addressRecordSchema, updateAddressRecord, type AddressRecord } from "../../host/address-record";
 import type { Connections, Hosts } from "../../host/contract";
 import { findTakenAddresses, type TakenAddress } from "../../host/taken-addresses";
@@ -57,7 +56,7 @@ export function observeTakenAddresses(
     const servers = sides.flatMap((side) =>
       selectHosts(runtime, side.hosts).map((host) => ({ ...side, host })),
     );
-    return findTakenAddresses(servers, peerNames, finalized ? RETHROW_FAILED : undefined);
+    return findTakenAddresses(servers, peerNames, { isStrict: finalized });
   });
 }
 

@@ -1,5 +1,4 @@
 /** Reports the IP addresses that another server's host has taken over, and refuses a move until they are back. */
-import { RETHROW_FAILED } from "../../../engine/ask";
 import type { Problem } from "../../../engine/errors";
 import { advise, restoreAddresses } from "../../../engine/remedy";
 import { addressMovedProblem, findTakenAddresses, type TakenAddress } from "../../../host/taken-addresses";
@@ -28,7 +27,7 @@ export async function checkAddressesUnmoved({ runtime, args }: MigrationContext)
       inContainers,
     }),
   );
-  const taken = await findTakenAddresses(servers, source.peerNames, RETHROW_FAILED);
+  const taken = await findTakenAddresses(servers, source.peerNames, { isStrict: true });
   // Within one ensemble, a mistake in the arguments is more likely, which `checkAddresses` explains.
   const isOld = (name?: string) => name === undefined || Object.hasOwn(args.source.hosts, name);
   return taken.filter(({ owner, holder }) => isOld(owner) !== isOld(holder)).map(addressMovedProblem);
