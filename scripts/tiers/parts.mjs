@@ -34,7 +34,15 @@ const TIERS = {
     SAMPLED_READS,
     ...toE2eParts(CI_E2E),
   ],
-  all: () => [...CI_BASE, toContractPart([]), UUTILS, toModelPart(0.1), READS, ...toE2eParts([], [DEMO])],
+  all: () => [
+    ...CI_BASE,
+    toContractPart([]),
+    UUTILS,
+    GRIDS,
+    toModelPart(0.1),
+    READS,
+    ...toE2eParts([], [DEMO]),
+  ],
 };
 
 const SET_UP = { name: "set-up", command: "nice npm run setup", minutes: 40, runs: "set-up" };
@@ -70,7 +78,7 @@ const STATIC_CHECKS = [
 /** `npm run check` leaves these out, because they need system packages. */
 const SCRIPT_CHECKS = [toQuickPart("shellcheck"), toQuickPart("python")];
 
-const CI_BASE = [SET_UP, UNIT, ...STATIC_CHECKS, ...SCRIPT_CHECKS, SEQUENCES, GRIDS, WORKLOAD];
+const CI_BASE = [SET_UP, UNIT, ...STATIC_CHECKS, ...SCRIPT_CHECKS, SEQUENCES, WORKLOAD];
 
 /** A fixed list, because every end-to-end file imports all of core/, so any change may affect any of them. */
 const CI_E2E = ["round-trip", "up-and-destroy", "pegasus-copy"];
