@@ -165,6 +165,8 @@ test.each<[string, (tools: string) => void]>([
     "starts a link whose file anybody can create",
     (tools) => symlinkSync("/tmp/absent", join(tools, "shell")),
   ],
+  ["is below a directory that its group can change", () => chmodSync(directory, 0o775)],
+  ["starts a link into a directory that its group can change", (tools) => linkTo(tools, 0o775, 0o755)],
   ["is not Pegasus's", (tools) => writeFileSync(join(tools, "run.sh"), "#!/bin/sh\n")],
 ])("a run.sh that %s is not tried", async (_, change) => {
   change(installTools());

@@ -9,10 +9,22 @@
 
 # Tests that only root and the owner can change a directory, what is in it, and what its links lead to.
 is_tree_trusted() {
-  is_controlled_by "$1" "$owner" &&
+  is_controlled_by "$1" "$owner" && has_no_shared_parent "$1" &&
     untrusted=$(find -L "$1" ! -type l '(' -perm /022 -o ! -user root ! -user "$owner" ')' -print -quit) && [ -z "$untrusted" ] &&
-    find -L "$1" -xtype l | while IFS= read -r link; do is_controlled_by "$link" "$owner" || exit 1; done
+    find -L "$1" -xtype l | while IFS= read -r link; do
+      is_controlled_by "$link" "$owner" && has_no_shared_parent "$link" && has_no_shared_parent "$(readlink -f "$link")" || exit 1
+    done
 }
+
+# `is_controlled_by` accepts a directory that the owner's group can write, but that group may have other members.
+has_no_shared_parent() (
+  cd -P "$(dirname "$1")" || exit
+  while :; do
+    shared=$(find . -maxdepth 0 -perm /022 ! -perm -1000) && [ -z "$shared" ] || exit 1
+    [ "$PWD" != / ] || exit 0
+    cd .. || exit
+  done
+)
 
 directory=$(readlink "/proc/$pid/cwd") || exit 1
 case $config in /*) print_field config "$config" ;; *) print_field config "$directory/$config" ;; esac
