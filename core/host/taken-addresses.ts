@@ -129,7 +129,7 @@ async function findHolder(
   if (!ownAddresses) return holder?.side === side ? undefined : holder;
   if (!holder) return ownAddresses.has(address) ? undefined : traceAddress(server, others, isStrict);
   if (!isSameMachine(server, holder)) return holder;
-  // Two logins of one ensemble reach the same machine, which a run can lock only once.
+  // Two hosts of one ensemble lead to the same machine. The later one counts as moved, so that a run does not wait for its own lock.
   if (side === holder.side) return all.indexOf(holder) < all.indexOf(server) ? holder : undefined;
   // One machine may run a server of each ensemble, but not on the same port or in the same directory.
   const collides = server.clientPort === holder.clientPort || server.dataDir === holder.dataDir;

@@ -41,7 +41,7 @@ async function hasLeftActiveSide({ runtime, args, history }: MigrationContext): 
   const enabled = selectConfirmed(disabled, (isDisabled) => !isDisabled);
   if (selectConfirmed(disabled).length === 0 || active.includesQuorum(enabled)) return false;
   if (args.stored?.activeSide === getOppositeSide(active.side)) return true;
-  // After a move of subtrees, the other side serves its own data.
+  // After a `tree` or `none` move both ensembles keep serving, so data on the other side is no sign of a missing move.
   const route = history.findLastMoveTo(history.active)?.plan.route;
   if (route && !movesWholeEnsemble(route)) return false;
   const statuses = await runtime.ensemble(getOppositeSide(active.side)).status();

@@ -142,7 +142,7 @@ async function recoverOnce(session: MigrationSession): Promise<void> {
   const context = await session.readContext();
   const { active } = context.history;
   const paused = listPausedConsumers(context);
-  if (paused.length > 0) await requireFitForConsumers(context);
+  if (paused.length > 0) await verifyBeforeResumingConsumers(context);
   // A consumer that fails must not keep the others paused.
   const failures: MigrationError[] = [];
   for (const consumer of paused) {
@@ -156,13 +156,13 @@ async function recoverOnce(session: MigrationSession): Promise<void> {
 }
 
 /** Writers that resume on an ensemble which has lost its data would make a rollback cost their writes too. */
-async function requireFitForConsumers(context: MigrationContext): Promise<void> {
+async function verifyBeforeResumingConsumers(context: MigrationContext): Promise<void> {
   const { side, findings, ofQuorum } = await verifyMigration(context, { awaitsElection: true });
   const critical = findings.filter(({ level }) => level === "critical");
   if (critical.length === 0) return;
   const findingLines = critical.map(({ text }) => text).join("\n");
   const message = `The consumers stay paused, because the ${side} cannot be used.\n${findingLines}`;
-  // A quorum may return by itself. Everything else needs an operator.
+  // The recovery retries a missing quorum, which may return by itself. Any other critical finding needs an operator.
   if (critical.every((finding) => ofQuorum.includes(finding)))
     throw new MigrationError("no-quorum-yet", message);
   throw new MigrationError("consumers-not-resumed", message);
