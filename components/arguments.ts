@@ -1052,10 +1052,6 @@ export interface ConsumerRepoint {
    * The migration that it belongs to.
    */
   readonly migration: Migration;
-  /**
-   * Your own checks (those that the migration has for this consumer if it is left out).
-   */
-  readonly verify?: (string | Command)[];
 }
 
 export interface ZooKeeperMonitoring extends Monitoring {

@@ -15,18 +15,16 @@ export interface ConsumerRepointArgs {
   /** The name of one of the migration's consumers, or that consumer itself. */
   readonly consumer: string | ConsumerArgument;
   readonly migration: ZkDataMigration;
-  /** Your own checks. They run before writes continue. */
-  readonly verify?: DeepInput<NonNullable<Repoint["verify"]>>;
 }
 
 /**
- * Points one consumer of a migration at the active side, verifies it, and resumes its writers.
+ * Points one consumer of a migration at the active side, verifies it, and resumes its writers. Your own checks go
+ * into the migration's `verify`, so that a rollback by `destroy` and a recovery run them too.
  *
  * @example
  * new ConsumerRepoint("events", {
  *   migration, // a ZkDataMigration
  *   consumer: "events", // a key of its `consumers`
- *   verify: [{ run: "clickhouse-client -q 'SELECT count() FROM events'", on: "ck1" }],
  * });
  */
 export class ConsumerRepoint extends OwnResource {
@@ -43,7 +41,7 @@ export class ConsumerRepoint extends OwnResource {
 
   /** @throws RunError for an unknown consumer, `ignoreChanges`, `replaceWith`, or if the migration was constructed before an `await` */
   constructor(name: string, args: ConsumerRepointArgs, options?: pulumi.CustomResourceOptions) {
-    const { migration, verify } = args;
+    const { migration } = args;
     throwIfProblems(checkReplaceWith(name, options));
     if (migration.args.finalized !== true) throwIfProblems(checkIgnoredChanges(name, options?.ignoreChanges));
     const declared = findConsumer(name, migration.args.consumers as Consumers, args.consumer);
@@ -54,7 +52,6 @@ export class ConsumerRepoint extends OwnResource {
     const inputs = {
       consumer: declared.consumer as DeepInput<Repoint["consumer"]>,
       migration: migration.args as DeepInput<Migration>,
-      verify,
     };
     super(
       { ...resource, lifecycle: "repoint" },

@@ -83,7 +83,7 @@ export class ZooKeeperMigration extends pulumi.ComponentResource {
       { parent: this },
     );
     const repoints = Object.entries(consumers).map(([key, consumer]) => {
-      const repointArgs = { consumer, migration: this.migration, verify: verify[key] };
+      const repointArgs = { consumer, migration: this.migration };
       return [key, new ConsumerRepoint(`${name}-${key}`, repointArgs, { parent: this })] as const;
     });
     this.repoints = Object.fromEntries(repoints);

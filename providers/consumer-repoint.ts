@@ -7,7 +7,6 @@ import {
   checkConsumerDeclared,
   checkConsumerNames,
 } from "../core/migration/preflight/clients/check-consumers";
-import { addVerifyCommandsToPlanPage } from "../core/migration/review/plan-page";
 import { readReviewedChoices } from "../core/migration/review/reviewed-choices";
 import { discoverMigration } from "../core/migration/session/discover";
 import { checkWasRepointed } from "../core/migration/session/finalized";
@@ -36,14 +35,14 @@ import {
   type Lifecycle,
   type Properties,
   type Resource,
-  type Unchecked,
 } from "./lifecycle/lifecycle";
 import { commonStateSchema, parseState, repointStateSchema } from "./lifecycle/state";
-import { acceptKnownInputs, checkKnownInputs } from "./lifecycle/unknown-inputs";
+import { acceptKnownInputs } from "./lifecycle/unknown-inputs";
 
 export const repointLifecycle: Lifecycle = {
   async check(olds, news) {
-    if (hasUnknownValue(news)) return checkUnknownRepoint(olds, news);
+    // The migration has the same unknown inputs, and reports them.
+    if (hasUnknownValue(news)) return acceptKnownInputs(repointSchema, news);
     const read = parseArgsForCheck(repointSchema, news);
     if ("answer" in read) return read.answer;
     const problems = [...checkConsumerNames(read.args.migration), ...checkConsumerDeclared(read.args)];
@@ -51,7 +50,6 @@ export const repointLifecycle: Lifecycle = {
     const old = readRepoint(olds);
     try {
       if (read.args.migration.finalized) return await checkAfterFinalize(read.args, old, news);
-      await addVerifyCommandsToPlanPage(read.args, createCaller(getSelfUrn(news)));
       const isUnchanged =
         old.plan !== undefined && old.args !== undefined && areArgumentsEqual(old.args, read.args);
       if (isUnchanged && !(await hasDrifted(read.args))) return acceptInputs(news, { plan: old.plan });
@@ -118,18 +116,6 @@ async function reviewInputs(written: WrittenRepoint, news: Properties): Promise<
   const { summary, steps, diffs } = await reviewRepoint(args, await readReviewedChoices(args.migration));
   if (reviewing && summary.length > 0) createCaller(selfUrn).log(formatFacts(summary));
   return acceptInputs(news, { plan: fingerprintPlanParts({ steps, ...diffs }) });
-}
-
-/**
- * Previews a repointing whose inputs are not all known yet. The migration reports every unknown input except the `verify`
- * commands, so only those are checked here. They run during the write pause.
- */
-async function checkUnknownRepoint(olds: Properties, news: Properties): Promise<CheckResult> {
-  const wanted: Unchecked<WrittenRepoint> = news;
-  if (!hasUnknownValue(wanted.verify) || hasUnknownValue(wanted.migration))
-    return acceptKnownInputs(repointSchema, news);
-  const selectMigration = ({ migration = {} }: Unchecked<WrittenRepoint>) => migration as Properties;
-  return checkKnownInputs(repointSchema, { olds, news }, { selectMigration });
 }
 
 async function discoverRepointArgs(written: WrittenRepoint): Promise<RepointArgs> {

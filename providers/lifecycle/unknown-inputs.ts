@@ -50,8 +50,8 @@ interface PartialCheck {
   readonly checkHosts?: (olds: Properties, news: Properties) => Promise<HostFindings>;
   /** Problems that other resources may resolve before this one is created or updated. @default none */
   readonly deferred?: readonly Problem[];
-  /** Returns the arguments of the migration whose cutover must not pass unchecked. @default none */
-  readonly selectMigration?: (properties: Properties) => Properties;
+  /** Whether the resource is a migration, whose cutover must not pass unchecked. @default false */
+  readonly isMigration?: boolean;
 }
 
 interface HostFindings {
@@ -66,7 +66,7 @@ interface HostFindings {
 export async function checkKnownInputs(
   schema: z.ZodType,
   { olds, news }: { readonly olds: Properties; readonly news: Properties },
-  { checkHosts, deferred = [], selectMigration }: PartialCheck,
+  { checkHosts, deferred = [], isMigration }: PartialCheck,
 ): Promise<CheckResult> {
   const accepted = acceptKnownInputs(schema, news);
   if (accepted.failures.length > 0) return accepted;
@@ -86,7 +86,7 @@ export async function checkKnownInputs(
   createCaller(getSelfUrn(news)).log(formatFacts(rows));
   const { siblings = [] } = parseState(commonStateSchema, news);
   const cutover =
-    selectMigration && (await findDueCutover(selectMigration(olds), selectMigration(news), siblings));
+    isMigration && (await findDueCutover(extractArguments(olds), extractArguments(news), siblings));
   const refusals = [
     ...(isNew ? problems : []),
     ...(cutover ? [cutoverUncheckedProblem(cutover, unknown)] : []),

@@ -2,7 +2,6 @@
  * Writes the plan of a migration as a page: the installation, the move, and what each consumer does after it, with
  * every diff. Changes no host.
  */
-import { isDeepStrictEqual } from "node:util";
 import { diffConfigFiles } from "../../consumers/config-files";
 import type { ConsumerMove } from "../../consumers/driver";
 import { mergeProblems, type Problem } from "../../engine/errors";
@@ -16,7 +15,7 @@ import { renderPlanPage, type PlanReview } from "../../report/page/plan-page";
 import { planRepointStages } from "../plan/consumer-stages";
 import { collectEnsembleWarnings } from "../preflight/settings/ensemble-warnings";
 import { collectMigrationSecrets } from "../session/secrets";
-import { getMigrationId, type MigrationArgs, type RepointArgs, type WrittenMigration } from "../state/args";
+import { getMigrationId } from "../state/args";
 import {
   buildConsumerMove,
   describeConsumer,
@@ -41,8 +40,6 @@ export interface PlanToShow extends Omit<SummaryInput, "plan"> {
   /** The installation's review. Present only for a move to the target. */
   readonly install?: EnsembleReview;
   readonly problems?: readonly Problem[];
-  /** The commands that replace `args.verify` in the repointings. */
-  readonly ownVerify?: MigrationArgs["verify"];
 }
 
 export interface ShownPlan {
@@ -51,26 +48,8 @@ export interface ShownPlan {
   readonly page?: string;
 }
 
-/** The latest plan of each migration in this process. */
-const shownPlans = new Map<string, PlanToShow>();
-
-/**
- * Writes the page again with the `verify` commands of a consumer's own resource, which Pulumi checks after the migration.
- * Does nothing unless this process has written a plan of the same move.
- */
-export async function addVerifyCommandsToPlanPage(
-  { migration, consumer, verify }: Omit<RepointArgs, "migration"> & { readonly migration: WrittenMigration },
-  progress: Progress,
-): Promise<void> {
-  const shown = shownPlans.get(getMigrationId(migration));
-  if (!verify || shown?.route.to !== migration.active) return;
-  if (isDeepStrictEqual(verify, migration.verify[consumer.name] ?? [])) return;
-  await writePlanPage({ ...shown, ownVerify: { ...shown.ownVerify, [consumer.name]: verify } }, progress);
-}
-
 export async function writePlanPage(shown: PlanToShow, progress: Progress): Promise<ShownPlan> {
   const { args } = shown;
-  shownPlans.set(getMigrationId(args), shown);
   const { summary, review } = concealSecrets(buildPlanReview(shown), collectMigrationSecrets(args));
   try {
     const page = { html: renderPlanPage(review), data: review };
@@ -84,21 +63,20 @@ export async function writePlanPage(shown: PlanToShow, progress: Progress): Prom
 }
 
 function buildPlanReview(shown: PlanToShow): { summary: Row[]; review: PlanReview } {
-  const { install, args, route, plan, review, problems, consumers, ownVerify } = shown;
-  const repointArgs = { ...args, verify: { ...args.verify, ...ownVerify } };
+  const { install, args, route, plan, review, problems, consumers } = shown;
   const moves = consumers.map((state) => buildConsumerMove(args, state, route));
   const chapters = [
     { title: "Move the data", stages: plan?.stages ?? [] },
     ...consumers.map((state) => ({
       title: `Repoint ${state.consumer.name}`,
-      stages: plan ? planRepointStages(repointArgs, state, route) : [],
+      stages: plan ? planRepointStages(args, state, route) : [],
       isAfterPause: plan !== undefined && isConsumerForwarded({ plan }, state.consumer.name),
     })),
   ]
     .filter(({ stages }) => stages.length > 0)
     .map(({ stages, ...chapter }) => ({ ...chapter, rows: toPlanRows({ stages }) }));
   const leftToUp = [...(install?.leftToUp ?? []), ...(shown.leftToUp ?? [])];
-  const summary = plan ? buildSummary({ ...shown, args: repointArgs, plan, leftToUp }) : [];
+  const summary = plan ? buildSummary({ ...shown, plan, leftToUp }) : [];
   const { overview, details } = splitSummary(
     summary,
     shown,

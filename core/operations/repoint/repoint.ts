@@ -28,7 +28,7 @@ import { findForwardingOutage } from "../../migration/preflight/forwarding/forwa
 import { planRepoint, type RepointRequest } from "../../migration/prepare/repoint";
 import { readMigrationHistory, withMigrationRuntime } from "../../migration/session/open";
 import type { Session } from "../../migration/session/session";
-import type { MigrationArgs, RepointArgs } from "../../migration/state/args";
+import type { RepointArgs } from "../../migration/state/args";
 import { listConsumerEndpoints } from "../../migration/state/consumers";
 import { readHistory, type History } from "../../migration/state/history";
 import { decideRepointAction, listEarlierRepointings, type RepointAction } from "../../migration/state/next";
@@ -105,15 +105,8 @@ async function readRepointState(runtime: RuntimeContext, request: RepointRequest
   };
 }
 
-export function toRepointRequest(args: RepointArgs): RepointRequest {
-  const migration = applyConsumerVerifyCommands(args);
-  return { consumer: args.consumer, migration, to: migration.active };
-}
-
-/** The consumer's own verify commands replace the migration's. */
-function applyConsumerVerifyCommands({ consumer, migration, verify }: RepointArgs): MigrationArgs {
-  if (!verify) return migration;
-  return { ...migration, verify: { ...migration.verify, [consumer.name]: verify } };
+export function toRepointRequest({ consumer, migration }: RepointArgs): RepointRequest {
+  return { consumer, migration, to: migration.active };
 }
 
 /**

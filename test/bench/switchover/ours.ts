@@ -57,7 +57,7 @@ export async function runOurProcedure(args: MigrationArgs, log: (line: string) =
   const [consumer] = consumers;
   if (!consumer) throw new Error("no consumer to repoint");
   const moved = await moveData(args, active, { log });
-  const repointed = await repointOrRollBack({ consumer, migration: args, verify: [] }, { log });
+  const repointed = await repointOrRollBack({ consumer, migration: args }, { log });
   return [...moved.timeline, ...repointed.timeline].map(({ phase, seconds }) => ({ name: phase, seconds }));
 }
 

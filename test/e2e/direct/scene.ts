@@ -143,7 +143,7 @@ export class Scene {
       await moveData(input, active, { log, step: onStep });
       for (const consumer of input.consumers)
         await repointOrRollBack(
-          { consumer, migration: input, verify: input.verify[consumer.name] ?? [] },
+          { consumer, migration: input },
           { log, step: onStep, writes: createTimedProgress(log).writes },
         );
     });
