@@ -14,8 +14,6 @@ import { useStage } from "../harness/stage";
 const PASSWORD = "correct horse battery";
 const stage = useStage({ scenario: "zookeeper", layout: "unit", rustTools: true, znodes: 50 });
 
-let writer: SessionWriter;
-
 const runOnHost = (name: string, text: string) =>
   runOrThrow(stage.lab.host(name).buildNsenterCommand(["sh", "-ec", text]));
 const getMovableAddress = (name: string) => stage.old[0]!.address.replace(/\d+$/, `10${name.at(-1)}`);
@@ -40,6 +38,16 @@ function configure(settings: object): void {
   });
 }
 
+/** Each move gets a new session, because the faults between them can outlast one, and an expired session checks no write. */
+async function expectMoveKeepsWrites(active: "source" | "target"): Promise<void> {
+  const writer = await SessionWriter.start(
+    stage.old.map(({ name }) => `${getMovableAddress(name)}:${ZK_CLIENT_PORT}`).join(),
+  );
+  configure({ active });
+  expect(expectSuccess(await stage.pulumi.up())).toMatch(new RegExp(`DONE +the ${active} is active`));
+  expect(await writer.end()).toMatchObject({ missing: [], lost: "" });
+}
+
 beforeAll(async () => {
   await moveAddresses([], stage.old);
   for (const name of ["zk-old2", "zk-new2"])
@@ -56,11 +64,7 @@ beforeAll(async () => {
 });
 
 test("the migration succeeds, and leaves its journal on every host", async () => {
-  writer = await SessionWriter.start(
-    stage.old.map(({ name }) => `${getMovableAddress(name)}:${ZK_CLIENT_PORT}`).join(),
-  );
-  configure({ active: "target" });
-  expect(expectSuccess(await stage.pulumi.up())).toMatch(/DONE +the target is active/);
+  await expectMoveKeepsWrites("target");
   for (const { name } of stage.lab.specs)
     expect(await runOnHost(name, "cat /var/lib/pulumi-zookeeper/migration-*/journal.jsonl")).toContain(
       '"commit"',
@@ -97,8 +101,7 @@ test("once the old addresses have moved to the new hosts, status and the rollbac
 
 test("with the addresses back, the rollback keeps every write", async () => {
   await moveAddresses(stage.new, stage.old);
-  expect(expectSuccess(await stage.pulumi.up())).toMatch(/DONE +the source is active/);
-  expect(await writer.end()).toMatchObject({ missing: [] });
+  await expectMoveKeepsWrites("source");
 });
 
 test("a second migration is finalized after the addresses have moved, and most old hosts were reinstalled", async () => {
