@@ -123,7 +123,7 @@ async function compareBeforeReversal(
   if (problems.length > 0) throw new Refusal(problems);
   return {
     ...expected,
-    servers: context.params.servers,
+    servers: serving.map(({ server }) => server.name),
     trees: [],
     probe: "no test write, since the move is reversed",
   };
