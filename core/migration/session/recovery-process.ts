@@ -15,14 +15,18 @@ import type { Caller } from "./progress";
 /** Marks the result of a function in the serialized arguments. No schema accepts such a key in a connection. */
 const FUNCTION_KEY = "()";
 
+/** A move that stops in one of these phases, or before its next clean-up, may leave writes paused. */
+const PAUSING_PHASES: readonly PhaseEvent["phase"][] = ["fence", "cutover", "undo"];
+
 /** How long the detached process keeps trying. */
 export const BACKGROUND_RECOVERY_MINUTES = 60;
 
 export class RecoveryProcess {
   /** The operation must report its progress here, because its phases tell when the process is needed. */
   readonly caller: Caller;
-  /** Whether the operation has reached a phase that may pause writes. */
+  /** Whether the operation has reached a phase of a move in which writes may be paused. */
   mayHavePaused = false;
+  private hasInheritedPause = false;
   private child?: ChildProcess;
 
   constructor(
@@ -38,6 +42,12 @@ export class RecoveryProcess {
     };
   }
 
+  /** Covers an operation that finds consumers paused, because its first plan outdates the process of the run that paused them. */
+  inheritPause(): void {
+    this.hasInheritedPause = true;
+    if (!getProcessState().waitingRecoveries.has(getMigrationId(this.args))) this.sendArguments();
+  }
+
   /** Also stops the process of an earlier move, which has waited for the consumers to be repointed. */
   stop(): void {
     killProcess(this.child);
@@ -51,22 +61,33 @@ export class RecoveryProcess {
   async handOver(): Promise<string> {
     const { recoveryProgram } = getProcessState();
     if (recoveryProgram === undefined) return describeBackgroundRecovery(undefined);
-    // The waiting process may have died, and a repointing has none.
+    // The waiting process may have died.
     const child = startProcess(recoveryProgram, this.caller).removeAllListeners("exit");
     await new Promise<void>((resolve) => child.stdin?.end(serializeArguments(this.args), resolve));
     child.unref();
     return describeBackgroundRecovery(child.pid);
   }
 
-  private followPhase(event: PhaseEvent): void {
-    const isFirstRisk = mayLeavePause(event) && !this.mayHavePaused;
-    this.mayHavePaused ||= isFirstRisk;
+  private followPhase({ operation, phase }: PhaseEvent): void {
+    if (operation.kind !== "move") return;
+    this.ensureProcess();
+    if (this.mayHavePaused || !(this.hasInheritedPause || PAUSING_PHASES.includes(phase))) return;
+    this.mayHavePaused = true;
+    this.sendArguments();
+  }
+
+  private ensureProcess(): ChildProcess | undefined {
     const { recoveryProgram } = getProcessState();
-    if (recoveryProgram === undefined || event.operation.kind !== "move") return;
-    this.child ??= startProcess(recoveryProgram, this.caller);
-    if (!isFirstRisk) return;
-    this.child.stdin?.write(serializeArguments(this.args));
-    this.replaceWaitingProcess(this.child);
+    if (recoveryProgram !== undefined) this.child ??= startProcess(recoveryProgram, this.caller);
+    return this.child;
+  }
+
+  /** From now on, the process recovers when this one exits. */
+  private sendArguments(): void {
+    const child = this.ensureProcess();
+    if (!child || child === getProcessState().waitingRecoveries.get(getMigrationId(this.args))) return;
+    child.stdin?.write(serializeArguments(this.args));
+    this.replaceWaitingProcess(child);
   }
 
   private replaceWaitingProcess(child: ChildProcess | undefined): void {
@@ -89,11 +110,6 @@ export function describeBackgroundRecovery(pid: number | undefined): string {
 
 function killProcess(child: ChildProcess | undefined): void {
   child?.removeAllListeners("exit").kill("SIGKILL");
-}
-
-/** Whether a run that stops in this phase, or before its next clean-up, may leave writes paused. */
-function mayLeavePause({ operation, phase }: PhaseEvent): boolean {
-  return operation.kind === "move" && (phase === "fence" || phase === "cutover" || phase === "undo");
 }
 
 /** A connection holds what only this operator may choose as a function, which stored JSON cannot contain. This pipe may. */

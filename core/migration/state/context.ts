@@ -2,7 +2,7 @@
 import type { Progress } from "../../engine/progress";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { MigrationArgs } from "./args";
-import type { History } from "./history";
+import { listFencedConsumers, type History } from "./history";
 
 export interface MigrationContext {
   readonly runtime: RuntimeContext;
@@ -18,4 +18,12 @@ export function findFencedConsumers({
   history,
 }: Pick<MigrationContext, "args" | "history">): ReadonlySet<string> {
   return new Set(args.consumers.map(({ name }) => name).filter(history.awaitsRepointing));
+}
+
+/** Lists the consumers that a finished move has paused, and that cannot write until they are repointed. */
+export function listPausedConsumers({ args, history }: MigrationContext): MigrationArgs["consumers"] {
+  const fenced = listFencedConsumers(history);
+  return args.consumers.filter(
+    ({ name }) => fenced.includes(name) && history.awaitsRepointing(name) && !history.isReleased(name),
+  );
 }

@@ -23,7 +23,7 @@ import { getProcessState, type KnownJournal } from "../../migration/session/proc
 import type { Caller } from "../../migration/session/progress";
 import { RecoveryProcess } from "../../migration/session/recovery-process";
 import { getMigrationId, type MigrationArgs } from "../../migration/state/args";
-import type { MigrationContext } from "../../migration/state/context";
+import { listPausedConsumers, type MigrationContext } from "../../migration/state/context";
 import { findServingSide } from "../../migration/state/history";
 import { observeWrites } from "../../migration/verification/observe-writes";
 import { RepointFailed } from "../repoint/repoint";
@@ -32,7 +32,7 @@ import {
   isAccessFailure,
   isCutoverUnfinished,
   isWorthRetrying,
-  listPausedConsumers,
+  listResumableConsumers,
   recoverUnattended,
 } from "./unattended-recovery";
 
@@ -71,13 +71,17 @@ export async function runOperation<Result>(
   let result: Result;
   try {
     result = await withMigrationSession(args, recovery.caller, async (session) => {
+      if ((await withKnownHistory(args, listPausedConsumers)).length > 0) recovery.inheritPause();
       const outcome = await act(session);
       await verify?.(session);
       return outcome;
     });
   } catch (error) {
+    const known = getKnownJournal(args);
+    if (known && error instanceof RepointFailed) known.hasFailedRepointing = true;
     const failure = await concludeFailure(args, recovery, error);
-    recovery.stop();
+    // The repointing of another consumer may be under way. It still needs the process, and stops it at its end.
+    if (!(error instanceof RepointFailed && getProcessState().isBusy)) recovery.stop();
     if (writesReports && failure instanceof MigrationError) {
       await writeReport(reporting, { error: failure.message, since: began });
       logFailure(args, failure);
@@ -85,7 +89,8 @@ export async function runOperation<Result>(
     throw failure;
   }
   // The pause of a consumer lasts until its own resource has repointed it, which Pulumi may never reach.
-  if ((await withKnownHistory(args, listPausedConsumers)).length === 0) {
+  const paused = await withKnownHistory(args, listResumableConsumers);
+  if (paused.length === 0 || getKnownJournal(args)?.hasFailedRepointing) {
     await handOverMissedHosts(args, recovery);
     recovery.stop();
   }

@@ -20,14 +20,8 @@ import { withMigrationSession, type MigrationSession } from "../../migration/ses
 import type { Caller } from "../../migration/session/progress";
 import { shortenConnectTimeouts } from "../../migration/session/runtime";
 import { omitLossTokens, type MigrationArgs, type WrittenMigration } from "../../migration/state/args";
-import type { MigrationContext } from "../../migration/state/context";
-import {
-  hasArmed,
-  hasFenced,
-  listFencedConsumers,
-  type History,
-  type OperationRun,
-} from "../../migration/state/history";
+import { listPausedConsumers, type MigrationContext } from "../../migration/state/context";
+import { hasArmed, hasFenced, listFencedConsumers, type OperationRun } from "../../migration/state/history";
 import { verifyMigration } from "../../migration/verification/verification";
 import { awaitConfirmedWrite } from "../../zookeeper/server/probe";
 import { DestinationNotOpened } from "../../zookeeper/steps/cutover/commit";
@@ -71,7 +65,7 @@ export function withShortConnectTimeouts<Args extends WrittenMigration>(args: Ar
 /** @returns false if the journal has no interrupted cutover */
 export async function settleInterruptedCutover(session: MigrationSession): Promise<boolean> {
   const { args, runtime } = session;
-  const readInterrupted = async () => findInterruptedCutover(await session.readHistory());
+  const readInterrupted = async () => findInterruptedCutover(await session.readContext());
   const interrupted = await readInterrupted();
   if (!interrupted) return false;
   requireHostNamesUnchanged(interrupted, args);
@@ -107,15 +101,17 @@ export async function settleInterruptedCutover(session: MigrationSession): Promi
   }
 }
 
-/** Returns the unfinished move if it may have frozen servers or has paused writers. */
-export function findInterruptedCutover(history: History): OperationRun<Move> | undefined {
+/** Returns the unfinished move if it may have frozen servers, has paused writers, or keeps paused ones from being resumed. */
+export function findInterruptedCutover(context: MigrationContext): OperationRun<Move> | undefined {
+  const { history } = context;
   const run = history.pendingMove;
   if (!run) return undefined;
   const { route } = run.plan;
   // A restart on older files abandons an origin that is lost, so its undo would resume no writes.
   if (!arm.isIn(run.plan) && (!route || movesWholeEnsemble(route))) return undefined;
   const hasPausedWriters = hasFenced(run) && (run.isUndoing || listFencedConsumers(history).length > 0);
-  return hasArmed(run) || hasPausedWriters ? run : undefined;
+  const blocksRepointing = !history.isSettledOn(history.active) && listPausedConsumers(context).length > 0;
+  return hasArmed(run) || hasPausedWriters || blocksRepointing ? run : undefined;
 }
 
 /** Lists the hosts that the last cutover or its undo has missed, so that their servers may still be pinned or closed. */

@@ -22,8 +22,7 @@ import { getProcessState } from "../../migration/session/process-state";
 import type { Caller } from "../../migration/session/progress";
 import { observeTakenAddresses } from "../../migration/session/recorded-addresses";
 import { getMigrationId, type MigrationArgs } from "../../migration/state/args";
-import type { MigrationContext } from "../../migration/state/context";
-import { listFencedConsumers } from "../../migration/state/history";
+import { listPausedConsumers, type MigrationContext } from "../../migration/state/context";
 import { verifyMigration } from "../../migration/verification/verification";
 import { ConsumerCutOff, RepointFailed, repointInOrder } from "../repoint/repoint";
 import {
@@ -110,7 +109,7 @@ export async function recoverUnattended(
 
 /** Whether the journal leaves open that a cutover keeps clients from writing. Contacts no host. */
 export function isCutoverUnfinished(context: MigrationContext): boolean {
-  const { runtime, history } = context;
+  const { runtime } = context;
   const missed = listMissedHosts(context);
   const hasMissedQuorum = (["source", "target"] as const)
     .map((side) => runtime.ensemble(side))
@@ -119,8 +118,8 @@ export function isCutoverUnfinished(context: MigrationContext): boolean {
     );
   return (
     hasMissedQuorum ||
-    findInterruptedCutover(history) !== undefined ||
-    listPausedConsumers(context).length > 0
+    findInterruptedCutover(context) !== undefined ||
+    listResumableConsumers(context).length > 0
   );
 }
 
@@ -141,7 +140,7 @@ async function recoverOnce(session: MigrationSession): Promise<void> {
   if (!(await settleInterruptedCutover(session))) await completeCutover(session);
   const context = await session.readContext();
   const { active } = context.history;
-  const paused = listPausedConsumers(context);
+  const paused = listResumableConsumers(context);
   if (paused.length > 0) await verifyBeforeResumingConsumers(context);
   // A consumer that fails must not keep the others paused.
   const failures: MigrationError[] = [];
@@ -168,16 +167,14 @@ async function verifyBeforeResumingConsumers(context: MigrationContext): Promise
   throw new MigrationError("consumers-not-resumed", message);
 }
 
-/** Lists the consumers that this run's cutover has left paused. After another run, its arguments may be out of date. */
-export function listPausedConsumers({ args, history }: MigrationContext): MigrationArgs["consumers"] {
-  const { active } = history;
-  const isWanted = active === args.active || (active === "source" && args.onFailure === "rollBack");
+/**
+ * Lists the paused consumers that this process may repoint to the side that has the data. A later run may have other
+ * arguments, so once it has planned anything, the consumers are left to that run and its recovery process.
+ */
+export function listResumableConsumers(context: MigrationContext): MigrationArgs["consumers"] {
+  const { args, history } = context;
   const isOutdated = getProcessState().journals.get(getMigrationId(args))?.hasForeignPlan;
-  if (!isWanted || isOutdated || !history.isSettledOn(active)) return [];
-  const fenced = listFencedConsumers(history);
-  return args.consumers.filter(
-    ({ name }) => fenced.includes(name) && history.awaitsRepointing(name) && !history.isReleased(name),
-  );
+  return isOutdated || !history.isSettledOn(history.active) ? [] : listPausedConsumers(context);
 }
 
 /** Also updates the cached journal, because another run may have acted since this one had the lock. */

@@ -204,6 +204,24 @@ describe("between the move and the repointing of its paused consumer", () => {
     expect(describeWrites(stack)).toBe("target");
   });
 
+  test.each([
+    "up active=source @ begin#1 @ kill",
+    "up active=source @ intent seed#1 @ kill",
+    "up active=source @ intent tail#1 @ kill",
+    "up active=source @ intent seed#1 @ power-off zk-old1 zk-old2",
+    "destroy @ intent seed#1 @ kill",
+    "up @ intent restart app app1#1 @ kill",
+  ])("a later run takes over the recovery of the consumer: %s", async (command) => {
+    const { stack } = await fail("up active=target @ end#1 @ kill", OPENING);
+    expect(describeWrites(stack)).toBe("the consumer's writers are paused");
+    // The first run's process stands back once it sees the later run's plan.
+    stack.driver.recoveries.clear();
+    await run(stack, command);
+    await run(stack, `repair ${OLD_HOSTS}`);
+    await stack.driver.recoverInBackground();
+    expect(describeWrites(stack)).toBe("target");
+  });
+
   test("a target that has lost its data gets no writers", async () => {
     const { stack, error } = await fail(`up active=target @ end#1 @ wipe ${NEW_HOSTS}`, OPENING);
     await stack.driver.recoverInBackground();

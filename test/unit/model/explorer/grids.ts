@@ -21,6 +21,8 @@ const INSTALLED = "default; up";
 const MIGRATED = "default; up active=target";
 const FINALIZED = `${MIGRATED}; up finalized=true`;
 
+const CONSUMER_PAUSED = "consumer=true forwarding=false; up; up active=target @ end#1 @ kill";
+
 const RESUME_OR_REVERT = ["up", "up revert=1"];
 
 /**
@@ -140,6 +142,9 @@ export const GRIDS: Readonly<Record<string, Grid>> = {
     "consumer=true forwarding=false; up active=target",
     "up active=source",
   ),
+  "roll-back-while-paused": toGrid(CONSUMER_PAUSED, "up active=source", [
+    ["recover-in-background; recover roll-back"],
+  ]),
   "finalize-beside-second": toGrid(`${MIGRATED}; second onward`, "up finalized=true", [
     ["second onward; destroy", "second onward; up revert=1 active=source"],
     ["recover finalize"],

@@ -23,8 +23,6 @@ export interface Step extends CommandResult {
   readonly hadHostFault: boolean;
   /** Whether the application was connected when the command began, whether or not it is declared as a consumer. */
   readonly hadClient: boolean;
-  /** Whether an earlier command had left the consumer's writers paused. */
-  readonly hadPausedWriters: boolean;
   /** Whether the first stack had installed the target when the command began, and no other stack had. */
   readonly wasInstalled: boolean;
 }
@@ -181,10 +179,8 @@ async function checkWritesResume({
   driver,
   command,
   outcome,
-  configuration,
   hadFault,
   hadHostFault,
-  hadPausedWriters,
 }: Step): Promise<Finding> {
   const event = command.interruption?.event;
   const isMove = ["data", "app"].includes(outcome?.changed.at(-1) ?? "");
@@ -195,10 +191,7 @@ async function checkWritesResume({
   const later = driver.copy();
   await later.inject({ name: "repair", args: getMachines(later.cluster).map(({ name }) => name) });
   await later.recoverInBackground();
-  // Writers that were paused already are not resumed on the side that the operator has just asked to leave.
-  const staysPaused =
-    hadPausedWriters && later.ledger.isWritable && later.ledger.side !== configuration.active;
-  const wrong = later.ledger.violation?.summary ?? (staysPaused ? undefined : describeOutage(later));
+  const wrong = later.ledger.violation?.summary ?? describeOutage(later);
   return wrong ? { summary: `after ${event.name} has ended, ${wrong}`, details: outcome?.error } : undefined;
 }
 

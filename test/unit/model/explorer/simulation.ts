@@ -147,7 +147,6 @@ export class Simulation {
       driver.cluster.servers.some(({ isEnabledByHand }) => isEnabledByHand);
     const hadFault = getMachines(driver.cluster).some(hasFault) || !driver.ledger.isWritable;
     const hadClient = driver.cluster.consumer.process?.connection !== undefined;
-    const hadPausedWriters = driver.cluster.consumer.areWritersPaused;
     const wasInstalled =
       state !== "new" &&
       state !== "moving" &&
@@ -187,7 +186,6 @@ export class Simulation {
         hadFault,
         hadHostFault,
         hadClient,
-        hadPausedWriters,
         wasInstalled,
       });
       this.report(finding && { property, ...finding });
