@@ -1,8 +1,8 @@
 /**
  * `npm run bench -- pause`: the pause of many live moves, in alternating directions, under the client of `live.ts`.
  *
- * With `--baseline`, the product of another checkout then makes the same moves in a new lab. The lab, the client and the
- * measurement are this checkout's in both cases.
+ * With `--baseline`, the product of another checkout makes as many moves. Each gets two labs, in the order ABBA, so that
+ * a drift of the machine's speed affects both alike. The lab, the client and the measurement are always this checkout's.
  */
 import { createRequire } from "node:module";
 import { join, resolve } from "node:path";
@@ -42,7 +42,7 @@ export function createPauseCommand(): Command {
   return new Command("pause")
     .description("the median write pause of many live moves")
     .option("--znodes <count>", "znodes in the old ensemble", parseWholeNumber, 20_000)
-    .option("--moves <count>", "in alternating directions", parseWholeNumber, 10)
+    .option("--moves <count>", "in each lab, in alternating directions", parseWholeNumber, 10)
     .option("--round-trip <ms>", "between the operator and the hosts", parseWholeNumber, 0)
     .option("--old-hosts", "hosts like CentOS 7, with iptables and Python 2.7")
     .option("--baseline <directory>", "another checkout, with its node_modules, to compare with")
@@ -50,8 +50,15 @@ export function createPauseCommand(): Command {
 }
 
 async function benchPause(options: Options): Promise<void> {
-  const own = await measureMoves(getCheckoutDir(), options, startPauseProfile());
-  const baseline = options.baseline && (await measureMoves(resolve(options.baseline), options));
+  const formatProfile = startPauseProfile();
+  const measureOwn = () => measureMoves(getCheckoutDir(), options, formatProfile);
+  const own = await measureOwn();
+  let baseline: Measurement[] | undefined;
+  if (options.baseline) {
+    const checkout = resolve(options.baseline);
+    baseline = [...(await measureMoves(checkout, options)), ...(await measureMoves(checkout, options))];
+    own.push(...(await measureOwn()));
+  }
   const head = ["median (range)", "this checkout", ...(baseline ? ["baseline", "ratio"] : [])];
   const table = new Table({ head, style: { head: [], border: [] } });
   for (const [key, title] of Object.entries(QUANTITIES)) {
