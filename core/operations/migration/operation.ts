@@ -151,8 +151,8 @@ async function recoverFromFailure(
   const outcome = await ask(recoverUnattended(args, caller, { timeoutMs }));
   const isFinal = outcome.state === "known" || !isWorthRetrying(outcome.error);
   if (isFinal) await handOverMissedHosts(args, recovery);
+  const side = await withKnownHistory(args, ({ history }) => history.active);
   if (outcome.state === "known") {
-    const side = await withKnownHistory(args, ({ history }) => history.active);
     const cause = findFirstFailure(error);
     return new RunFailedError("cutover-recovered", {
       facts: `${cause.message}\nThe cutover was then recovered, and the ${side} has the data.`,
@@ -162,8 +162,10 @@ async function recoverFromFailure(
   }
   const last = outcome.error;
   if (isFinal) {
+    // A repointing's advice assumes that the stack asks for its side. The last lines name the right commands either way.
+    const reason = last instanceof RepointFailed && side !== args.active ? last.facts : last.message;
     // The recovery often fails for the same reason as the run.
-    const distinct = new Set(`${findFirstFailure(error).message}\n${last.message}`.split("\n"));
+    const distinct = new Set(`${findFirstFailure(error).message}\n${reason}`.split("\n"));
     return new MigrationError(last.code, [...distinct].join("\n"), { cause: last });
   }
   const lines = [

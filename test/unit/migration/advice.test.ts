@@ -237,21 +237,33 @@ describe.each(SIDES)("up with active: %s", (side) => {
     await clearFailuresAndExpectUpToSucceed(side);
   });
 
-  test("after a move that was undone, while an earlier rollback still fences the consumer", async () => {
-    await clearFailuresAndExpectUpToSucceed("target");
-    failing = { source: BROKEN };
-    await simulatePulumiUp("source");
-    failing = { pause: BROKEN };
-    expect(await simulatePulumiUp("target")).toContain("Still paused by a rollback that did not end: toy.");
-    await clearFailuresAndExpectUpToSucceed(side);
-  });
+  describe.each([
+    ["source", "target"],
+    ["target", "source"],
+  ] as const)("with the consumer left paused on the %s, after a failed move to the %s", (from, to) => {
+    const pause = to === "source" ? createRefusal() : BROKEN;
 
-  test("after a rollback that was refused, while the move forward still fences the consumer", async () => {
-    failing = { target: BROKEN };
-    await simulatePulumiUp("target");
-    failing = { pause: createRefusal() };
-    expect(await simulatePulumiUp("source")).toContain("Still paused since the move forward: toy");
-    await clearFailuresAndExpectUpToSucceed(side);
+    beforeEach(async () => {
+      if (from === "source") await clearFailuresAndExpectUpToSucceed("target");
+      failing = { [from]: BROKEN };
+      await simulatePulumiUp(from);
+    });
+
+    test("whose recovery has resumed the consumer where the data is", async () => {
+      failing = { pause };
+      expect(await simulatePulumiUp(to)).toContain("[cutover-recovered]");
+      expect(state).toEqual({ on: from, isPaused: false });
+      await clearFailuresAndExpectUpToSucceed(side);
+    });
+
+    test("whose recovery has left the consumer paused, because it still fails there", async () => {
+      failing = { pause, [from]: BROKEN };
+      const error = await simulatePulumiUp(to);
+      expect(error).toMatch(/toy stays paused[^.]*\. \[consumer-stays-fenced\]/);
+      expect(error).toContain(`Or return to ${to}: run the same command again.`);
+      expect(state.isPaused).toBe(true);
+      await clearFailuresAndExpectUpToSucceed(side);
+    });
   });
 
   test.each(SIDES)("after a move to the %s that could not be undone", async (to) => {
