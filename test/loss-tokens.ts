@@ -8,7 +8,7 @@ export interface LossOffer {
 }
 
 const OFFER =
-  /(The (?:source|target) would continue (?:(?!would continue).)*?) To accept this: pulumi config set --path (\S+) (?:\w+,)*(\w{8})/g;
+  /(The (?:source|target) would continue (?:(?!would continue).)*?) To accept this: (?:pulumi config set active \w+ && )?pulumi config set --path (\S+) (?:\w+,)*(\w{8})/g;
 
 export function listLossOffers(printed: string | undefined = ""): LossOffer[] {
   return [...printed.replace(/\s+/g, " ").matchAll(OFFER)].map(

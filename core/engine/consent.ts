@@ -50,13 +50,17 @@ export class Consent {
     this.tokens = [];
   }
 
-  /** Describes the loss, and how to accept it. The command keeps the tokens that this operation has needed so far. */
-  offer(loss: Loss): Advice {
+  /**
+   * Describes the loss, and how to accept it. The command keeps the tokens that this operation has needed so far.
+   * @param active the side that the command must also ask for. By default, it leaves that setting alone
+   */
+  offer(loss: Loss, active?: ActiveSide): Advice {
     const token = this.computeToken(loss);
     const tokens = [...new Set([...this.accepted.keys(), token])];
     const resource = this.key === "options.acceptLoss" ? "migration" : "ensemble";
+    const activation = active ? `pulumi config set active ${active} && ` : "";
     const fix = chooseWording(
-      `pulumi config set --path ${this.key} ${tokens.join()} && pulumi up`,
+      `${activation}pulumi config set --path ${this.key} ${tokens.join()} && pulumi up`,
       `run pulumi up with acceptLoss: ${JSON.stringify(tokens)} in the ${resource}'s arguments`,
     );
     const command = { ...advise`${setting(this.key, token)}${UP}`, fix };

@@ -21,7 +21,7 @@ export interface KnownJournal extends RequestedState {
   isOvertaken?: boolean;
   /** Whether such a process has also planned a move or a repointing, perhaps from newer arguments. */
   hasForeignPlan?: boolean;
-  /** Whether a repointing has failed, so that no recovery process may try it again when this process exits. */
+  /** Whether a consumer has failed by itself, so that no recovery process may try it again when this process exits. */
   hasFailedRepointing?: boolean;
   /** Absent while a session runs, and after one that has succeeded and so has verified its outcome. */
   observed?: ObservedWrites;

@@ -71,14 +71,18 @@ export async function runOperation<Result>(
   let result: Result;
   try {
     result = await withMigrationSession(args, recovery.caller, async (session) => {
-      if ((await withKnownHistory(args, listPausedConsumers)).length > 0) recovery.inheritPause();
+      if ((await withKnownHistory(args, listPausedConsumers)).length > 0) {
+        // The deletion of a previous owner changes nothing, and its arguments are out of date.
+        const isPreviousOwner = destroys && (await session.findOtherOwner("migration")) !== undefined;
+        if (!isPreviousOwner) recovery.inheritPause();
+      }
       const outcome = await act(session);
       await verify?.(session);
       return outcome;
     });
   } catch (error) {
     const known = getKnownJournal(args);
-    if (known && error instanceof RepointFailed) known.hasFailedRepointing = true;
+    if (known && error instanceof RepointFailed && !isAccessFailure(error)) known.hasFailedRepointing = true;
     const failure = await concludeFailure(args, recovery, error);
     // The repointing of another consumer may be under way. It still needs the process, and stops it at its end.
     if (!(error instanceof RepointFailed && getProcessState().isBusy)) recovery.stop();

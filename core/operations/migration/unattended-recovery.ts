@@ -70,7 +70,7 @@ export async function recoverUnattended(
     await recoverOnce(session);
     const context = await session.readContext();
     if (isUnfinished(context)) throw createHostsMissedError(listMissedHosts(context));
-    if (hasWork) await requireWritesResumed(session, true);
+    if (hasWork || listPausedConsumers(context).length > 0) await requireWritesResumed(session, hasWork);
   };
   for (let delayMs = RETRY_DELAY_MS.first; ; delayMs = Math.min(2 * delayMs, RETRY_DELAY_MS.longest)) {
     const watching = new AbortController();

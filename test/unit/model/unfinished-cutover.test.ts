@@ -222,6 +222,32 @@ describe("between the move and the repointing of its paused consumer", () => {
     expect(describeWrites(stack)).toBe("target");
   });
 
+  test("the deletion of a previous owner leaves no recovery process", async () => {
+    const { stack } = await fail("up active=target @ end#1 @ kill", OPENING);
+    const { driver } = stack;
+    driver.recoveries.clear();
+    const resources = driver.stack.resources.map((resource) => ({
+      ...resource,
+      outs: { ...resource.outs, instance: "previous" },
+    }));
+    driver.stack = { ...driver.stack, resources };
+    await run(stack, "destroy");
+    expect([describeWrites(stack), driver.recoveries.size]).toEqual(["the consumer's writers are paused", 0]);
+  });
+
+  test("a target whose loss was accepted gets no writers when it returns, and the recovery says so", async () => {
+    const { stack } = await fail("up active=target @ end#1 @ kill", OPENING);
+    await run(stack, `power-off ${NEW_HOSTS}`);
+    await run(stack, "up active=source");
+    await run(stack, "up active=source acceptLoss=shown @ begin#1 @ kill");
+    await run(stack, `repair ${NEW_HOSTS}`);
+    const lines: string[] = [];
+    stack.driver.log = (line) => lines.push(line);
+    await stack.driver.recoverInBackground();
+    expect(lines.join("\n")).toMatch(/WRITES ARE PAUSED.*run pulumi up.*\[writes-not-recovered\]/s);
+    expect([await run(stack, "up"), describeWrites(stack)]).toEqual(["", "source"]);
+  });
+
   test("a target that has lost its data gets no writers", async () => {
     const { stack, error } = await fail(`up active=target @ end#1 @ wipe ${NEW_HOSTS}`, OPENING);
     await stack.driver.recoverInBackground();
@@ -320,4 +346,15 @@ test("the last lines do not take a server whose peers are pinned for one that ac
   const { stack, error } = await fail(`${AT_PIN} @ cut-ssh ${OLD_HOSTS}`);
   expect(listFences(stack)).toEqual(["pinned", "pinned", undefined]);
   expect(error).toMatch(/\nWRITES (ARE|MAY BE) PAUSED/);
+});
+
+test("the command that accepts a wiped target during a rollback also asks for the target again", async () => {
+  const { stack } = await fail(
+    `up active=source @ intent seed#1 @ wipe ${NEW_HOSTS}`,
+    "default; up active=target",
+  );
+  expect(await run(stack, "up")).toMatch(
+    /config set active target && pulumi config set --path options.acceptLoss/,
+  );
+  expect(await run(stack, "up active=target acceptLoss=shown")).toBe("");
 });

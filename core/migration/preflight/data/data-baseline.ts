@@ -51,7 +51,8 @@ export function offerBaselineLoss(
   side: ActiveSide,
   problems: readonly Problem[],
 ): Problem[] {
-  const offer = () => context.runtime.consent.offer(describeBaselineLoss(context, side));
+  const active = side === context.args.active ? undefined : side;
+  const offer = () => context.runtime.consent.offer(describeBaselineLoss(context, side), active);
   return problems.map((problem) => {
     if (!areWritesMissing(problem)) return problem;
     const { fix, remedies = [] } = problem;
