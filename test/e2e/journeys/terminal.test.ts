@@ -27,6 +27,8 @@ const WIDTHS = [80, 120];
 /** The limit of the preview's diagnostics at 80 columns. */
 const MAX_REVIEW_LINES = 42;
 const ROWS = 50;
+/** If this file exists on ck1, the next attempt to resume the writers fails. */
+const FAIL_ONCE_FILE = "/var/tmp/fail-once";
 /** How long the provider may take to exit after the Pulumi CLI is killed. It checks for the CLI once a second. */
 const PROVIDER_EXIT_TIMEOUT_MS = 20_000;
 
@@ -39,7 +41,7 @@ function configureStack(change?: Parameters<typeof stage.configure>[0]): void {
     const { clickhouse } = config["consumers"] as { clickhouse: { writers: object } };
     clickhouse.writers = {
       pause: [{ run: WAIT_WHILE_HELD, on: "ck1" }],
-      resume: [{ run: "true", on: "ck1" }],
+      resume: [{ run: `! rm ${FAIL_ONCE_FILE}`, on: "ck1" }],
     };
     change?.(config);
   });
@@ -189,6 +191,28 @@ test("the same command continues, and ends with a status summary", async () => {
   expect(up.fullOutput).not.toMatch(/^ (\d+:\d\d|WRITES PAUSED for) /m);
   const [, shown] = /writes were paused for (?:at most )?([\d.]+) s/.exec(up.fullOutput) ?? [];
   expect((await stage.pulumi.outputs())["writePauseSeconds"]).toEqual({ clickhouse: Number(shown) });
+});
+
+test("if the reversal of a failed rollback is killed, the consumer that was left paused resumes without a command", async () => {
+  await stage.lab.host("ck1").exec(["touch", FAIL_ONCE_FILE]);
+  configureStack((config) => (config["active"] = "source"));
+  const rollback = stage.pulumi.start(["up", "--yes", "--skip-preview"]);
+  await rollback.done;
+  expect(rollback.output).toContain("[consumer-stays-fenced]");
+
+  configureStack();
+  const logPath = join(stage.pulumi.reports, "progress.log");
+  rmSync(logPath);
+  const hold = await holdAtPause();
+  const reversal = stage.pulumi.start(["up", "--yes", "--skip-preview"]);
+  await hold.waitUntilReached().finally(() => reversal.end());
+  await reversal.done;
+  await awaitBackgroundRecovery(hold, 1);
+  expect(readFileSync(logPath, "utf8")).toContain("WRITES RESUMED: clickhouse");
+  await waitForWritableTables(stage.clickhouse);
+
+  expectSuccess(await stage.pulumi.run(["cancel", "--yes"]));
+  expect(expectSuccess(await stage.pulumi.up())).toMatch(/DONE +the target is active/);
 });
 
 test("the confirmation of finalizing says what it closes, and its diff has only finalized", async () => {
