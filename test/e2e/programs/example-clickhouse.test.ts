@@ -96,7 +96,7 @@ test("the preview passes, says how long a rollback takes, and the target inherit
 
 test("the procedure migrates", async () => {
   const output = await example.succeed(UP);
-  expect(output).toMatch(/DONE +the target is active.*takes about \d+ min/s);
+  expect(output).toMatch(/takes about \d+ min.*DONE +the target is active/s);
   expect(output).not.toContain("pulumi config set");
   expect(await example.shell.runOrThrow("pulumi-zookeeper status")).toMatch(/^OK +the target serves/m);
   await expectCheckedOn("new");
