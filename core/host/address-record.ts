@@ -113,6 +113,12 @@ export function pinAddresses(host: Host, record: AddressRecord): Host {
   return {
     ...host,
     recordedAddresses: table,
+    serverAddresses: Object.fromEntries(
+      Object.keys(record.tables).map((name) => [
+        name,
+        isIP(name) ? [name] : listRecordedAddresses(record, name),
+      ]),
+    ),
     recordedHostsFile: record.hostsFiles[host.address],
     dial: (port, address = host.address) => dial(port, selectPreferredAddress(table[address]) ?? address),
     withHostLock: (options) => pinAddresses(host.withHostLock(options), record),

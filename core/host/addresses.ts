@@ -28,9 +28,28 @@ export async function resolveServers(
   return new Map(
     servers.map((server) => {
       const [name, port] = splitHostAndPort(server);
-      return [server, (known.get(name) ?? [name]).map((ip) => joinHostAndPort(ip, port))];
+      const aliases = correctMovedName(host, name, known.get(name) ?? [name]);
+      return [server, aliases.map((ip) => joinHostAndPort(ip, port))];
     }),
   );
+}
+
+/**
+ * A server's name may be deleted, or pointed at another server, after discovery has listed the moved names. A consumer's
+ * connections still lead to the recorded addresses, and would then be attributed to the wrong ensemble or to none.
+ */
+function correctMovedName(
+  { serverAddresses = {} }: Host,
+  name: string,
+  aliases: readonly string[],
+): readonly string[] {
+  const recorded = Object.hasOwn(serverAddresses, name) ? (serverAddresses[name] ?? []) : [];
+  const ofOthers = Object.values(serverAddresses)
+    .flat()
+    .filter((address) => !recorded.includes(address));
+  const hasMoved =
+    aliases.every((alias) => isIP(alias) === 0) || aliases.some((alias) => ofOthers.includes(alias));
+  return recorded.length > 0 && hasMoved ? [name, ...recorded] : aliases;
 }
 
 /**

@@ -234,6 +234,8 @@ export interface Host {
   readonly sshAddress?: string;
   /** What the servers' names resolved to at the first move. See `address-record.ts`. @default none */
   readonly recordedAddresses?: AddressTable;
+  /** By each server's `address`: the IP addresses that the servers have recorded for it. */
+  readonly serverAddresses?: AddressTable;
   /** Which of these names the host's /etc/hosts had then. @default none */
   readonly recordedHostsFile?: readonly string[];
   /** `connection.host`, if it is a name and no address record has this host, so that it may lead elsewhere by now. */

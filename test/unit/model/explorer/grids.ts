@@ -89,6 +89,10 @@ export const GRIDS: Readonly<Record<string, Grid>> = {
       ["repair zk-old2; recover finalize", "repair zk-old2; recover roll-back"],
     ],
   ),
+  "dns-change-during-migration": {
+    ...toGrid("consumer=true names=true; up", "up active=target", [["recover finalize"]]),
+    events: ["move-names"],
+  },
   "dns-change-during-rollback": toGrid("names=true; up active=target", "up active=source", [
     ["move-names"],
     RESUME_OR_REVERT,

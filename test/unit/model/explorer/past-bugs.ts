@@ -613,4 +613,6 @@ export const PAST_BUGS = {
     "default; up --refresh @ intent start zk-new3#2 @ kill zk-new1; up --unknown heap=512m @ intent stop zk-new2#2 @ go-offline; up add=zk-new4",
   "a run met its own lock after two old addresses had moved to one other machine":
     "source=5 target=1 addresses=cloned; up active=target; up heap=640m @ intent stop zk-new1#2 @ break zk-new1; repair zk-new1; move-addresses; up revert=1 heap=512m",
+  "a forwarded consumer stayed paused because the old names had moved just before its health check":
+    "consumer=true names=true; up active=target @ done keep forwarding zk-old1#1 @ move-names",
 };
