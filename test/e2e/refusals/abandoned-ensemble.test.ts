@@ -51,7 +51,7 @@ describe("a source that was restarted by hand for other clients", () => {
     await withZooKeeperSession(scene.lab.inventory.old, async (other) => {
       const { failed, output } = await scene.up(buildRollbackArgs({ acceptForeignClients: true }));
       expect(failed).toContain("[foreign-clients]");
-      expect(output).toBe("");
+      expect(output).toBe("checking whether clients can write");
       await other.children("/");
     });
   });
