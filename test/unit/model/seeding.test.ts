@@ -1,4 +1,5 @@
 /** What a move asks of the destination's servers before it commits. */
+import "./operator";
 import { startOfflineScript } from "../../../core/zookeeper/steps/verify/offline-start";
 import { copyCluster, getMembers, isServing } from "./cluster";
 import { listViolationsAfterFinish } from "./invariants";
