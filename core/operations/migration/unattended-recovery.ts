@@ -1,12 +1,13 @@
 /** Repeats `recover` without an operator until a cutover has ended: first in the run that has failed, then in its detached process. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { isCausedBy, requiresDecision } from "../../engine/advice";
-import { ask, askEach, isConfirmed, selectUnconfirmed } from "../../engine/ask";
-import { HostUnreachable, MigrationError } from "../../engine/errors";
+import { ask, askEach, assumeIfUnknown, isConfirmed, selectUnconfirmed } from "../../engine/ask";
+import { HostUnreachable, MigrationError, Refusal, type Problem } from "../../engine/errors";
 import { showProgress } from "../../engine/progress";
 import { advise, repair } from "../../engine/remedy";
 import { Deadline } from "../../host/deadline";
 import { pingScript } from "../../host/reachable";
+import { addressMovedProblem } from "../../host/taken-addresses";
 import { hasYieldingOwner, LockHeld, LockLost, LockUnavailable } from "../../journal/lock";
 import { JournalUnavailable } from "../../journal/remote-journal";
 import { updateKnownEntries } from "../../migration/session/last-line";
@@ -94,11 +95,13 @@ export async function recoverUnattended(
       yields = !(
         error instanceof LockHeld && isConfirmed(await ask(observeWithoutLock(args, isLockYielding)))
       );
+      const misdirected = error instanceof LockHeld ? await checkLoginsUnmoved(args) : [];
+      const failure = misdirected.length > 0 ? new Refusal(misdirected) : error;
       // A host has one lock for all stacks, so its holder need not end this pause. Two recoveries must not prolong each other.
-      if (error instanceof LockHeld && yields && !(await hasMisdirectedLogin(args)))
+      if (failure instanceof LockHeld && yields)
         [deadline, delayMs] = [new Deadline(timeoutMs), RETRY_DELAY_MS.first];
-      if (cancelled?.aborted || deadline.remaining() === 0) throw error;
-      showProgress(caller, `recovery: will try again: ${error.text.split("\n")[0]}`);
+      if (cancelled?.aborted || deadline.remaining() === 0) throw failure;
+      showProgress(caller, `recovery: will try again: ${failure.text.split("\n")[0]}`);
       const delay = sleep(Math.min(delayMs, deadline.remaining()), undefined, { signal: watching.signal });
       await ask(Promise.race([delay, hostReturned]));
     } finally {
@@ -195,9 +198,9 @@ function isLockYielding({ runtime, args }: MigrationContext): Promise<boolean> {
 }
 
 /** If an address has moved since the run began, two logins may reach one machine, and the attempt then meets its own lock. */
-async function hasMisdirectedLogin(args: MigrationArgs): Promise<boolean> {
-  const taken = await ask(observeTakenAddresses(args, args));
-  return isConfirmed(taken, (addresses) => addresses.some(({ takesLogin }) => takesLogin));
+async function checkLoginsUnmoved(args: MigrationArgs): Promise<Problem[]> {
+  const taken = assumeIfUnknown(await ask(observeTakenAddresses(args, args)), []);
+  return taken.filter(({ takesLogin }) => takesLogin).map(addressMovedProblem);
 }
 
 /** Polls the hosts that are unreachable now, and rejects once one of them answers. Never settles if all are reachable. */

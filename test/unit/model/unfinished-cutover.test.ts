@@ -248,6 +248,17 @@ describe("between the move and the repointing of its paused consumer", () => {
     expect([await run(stack, "up"), describeWrites(stack)]).toEqual(["", "source"]);
   });
 
+  test("a run whose logins to the old hosts have moved names the address, and recovers once it is back", async () => {
+    const { stack, error } = await fail(
+      "up active=target @ intent commit#2 @ move-addresses",
+      "consumer=true addresses=cloned; up",
+    );
+    expect(error).toContain("remove 10.0.0.11 from zk-new1, and move it back to zk-old1");
+    await run(stack, "restore-addresses");
+    await stack.driver.recoverInBackground();
+    expect(describeWrites(stack)).toBe("target");
+  });
+
   test("a target that has lost its data gets no writers", async () => {
     const { stack, error } = await fail(`up active=target @ end#1 @ wipe ${NEW_HOSTS}`, OPENING);
     await stack.driver.recoverInBackground();
