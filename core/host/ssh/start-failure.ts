@@ -1,5 +1,6 @@
 /** Explains why a host did not start a program, from what sudo or the login shell has printed. */
 import { LoginFailed, type ErrorCode, type UnlocatedProblem } from "../../engine/errors";
+import { repair } from "../../engine/remedy";
 
 export interface Login {
   /** The host's short name. */
@@ -10,7 +11,7 @@ export interface Login {
 export function explainStartFailure(login: Login, code: number, output: string): LoginFailed {
   const sudo = SUDO_FAILURES.find(({ pattern }) => pattern.test(output));
   const reason = sudo ? explainSudoFailure(login.user, sudo) : explainShellFailure(login.user, code, output);
-  return new LoginFailed(login.name, { where: login.name, ...reason });
+  return new LoginFailed(login.name, { where: login.name, ...reason, ...repair([login.name], reason.fix) });
 }
 
 function explainSudoFailure(user: string, { code, describe, fix }: SudoFailure): UnlocatedProblem {

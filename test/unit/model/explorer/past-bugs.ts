@@ -615,4 +615,6 @@ export const PAST_BUGS = {
     "source=5 target=1 addresses=cloned; up active=target; up heap=640m @ intent stop zk-new1#2 @ break zk-new1; repair zk-new1; move-addresses; up revert=1 heap=512m",
   "a forwarded consumer stayed paused because the old names had moved just before its health check":
     "consumer=true names=true; up active=target @ done keep forwarding zk-old1#1 @ move-names",
+  "the refusal of a broken login named no host to repair":
+    "firewall=false; up active=target; up active=source; break-login zk-new2; destroy; recover roll-back",
 };
