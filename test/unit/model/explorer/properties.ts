@@ -191,7 +191,8 @@ async function checkWritesResume({
   const later = driver.copy();
   await later.inject({ name: "repair", args: getMachines(later.cluster).map(({ name }) => name) });
   // These addresses also carry the logins, so the old hosts stay unreachable until they are moved back.
-  if (later.topology.addresses === "cloned") await later.inject({ name: "restore-addresses", args: [] });
+  if (["ssh", "cloned"].includes(later.topology.addresses))
+    await later.inject({ name: "restore-addresses", args: [] });
   await later.recoverInBackground();
   const wrong = later.ledger.violation?.summary ?? describeOutage(later);
   return wrong ? { summary: `after ${event.name} has ended, ${wrong}`, details: outcome?.error } : undefined;
