@@ -50,8 +50,10 @@ export class FakeHost implements Host {
     this.fakeScripts.clear();
   }
 
-  run(): Promise<RunResult> {
-    return Promise.reject(new Error("no program of this host is known to the test"));
+  async run(argv: readonly string[]): Promise<RunResult> {
+    const [program, option, path = ""] = argv;
+    if (program !== "test" || option !== "-e") throw new Error(`${this.name} has no fake for ${program}`);
+    return { code: (await this.readFile(path)) ? 0 : 1, stdout: "", stderr: "" };
   }
 
   /** Every call of a script, in order. */

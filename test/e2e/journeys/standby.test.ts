@@ -52,6 +52,12 @@ test("it rehearses the rollback and seeds the target, and status shows the lag",
   expect(status.standby?.lagTransactions).toBeLessThan(100);
 });
 
+test("backup saves the copy of a target that is closed to clients", async () => {
+  const file = join(stage.pulumi.folder, "standby-copy");
+  expect(await stage.runCli("backup", file, "--side", "target")).toMatchObject({ code: 0 });
+  expect(readFileSync(file).length).toBeGreaterThan(0);
+});
+
 test("Ctrl-C in the last checks of up --plan leaves the standby as it was", async () => {
   setActiveSide("target");
   const plan = join(stage.pulumi.folder, "plan.json");

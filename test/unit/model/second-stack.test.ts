@@ -177,3 +177,9 @@ describe("the stack that manages the source of an open migration", () => {
     expect(listServing(stack)).toEqual(["target"]);
   });
 });
+
+test("a standby's copy is not migrated onward, although its journal was set aside", async () => {
+  const stack = await open("default; up; standby; cut-ssh zk-old1 zk-old2 zk-old3");
+  expect(await run(stack, "second onward --give-up")).toContain("[source-never-opened]");
+  expect(listServing(stack)).toEqual(["source"]);
+});

@@ -1,0 +1,30 @@
+/**
+ * Refuses to migrate from the unopened destination of another move, such as a standby. Its journal normally claims the
+ * ensemble (`claims.ts`), but an operator may have set that aside while the original was only unreachable.
+ */
+import { askEach, listEvidence, reportUnknown, selectConfirmed } from "../../../engine/ask";
+import { defineProblem, type Problem } from "../../../engine/errors";
+import { isRecordedAsClosed } from "../../../zookeeper/server/closed";
+import { formatServers, type Server } from "../../../zookeeper/server/ensemble";
+import type { MigrationContext } from "../../state/context";
+
+export async function checkSourceOpened({ runtime, history }: MigrationContext): Promise<Problem[]> {
+  // After this migration's first move, only its own rollbacks close the source.
+  if (history.lastMoveId !== undefined) return [];
+  const source = runtime.ensemble("source");
+  const answers = await askEach(source.servers, isRecordedAsClosed);
+  if (listEvidence(answers).length === 0) return reportUnknown(answers, "whether its server is closed");
+  const closed = selectConfirmed(answers);
+  // A minority may have missed the commit that opened the others.
+  const open = selectConfirmed(answers, (isClosed) => !isClosed);
+  return closed.length === 0 || source.includesQuorum(open) ? [] : [sourceClosedProblem(closed)];
+}
+
+const sourceClosedProblem = defineProblem("source-never-opened", (servers: readonly Server[]) => ({
+  where: formatServers({ servers }),
+  message:
+    "these servers hold a copy that another migration has not opened to clients. The original may still accept writes.",
+  fix:
+    "Put that migration's journal back, and finish it in its own stack. If the original is gone for good, save this copy with " +
+    "pulumi-zookeeper backup FILE --side target there, and give the file to a new ensemble as restoreFrom.",
+}));
