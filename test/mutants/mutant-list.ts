@@ -398,8 +398,8 @@ const DATA_LOSS_MUTANTS: readonly Mutant[] = [
     file: "core/migration/prepare/deferred.ts",
     text: "(await checkAbandonedSideStopped(context)).length > 0",
     instead: "(await checkAbandonedSideStopped(context)).length < 0",
-    caughtBy: "test/unit/model/explorer/past-bugs.test.ts",
-    title: "deferred work opened the target",
+    caughtBy: "test/unit/model/unfinished-cutover.test.ts",
+    title: "stays closed while the source",
   },
   {
     name: "a token does not depend on the last zxid that is kept",

@@ -91,6 +91,16 @@ test.each(["recover-writes", "recover-in-background"])(
   },
 );
 
+test("a server that has missed the commit stays closed while the source runs again", async () => {
+  const { stack } = await fail(`${AT_COMMIT} @ cut-ssh zk-new3`, "forwarding=false; up");
+  const getPortRule = () => getMembers(stack.driver.cluster, "target")[2]?.portRule;
+  for (const command of [`enable ${OLD_HOSTS}`, "repair zk-new3", "recover-writes"])
+    await run(stack, command);
+  expect(getPortRule()).toBe("reject");
+  for (const command of [`disable ${OLD_HOSTS}`, "recover-writes"]) await run(stack, command);
+  expect(getPortRule()).toBeUndefined();
+});
+
 test("a run that finishes its commit late also repoints the consumer that it has paused", async () => {
   const { stack } = await fail(`${AT_COMMIT} @ go-offline`, "consumer=true forwarding=false; up");
   expect(describeWrites(stack)).toBe("target");
