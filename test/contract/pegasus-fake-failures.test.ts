@@ -16,6 +16,7 @@ import {
   fetchView,
   isFullyReplicated,
   waitUntilHealthy,
+  waitUntilSteady,
   isLeading,
   openPegasusFixture,
 } from "./pegasus-fixture";
@@ -245,6 +246,7 @@ test.each([
       const first = other.startMeta(0, { hosts, root: `/${release}/old` });
       const servers = [0, 1, 2].map((index) => other.startReplica(index));
       await waitForValue("a leader", () => isLeading(other, first));
+      await waitUntilSteady(first);
       await runShellCommand(other, "create t1 -p 4 -e rocksdb.usage_scenario=normal", String);
       await waitUntilHealthy(first);
       await Promise.all([other.stop(first), other.stop(servers[0]!)]);

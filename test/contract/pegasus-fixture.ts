@@ -40,6 +40,7 @@ export async function openPegasusFixture(release: Release): Promise<PegasusFixtu
     const backup = cluster.startMeta(1, { hosts });
     const replicas = [0, 1, 2].map((index) => cluster.startReplica(index));
     await waitForValue("a follower", () => cluster.readLog(backup).includes("my_sequence_id"));
+    await waitUntilSteady(primary);
     await runShellCommand(cluster, "create t1 -p 4", (body) => body);
     await waitUntilHealthy(primary);
     const [first, second, third] = cluster.replicas;
@@ -90,4 +91,9 @@ export function waitUntilHealthy(meta: StandIn): Promise<unknown> {
     const view = await fetchView(meta);
     return view?.apps.length === 3 && isFullyReplicated(view);
   });
+}
+
+/** A meta server is frozen, and creates no table, until enough replica servers have sent a beacon. */
+export function waitUntilSteady(meta: StandIn): Promise<unknown> {
+  return waitForValue("the level steady", async () => (await fetchView(meta))?.level === "steady");
 }
