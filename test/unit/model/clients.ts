@@ -103,11 +103,9 @@ export function reconnectConsumer(cluster: Cluster, consumer = cluster.consumer)
   const { process } = consumer;
   if (!process) return;
   const { connection } = process;
-  if (
-    connection &&
-    findRouteToServingServer(cluster, connection.dialled, consumer)?.server.name === connection.server
-  )
-    return;
+  const current = connection && findRouteToServingServer(cluster, connection.dialled, consumer);
+  // A connection through a proxy ends with that proxy, even if its address now leads to the same server directly.
+  if (current && current.server.name === connection.server && current.seenAs === connection.seenAs) return;
   consumer.process = { ...process, connection: undefined };
   for (const [name, port] of process.servers.map(splitHostAndPort)) {
     const dialled = `${resolveName(cluster, name, consumer)}:${port}`;
