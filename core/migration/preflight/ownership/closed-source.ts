@@ -2,7 +2,7 @@
  * Refuses to migrate from the unopened destination of another move, such as a standby. Its journal normally claims the
  * ensemble (`claims.ts`), but an operator may have set that aside while the original was only unreachable.
  */
-import { askEach, listEvidence, reportUnknown, selectConfirmed } from "../../../engine/ask";
+import { askEach, reportUnknown, selectConfirmed } from "../../../engine/ask";
 import { defineProblem, type Problem } from "../../../engine/errors";
 import { isRecordedAsClosed } from "../../../zookeeper/server/closed";
 import { formatServers, type Server } from "../../../zookeeper/server/ensemble";
@@ -13,11 +13,12 @@ export async function checkSourceOpened({ runtime, history }: MigrationContext):
   if (history.lastMoveId !== undefined) return [];
   const source = runtime.ensemble("source");
   const answers = await askEach(source.servers, isRecordedAsClosed);
-  if (listEvidence(answers).length === 0) return reportUnknown(answers, "whether its server is closed");
-  const closed = selectConfirmed(answers);
   // A minority may have missed the commit that opened the others.
-  const open = selectConfirmed(answers, (isClosed) => !isClosed);
-  return closed.length === 0 || source.includesQuorum(open) ? [] : [sourceClosedProblem(closed)];
+  if (source.includesQuorum(selectConfirmed(answers, (isClosed) => !isClosed))) return [];
+  const closed = selectConfirmed(answers);
+  return closed.length > 0
+    ? [sourceClosedProblem(closed)]
+    : reportUnknown(answers, "whether its server is closed");
 }
 
 const sourceClosedProblem = defineProblem("source-never-opened", (servers: readonly Server[]) => ({
