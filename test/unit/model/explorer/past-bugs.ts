@@ -617,4 +617,6 @@ export const PAST_BUGS = {
     "consumer=true names=true; up active=target @ done keep forwarding zk-old1#1 @ move-names",
   "the refusal of a broken login named no host to repair":
     "firewall=false; up active=target; up active=source; break-login zk-new2; destroy; recover roll-back",
+  "after a rename, a repointing took the holders of the old addresses for the old servers":
+    "firewall=false consumer=true addresses=movable; up active=target; move-addresses; up rename=zk-new1",
 };
