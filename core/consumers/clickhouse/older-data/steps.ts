@@ -20,6 +20,7 @@ import type { ClickHouseArgs } from "../args";
 import { listServers, toClickHouseServer } from "../server";
 import { defineClickHouseStep, type Context } from "../steps/define";
 import { checkTablesRebuildable } from "./check";
+import { awaitDespiteDeadNodes } from "./dead-nodes";
 import { rebuildHeldTables } from "./rebuild";
 import {
   formatTable,
@@ -93,7 +94,7 @@ async function holdTables(context: Context): Promise<void> {
     tables: [...tables.values()],
   };
   if (attached.length > 0) await writeHeldTables(server, held);
-  await setTablesAttached(server, attached, false);
+  await awaitDespiteDeadNodes(server, setTablesAttached(server, attached, false), context.log);
   await writeHeldTables(server, { ...held, isDetached: true });
 }
 

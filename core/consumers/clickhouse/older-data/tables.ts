@@ -124,7 +124,8 @@ export async function setTablesAttached(
       ? `ATTACH TABLE ${name}`
       : `DETACH TABLE ${name} PERMANENTLY SYNC SETTINGS check_table_dependencies = 0`;
   const due = tables.map(quoteTable).filter((name) => attached.has(name) !== attaches);
-  await mapInBatches(due, (name) => query(server, toStatement(name), STATEMENT_TIMEOUT_MS));
+  const execute = (name: string) => query(server, toStatement(name), STATEMENT_TIMEOUT_MS);
+  await mapInBatches(due, execute, attaches ? BATCH_SIZE : DETACH_BATCH_SIZE);
   const databases = [...new Set(tables.map(({ database }) => quoteSqlString(database)))];
   await flushDirectories(
     server,
@@ -175,13 +176,16 @@ export function matchTable({ database, table }: TableName): string {
 
 /** Far below the 100 queries that a server accepts at once by default. */
 const BATCH_SIZE = 8;
+/** A batch may wait for every table's attempt to reconnect (`dead-nodes.ts`), so there should be few batches. */
+const DETACH_BATCH_SIZE = 64;
 
 export async function mapInBatches<Item, Result>(
   items: readonly Item[],
   act: (item: Item) => Promise<Result>,
+  size = BATCH_SIZE,
 ): Promise<Result[]> {
   const results: Result[] = [];
-  for (let start = 0; start < items.length; start += BATCH_SIZE)
-    results.push(...(await gatherOrRefuse(items.slice(start, start + BATCH_SIZE).map(act))));
+  for (let start = 0; start < items.length; start += size)
+    results.push(...(await gatherOrRefuse(items.slice(start, start + size).map(act))));
   return results;
 }

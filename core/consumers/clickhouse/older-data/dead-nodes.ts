@@ -1,0 +1,54 @@
+/**
+ * Keeps dead ZooKeeper hosts from delaying a DETACH. Each read-only table tries to reconnect, and does so under one lock
+ * (`Context::getZooKeeper`) that it holds for about 8 s if three hosts are silent. A DETACH waits for its table's turn,
+ * so detaching a few hundred tables would take hours. An attempt that is aborted releases the lock at once.
+ */
+import { setTimeout as sleep } from "node:timers/promises";
+import { ask, askEach, runOrSkip, selectConfirmed } from "../../../engine/ask";
+import { joinHostAndPort } from "../../../host/host-and-port";
+import { defineScript } from "../../../host/script";
+import { probePort } from "../../../zookeeper/protocol/try-port";
+import { readLoadedConfig } from "../loaded-config";
+import type { ClickHouseServer } from "../query";
+
+/** Statements that end sooner are not waiting for ZooKeeper. */
+const SLOW_STATEMENT_MS = 2_000;
+
+/** The names come from ClickHouse's configuration, and `ss` would read any other character as part of its filter. */
+const HOST_NAME = /^[\w.:-]+$/;
+
+export const abortConnectionAttemptsScript = defineScript<{ args: readonly string[] }>(
+  __dirname,
+  "../scripts/abort-connection-attempts.sh",
+);
+
+/** Awaits `statements`, and meanwhile aborts the host's connection attempts to silent nodes. That leaves nothing to undo. */
+export async function awaitDespiteDeadNodes(
+  server: ClickHouseServer,
+  statements: Promise<void>,
+  log: (line: string) => void,
+): Promise<void> {
+  const ended = new AbortController();
+  const abortAttempts = async () => {
+    await sleep(SLOW_STATEMENT_MS, undefined, { signal: ended.signal }).catch(() => undefined);
+    const dead = ended.signal.aborted ? [] : await listDeadNodes(server);
+    if (dead.length > 0) log(`aborting ClickHouse's attempts to connect to ${dead.join(", ")}`);
+    while (dead.length > 0 && !ended.signal.aborted)
+      await server.host.exec(abortConnectionAttemptsScript, { args: dead });
+  };
+  await Promise.all([
+    ask(statements.finally(() => ended.abort())),
+    runOrSkip("aborting the attempts to connect to dead ZooKeeper hosts", abortAttempts(), log),
+  ]);
+  return statements;
+}
+
+async function listDeadNodes(server: ClickHouseServer): Promise<string[]> {
+  const { ensembles } = await readLoadedConfig(server);
+  const nodes = [...ensembles.values()].flat().filter(({ host }) => HOST_NAME.test(host));
+  const probes = await askEach(nodes, ({ host, port }) =>
+    probePort({ host: server.host, address: host, port }),
+  );
+  const dead = selectConfirmed(probes, ({ kind }) => kind === "unanswered" || kind === "failed");
+  return dead.map(({ host, port }) => joinHostAndPort(host, port));
+}

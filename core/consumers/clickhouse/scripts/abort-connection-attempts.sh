@@ -1,0 +1,9 @@
+#!/bin/sh
+# For one to two seconds, aborts this host's pending connections to the arguments, each ADDRESS:PORT. Established connections
+# are left alone. `ss -K` needs root, and Linux 4.9 with CONFIG_INET_DIAG_DESTROY.
+filter=
+for peer; do filter="${filter:+$filter or }dst $peer"; done
+[ -n "$filter" ] || exit 0
+
+end=$(($(date +%s) + 2))
+while [ "$(date +%s)" -lt "$end" ]; do ss -Ktn state syn-sent "( $filter )" >/dev/null || exit 1; done
