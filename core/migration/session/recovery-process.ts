@@ -16,7 +16,7 @@ import type { Caller } from "./progress";
 const FUNCTION_KEY = "()";
 
 /** A move that stops in one of these phases, or before its next clean-up, may leave writes paused. */
-const PAUSING_PHASES: readonly PhaseEvent["phase"][] = ["fence", "cutover", "undo"];
+const PAUSING_PHASES: readonly PhaseEvent["phase"][] = ["fence", "copy", "cutover", "undo"];
 
 /** How long the detached process keeps trying. */
 export const BACKGROUND_RECOVERY_MINUTES = 60;

@@ -3,15 +3,17 @@
  * journal, and undoes it otherwise, just as the next `up` would. It never plans a move or repoints a consumer.
  */
 import { getOppositeSide, isCausedBy } from "../../engine/advice";
+import type { Consent } from "../../engine/consent";
 import { MigrationError } from "../../engine/errors";
 import { isPastPointOfNoReturn } from "../../engine/execute";
+import type { Run } from "../../engine/journal";
 import type { Move } from "../../engine/operation";
 import { advise, UP } from "../../engine/remedy";
-import { movesWholeEnsemble } from "../../engine/route";
 import { BEST_EFFORT, buildStages } from "../../engine/step";
 import { CannotUndo } from "../../engine/undo";
 import { requirePausedConsumersDeclared } from "../../migration/preflight/clients/check-consumers";
 import { listDeferredSteps, planDeferred } from "../../migration/prepare/deferred";
+import { reviewInterruptedRestart } from "../../migration/prepare/interrupted-restart";
 import { planForwardingRepair } from "../../migration/prepare/maintenance";
 import { requireMovesJournaled } from "../../migration/prepare/missing-journal";
 import { checkResume, requireHostNamesUnchanged } from "../../migration/session/check-run";
@@ -27,6 +29,7 @@ import { awaitConfirmedWrite } from "../../zookeeper/server/probe";
 import { DestinationNotOpened } from "../../zookeeper/steps/cutover/commit";
 import { openPort } from "../../zookeeper/steps/cutover/open-port";
 import { arm, readArmedFence } from "../../zookeeper/steps/fence/arm";
+import { startsOnOwnFiles } from "../../zookeeper/steps/service/start";
 import { undoToleratingDestinationFailures, withdrawUnsafeCommit, withMoveRecovery } from "./move-recovery";
 
 const CONFIRM_TIMEOUT_MS = 30_000;
@@ -62,8 +65,14 @@ export function withShortConnectTimeouts<Args extends WrittenMigration>(args: Ar
   };
 }
 
-/** @returns false if the journal has no interrupted cutover */
-export async function settleInterruptedCutover(session: MigrationSession): Promise<boolean> {
+/**
+ * @param consent the tokens with which a rollback onto the source's own files may be finished. No other loss is accepted
+ * @returns false if the journal has no interrupted cutover
+ */
+export async function settleInterruptedCutover(
+  session: MigrationSession,
+  consent: Consent = session.runtime.consent,
+): Promise<boolean> {
   const { args, runtime } = session;
   const readInterrupted = async () => findInterruptedCutover(await session.readContext());
   const interrupted = await readInterrupted();
@@ -87,6 +96,13 @@ export async function settleInterruptedCutover(session: MigrationSession): Promi
       return settleInterruptedCutover(session);
     }
   }
+  if (isRestartOnOwnFiles(run)) {
+    const context = { ...(await session.readContext()), runtime: { ...runtime, consent } };
+    if ((await reviewInterruptedRestart(context)) === "resume") {
+      await session.resume(run);
+      return true;
+    }
+  }
   // The undo would end the run, and with it the only record of that consumer's pause.
   requirePausedConsumersDeclared(args, await session.readHistory());
   session.progress.log(`the move to the ${to} was not committed, and is undone`);
@@ -106,12 +122,14 @@ export function findInterruptedCutover(context: MigrationContext): OperationRun<
   const { history } = context;
   const run = history.pendingMove;
   if (!run) return undefined;
-  const { route } = run.plan;
-  // A restart on older files abandons an origin that is lost, so its undo would resume no writes.
-  if (!arm.isIn(run.plan) && (!route || movesWholeEnsemble(route))) return undefined;
   const hasPausedWriters = hasFenced(run) && (run.isUndoing || listFencedConsumers(history).length > 0);
   const blocksRepointing = !history.isSettledOn(history.active) && listPausedConsumers(context).length > 0;
-  return hasArmed(run) || hasPausedWriters || blocksRepointing ? run : undefined;
+  return hasArmed(run) || isRestartOnOwnFiles(run) || hasPausedWriters || blocksRepointing ? run : undefined;
+}
+
+/** No ensemble serves during such a rollback, so it counts as a cutover from its first step. */
+function isRestartOnOwnFiles({ plan, isUndoing }: Run): boolean {
+  return startsOnOwnFiles(plan) && !isUndoing;
 }
 
 /** Lists the hosts that the last cutover or its undo has missed, so that their servers may still be pinned or closed. */

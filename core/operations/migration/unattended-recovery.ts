@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { isCausedBy, requiresDecision } from "../../engine/advice";
 import { ask, askEach, assumeIfUnknown, isConfirmed, selectUnconfirmed } from "../../engine/ask";
+import type { Consent } from "../../engine/consent";
 import { HostUnreachable, MigrationError, Refusal, type Problem } from "../../engine/errors";
 import { showProgress } from "../../engine/progress";
 import { advise, repair } from "../../engine/remedy";
@@ -22,7 +23,7 @@ import {
 import { getProcessState } from "../../migration/session/process-state";
 import type { Caller } from "../../migration/session/progress";
 import { observeTakenAddresses } from "../../migration/session/recorded-addresses";
-import { getMigrationId, type MigrationArgs } from "../../migration/state/args";
+import { getMigrationId, toStepArguments, type MigrationArgs } from "../../migration/state/args";
 import { listPausedConsumers, type MigrationContext } from "../../migration/state/context";
 import { verifyMigration } from "../../migration/verification/verification";
 import { ConsumerCutOff, RepointFailed, repointInOrder } from "../repoint/repoint";
@@ -60,6 +61,8 @@ export async function recoverUnattended(
   { timeoutMs, awaitsEveryHost = false }: RecoveryOptions,
 ): Promise<boolean> {
   const args = withShortConnectTimeouts(configured);
+  // A token that is left in the configuration does not ask for a rollback.
+  const consent = args.active === "source" ? toStepArguments(args).consent : undefined;
   let deadline = new Deadline(timeoutMs);
   const isUnfinished = (context: MigrationContext) =>
     isCutoverUnfinished(context) || (awaitsEveryHost && listMissedHosts(context).length > 0);
@@ -68,7 +71,7 @@ export async function recoverUnattended(
   const attempt = async (session: MigrationSession) => {
     const hasWork = isUnfinished(await session.readContext());
     hasActed ||= hasWork;
-    await recoverOnce(session);
+    await recoverOnce(session, consent);
     const context = await session.readContext();
     if (isUnfinished(context)) throw createHostsMissedError(listMissedHosts(context));
     if (hasWork || listPausedConsumers(context).length > 0) await requireWritesResumed(session, hasWork);
@@ -138,9 +141,9 @@ export function isWorthRetrying(error: MigrationError): boolean {
   return error.code !== "writes-not-recovered" && error.code !== "consumers-not-resumed";
 }
 
-async function recoverOnce(session: MigrationSession): Promise<void> {
+async function recoverOnce(session: MigrationSession, consent: Consent | undefined): Promise<void> {
   const { args } = session;
-  if (!(await settleInterruptedCutover(session))) await completeCutover(session);
+  if (!(await settleInterruptedCutover(session, consent))) await completeCutover(session);
   const context = await session.readContext();
   const { active } = context.history;
   const paused = listResumableConsumers(context);

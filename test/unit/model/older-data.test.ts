@@ -4,6 +4,7 @@ import { readLossTokens } from "../../loss-tokens";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { getClientAddresses, getLeader, getMembers, isServing, LAYOUTS } from "./cluster";
 import { listErrorCodes } from "./explorer/driver";
+import { describeOutage } from "./explorer/properties";
 import { parseCommand, parseSequence } from "./explorer/sequence";
 import { createSimulator, type Simulation } from "./explorer/simulation";
 import { countServedWrites } from "./explorer/truth";
@@ -157,6 +158,98 @@ describe("a rollback that accepts a loss", () => {
     );
     await run(stack, "break zk-old2", "up");
     expect(stack.driver.cluster.consumer.areWritersPaused).toBe(false);
+  });
+});
+
+describe("the recovery of a killed rollback onto the source's own files", () => {
+  const ROLL_BACK = "up active=source acceptLoss=shown";
+  const WITH_CONSUMER = "consumer=true forwarding=false; up";
+  const TARGET_LOST = `${WITH_CONSUMER}; up active=target; power-off ${NEW}`;
+  const COPYING = `${TARGET_LOST}; ${ROLL_BACK} @ intent stage older data#1 @ kill`;
+
+  const describeWrites = ({ driver }: Simulation) => describeOutage(driver) ?? driver.ledger.side;
+
+  /** @returns what the background processes have logged */
+  async function recoverInBackground({ driver }: Simulation): Promise<string> {
+    const lines: string[] = [];
+    driver.log = (line) => lines.push(line);
+    await driver.recoverInBackground();
+    expect(driver.ledger.violation).toBeUndefined();
+    return lines.join("\n");
+  }
+
+  test.each([
+    `${MIGRATED}; power-off ${NEW}`,
+    TARGET_LOST,
+    `${WITH_CONSUMER}; up active=target @ end#1 @ kill; power-off ${NEW}`,
+    `strategy=snapshot; up active=target; wipe ${NEW}; disable ${NEW}`,
+  ])("the background process finishes the rollback after %s", async (opening) => {
+    let finished = 0;
+    await forEachKill(await simulate(parseSequence(opening)), ROLL_BACK, 3, async (killed) => {
+      // A run that is killed before its first step has changed nothing.
+      if (/^(start|own|begin)/.test(killed.commands.at(-1)!.interruption!.point) && finished === 0) return;
+      await recoverInBackground(killed);
+      expect(describeWrites(killed)).toBe("source");
+      finished++;
+    });
+    expect(finished).toBeGreaterThan(3);
+  });
+
+  test("a target that has returned with its data serves again, and nothing is lost", async () => {
+    const stack = await simulate(parseSequence(`${COPYING}; repair ${NEW}`));
+    const { acknowledged } = stack.driver.cluster;
+    await recoverInBackground(stack);
+    expect(describeWrites(stack)).toBe("target");
+    expect(stack.driver.cluster.acknowledged).toBeGreaterThanOrEqual(acknowledged);
+  });
+
+  test("a target that returns after clients have written on the source is stopped", async () => {
+    const opened = `${ROLL_BACK} @ intent joined zk-old1 zk-old2 zk-old3#1 @ kill`;
+    const stack = await simulate(parseSequence(`${TARGET_LOST}; ${opened}; repair ${NEW}`));
+    await recoverInBackground(stack);
+    expect(describeWrites(stack)).toBe("source");
+    expect(getMembers(stack.driver.cluster, "target").filter(isServing)).toEqual([]);
+  });
+
+  test.each([
+    ["a disk of the target has returned", "repair zk-new1"],
+    ["the source has lost its files", "wipe zk-old1 zk-old2"],
+    ["the target runs without SSH", `repair ${NEW}; cut-ssh ${NEW}`],
+    ["the target serves an empty tree", `repair ${NEW}; wipe ${NEW}`],
+  ])("the token does not apply once %s", async (_situation, events) => {
+    const stack = await simulate(parseSequence(`${COPYING}; ${events}`));
+    expect(await recoverInBackground(stack)).toMatch(/Run pulumi up.*\[lossy-rollback-unfinished\]/);
+    expect(getMembers(stack.driver.cluster, "source").filter(isServing)).toEqual([]);
+    expect(stack.driver.cluster.consumer.areWritersPaused).toBe(true);
+  });
+
+  test("a recovery that has waited for the rest of the target resumes the writers there", async () => {
+    const stack = await simulate(parseSequence(`${COPYING}; repair zk-new1`));
+    await recoverInBackground(stack);
+    await run(stack, "repair zk-new2");
+    await recoverInBackground(stack);
+    expect(describeWrites(stack)).toBe("target");
+  });
+
+  test("recover has no token, and its advice finishes the rollback", async () => {
+    const stack = await simulate(parseSequence(COPYING));
+    const { outcome } = await stack.perform(parseCommand("recover-writes"));
+    expect(listErrorCodes(outcome!.error)).toEqual(["lossy-rollback-unfinished"]);
+    await run(stack, "up");
+    expect(describeWrites(stack)).toBe("source");
+  });
+
+  test("a token that is left in a stack which asks for the target finishes no rollback", async () => {
+    const stack = await simulate(parseSequence(COPYING));
+    const { recoveries } = stack.driver;
+    for (const [child, input] of recoveries)
+      recoveries.set(child, JSON.stringify({ ...(JSON.parse(input) as object), active: "target" }));
+    expect(await recoverInBackground(stack)).toContain("[lossy-rollback-unfinished]");
+  });
+
+  test("a run that loses SSH to the source finishes the rollback by itself", async () => {
+    const interrupted = `${ROLL_BACK} @ intent stage older data#1 @ drop-ssh 33 zk-old1 zk-old2`;
+    expect(describeWrites(await simulate(parseSequence(`${TARGET_LOST}; ${interrupted}`)))).toBe("source");
   });
 });
 

@@ -245,19 +245,6 @@ describe("between the move and the repointing of its paused consumer", () => {
     expect([describeWrites(stack), driver.recoveries.size]).toEqual(["the consumer's writers are paused", 0]);
   });
 
-  test("a target whose loss was accepted gets no writers when it returns, and the recovery says so", async () => {
-    const { stack } = await fail("up active=target @ end#1 @ kill", OPENING);
-    await run(stack, `power-off ${NEW_HOSTS}`);
-    await run(stack, "up active=source");
-    await run(stack, "up active=source acceptLoss=shown @ begin#1 @ kill");
-    await run(stack, `repair ${NEW_HOSTS}`);
-    const lines: string[] = [];
-    stack.driver.log = (line) => lines.push(line);
-    await stack.driver.recoverInBackground();
-    expect(lines.join("\n")).toMatch(/WRITES ARE PAUSED.*run pulumi up.*\[writes-not-recovered\]/s);
-    expect([await run(stack, "up"), describeWrites(stack)]).toEqual(["", "source"]);
-  });
-
   test("a run whose logins to the old hosts have moved names the address, and recovers once it is back", async () => {
     const { stack, error } = await fail(
       "up active=target @ intent commit#2 @ move-addresses",

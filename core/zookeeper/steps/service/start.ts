@@ -3,7 +3,7 @@
  * started.
  */
 import { z } from "zod";
-import type { Step } from "../../../engine/step";
+import { listSteps, type Plan, type Step } from "../../../engine/step";
 import type { Ensemble, Server } from "../../server/ensemble";
 import { observeStarted } from "../../server/start-server";
 import { defineServerStep } from "../definition/define-step";
@@ -30,6 +30,11 @@ export function startStep(
 ): Step {
   const server = ensemble.server(name);
   return start.step({ server }, { id: `start ${name}`, params: options, lasting: true });
+}
+
+/** Whether the plan is the rollback of last resort, which copies nothing from the other ensemble. */
+export function startsOnOwnFiles(plan: Plan): boolean {
+  return listSteps(plan).some((step) => step.kind === start.kind && step.params["ownFiles"]);
 }
 
 export const start = defineServerStep({

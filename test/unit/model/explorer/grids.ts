@@ -149,6 +149,20 @@ export const GRIDS: Readonly<Record<string, Grid>> = {
   "roll-back-while-paused": toGrid(CONSUMER_PAUSED, "up active=source", [
     ["recover-in-background; recover roll-back"],
   ]),
+  "roll-back-without-target": toGrid(
+    `consumer=true forwarding=false; up active=target; power-off ${NEW_HOSTS}`,
+    "up active=source acceptLoss=shown",
+    [
+      ["", "repair zk-new1", `repair ${NEW_HOSTS}`, "reboot zk-old1 zk-old2", "wipe zk-old1 zk-old2"],
+      ["recover-in-background", "recover-writes"],
+      ["recover roll-back"],
+    ],
+  ),
+  "roll-back-without-quorum": toGrid(
+    "consumer=true forwarding=false; up active=target; power-off zk-new1 zk-new2",
+    "up active=source acceptLoss=shown",
+    [["", "repair zk-new1"], ["recover-in-background; recover roll-back"]],
+  ),
   "finalize-beside-second": toGrid(`${MIGRATED}; second onward`, "up finalized=true", [
     ["second onward; destroy", "second onward; up revert=1 active=source"],
     ["recover finalize"],

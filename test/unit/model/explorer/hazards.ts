@@ -7,13 +7,14 @@ import {
   listForwardedClientsScript,
 } from "../../../../core/host/firewall/forwarding";
 import { findUnsafeLinksScript } from "../../../../core/host/safe-paths";
+import { STATE_DIRECTORY } from "../../../../core/journal/state-directory";
 import { checkCommandsScript } from "../../../../core/migration/preflight/hosts/check-commands";
 import { listAffectedServicesScript } from "../../../../core/migration/preflight/hosts/check-service";
 import { findManagementSignsScript } from "../../../../core/migration/preflight/hosts/config-management";
 import { readUnitScript } from "../../../../core/migration/preflight/hosts/data-directories";
 import { listScheduledJobsScript } from "../../../../core/migration/preflight/hosts/scheduled-jobs";
 import { startConsumer, writeAsUndeclaredClient, CONSUMER_CONFIG } from "../clients";
-import { getClientAddresses, getMembers, type Cluster, type ServerMachine } from "../cluster";
+import { getClientAddresses, getMembers, LAYOUTS, type Cluster, type ServerMachine } from "../cluster";
 import { settleCluster } from "../invariants";
 import { getScriptModel, modelScript } from "../script-models";
 
@@ -92,6 +93,13 @@ export const HAZARDS: readonly Hazard[] = [
     command: MIGRATE,
     reports: /neither nft/,
     needsForwarding: true,
+  },
+  {
+    name: "migration: the source is another move's closed copy",
+    opening: INSTALLED,
+    prepare: recordSourceAsClosed,
+    command: MIGRATE,
+    reports: /source-never-opened/,
   },
   {
     name: "migration: no Python",
@@ -395,6 +403,12 @@ export const HAZARDS: readonly Hazard[] = [
     reports: /writes-not-recovered/,
   },
   {
+    name: "recover: a rollback that gives up the target was killed",
+    opening: `${MIGRATED}; power-off ${NEW}; up active=source acceptLoss=shown @ intent stage older data#1 @ kill`,
+    command: "recover",
+    reports: /lossy-rollback-unfinished/,
+  },
+  {
     name: "recover: a cutover has left the source pinned",
     opening: PINNED,
     command: "recover",
@@ -494,6 +508,11 @@ function configure(side: ActiveSide, count: number, fields: Partial<ServerMachin
   return (cluster: Cluster) => {
     for (const server of getMembers(cluster, side).slice(0, count)) Object.assign(server, fields);
   };
+}
+
+function recordSourceAsClosed(cluster: Cluster): void {
+  for (const { disk } of getMembers(cluster, "source").slice(0, 2))
+    disk.write(`${STATE_DIRECTORY}/closed-${LAYOUTS.source.clientPort}`, "");
 }
 
 function filterAllButOne({ servers }: Cluster): void {

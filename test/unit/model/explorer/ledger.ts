@@ -43,7 +43,7 @@ export class Ledger {
   /** The side that has acknowledged the last write. */
   side: ActiveSide = "source";
   hasUsedTarget = false;
-  /** The tokens of the running command. Only `up` has any. */
+  /** The tokens of the running command. Only `up` and the recovery process of a rollback have any. */
   private tokens: readonly string[] = [];
   /** The servers that looked switched off when the running command began. */
   private offAtStart: readonly string[] = [];

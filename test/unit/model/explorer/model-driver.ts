@@ -2,6 +2,7 @@
 import { recoverStack } from "../../../../cli/recover";
 import { loadStackMigration } from "../../../../cli/stack-state";
 import { queryStatus, type StatusFlags } from "../../../../cli/print-status";
+import { listLossTokens } from "../../../../core/arguments/loss-tokens";
 import { getOppositeSide } from "../../../../core/engine/advice";
 import type { ActiveSide } from "../../../../core/engine/operation";
 import { reconnectForwardedClients } from "../../../../core/operations/migration/reconnect";
@@ -165,10 +166,11 @@ export class ModelDriver implements Driver {
   /** Nothing changes while a process runs, so a few attempts stand for its hour. One that has failed stays alive. */
   async recoverInBackground(): Promise<void> {
     for (const [child, input] of this.recoveries) {
-      this.ledger.beginCommand();
+      const args = parseArguments(input);
+      this.ledger.beginCommand(args.active === "source" ? listLossTokens(args.acceptLoss) : []);
       const options = { timeoutMs: 2_000, awaitsEveryHost: true };
       const { end, error } = await this.runProcess(async () => {
-        await recoverUnattended(parseArguments(input), createCaller("background"), options);
+        await recoverUnattended(args, createCaller("background"), options);
       });
       if (end === "succeeded") this.recoveries.delete(child);
       else this.log?.(`background: ${error}`);

@@ -101,6 +101,8 @@ function checkClientKept({
 }: Step): Finding {
   if (!outcome || !hadClient || hadFault || command.interruption || ledger.side !== "source")
     return undefined;
+  // A quorum that returns after its loss was accepted has to be stopped, whichever clients have found it.
+  if (ledger.unfenced.length > 0 && cluster.consumer.areWritersPaused) return undefined;
   // `destroy` uses the consent of the last `up`, which the configuration may no longer have.
   if (hasEverAcceptedCutOff(configuration) || cluster.consumer.process?.connection) return undefined;
   return { summary: `${command.name} cuts a client off without consent`, details: outcome.error };
@@ -175,21 +177,19 @@ function checkLastLines({ driver, outcome }: Step): Finding {
 }
 
 /** Once the fault that has interrupted a move has ended, nothing but the detached processes may be needed. */
-async function checkWritesResume({
-  driver,
-  command,
-  outcome,
-  hadFault,
-  hadHostFault,
-}: Step): Promise<Finding> {
+async function checkWritesResume({ driver, command, outcome }: Step): Promise<Finding> {
   const event = command.interruption?.event;
   const isMove = ["data", "app"].includes(outcome?.changed.at(-1) ?? "");
   // A wiped disk does not end, and a second operator's command is no fault.
-  if (!event || ["wipe", "suspend"].includes(event.name) || !isMove || hadFault || hadHostFault)
-    return undefined;
+  if (!event || event.name === "suspend" || driver.ledger.hasWiped || !isMove) return undefined;
   if (!describeOutage(driver)) return undefined;
   const later = driver.copy();
-  await later.inject({ name: "repair", args: getMachines(later.cluster).map(({ name }) => name) });
+  // The operator has vouched that a quorum which the rollback could not fence stays off.
+  const machines = getMachines(later.cluster).map(({ name }) => name);
+  await later.inject({
+    name: "repair",
+    args: machines.filter((name) => !later.ledger.unfenced.includes(name)),
+  });
   // These addresses also carry the logins, so the old hosts stay unreachable until they are moved back.
   if (["ssh", "cloned"].includes(later.topology.addresses))
     await later.inject({ name: "restore-addresses", args: [] });
