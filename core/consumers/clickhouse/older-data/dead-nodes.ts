@@ -3,8 +3,10 @@
  * (`Context::getZooKeeper`) that it holds for about 8 s if three hosts are silent. A DETACH waits for its table's turn,
  * so detaching a few hundred tables would take hours. An attempt that is aborted releases the lock at once.
  */
+import { isIP } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { ask, askEach, runOrSkip, selectConfirmed } from "../../../engine/ask";
+import { lookUpNames } from "../../../host/addresses";
 import { joinHostAndPort } from "../../../host/host-and-port";
 import { defineScript } from "../../../host/script";
 import { probePort } from "../../../zookeeper/protocol/try-port";
@@ -13,9 +15,6 @@ import type { ClickHouseServer } from "../query";
 
 /** Statements that end sooner are not waiting for ZooKeeper. */
 const SLOW_STATEMENT_MS = 2_000;
-
-/** The names come from ClickHouse's configuration, and `ss` would read any other character as part of its filter. */
-const HOST_NAME = /^[\w.:-]+$/;
 
 export const abortConnectionAttemptsScript = defineScript<{ args: readonly string[] }>(
   __dirname,
@@ -43,12 +42,18 @@ export async function awaitDespiteDeadNodes(
   return statements;
 }
 
+/** @returns IP addresses with their ports, because `ss` would resolve a name each time, and fail if it has been deleted */
 async function listDeadNodes(server: ClickHouseServer): Promise<string[]> {
-  const { ensembles } = await readLoadedConfig(server);
-  const nodes = [...ensembles.values()].flat().filter(({ host }) => HOST_NAME.test(host));
-  const probes = await askEach(nodes, ({ host, port }) =>
-    probePort({ host: server.host, address: host, port }),
-  );
+  const { host } = server;
+  const nodes = [...(await readLoadedConfig(server)).ensembles.values()].flat();
+  const names = nodes.map((node) => node.host).filter((name) => isIP(name) === 0);
+  const resolved = await lookUpNames(host, names);
+  const endpoints = nodes
+    .flatMap((node) =>
+      (resolved[node.host] ?? [node.host]).map((address) => ({ host, address, port: node.port })),
+    )
+    .filter(({ address }) => isIP(address) !== 0);
+  const probes = await askEach(endpoints, probePort);
   const dead = selectConfirmed(probes, ({ kind }) => kind === "unanswered" || kind === "failed");
-  return dead.map(({ host, port }) => joinHostAndPort(host, port));
+  return [...new Set(dead.map(({ address, port }) => joinHostAndPort(address, port)))];
 }

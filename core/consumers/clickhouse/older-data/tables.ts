@@ -177,7 +177,7 @@ export function matchTable({ database, table }: TableName): string {
 /** Far below the 100 queries that a server accepts at once by default. */
 const BATCH_SIZE = 8;
 /** A batch may wait for every table's attempt to reconnect (`dead-nodes.ts`), so there should be few batches. */
-const DETACH_BATCH_SIZE = 64;
+const DETACH_BATCH_SIZE = 32;
 
 export async function mapInBatches<Item, Result>(
   items: readonly Item[],
