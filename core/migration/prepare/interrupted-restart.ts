@@ -3,11 +3,14 @@
  * undone until its commit, but this one has no commit, and its undo resumes writes only if the target has come back.
  */
 import { MigrationError } from "../../engine/errors";
+import type { Run } from "../../engine/journal";
 import { advise, UP } from "../../engine/remedy";
 import { checkDataIntact } from "../../zookeeper/observation/data-intact";
-import { chooseRollbackDonor } from "../../zookeeper/observation/donor";
+import { checkQuorumServes, chooseRollbackDonor } from "../../zookeeper/observation/donor";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
 import { toMemberData } from "../../zookeeper/server/member-data";
+import { stop } from "../../zookeeper/steps/service/stop";
+import { predictDestinationLoss } from "../../zookeeper/steps/undo/undo-guard";
 import { checkDataLoss, checkSourceCanRestart, checkTargetCanBeFenced } from "../preflight/check-rollback";
 import { findDataBaseline } from "../preflight/data/data-baseline";
 import type { MigrationContext } from "../state/context";
@@ -16,12 +19,17 @@ import { getRecordedEnsemble } from "../state/sides";
 /**
  * Observes the loss again, because hosts may have returned or failed since the rollback was planned.
  *
- * @returns `undo` if the target has all its data again, and `resume` if `runtime.consent` accepts the loss as it is now
+ * @returns `resume` if clients have written on the source, or `runtime.consent` accepts the loss as it is now, and `undo` if the
+ *   target can serve all its data again
  * @throws MigrationError `lossy-rollback-unfinished` otherwise
  */
-export async function reviewInterruptedRestart(context: MigrationContext): Promise<"undo" | "resume"> {
+export async function reviewInterruptedRestart(
+  context: MigrationContext,
+  run: Run,
+): Promise<"undo" | "resume"> {
   const { runtime, history } = context;
   const source = getRecordedEnsemble(runtime, history.runs, "source");
+  if ((await predictDestinationLoss(run, source))?.zxid !== undefined) return "resume";
   const target = runtime.ensemble("target");
   const [sourceFacts, targetFacts] = await Promise.all([observeEnsemble(source), observeEnsemble(target)]);
   const baseline = findDataBaseline(history, "target");
@@ -36,7 +44,10 @@ export async function reviewInterruptedRestart(context: MigrationContext): Promi
     if (losses.length === 0 && (await checkTargetCanBeFenced(rollback)).length === 0) return "resume";
   } else if (donor.problems.length === 0 && !donor.mayLackWrites) {
     const { losses, unobserved = [] } = await checkDataIntact(target, await target.status(), baseline);
-    if (losses.length + unobserved.length === 0) return "undo";
+    // Servers that the run has stopped cannot serve until the undo has started them.
+    const hasStopped = run.begunSteps.some(({ kind, undo }) => kind === stop.kind && undo !== undefined);
+    const canServe = hasStopped || checkQuorumServes(targetFacts).length === 0;
+    if (canServe && losses.length + unobserved.length === 0) return "undo";
   }
   throw new MigrationError(
     "lossy-rollback-unfinished",

@@ -51,8 +51,9 @@ export function trackJournal(
 /** Replaces the cached entries with those that were just read, and notices those of other processes. */
 export function updateKnownEntries(known: KnownJournal, entries: readonly Entry[]): void {
   if (known.entries.length > 0 && entries.at(-1) !== known.entries.at(-1)) {
-    const times = new Set(known.entries.map(({ at }) => at));
-    const foreign = entries.filter(({ at }) => !times.has(at));
+    const identify = ({ at, event }: Entry) => `${at} ${event}`;
+    const own = new Set(known.entries.map(identify));
+    const foreign = entries.filter((entry) => !own.has(identify(entry)));
     known.isOvertaken ||= foreign.length > 0;
     known.hasForeignPlan ||= foreign.some((entry) => entry.event === "begin" && "to" in entry.plan.operation);
   }

@@ -96,17 +96,15 @@ export async function settleInterruptedCutover(
       return settleInterruptedCutover(session);
     }
   }
-  if (isRestartOnOwnFiles(run)) {
-    const context = { ...(await session.readContext()), runtime: { ...runtime, consent } };
-    if ((await reviewInterruptedRestart(context)) === "resume") {
+  const context = { ...(await session.readContext()), runtime: { ...runtime, consent } };
+  try {
+    if (isRestartOnOwnFiles(run) && (await reviewInterruptedRestart(context, run)) === "resume") {
       await session.resume(run);
       return true;
     }
-  }
-  // The undo would end the run, and with it the only record of that consumer's pause.
-  requirePausedConsumersDeclared(args, await session.readHistory());
-  session.progress.log(`the move to the ${to} was not committed, and is undone`);
-  try {
+    // The undo would end the run, and with it the only record of that consumer's pause.
+    requirePausedConsumersDeclared(args, context.history);
+    session.progress.log(`the move to the ${to} was not committed, and is undone`);
     await undoToleratingDestinationFailures(session, run, { to });
     return true;
   } catch (error) {

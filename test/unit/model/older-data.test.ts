@@ -6,7 +6,7 @@ import { getClientAddresses, getLeader, getMembers, isServing, LAYOUTS } from ".
 import { listErrorCodes } from "./explorer/driver";
 import { describeOutage } from "./explorer/properties";
 import { parseCommand, parseSequence } from "./explorer/sequence";
-import { createSimulator, type Simulation } from "./explorer/simulation";
+import { createSimulator, toInterrupter, type Simulation } from "./explorer/simulation";
 import { countServedWrites } from "./explorer/truth";
 import { commitTxn, getReportedZxid } from "./zookeeper";
 import { encodeInt } from "./data-files";
@@ -203,16 +203,21 @@ describe("the recovery of a killed rollback onto the source's own files", () => 
     expect(stack.driver.cluster.acknowledged).toBeGreaterThanOrEqual(acknowledged);
   });
 
-  test("a target that returns after clients have written on the source is stopped", async () => {
-    const opened = `${ROLL_BACK} @ intent joined zk-old1 zk-old2 zk-old3#1 @ kill`;
-    const stack = await simulate(parseSequence(`${TARGET_LOST}; ${opened}; repair ${NEW}`));
-    await recoverInBackground(stack);
-    expect(describeWrites(stack)).toBe("source");
-    expect(getMembers(stack.driver.cluster, "target").filter(isServing)).toEqual([]);
-  });
+  test.each([NEW, "zk-new1"])(
+    "servers that return after clients have written on the source are stopped: %s",
+    async (hosts) => {
+      const opened = `${ROLL_BACK} @ intent joined zk-old1 zk-old2 zk-old3#1 @ kill`;
+      const stack = await simulate(parseSequence(`${TARGET_LOST}; ${opened}; repair ${hosts}`));
+      await recoverInBackground(stack);
+      await stack.perform(parseCommand("repair zk-new2"));
+      expect(describeWrites(stack)).toBe("source");
+      expect(getMembers(stack.driver.cluster, "target").filter(isServing)).toEqual([]);
+    },
+  );
 
   test.each([
     ["a disk of the target has returned", "repair zk-new1"],
+    ["the target's disks have returned, but no quorum", `repair ${NEW}; break ${NEW}`],
     ["the source has lost its files", "wipe zk-old1 zk-old2"],
     ["the target runs without SSH", `repair ${NEW}; cut-ssh ${NEW}`],
     ["the target serves an empty tree", `repair ${NEW}; wipe ${NEW}`],
@@ -245,6 +250,13 @@ describe("the recovery of a killed rollback onto the source's own files", () => 
     for (const [child, input] of recoveries)
       recoveries.set(child, JSON.stringify({ ...(JSON.parse(input) as object), active: "target" }));
     expect(await recoverInBackground(stack)).toContain("[lossy-rollback-unfinished]");
+  });
+
+  test("a run whose rollback a colleague has undone advises no repetition", async () => {
+    const stack = await simulate(parseSequence(TARGET_LOST));
+    const command = parseCommand(`${ROLL_BACK} @ intent stage older data#1 @ suspend return 1`);
+    const { outcome } = await stack.perform(command, toInterrupter(command));
+    expect(listErrorCodes(outcome!.error)).toEqual(["run-overtaken"]);
   });
 
   test("a run that loses SSH to the source finishes the rollback by itself", async () => {

@@ -35,6 +35,8 @@ interface NamedLoss {
   readonly acknowledged: number;
   /** Whether the operator vouches that unreachable hosts stay off. */
   readonly isVouched: boolean;
+  /** Whether the source continues with its own files, so that a recovery may finish the rollback. */
+  readonly keepsOwnFiles: boolean;
   /** Whether the token gives up the writes to an ensemble that was enabled by hand. */
   readonly discardsStrayWrites: boolean;
 }
@@ -120,6 +122,7 @@ export class Ledger {
         kept,
         acknowledged: cluster.acknowledged,
         isVouched: description.includes("vouch"),
+        keepsOwnFiles: description.includes("with its own files"),
         discardsStrayWrites: description.includes(`without what clients have written on the ${this.side}`),
       };
       this.offers = new Map([...this.offers, [token, loss]]);
@@ -132,6 +135,14 @@ export class Ledger {
       ({ kept, acknowledged }) =>
         writes === kept || (writes > kept && this.cluster.acknowledged <= acknowledged),
     );
+  }
+
+  /** Lists the hosts that a rollback onto the source's own files does without, because the operator vouches that they stay off. */
+  listHostsGivenUp(): readonly string[] {
+    const isGivenUp = this.listAcceptedLosses().some(
+      ({ isVouched, keepsOwnFiles }) => isVouched && keepsOwnFiles,
+    );
+    return isGivenUp ? this.offAtStart : [];
   }
 
   private listAcceptedLosses(): NamedLoss[] {

@@ -618,5 +618,5 @@ export const PAST_BUGS = {
   "the refusal of a broken login named no host to repair":
     "firewall=false; up active=target; up active=source; break-login zk-new2; destroy; recover roll-back",
   "after a rename, a repointing took the holders of the old addresses for the old servers":
-    "firewall=false consumer=true addresses=movable; up active=target; move-addresses; up rename=zk-new1",
+    "consumer=true firewall=false addresses=movable; up active=target; move-addresses; up rename=zk-new1",
 };

@@ -177,23 +177,29 @@ function checkLastLines({ driver, outcome }: Step): Finding {
 }
 
 /** Once the fault that has interrupted a move has ended, nothing but the detached processes may be needed. */
-async function checkWritesResume({ driver, command, outcome }: Step): Promise<Finding> {
+async function checkWritesResume({ driver, command, outcome, hadFault }: Step): Promise<Finding> {
+  const { ledger, recoveries } = driver;
   const event = command.interruption?.event;
   const isMove = ["data", "app"].includes(outcome?.changed.at(-1) ?? "");
   // A wiped disk does not end, and a second operator's command is no fault.
-  if (!event || event.name === "suspend" || driver.ledger.hasWiped || !isMove) return undefined;
+  if (!event || ["wipe", "suspend"].includes(event.name) || ledger.hasLostMajority || !isMove)
+    return undefined;
   if (!describeOutage(driver)) return undefined;
   const later = driver.copy();
-  // The operator has vouched that a quorum which the rollback could not fence stays off.
+  // A run that has left no recovery process has not begun its rollback, or has undone it.
+  const stayOff = [...ledger.unfenced, ...(recoveries.size > 0 ? ledger.listHostsGivenUp() : [])];
   const machines = getMachines(later.cluster).map(({ name }) => name);
-  await later.inject({
-    name: "repair",
-    args: machines.filter((name) => !later.ledger.unfenced.includes(name)),
-  });
+  await later.inject({ name: "repair", args: machines.filter((name) => !stayOff.includes(name)) });
   // These addresses also carry the logins, so the old hosts stay unreachable until they are moved back.
   if (["ssh", "cloned"].includes(later.topology.addresses))
     await later.inject({ name: "restore-addresses", args: [] });
   await later.recoverInBackground();
+  // An undo only enables the servers that had crashed before the move. Their supervisors keep retrying, but the model has none.
+  const crashed = driver.cluster.servers.filter(({ isBroken }) => isBroken).map(({ name }) => name);
+  if (hadFault && crashed.length > 0 && describeOutage(later)) {
+    await later.inject({ name: "reboot", args: crashed });
+    await later.recoverInBackground();
+  }
   const wrong = later.ledger.violation?.summary ?? describeOutage(later);
   return wrong ? { summary: `after ${event.name} has ended, ${wrong}`, details: outcome?.error } : undefined;
 }
