@@ -147,7 +147,9 @@ export async function completeCutover(session: MigrationSession): Promise<boolea
   const context = await session.readContext();
   // With another goal, the plan would prepare the next move.
   const args = { ...context.args, active: context.history.active };
-  const plan = listMissedHosts(context).length > 0 && (await planDeferred({ ...context, args }));
+  // Paused consumers are not resumed while a server that the move could not reach serves again.
+  const isDue = listMissedHosts(context).length > 0 || listPausedConsumers(context).length > 0;
+  const plan = isDue && (await planDeferred({ ...context, args }));
   if (!plan) return false;
   const forwarding = buildStages("clean up", ...(await planForwardingRepair(context)));
   const stages = [...plan.stages, ...forwarding.map((stage) => ({ ...stage, quorum: BEST_EFFORT }))];
