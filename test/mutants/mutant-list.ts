@@ -442,6 +442,14 @@ const DATA_LOSS_MUTANTS: readonly Mutant[] = [
     title: "a token that is left",
   },
   {
+    name: "a rollback does not notice that its lost target has returned",
+    file: "core/zookeeper/steps/fence/unfenced-quorum.ts",
+    text: "if (problems.length > 0) throw",
+    instead: "if (problems.length < 0) throw",
+    caughtBy: "test/unit/model/explorer/past-bugs.test.ts",
+    title: "the lost target had returned",
+  },
+  {
     name: "a superseded commit intent counts",
     file: "core/engine/journal.ts",
     text: "...(writer && { writer })",

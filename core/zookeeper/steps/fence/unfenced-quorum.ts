@@ -3,11 +3,14 @@
  * that are down. It does not cover hosts that are up behind a failed SSH connection: their servers run or may be restarted,
  * and would be a second writer.
  */
-import { defineProblem, type Problem } from "../../../engine/errors";
+import { z } from "zod";
+import { defineProblem, Refusal, type Problem } from "../../../engine/errors";
 import { advise, OR, repair, SAME_COMMAND } from "../../../engine/remedy";
 import { findReachable } from "../../../host/reachable";
 import { listServerNames, type Ensemble } from "../../server/ensemble";
 import { mayHostBeUp } from "../../server/stopped";
+import { createAlwaysApplyObserver, defineMoveStep } from "../definition/define-step";
+import { namesParam } from "../definition/params";
 
 /** @param fenced the servers of `from` that the move stops or pins */
 export async function checkNoUnfencedQuorum(
@@ -25,6 +28,20 @@ export async function checkNoUnfencedQuorum(
   const running = listServerNames({ servers: others.filter((_, index) => answers[index]) });
   return running.length < from.quorum ? [] : [unfencedQuorumProblem(running)];
 }
+
+/** Repeats the check in a plan without a pin, because the hosts may have returned while the data was prepared. */
+export const checkUnfenced = defineMoveStep({
+  kind: "zk.checkUnfenced",
+  id: "check unfenced",
+  role: "check",
+  params: z.object({ fenced: namesParam }),
+  describe: ({ from }) => ({ action: `check that no quorum of the ${from.side} has returned` }),
+  observe: createAlwaysApplyObserver("none has", "not checked yet"),
+  async apply(context) {
+    const problems = await checkNoUnfencedQuorum(context, context.params.fenced);
+    if (problems.length > 0) throw new Refusal(problems);
+  },
+});
 
 export const unfencedQuorumProblem = defineProblem("unfenced-quorum-runs", (names: readonly string[]) => ({
   where: names.join(", "),

@@ -63,6 +63,8 @@ const toReplacementGrid = (opening: string) =>
 
 const NEW_HOSTS = "zk-new1 zk-new2 zk-new3";
 
+const TARGET_LOST = `consumer=true forwarding=false; up active=target; power-off ${NEW_HOSTS}`;
+
 /** The run itself outlasts the shorter outages, and leaves the longer ones to its detached process. */
 const toOutageGrid = (opening: string, command: string): Grid => ({
   ...toGrid(opening, command, [["recover-in-background; recover finalize"]]),
@@ -149,15 +151,17 @@ export const GRIDS: Readonly<Record<string, Grid>> = {
   "roll-back-while-paused": toGrid(CONSUMER_PAUSED, "up active=source", [
     ["recover-in-background; recover roll-back"],
   ]),
-  "roll-back-without-target": toGrid(
-    `consumer=true forwarding=false; up active=target; power-off ${NEW_HOSTS}`,
-    "up active=source acceptLoss=shown",
-    [
-      ["", "repair zk-new1", `repair ${NEW_HOSTS}`, "reboot zk-old1 zk-old2", "wipe zk-old1 zk-old2"],
-      ["recover-in-background", "recover-writes"],
-      ["recover roll-back"],
-    ],
-  ),
+  "roll-back-without-target": toGrid(TARGET_LOST, "up active=source acceptLoss=shown", [
+    ["", "repair zk-new1", `repair ${NEW_HOSTS}`, "reboot zk-old1 zk-old2", "wipe zk-old1 zk-old2"],
+    ["recover-in-background", "recover-writes"],
+    ["recover roll-back"],
+  ]),
+  "target-returns-during-rollback": {
+    ...toGrid(TARGET_LOST, "up active=source acceptLoss=shown", [
+      ["recover-in-background; recover roll-back"],
+    ]),
+    events: ["repair zk-new1", `repair ${NEW_HOSTS}`],
+  },
   "roll-back-without-quorum": toGrid(
     "consumer=true forwarding=false; up active=target; power-off zk-new1 zk-new2",
     "up active=source acceptLoss=shown",

@@ -61,6 +61,8 @@ export class Ledger {
   restores: ReadonlyMap<number, "requested" | "applied"> = new Map();
   /** The servers of a quorum that a rollback could not fence. The next `up` that reaches them must stop them. */
   unfenced: readonly string[] = [];
+  /** Whether the running command has begun its last check of the hosts that it cannot fence, and so may miss their return. */
+  isPastLastCheck = false;
   /** Whether the operator has caused a second, independent ensemble, which the model cannot follow. */
   hasTwoHistories = false;
   /** The first violation. What happens afterwards has no meaning. */
@@ -71,6 +73,8 @@ export class Ledger {
   private hasAbandonedWrites = false;
   /** The value of {@link isServedByHand} at the previous check. */
   private wasServedByHand = false;
+  /** The hosts that were repaired too late for the running command to notice. */
+  private returnedLate: readonly string[] = [];
   private latestStored = 0;
   /** The number of writes that {@link side} had when it last served. */
   private lastServed?: number;
@@ -101,6 +105,7 @@ export class Ledger {
 
   beginCommand(tokens: readonly string[] = []): void {
     this.tokens = tokens;
+    this.returnedLate = [];
     this.offAtStart = getMembers(this.cluster, "target")
       .filter(({ outage, isLoginBroken, process }) => outage || (isLoginBroken && !process))
       .map(({ name }) => name);
@@ -176,6 +181,7 @@ export class Ledger {
       getMembers(this.cluster, this.side).some(
         (server) => server.isEnabledByHand && args.includes(server.name),
       );
+    if (name === "repair" && this.isPastLastCheck) this.returnedLate = args;
     if (name === "wipe") this.excuseLoss(args, apply);
     else apply();
     this.isInEvent = false;
@@ -283,7 +289,9 @@ export class Ledger {
     for (const server of off) server.isEnabledByHand = true;
     this.unfenced = off.map(({ name }) => name);
     // A quorum that is partitioned off as a whole still serves the clients on its side of the partition.
-    this.hasTwoHistories ||= off.some((server) => isServing(server) && server.isPartitioned);
+    this.hasTwoHistories ||= off.some(
+      (server) => isServing(server) && (server.isPartitioned || this.returnedLate.includes(server.name)),
+    );
   }
 
   /** Whether ZooKeeper itself has gone on with these writes after a lost majority, and no reachable server has more. */

@@ -314,6 +314,7 @@ export class ModelDriver implements Driver {
       return { end: operator.takeover ? "killed" : "failed", error: message, advice, changed, output };
     } finally {
       endOperation();
+      this.ledger.isPastLastCheck = false;
       this.ledger.noteOffers(Object.values(output).join("\n"));
       this.ledger.checkCopies();
       this.letTimePass();
@@ -337,6 +338,7 @@ export class ModelDriver implements Driver {
         this.ledger.writeAsClients();
         if (!interrupt) return;
         const entry = describeLastEntry(operator.state.lastAppended);
+        this.ledger.isPastLastCheck ||= /^intent (check unfenced|pin)$/.test(entry);
         visits.set(entry, (visits.get(entry) ?? 0) + 1);
         const event = interrupt(`${entry}#${visits.get(entry)}`);
         if (event?.name === "suspend")

@@ -619,4 +619,6 @@ export const PAST_BUGS = {
     "firewall=false; up active=target; up active=source; break-login zk-new2; destroy; recover roll-back",
   "after a rename, a repointing took the holders of the old addresses for the old servers":
     "consumer=true firewall=false addresses=movable; up active=target; move-addresses; up rename=zk-new1",
+  "a rollback opened the source although the lost target had returned during its copy":
+    "default; up active=target; power-off zk-new1 zk-new2 zk-new3; up active=source acceptLoss=shown @ intent stage older data#1 @ repair zk-new1 zk-new2 zk-new3",
 };

@@ -305,7 +305,7 @@ async function checkSecondUp({ driver, command, configuration, outcome }: Step):
   const isExpected = (name: string) =>
     name === "ensemble"
       ? wasPostponed && (outcome.changed.some((other) => other !== name) || hasFaults)
-      : / {2}deferred "|left for the next run/.test(output[name] ?? "") && hasFaults;
+      : / {2}deferred "|left for the next run|is postponed, because/.test(output[name] ?? "") && hasFaults;
   const first = changed.find((name) => !isExpected(name));
   return first === undefined
     ? undefined
