@@ -23,9 +23,18 @@ const KERNEL_ARGUMENTS =
 
 /**
  * With only a fair share of a busy machine, the emulated core is too slow for ZooKeeper's timeouts. Linux may share the CPU
- * between sessions first (sched(7), "autogroup"), and the host is a session of its own.
+ * between sessions first (sched(7), "autogroup"), and the host is a session of its own. This prefix must not fork, because the lab
+ * would take that child for the host.
  */
-const RAISE_PRIORITY = "{ renice -n -8 -p $$; echo -8 >/proc/self/autogroup; } >/dev/null 2>&1";
+const RAISE_PRIORITY = [
+  "nice",
+  "-n",
+  "-8",
+  "sh",
+  "-c",
+  '{ echo -8 >/proc/self/autogroup; } 2>/dev/null; exec "$@"',
+  "sh",
+];
 
 /**
  * Downloads QEMU and builds the image, unless they are cached.
@@ -94,7 +103,7 @@ export class VirtualMachine extends LabHost {
     const libraries = join(qemu, LIBRARY_DIR);
     return [
       // The lab takes the first child of this command for the host.
-      ...["sh", "-c", `${RAISE_PRIORITY}; exec "$@"`, "sh", "unshare", "--fork", "--kill-child"],
+      ...[...RAISE_PRIORITY, "unshare", "--fork", "--kill-child"],
       ...["env", `LD_LIBRARY_PATH=${libraries}`, `QEMU_MODULE_DIR=${libraries}/qemu`],
       ...[
         join(qemu, "bin/qemu-system-x86_64"),
