@@ -6,8 +6,8 @@
 import { isIP } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { ask, askEach, runOrSkip, selectConfirmed } from "../../../engine/ask";
-import { lookUpNames } from "../../../host/addresses";
-import { joinHostAndPort } from "../../../host/host-and-port";
+import { lookUpServers } from "../../../host/addresses";
+import { joinHostAndPort, splitHostAndPort } from "../../../host/host-and-port";
 import { defineScript } from "../../../host/script";
 import { probePort } from "../../../zookeeper/protocol/try-port";
 import { readLoadedConfig } from "../loaded-config";
@@ -46,12 +46,10 @@ export async function awaitDespiteDeadNodes(
 async function listDeadNodes(server: ClickHouseServer): Promise<string[]> {
   const { host } = server;
   const nodes = [...(await readLoadedConfig(server)).ensembles.values()].flat();
-  const names = nodes.map((node) => node.host).filter((name) => isIP(name) === 0);
-  const resolved = await lookUpNames(host, names);
-  const endpoints = nodes
-    .flatMap((node) =>
-      (resolved[node.host] ?? [node.host]).map((address) => ({ host, address, port: node.port })),
-    )
+  const configured = nodes.map((node) => joinHostAndPort(node.host, node.port));
+  const endpoints = (await lookUpServers(host, configured))
+    .map(splitHostAndPort)
+    .map(([address, port]) => ({ host, address, port: Number(port) }))
     .filter(({ address }) => isIP(address) !== 0);
   const probes = await askEach(endpoints, probePort);
   const dead = selectConfirmed(probes, ({ kind }) => kind === "unanswered" || kind === "failed");
