@@ -23,13 +23,11 @@ import { getRecordedEnsemble } from "../state/sides";
  *   target can serve all its data again
  * @throws MigrationError `lossy-rollback-unfinished` otherwise
  */
-export async function reviewInterruptedRestart(
-  context: MigrationContext,
-  run: Run,
-): Promise<"undo" | "resume"> {
+export async function chooseResumeOrUndo(context: MigrationContext, run: Run): Promise<"undo" | "resume"> {
   const { runtime, history } = context;
   const source = getRecordedEnsemble(runtime, history.runs, "source");
-  if ((await predictDestinationLoss(run, source))?.zxid !== undefined) return "resume";
+  const haveClientsWritten = (await predictDestinationLoss(run, source))?.zxid !== undefined;
+  if (haveClientsWritten) return "resume";
   const target = runtime.ensemble("target");
   const [sourceFacts, targetFacts] = await Promise.all([observeEnsemble(source), observeEnsemble(target)]);
   const baseline = findDataBaseline(history, "target");

@@ -13,7 +13,7 @@ import { BEST_EFFORT, buildStages } from "../../engine/step";
 import { CannotUndo } from "../../engine/undo";
 import { requirePausedConsumersDeclared } from "../../migration/preflight/clients/check-consumers";
 import { listDeferredSteps, planDeferred } from "../../migration/prepare/deferred";
-import { reviewInterruptedRestart } from "../../migration/prepare/interrupted-restart";
+import { chooseResumeOrUndo } from "../../migration/prepare/interrupted-restart";
 import { planForwardingRepair } from "../../migration/prepare/maintenance";
 import { requireMovesJournaled } from "../../migration/prepare/missing-journal";
 import { checkResume, requireHostNamesUnchanged } from "../../migration/session/check-run";
@@ -98,7 +98,7 @@ export async function settleInterruptedCutover(
   }
   const context = { ...(await session.readContext()), runtime: { ...runtime, consent } };
   try {
-    if (isRestartOnOwnFiles(run) && (await reviewInterruptedRestart(context, run)) === "resume") {
+    if (isRestartOnOwnFiles(run) && (await chooseResumeOrUndo(context, run)) === "resume") {
       await session.resume(run);
       return true;
     }
@@ -147,7 +147,7 @@ export async function completeCutover(session: MigrationSession): Promise<boolea
   const context = await session.readContext();
   // With another goal, the plan would prepare the next move.
   const args = { ...context.args, active: context.history.active };
-  // Paused consumers are not resumed while a server that the move could not reach serves again.
+  // The deferred steps also stop abandoned servers that have come back, which would keep paused consumers from being resumed.
   const isDue = listMissedHosts(context).length > 0 || listPausedConsumers(context).length > 0;
   const plan = isDue && (await planDeferred({ ...context, args }));
   if (!plan) return false;

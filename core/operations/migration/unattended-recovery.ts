@@ -61,7 +61,7 @@ export async function recoverUnattended(
   { timeoutMs, awaitsEveryHost = false }: RecoveryOptions,
 ): Promise<boolean> {
   const args = withShortConnectTimeouts(configured);
-  // A token that is left in the configuration does not ask for a rollback.
+  // An operator who has set `active: target` again no longer wants the rollback, even if `acceptLoss` still has its token.
   const consent = args.active === "source" ? toStepArguments(args).consent : undefined;
   let deadline = new Deadline(timeoutMs);
   const isUnfinished = (context: MigrationContext) =>

@@ -13,7 +13,7 @@ import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 import { parseMigration } from "../inputs";
 import { detachTables, rebuildTables } from "../../../core/consumers/clickhouse/older-data/steps";
 import { tryReload } from "../../../core/consumers/clickhouse/steps/try-reload";
-import { checkUnfenced } from "../../../core/zookeeper/steps/fence/unfenced-quorum";
+import { recheckUnfencedQuorum } from "../../../core/zookeeper/steps/fence/unfenced-quorum";
 import { tryLogin } from "../../../core/zookeeper/steps/install/try-login";
 import { undoGuard } from "../../../core/zookeeper/steps/undo/undo-guard";
 
@@ -79,7 +79,14 @@ function listStepKindsInPause(): Set<string> {
   const stages = PLANS.flatMap((plan) => plan.stages);
   const behind = stages.filter(({ phase }) => PAUSE_PHASES.includes(phase));
   // Add these steps by hand: they depend on the server version, the firewall or a lost target, so an offline plan omits them.
-  const others = [checkUnfenced, detachTables, rebuildTables, sessionIds, sessionIdsOnUndo, undoGuard];
+  const others = [
+    recheckUnfencedQuorum,
+    detachTables,
+    rebuildTables,
+    sessionIds,
+    sessionIdsOnUndo,
+    undoGuard,
+  ];
   return new Set([...behind.flatMap(({ steps }) => steps), ...others].map(({ kind }) => kind));
 }
 

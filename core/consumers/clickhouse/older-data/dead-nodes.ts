@@ -22,7 +22,7 @@ export const abortConnectionAttemptsScript = defineScript<{ args: readonly strin
 );
 
 /** Awaits `statements`, and meanwhile aborts the host's connection attempts to silent nodes. That leaves nothing to undo. */
-export async function awaitDespiteDeadNodes(
+export async function abortConnectionAttemptsDuring(
   server: ClickHouseServer,
   statements: Promise<void>,
   log: (line: string) => void,

@@ -20,7 +20,7 @@ import type { ClickHouseArgs } from "../args";
 import { listServers, toClickHouseServer } from "../server";
 import { defineClickHouseStep, type Context } from "../steps/define";
 import { checkTablesRebuildable } from "./check";
-import { awaitDespiteDeadNodes } from "./dead-nodes";
+import { abortConnectionAttemptsDuring } from "./dead-nodes";
 import { rebuildHeldTables } from "./rebuild";
 import {
   formatTable,
@@ -94,7 +94,7 @@ async function holdTables(context: Context): Promise<void> {
     tables: [...tables.values()],
   };
   if (attached.length > 0) await writeHeldTables(server, held);
-  await awaitDespiteDeadNodes(server, setTablesAttached(server, attached, false), context.log);
+  await abortConnectionAttemptsDuring(server, setTablesAttached(server, attached, false), context.log);
   await writeHeldTables(server, { ...held, isDetached: true });
 }
 

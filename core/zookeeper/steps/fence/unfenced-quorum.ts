@@ -29,8 +29,11 @@ export async function checkNoUnfencedQuorum(
   return running.length < from.quorum ? [] : [unfencedQuorumProblem(running)];
 }
 
-/** Repeats the check in a plan without a pin, because the hosts may have returned while the data was prepared. */
-export const checkUnfenced = defineMoveStep({
+/**
+ * Runs {@link checkNoUnfencedQuorum} again before the source starts on its own files, because the target's hosts may have
+ * come back since the preflight. Other rollbacks repeat that check in their pin step.
+ */
+export const recheckUnfencedQuorum = defineMoveStep({
   kind: "zk.checkUnfenced",
   id: "check unfenced",
   role: "check",

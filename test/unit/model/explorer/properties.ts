@@ -186,7 +186,7 @@ async function checkWritesResume({ driver, command, outcome, hadFault }: Step): 
     return undefined;
   if (!describeOutage(driver)) return undefined;
   const later = driver.copy();
-  // A run that has left no recovery process has not begun its rollback, or has undone it.
+  // Hosts that the operator has vouched for stay off. Without a recovery process no rollback is pending, so they may return.
   const stayOff = [...ledger.unfenced, ...(recoveries.size > 0 ? ledger.listHostsGivenUp() : [])];
   const machines = getMachines(later.cluster).map(({ name }) => name);
   await later.inject({ name: "repair", args: machines.filter((name) => !stayOff.includes(name)) });
@@ -194,7 +194,7 @@ async function checkWritesResume({ driver, command, outcome, hadFault }: Step): 
   if (["ssh", "cloned"].includes(later.topology.addresses))
     await later.inject({ name: "restore-addresses", args: [] });
   await later.recoverInBackground();
-  // An undo only enables the servers that had crashed before the move. Their supervisors keep retrying, but the model has none.
+  // An undo re-enables servers that had crashed before the move, but does not start them. The reboot stands in for their supervisor.
   const crashed = driver.cluster.servers.filter(({ isBroken }) => isBroken).map(({ name }) => name);
   if (hadFault && crashed.length > 0 && describeOutage(later)) {
     await later.inject({ name: "reboot", args: crashed });
