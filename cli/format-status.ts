@@ -5,7 +5,7 @@
 import type { ActiveSide } from "../core/engine/operation";
 import type { MigrationStatus } from "../core/operations/migration/status/result";
 import { formatStatusRows } from "../core/operations/migration/status/rows";
-import { formatRunningRows } from "../core/operations/migration/status/running";
+import { formatRunningRows } from "../core/operations/migration/status/running-status";
 import type { Row } from "../core/report/model";
 import { formatFacts } from "../core/report/plan-text";
 import { wrapLines } from "../providers/process/wrap";

@@ -7,7 +7,7 @@ import { observeEnsembleStatus } from "../core/operations/ensemble/ensemble-stat
 import { observeEnsembleOperation } from "../core/operations/ensemble/running-change";
 import { observeStatus, observeWithoutJournal } from "../core/operations/migration/migration-status";
 import { findWorstLevel } from "../core/operations/migration/status/result";
-import { toRunningStatus } from "../core/operations/migration/status/running";
+import { toRunningStatus } from "../core/operations/migration/status/running-status";
 import { observeTargetStatus } from "../core/operations/migration/target-status";
 import type { EnsembleArgs } from "../core/zookeeper/config/args";
 import type { Level } from "../core/zookeeper/observation/verify-serving";

@@ -1230,9 +1230,9 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "Pegasus's meta servers go back to the old metadata after an earlier recovery has changed the replicas",
-    file: "core/operations/repoint/return-to-origin.ts",
-    text: "attempts.length === harmlessAttemptCount",
-    instead: "attempts.length === 0 || findStepWithoutEffect(failure) !== undefined",
+    file: "core/operations/repoint/judge-return.ts",
+    text: "attempts.length !== excusedCount",
+    instead: "attempts.length > 0 && excusedCount === 0",
     caughtBy: "test/unit/pegasus/old-metadata.test.ts",
     title: "forbids that if",
   },

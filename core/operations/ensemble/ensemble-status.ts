@@ -63,7 +63,7 @@ export interface KeptCopyOnHost extends KeptCopy {
   readonly host: string;
 }
 
-interface EnsembleStatus {
+export interface EnsembleStatus {
   readonly serving: Serving;
   /** For a target, the side that should serve. Absent if its journals cannot be read. */
   readonly expected?: ActiveSide;

@@ -3,7 +3,7 @@ import { defineProblem, requireNoProblems } from "../../engine/errors";
 import { advise, OR, unset, UP } from "../../engine/remedy";
 import { resolveLocalPath } from "../../host/local-path";
 import { inspectBackup } from "../../zookeeper/backup/backup-file";
-import { formatTxnPoint } from "../../zookeeper/backup/unbroken-logs";
+import { formatTxnPoint } from "../../zookeeper/backup/covered-ranges";
 import { getRestoreId, type RestoreFrom } from "../../zookeeper/config/args";
 import { formatZxid } from "../../zookeeper/protocol/files/file-name";
 import { maxZxid } from "../../zookeeper/protocol/files/zxid-order";

@@ -16,7 +16,7 @@ import { checkNoStaleForwarding } from "../../migration/prepare/stale-forwarding
 import { EnsembleClaimed, type MigrationSession } from "../../migration/session/open";
 import { formatPreviousOwnerMessage } from "../../migration/session/owner";
 import { requireOutcomeVerified } from "../../migration/verification/require-outcome";
-import { repointInOrder } from "../repoint/repoint";
+import { repointInOrder } from "../repoint/repoint-order";
 import { activateSide } from "./actions/activate-side";
 import { runMaintenance, runPlanIfDue } from "./actions/maintenance";
 import { runOperation, type OperationCaller } from "./operation";

@@ -18,8 +18,7 @@ import { isCopyOutdated } from "./standby-copy";
 /** Runs a move that continues on an earlier copy. If that copy is out of date, the move is undone, and planned afresh. */
 export async function continueOrCopyAgain<Result>(
   session: MigrationSession,
-  continueMove: () => Promise<Result>,
-  copyAgain: () => Promise<Result>,
+  { continueMove, ifCopyOutdated }: Record<"continueMove" | "ifCopyOutdated", () => Promise<Result>>,
 ): Promise<Result> {
   try {
     return await continueMove();
@@ -28,7 +27,7 @@ export async function continueOrCopyAgain<Result>(
     logFindings(session, error);
     session.progress.log("the earlier copy is out of date: copying the data again");
     session.runtime.state.isCopyingAgain = true;
-    return copyAgain();
+    return ifCopyOutdated();
   }
 }
 

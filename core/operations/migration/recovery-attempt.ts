@@ -1,12 +1,18 @@
 /**
- * One attempt of the unattended recovery (`unattended-recovery.ts`), and the questions that decide whether one is due. An attempt
- * does what `pulumi-zookeeper recover` does, and also repoints the consumers that the cutover has left paused.
+ * One attempt of the unattended recovery (`unattended-recovery.ts`), and the questions that decide whether an attempt is due or
+ * worth repeating. A cutover can leave three kinds of work behind, which an attempt does in this order:
+ *
+ * 1. The cutover was _interrupted_. The attempt finishes or undoes its move.
+ * 2. The cutover has ended, but has _missed_ hosts: they were down during its commit or its undo, so their servers may still be
+ *    pinned, or closed to clients. The attempt runs the deferred steps on the hosts that are back.
+ * 3. The cutover has left consumers _paused_. The attempt repoints them to the side that has the data.
+ *
+ * `pulumi-zookeeper recover` (`recover.ts`) does only the first two.
  */
 import { isCausedBy, requiresDecision } from "../../engine/advice";
 import { ask } from "../../engine/ask";
 import type { Consent } from "../../engine/consent";
 import { HostUnreachable, MigrationError } from "../../engine/errors";
-import type { ActiveSide } from "../../engine/operation";
 import { advise, repair } from "../../engine/remedy";
 import { LockHeld, LockLost, LockUnavailable } from "../../journal/lock";
 import { JournalUnavailable } from "../../journal/remote-journal";
@@ -15,8 +21,8 @@ import { EnsembleClaimed, type MigrationSession } from "../../migration/session/
 import { listPausedConsumers, type MigrationContext } from "../../migration/state/context";
 import { decideRecovery } from "../../migration/state/next";
 import { verifyMigration } from "../../migration/verification/verification";
-import { repointInOrder } from "../repoint/repoint";
 import { ConsumerCutOff, RepointFailed } from "../repoint/repoint-failure";
+import { repointInOrder } from "../repoint/repoint-order";
 import { getKnownJournal } from "./known-journal";
 import {
   completeCutover,
@@ -45,13 +51,7 @@ export class CutoverRecovery {
     return this.goal.awaitsEveryHost && listMissedHosts(context).length > 0;
   }
 
-  /**
-   * Settles a cutover that was interrupted, or else completes one that has missed hosts. Then resumes the paused
-   * consumers, and checks that writes have resumed:
-   * - If a recovery was due, with a test write.
-   * - Otherwise without a test write, and only if a consumer is still paused.
-   * @throws MigrationError unless the cutover has ended, and writes have resumed
-   */
+  /** @throws MigrationError unless the cutover has ended, and writes have resumed */
   async attempt(session: MigrationSession): Promise<void> {
     const wasDue = this.isDue(await session.readContext());
     if (wasDue) this.hasActed = true;
@@ -60,36 +60,45 @@ export class CutoverRecovery {
     if (!wasInterrupted) await completeCutover(session);
     await resumePausedConsumers(session);
 
+    // The calls above throw if they cannot settle the cutover or repoint a consumer, but they skip hosts that are still
+    // down. So any work that is left now is on missed hosts.
     const context = await session.readContext();
     if (this.isDue(context)) throw createHostsMissedError(listMissedHosts(context));
-    if (wasDue) await requireWritesResumed(session, { sendsTestWrite: true });
-    else if (listPausedConsumers(context).length > 0)
-      await requireWritesResumed(session, { sendsTestWrite: false });
+    await confirmWritesResumed(session, context, { wasDue });
   }
 }
 
-/**
- * Whether, according to the journal, a cutover may still keep clients from writing: it was interrupted, it has missed a
- * quorum of either side, or it has left consumers paused. Contacts no host.
- */
+/** Whether, according to the journal, a cutover may still keep clients from writing. Contacts no host. */
 export function isCutoverUnfinished(context: MigrationContext): boolean {
+  if (hasMissedQuorum(context)) return true;
+  const isInterrupted = decideRecovery(context) !== undefined;
+  return isInterrupted || listResumableConsumers(context).length > 0;
+}
+
+/** Whether the missed hosts include a quorum of the source, or a quorum of the target. */
+function hasMissedQuorum(context: MigrationContext): boolean {
   const missedHosts = listMissedHosts(context);
-  const hasMissedQuorum = (side: ActiveSide) => {
+  return (["source", "target"] as const).some((side) => {
     const ensemble = context.runtime.ensemble(side);
-    return ensemble.includesQuorum(ensemble.servers.filter(({ name }) => missedHosts.includes(name)));
-  };
-  if (hasMissedQuorum("source") || hasMissedQuorum("target")) return true;
-  return decideRecovery(context) !== undefined || listResumableConsumers(context).length > 0;
+    const missedServers = ensemble.servers.filter(({ name }) => missedHosts.includes(name));
+    return ensemble.includesQuorum(missedServers);
+  });
+}
+
+/** Lists the paused consumers that this process may repoint to the side that has the data. */
+export function listResumableConsumers(context: MigrationContext): MigrationArgs["consumers"] {
+  const { args, history } = context;
+  // The other process may have newer arguments, so the consumers are left to that process and to its own recovery.
+  if (hasOtherProcessPlannedSince(args)) return [];
+  return history.isSettledOn(history.active) ? listPausedConsumers(context) : [];
 }
 
 /**
- * Lists the paused consumers that this process may repoint to the side that has the data. A later run may have other
- * arguments, so once it has planned anything, the consumers are left to that run and its recovery process.
+ * Whether another process has planned a move or a repointing since this process last did. The history alone cannot tell, so this
+ * process keeps a copy of the journal, and notes the entries that appear on the hosts although it has not written them.
  */
-export function listResumableConsumers(context: MigrationContext): MigrationArgs["consumers"] {
-  const { args, history } = context;
-  if (getKnownJournal(args)?.hasForeignPlan) return [];
-  return history.isSettledOn(history.active) ? listPausedConsumers(context) : [];
+function hasOtherProcessPlannedSince(args: MigrationArgs): boolean {
+  return getKnownJournal(args)?.hasForeignPlan === true;
 }
 
 /** Whether hosts, the network, the lock or the journal were unavailable. The work itself may then be repeated without an operator. */
@@ -141,6 +150,20 @@ async function verifyBeforeResumingConsumers(context: MigrationContext): Promise
   if (critical.every((finding) => quorumFindings.includes(finding)))
     throw new MigrationError("no-quorum-yet", message);
   throw new RecoveryIncomplete("consumers-not-resumed", message);
+}
+
+/** @param options.wasDue whether this attempt has found work to do */
+async function confirmWritesResumed(
+  session: MigrationSession,
+  context: MigrationContext,
+  { wasDue }: { readonly wasDue: boolean },
+): Promise<void> {
+  // The attempt has changed servers or consumers, so a test write has to prove the result.
+  if (wasDue) return requireWritesResumed(session, { sendsTestWrite: true });
+
+  // Nothing was due, so the ensemble gets no test write. A consumer that this process may not repoint can be paused all the
+  // same (see `listResumableConsumers`), and the recovery must then not report success.
+  if (listPausedConsumers(context).length > 0) await requireWritesResumed(session, { sendsTestWrite: false });
 }
 
 function createHostsMissedError(hosts: readonly string[]): MigrationError {

@@ -1,175 +1,44 @@
 /**
- * What a standby (`standby.ts`) does while it holds the lock: copies the data or resumes an earlier copy, tries the cutover up to
- * its pause (`trial.ts`), and then replicates until it fails or loses the lock. The _relay_ replays the active side's transactions
- * on the replicating one. The session's argument `active` names the side that replicates.
+ * What a standby (`standby.ts`) does while it holds the lock:
+ * 1. Copies the data, or resumes an earlier copy (`standby-run.ts`). From then on, the relay replicates in the background.
+ * 2. Tries the cutover up to its write pause (`trial.ts`), so that the operator learns early what would fail.
+ * 3. Watches the relay and the replicas, until replication fails or the lock is lost.
+ *
+ * The session's argument `active` names the side that replicates. The attempt records its progress in a {@link StandbyState},
+ * from which the caller decides whether to try again after the failure.
  */
 import { setTimeout as pause } from "node:timers/promises";
-import { defineProblem, MigrationError, Refusal } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 import { computeFingerprint } from "../../engine/fingerprint";
 import { getOppositeSide, type Move } from "../../engine/operation";
-import { showProgress, type Progress } from "../../engine/progress";
-import { advise, formatActivateCommand, SAME_COMMAND, UP } from "../../engine/remedy";
-import type { Plan } from "../../engine/step";
-import { saveMigrationDiscovery } from "../../migration/discovery/saved-values";
-import { getRequestedRoute } from "../../migration/inputs/route";
-import { attachArgumentFingerprint } from "../../migration/plan/choices";
-import { selectStandbyStages } from "../../migration/plan/standby";
-import { planDeferred } from "../../migration/prepare/deferred";
-import { toGoal } from "../../migration/prepare/goal";
-import { prepareMigration } from "../../migration/prepare/migration";
+import { showProgress } from "../../engine/progress";
+import { formatActivateCommand } from "../../engine/remedy";
 import type { MigrationSession } from "../../migration/session/open";
-import { requireAllowed } from "../../migration/state/allowed-operations";
-import type { MigrationContext } from "../../migration/state/context";
 import type { OperationRun } from "../../migration/state/history";
-import { readSituation } from "../../migration/state/situation";
-import type { Row } from "../../report/model";
-import { isManaged } from "../../zookeeper/config/target";
 import { isDivergence } from "../../zookeeper/relay/diverged";
 import { VERIFY_INTERVAL_MS, type Relay } from "../../zookeeper/relay/relay";
 import { formatProgress } from "../../zookeeper/steps/cutover/replicate";
 import { getRunningRelay } from "../../zookeeper/steps/cutover/running-relay";
-import { restartFollower } from "../../zookeeper/steps/rehearsal/restart-follower";
-import { isChangeUnfinished } from "../ensemble/ensemble-journal";
-import { runPlanIfDue } from "./actions/maintenance";
-import { checkBeforeActions, checkMigration } from "./checks";
-import { continueOrCopyAgain } from "./fallback";
-import { withMoveRecovery } from "./move-recovery";
-import { previewMigration } from "./preview";
-import { prepareContinuation, restoreReplicas } from "./replicas";
-import { notLiveProblem, planLiveRollback, runCutoverTrial } from "./trial";
-import { undoToleratingDestinationFailures } from "./undo";
+import { restoreReplicas } from "./replicas";
+import { resumeOrBeginRun, resumeRun, type CopyOrigin } from "./standby-run";
+import type { StandbyState } from "./standby-state";
+import { runCutoverTrial } from "./trial";
 
 /** How often the progress is logged, and stopped replicas are started again. */
 const LOG_INTERVAL_MS = 60_000;
 
-/**
- * What the standby's process remembers from one attempt to the next. An attempt ends by throwing, so it cannot return
- * this. It updates the object as it goes, and the loop in `standby.ts` reads it after the failure.
- */
-export interface StandbyState {
-  /**
-   * How far the current attempt has come, which decides whether its failure is worth another attempt.
-   * - `connecting`: it has neither begun nor resumed a copy.
-   * - `copying`: it is making a new copy.
-   * - `replicating`: it has a complete copy, or is resuming an earlier one.
-   * - `failed`: it has met a failure that ends the standby.
-   */
-  phase: "connecting" | "copying" | "replicating" | "failed";
-  /**
-   * Whether this process has begun or resumed a standby's run. If the journal has none later, another command has ended
-   * it.
-   */
-  hasJournaledRun: boolean;
-  /** The fingerprint of the arguments with which the trial has last passed. */
-  provenArguments?: string;
-}
-
 /** @throws MigrationError when replication fails or the lock is lost, which is the only way in which it ends */
 export async function prepareAndReplicate(session: MigrationSession, state: StandbyState): Promise<never> {
-  const copyOrigin = await resumeOrBeginStandby(session, state);
-  state.phase = "replicating";
+  const copyOrigin = await resumeOrBeginRun(session, state);
+  state.markReplicating();
   const relay = requireRelay(session);
   try {
     await relay.extendTimeouts();
     await tryCutoverOnce(session, state, copyOrigin);
     return await keepReplicating(session, relay);
   } catch (error) {
-    if (isDivergence(error)) await failDivergedRun(session, state);
+    if (isDivergence(error)) return failRunAsDiverged(session, state, error);
     throw error;
-  }
-}
-
-/**
- * Journals that the two sides have diverged, and undoes the standby. Both happen when a step fails, but the relay has
- * found the divergence after the run's last step. So the run is resumed, which repeats its replicate step.
- * @throws MigrationError the failure of that step, which meets the same divergence
- */
-function failDivergedRun(session: MigrationSession, state: StandbyState): Promise<void> {
-  return resumeStandby(session, state);
-}
-
-/** Whether this attempt has made the copy, or has continued an earlier one. */
-type CopyOrigin = "new" | "resumed";
-
-async function resumeOrBeginStandby(session: MigrationSession, state: StandbyState): Promise<CopyOrigin> {
-  const context = await session.readContext();
-  const { args, history } = context;
-  await checkBeforeActions(context, [{ kind: "move", to: args.active }]);
-  const begin = async (): Promise<CopyOrigin> => {
-    await beginStandby(session, state);
-    return "new";
-  };
-  const resume = async (): Promise<CopyOrigin> => {
-    await resumeStandby(session, state);
-    return "resumed";
-  };
-  const canResume = history.standby !== undefined && toGoal(args).isStillWanted(history.standby);
-  return canResume ? continueOrCopyAgain(session, resume, begin) : begin();
-}
-
-/** Undoes what an earlier standby has left, and runs a live move up to the end of its replication. */
-async function beginStandby(session: MigrationSession, state: StandbyState): Promise<void> {
-  const { args, progress } = session;
-  const to = args.active;
-  state.phase = "copying";
-  state.hasJournaledRun = false;
-  const history = await session.readHistory();
-  requireAllowed(readSituation(history, toGoal(args).consumers), { operation: "start a standby" });
-  if (isManaged(args.target) && (await isChangeUnfinished(args.target)))
-    throw new Refusal([changeUnfinishedProblem()]);
-  const leftOver = history.standby ?? history.pendingMove;
-  if (leftOver) await undoToleratingDestinationFailures(session, leftOver, { to });
-  await runPlanIfDue(session, planDeferred);
-
-  const context = await session.readContext();
-  await checkMigration(context);
-  const movePlan = await (to === "target" ? planLiveMigration(context, progress) : planLiveRollback(context));
-  const operation: Move = { kind: "move", to, standby: true };
-  const plan = attachArgumentFingerprint(
-    { ...movePlan, operation, stages: selectStandbyStages(movePlan) },
-    args,
-  );
-  session.lost.throwIfAborted();
-  state.hasJournaledRun = true;
-  await withMoveRecovery(session, to, () => session.run(plan));
-}
-
-/** Continues the standby's run in the journal, on the copy that it has made. */
-async function resumeStandby(session: MigrationSession, state: StandbyState): Promise<void> {
-  const { args } = session;
-  const standby = (await session.readHistory()).standby as OperationRun<Move>;
-  state.phase = "replicating";
-  state.hasJournaledRun = true;
-  await prepareContinuation(session, standby);
-  try {
-    await withMoveRecovery(session, args.active, () => session.resume(standby));
-  } catch (error) {
-    // The failure may have undone the run. A missing run must not be taken later for the work of another command.
-    if (!session.lost.aborted) state.hasJournaledRun = (await session.readHistory()).standby !== undefined;
-    throw error;
-  }
-}
-
-/** Runs the checks of a preview, so that the standby refuses now what `pulumi up` would refuse at the cutover. */
-async function planLiveMigration(context: MigrationContext, progress: Progress): Promise<Plan> {
-  const { runtime, args } = context;
-  if (getRequestedRoute(args, "target").strategy !== "live") throw new Refusal([notLiveProblem("target")]);
-  const reviewed = { strategy: "live" };
-  const preview = await previewMigration(args, { ...progress, urns: [] }, { reviewed });
-  if ("problems" in preview) throw new Refusal(preview.problems);
-  const { plan, problems } = await prepareMigration(context, "standby", reviewed);
-  if (!plan) throw new Refusal(problems);
-
-  if ("summary" in preview) logPreviewWarnings(preview.summary, plan, progress);
-  await saveMigrationDiscovery(runtime, args);
-  return plan;
-}
-
-/** Logs the preview's warnings, and its row about the rehearsal if the plan has one. */
-function logPreviewWarnings(summary: readonly Row[], plan: Plan, progress: Progress): void {
-  const loggedLabels = restartFollower.isIn(plan) ? ["Warning", "Rehearsal"] : ["Warning"];
-  for (const [label, text] of summary) {
-    if (loggedLabels.includes(label)) progress.log(`${label.toLowerCase()}: ${text}`);
   }
 }
 
@@ -201,7 +70,7 @@ async function tryCutoverOnce(
 
   const isOperatorWatching = copyOrigin === "new" && to === "target" && state.provenArguments === undefined;
   if (isOperatorWatching) {
-    state.phase = "failed";
+    state.markFailed();
     throw failure;
   }
   progress.log(`${failure.message}\nstill replicating; press Ctrl-C before you start standby again`);
@@ -209,7 +78,7 @@ async function tryCutoverOnce(
 
 /** @throws MigrationError when replication fails or the lock is lost */
 async function keepReplicating(session: MigrationSession, relay: Relay): Promise<never> {
-  const { runtime, progress } = session;
+  const { progress } = session;
   const standby = (await session.readHistory()).standby as OperationRun<Move>;
   // Before the migration, a lag of a few seconds does no harm. After it, the source is the replica, and its lag is what
   // the loss of the target would cost, so the relay keeps its full speed.
@@ -217,18 +86,43 @@ async function keepReplicating(session: MigrationSession, relay: Relay): Promise
   const relayEnded = relay.waitUntilEnded();
   // The promise may reject while nothing awaits it, which must not count as an unhandled rejection.
   relayEnded.catch(() => undefined);
+
   for (;;) {
     const before = sampleProgress(relay);
-    for (let waitedMs = 0; waitedMs < LOG_INTERVAL_MS; waitedMs += VERIFY_INTERVAL_MS) {
-      progress.announce?.(`replicating, ${relay.progress().behind} transactions behind`);
-      await Promise.race([relayEnded, pauseUnlessAborted(VERIFY_INTERVAL_MS, runtime.ending)]);
-      session.lost.throwIfAborted();
-      await relay.verifyIfDue();
-      await relay.guardExpiryIfDue(progress.log);
-    }
+    await watchRelayUntilNextLog(session, relay, relayEnded);
     for (const { message } of await restoreReplicas(session, standby)) progress.log(message);
     showProgress(progress, formatProgress(before, sampleProgress(relay)));
   }
+}
+
+/** Runs the relay's periodic checks for {@link LOG_INTERVAL_MS}. @param relayEnded rejects if the relay fails */
+async function watchRelayUntilNextLog(
+  { runtime, progress, lost }: MigrationSession,
+  relay: Relay,
+  relayEnded: Promise<unknown>,
+): Promise<void> {
+  for (let waitedMs = 0; waitedMs < LOG_INTERVAL_MS; waitedMs += VERIFY_INTERVAL_MS) {
+    progress.announce?.(`replicating, ${relay.progress().behind} transactions behind`);
+    await Promise.race([relayEnded, pauseUnlessAborted(VERIFY_INTERVAL_MS, runtime.ending)]);
+    lost.throwIfAborted();
+    await relay.verifyIfDue();
+    await relay.guardExpiryIfDue(progress.log);
+  }
+}
+
+/**
+ * The relay has found that the two sides differ, so the standby must be journaled as failed, and undone. Both happen only when a
+ * step fails, but the run has already finished its last step. So the run is resumed, which repeats its replicate step.
+ *
+ * @throws MigrationError the failure of that step, which meets the same divergence. Should the step succeed, throws `divergence`.
+ */
+async function failRunAsDiverged(
+  session: MigrationSession,
+  state: StandbyState,
+  divergence: unknown,
+): Promise<never> {
+  await resumeRun(session, state);
+  throw divergence;
 }
 
 /** Ends early, and without an error, when the signal is aborted. */
@@ -248,10 +142,3 @@ function requireRelay({ runtime, args }: MigrationSession): Relay {
     `the standby has ended: new writes are no longer replicated to the ${args.active}. To resume the standby, run the same command again.`,
   );
 }
-
-const changeUnfinishedProblem = defineProblem("standby-during-change", () => ({
-  where: "standby",
-  message:
-    "an earlier pulumi up that changed the target ensemble has failed or was interrupted. A standby would keep it from being finished.",
-  ...advise`Finish the change with ${UP}, and run ${SAME_COMMAND} again. A rollback needs neither the change nor a standby.`,
-}));

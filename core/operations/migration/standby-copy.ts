@@ -1,11 +1,16 @@
 /**
- * A standby (`standby.ts`) copies the data ahead of a move, which then continues the standby's run. If that move fails, this file
- * decides whether the copy can still be used, or has to be made again. Pure.
+ * Decides whether a standby is kept or discarded after the move that continued it has failed. Pure.
+ *
+ * A standby (`standby.ts`) copies the data ahead of a move. The move later appends a second `begin` entry and its own steps to the
+ * standby's run in the journal. If the standby is _kept_, only those appended steps are undone, and the next move can use the same
+ * copy. If it is _discarded_, the whole run is undone, and the data has to be copied again.
+ *
+ * Keeping a standby by mistake cannot lose data, because the next cutover compares the logs of both ensembles again.
  */
 import { isCancellation } from "../../engine/cancellation";
 import type { MigrationError } from "../../engine/errors";
 import { StepFailed, StepReverted } from "../../engine/execute";
-import { findContinuation } from "../../engine/journal";
+import { findContinuation, type Entry } from "../../engine/journal";
 import type { Move } from "../../engine/operation";
 import { isAppendedStep } from "../../engine/undo";
 import type { OperationRun } from "../../migration/state/history";
@@ -20,36 +25,39 @@ import { restoreTimeouts } from "../../zookeeper/steps/cutover/timeout-steps";
 import { leaderChangedProblem } from "../../zookeeper/steps/fence/check-leader";
 import { treeDiffersProblem } from "../../zookeeper/steps/verify/loaded-tree";
 
-/**
- * Whether a failed move that has continued a standby undoes only its own steps. A wrong answer cannot lose data, because the
- * next cutover compares the logs of both ensembles again.
- */
-export function canKeepStandby(run: OperationRun<Move>, error: MigrationError): boolean {
-  // This test comes first: a move by snapshot has no standby, and another kind of step has the cutover's id there.
-  if (!isStandbyUntouched(run)) return false;
-  const hasCompletedCutover = Boolean(cutover.findResult(run));
-  if (hasCompletedCutover) return false;
-  if (isCancellation(error)) return true;
-  if (!(error instanceof StepFailed) || isCopyOutdated(error)) return false;
-  const { kind } = error.failed;
-  // A rollback may be urgent, and its cutover may have failed on a broken old host, which the next attempt can leave
-  // out only without the standby. So the standby is kept only if the cutover has merely given up.
-  if (run.plan.operation.to === "source" && kind === cutover.kind)
-    return error.cause instanceof CutoverGivenUp;
-  const hasFailedOnCopy = STEPS_ON_COPY.some((step) => step.kind === kind);
-  return !hasFailedOnCopy;
-}
-
-/** The steps before the cutover that replicate to the copy, or deal with its sessions. Their failure discards the copy. */
+/** The steps before the cutover that replicate to the copy, or deal with its sessions. */
 const STEPS_ON_COPY = [replicate, keepSessions, restoreTimeouts];
 
-/** False without a standby, and if the move had to complete or repeat the standby's steps. */
-function isStandbyUntouched(run: OperationRun<Move>): boolean {
-  const begin = findContinuation(run);
-  if (!begin) return false;
-  return run.entries
-    .slice(run.entries.indexOf(begin))
-    .every((entry) => !("step" in entry) || isAppendedStep(run, { id: entry.step }));
+const OUTDATED_COPY_PROBLEMS = [
+  leaderChangedProblem,
+  logGapProblem,
+  treeDiffersProblem,
+  digestDiffersProblem,
+];
+
+/**
+ * The first case that applies decides:
+ *
+ * | the move                                               | the standby is               |
+ * | ------------------------------------------------------ | ---------------------------- |
+ * | had no standby, or had to run a step of the standby    | discarded                    |
+ * | has completed its cutover step                         | discarded                    |
+ * | was cancelled by the operator                          | kept                         |
+ * | has failed outside a step, or on an outdated copy      | discarded                    |
+ * | is a rollback, and has failed in its cutover step      | kept if the cutover gave up  |
+ * | has failed in a step that works on the copy            | discarded                    |
+ * | has failed in any other step                           | kept                         |
+ */
+export function canKeepStandby(run: OperationRun<Move>, error: MigrationError): boolean {
+  if (!continuesUntouchedStandby(run)) return false;
+  if (hasCompletedLiveCutover(run)) return false;
+  if (isCancellation(error)) return true;
+  if (!(error instanceof StepFailed) || isCopyOutdated(error)) return false;
+
+  const isRollback = run.plan.operation.to === "source";
+  if (isRollback && error.failed.kind === cutover.kind) return canKeepAfterRollbackCutover(error);
+  const hasFailedOnCopy = STEPS_ON_COPY.some(({ kind }) => kind === error.failed.kind);
+  return !hasFailedOnCopy;
 }
 
 /**
@@ -61,9 +69,28 @@ export function isCopyOutdated(error: MigrationError): boolean {
   return OUTDATED_COPY_PROBLEMS.some(({ matches }) => error.problems.some(matches));
 }
 
-const OUTDATED_COPY_PROBLEMS = [
-  leaderChangedProblem,
-  logGapProblem,
-  treeDiffersProblem,
-  digestDiffersProblem,
-];
+/** Whether the move has continued a standby, and has not had to complete or repeat any of the standby's own steps. */
+function continuesUntouchedStandby(run: OperationRun<Move>): boolean {
+  const firstEntryOfMove = findContinuation(run);
+  if (!firstEntryOfMove) return false;
+  const entriesOfMove = run.entries.slice(run.entries.indexOf(firstEntryOfMove));
+  const concernsStandbyStep = (entry: Entry) => "step" in entry && !isAppendedStep(run, { id: entry.step });
+  return !entriesOfMove.some(concernsStandbyStep);
+}
+
+/**
+ * @param run must be a live move, as every move with a standby is. A move by snapshot uses the cutover's id for another kind of
+ *   step, whose result would be misread here.
+ */
+function hasCompletedLiveCutover(run: OperationRun<Move>): boolean {
+  return Boolean(cutover.findResult(run));
+}
+
+/**
+ * A rollback may be urgent. Its cutover may have failed on a broken old host, and the next rollback can leave that host out only
+ * if it does not continue a standby. So the standby is kept only if the cutover _gave up_: it did not begin, or it aborted every
+ * attempt, for example at its time limit.
+ */
+function canKeepAfterRollbackCutover(error: StepFailed): boolean {
+  return error.cause instanceof CutoverGivenUp;
+}

@@ -6,12 +6,16 @@
  * from fresh facts and appends it to that run (`plan/standby.ts`), so elections and new clients in the meantime do not
  * matter. A standby can be killed at any moment, and yields the lock to every other command.
  *
- * This file decides when to try again and when to end. `standby-attempt.ts` copies and replicates while it has the lock.
+ * This file has the loop of attempts. Each attempt:
+ * 1. Leaves the lock alone if another command is at work.
+ * 2. Checks in the journal whether there is still something to replicate (`standby-verdict.ts`).
+ * 3. Takes the lock, repeats that check, and replicates until an error ends the attempt (`standby-attempt.ts`).
+ *
+ * After an error, the loop waits and makes another attempt, unless `standby-state.ts` says that the error ends the standby.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { MigrationError } from "../../engine/errors";
-import { getOppositeSide, isStandbyOperation, type ActiveSide } from "../../engine/operation";
-import { advise, SAME_COMMAND } from "../../engine/remedy";
+import { getOppositeSide, type ActiveSide } from "../../engine/operation";
 import { LockHeld, LockLost, outranks, type LockHolder } from "../../journal/lock";
 import { dropCachedDiscovery } from "../../migration/discovery/saved-values";
 import { getMigrationId, type MigrationArgs } from "../../migration/inputs/args";
@@ -27,7 +31,9 @@ import { findStandbyRun, type History } from "../../migration/state/history";
 import { readSituation } from "../../migration/state/situation";
 import { requireOutcomeVerified } from "../../migration/verification/require-outcome";
 import { runPlanIfDue } from "./actions/maintenance";
-import { prepareAndReplicate, type StandbyState } from "./standby-attempt";
+import { prepareAndReplicate } from "./standby-attempt";
+import { StandbyState } from "./standby-state";
+import { FINALIZED_MESSAGE, judgeStandby, type ReasonNotToReplicate } from "./standby-verdict";
 import { planTrialCleanUp } from "./trial";
 import { undoToleratingDestinationFailures } from "./undo";
 
@@ -36,15 +42,13 @@ const RETRY_DELAY_MS = 5_000;
 
 const NO_STANDBY_MESSAGE = "there is no standby to discard";
 
-const FINALIZED_MESSAGE = "the migration is finalized: there is nothing to prepare";
-
 export interface StandbyOptions {
   /** The side that replicates. @default the side that is inactive when the standby begins */
   readonly to?: ActiveSide;
 }
 
 /**
- * Resolves when there is nothing left to prepare: the data is on that side, the migration is finalized, or somebody
+ * Resolves when there is nothing left to prepare: the data is on the side that replicated, the migration is finalized, or somebody
  * has discarded the standby. Until then, it outlasts other runs and network outages, and copies the data
  * again if replication cannot continue.
  *
@@ -57,47 +61,10 @@ export async function runStandby(
   caller: Caller,
   options: StandbyOptions = {},
 ): Promise<void> {
-  let args = await loadArgs();
+  const args = await loadArgs();
   if (args.finalized) return caller.log(FINALIZED_MESSAGE);
   const to = options.to ?? getOppositeSide((await readHistoryWithoutLock(args)).active);
-  const state: StandbyState = { phase: "connecting", hasJournaledRun: false };
-
-  // Each turn of the loop is one attempt, which replicates for as long as it can. It then either ends the standby, or finds
-  // a reason to wait for the next attempt. The same reason is not logged twice in a row.
-  let loggedReason: string | undefined;
-  for (let isFirstAttempt = true; ; isFirstAttempt = false) {
-    let reasonToWait: string;
-    try {
-      // Another command may have taken over. A cutover takes the lock anew for each consumer that it has paused, so the
-      // standby does not compete for the lock while it sees such a command at work.
-      const holder = isFirstAttempt ? undefined : await findHigherHolder(args);
-      if (holder) {
-        reasonToWait = formatTakeover(holder.owner);
-      } else {
-        const lastLine = findReasonToEnd(await readHistoryWithoutLock(args), to, state);
-        if (lastLine) return caller.log(lastLine);
-        if (!isFirstAttempt) args = await loadArgs();
-        return await attemptStandby({ ...args, active: to }, caller, state);
-      }
-    } catch (error) {
-      if (!(error instanceof MigrationError) || !mayTryAgain(error, state, { isFirstAttempt })) throw error;
-      reasonToWait = describeInterruption(error);
-      // Every loss of the lock is logged, even if the last wait had the same reason.
-      if (error instanceof LockLost) loggedReason = undefined;
-    }
-
-    if (reasonToWait !== loggedReason) caller.log(`waiting: ${reasonToWait}`);
-    loggedReason = reasonToWait;
-    await waitForNextAttempt(args, caller, state);
-  }
-}
-
-async function waitForNextAttempt(args: MigrationArgs, caller: Caller, state: StandbyState): Promise<void> {
-  caller.announce?.("waiting to replicate again");
-  state.phase = "connecting";
-  // Another run may change the values that were discovered on the hosts.
-  dropCachedDiscovery(getMigrationId(args));
-  await pause(RETRY_DELAY_MS);
+  await new StandbyLoop(args, { to, loadArgs }, caller).run();
 }
 
 /** Undoes the standby, in either direction. A process that still runs it yields the lock, and then ends. */
@@ -116,78 +83,103 @@ export async function discardStandby(args: MigrationArgs, caller: Caller): Promi
   });
 }
 
-/**
- * Takes the lock, and replicates until that fails. Resolves only if there is nothing to prepare.
- * @param args `active` is the side that replicates
- */
-function attemptStandby(args: MigrationArgs, caller: Caller, state: StandbyState): Promise<void> {
-  return withMigrationSession(args, { ...caller, rank: "standby" }, async (session) => {
-    const lastLine = findReasonToEnd(await session.readHistory(), args.active, state);
-    if (lastLine) caller.log(lastLine);
-    else await prepareAndReplicate(session, state);
-  });
+type AttemptOutcome = { readonly kind: "ended" } | Interruption;
+
+interface Interruption {
+  readonly kind: "interrupted";
+  /** What the standby waits for, in words for the log. */
+  readonly reason: string;
+  readonly hasLostLock: boolean;
 }
 
-/**
- * @returns the standby's last line, if there is nothing left to prepare
- * @throws MigrationError if another command has left a cutover unfinished, or has lost the copy in a failed one
- */
-function findReasonToEnd(history: History, to: ActiveSide, state: StandbyState): string | undefined {
-  if (readSituation(history).state === "finalized") return FINALIZED_MESSAGE;
-  if (history.active === to) {
-    if (state.hasJournaledRun) return `the cutover is done: the data is on the ${to}`;
-    return `the data is on the ${to}: there is nothing to prepare`;
+interface StandbyRequest {
+  /** The side that replicates. */
+  readonly to: ActiveSide;
+  readonly loadArgs: () => Promise<MigrationArgs>;
+}
+
+class StandbyLoop {
+  private readonly state = new StandbyState();
+  private lastLoggedReason: string | undefined;
+
+  constructor(
+    private args: MigrationArgs,
+    private readonly request: StandbyRequest,
+    private readonly caller: Caller,
+  ) {}
+
+  async run(): Promise<void> {
+    for (;;) {
+      const outcome = await this.attempt().catch((error: unknown) => this.toInterruptionOrRethrow(error));
+      if (outcome.kind === "ended") return;
+      this.logInterruption(outcome);
+      await this.waitForNextAttempt();
+    }
   }
-  if (!state.hasJournaledRun || findStandbyRun(history)) return undefined;
-  return explainStandbyEndedByOthers(history, state);
-}
 
-/**
- * Another command has ended this process's standby, and the data is still on the same side. Returns the standby's last
- * line if that command has rolled its cutover back, or has only discarded the copy.
- * @throws MigrationError if its cutover is unfinished, or has failed
- */
-function explainStandbyEndedByOthers(history: History, state: StandbyState): string {
-  if (!history.isSettledOn(history.active)) throw createCutoverInterruptedError();
-  const move = history.runs.findLast(({ plan }) => plan.operation.kind === "move");
-  if (move?.outcome === "done")
-    return `the cutover was done and rolled back: the data is on the ${history.active}`;
-  if (move && isStandbyOperation(move.plan.operation))
-    return "another command has discarded the copy. There was no cutover";
-  state.phase = "failed";
-  throw new MigrationError("standby-copy-lost", "a cutover has failed, and the copy was discarded.", {
-    advice: advise`To copy the data again, run ${SAME_COMMAND} again.`,
-  });
-}
+  /** @throws MigrationError when replication fails or the lock is lost, which is how most attempts end */
+  private async attempt(): Promise<AttemptOutcome> {
+    if (this.state.isRetry) {
+      // A cutover takes the lock anew for each consumer that it has paused. The standby must not take the lock in between,
+      // so it does not compete for the lock while it sees another command at work.
+      const holder = await findHigherHolder(this.args);
+      if (holder) return { kind: "interrupted", reason: formatTakeover(holder.owner), hasLostLock: false };
+    }
 
-/**
- * A lost lock and an interrupted replication are always tried again, and a failure to connect is unless it is the first
- * attempt. A failure while copying, and one that an attempt has marked as `failed`, ends the standby.
- */
-function mayTryAgain(
-  error: MigrationError,
-  { phase }: StandbyState,
-  { isFirstAttempt }: { readonly isFirstAttempt: boolean },
-): boolean {
-  if (error instanceof LockLost) return true;
-  if (phase === "connecting") return !isFirstAttempt;
-  return phase === "replicating";
-}
+    const verdict = judgeStandby(await readHistoryWithoutLock(this.args), this.request.to, this.state);
+    if (verdict.kind !== "replicate") return this.endAttempt(verdict);
 
-function describeInterruption(error: MigrationError): string {
-  if (error instanceof LockLost)
-    return error.wasYielded
-      ? "another command has asked to take over"
-      : "the connection to the hosts was lost";
-  if (error instanceof LockHeld) return formatTakeover(error.owner);
-  return `${error.message}\nstandby will try again`;
-}
+    if (this.state.isRetry) this.args = await this.request.loadArgs();
+    return this.replicateUnderLock();
+  }
 
-/** Names the lock's owner by its operator and its process, such as `ana@ops1, pid 4711`. */
-function formatTakeover(owner: string): string {
-  const { operator, pid } = parseOwner(owner);
-  const holder = pid === undefined ? operator : `${operator}, pid ${pid}`;
-  return `a command of ${holder} has taken over. Leave both running.`;
+  private replicateUnderLock(): Promise<AttemptOutcome> {
+    const args = { ...this.args, active: this.request.to };
+    return withMigrationSession(args, { ...this.caller, rank: "standby" }, async (session) => {
+      // Another command may have run since the journal was read without the lock.
+      const verdict = judgeStandby(await session.readHistory(), this.request.to, this.state);
+      if (verdict.kind !== "replicate") return this.endAttempt(verdict);
+      return prepareAndReplicate(session, this.state);
+    });
+  }
+
+  /** @throws MigrationError for the verdicts `wait` and `fail`, which the loop then treats like any other failure */
+  private endAttempt(verdict: ReasonNotToReplicate): AttemptOutcome {
+    switch (verdict.kind) {
+      case "end":
+        this.caller.log(verdict.lastLine);
+        return { kind: "ended" };
+      case "wait":
+        // The state is not marked as failed, so another attempt follows.
+        throw verdict.error;
+      case "fail":
+        this.state.markFailed();
+        throw verdict.error;
+    }
+  }
+
+  private toInterruptionOrRethrow(error: unknown): Interruption {
+    if (!(error instanceof MigrationError) || !this.state.mayTryAgain(error)) throw error;
+    return {
+      kind: "interrupted",
+      reason: describeInterruption(error),
+      hasLostLock: error instanceof LockLost,
+    };
+  }
+
+  /** Does not log the same reason twice in a row, except that every loss of the lock is logged. */
+  private logInterruption({ reason, hasLostLock }: Interruption): void {
+    if (hasLostLock || reason !== this.lastLoggedReason) this.caller.log(`waiting: ${reason}`);
+    this.lastLoggedReason = reason;
+  }
+
+  private async waitForNextAttempt(): Promise<void> {
+    this.caller.announce?.("waiting to replicate again");
+    this.state.markRetry();
+    // Another run may change the values that were discovered on the hosts.
+    dropCachedDiscovery(getMigrationId(this.args));
+    await pause(RETRY_DELAY_MS);
+  }
 }
 
 function readHistoryWithoutLock(args: MigrationArgs): Promise<History> {
@@ -205,9 +197,18 @@ function findHigherHolder(args: MigrationArgs): Promise<LockHolder | undefined> 
   });
 }
 
-function createCutoverInterruptedError(): MigrationError {
-  return new MigrationError(
-    "standby-cutover-interrupted",
-    "the command that took over has ended without finishing its move. To see whether writes are paused, run pulumi-zookeeper status.",
-  );
+function describeInterruption(error: MigrationError): string {
+  if (error instanceof LockLost)
+    return error.wasYielded
+      ? "another command has asked to take over"
+      : "the connection to the hosts was lost";
+  if (error instanceof LockHeld) return formatTakeover(error.owner);
+  return `${error.message}\nstandby will try again`;
+}
+
+/** Names the lock's owner by its operator and its process, such as `ana@ops1, pid 4711`. */
+function formatTakeover(owner: string): string {
+  const { operator, pid } = parseOwner(owner);
+  const holder = pid === undefined ? operator : `${operator}, pid ${pid}`;
+  return `a command of ${holder} has taken over. Leave both running.`;
 }

@@ -1,9 +1,13 @@
 /**
- * `pulumi-zookeeper status` for a user's own program whose first move has not succeeded. Pulumi's state then has only the
- * target, whose arguments say where the source runs, but nothing about the consumers.
+ * `pulumi-zookeeper status` for a user's own Pulumi program, while Pulumi's state has the target ensemble but no migration.
+ *
+ * Pulumi records the migration only once its first `pulumi up` has succeeded. Until then, the move may not have begun, may be
+ * running, or may have failed at any point, even after it has brought the data to the target. The journals on the target's hosts
+ * tell which side has the data, and the target's arguments may tell where the source runs. Nothing is known about the consumers.
  */
-import { ask } from "../../engine/ask";
+import { ask, type Answer } from "../../engine/ask";
 import type { LocalCommandOptions } from "../../migration/session/lock-holder";
+import type { RunningOperation } from "../../migration/session/running";
 import { shortenConnectTimeouts, withRuntime } from "../../migration/session/runtime";
 import { formatModes } from "../../migration/verification/verification";
 import type { EnsembleArgs, WrittenExisting } from "../../zookeeper/config/args";
@@ -14,15 +18,14 @@ import {
   type Finding,
   type ServingVerification,
 } from "../../zookeeper/observation/verify-serving";
-import { observeEnsembleStatus } from "../ensemble/ensemble-status";
+import { observeEnsembleStatus, type EnsembleStatus } from "../ensemble/ensemble-status";
 import { observeEnsembleOperation } from "../ensemble/running-change";
 import { findWorstLevel, type MigrationStatus } from "./status/result";
-import { toRunningStatus } from "./status/running";
+import { toRunningStatus } from "./status/running-status";
 
 export type SourceLocation = Pick<WrittenExisting, "hosts" | "clientPort">;
 
 type StatusWithoutMigration = Omit<MigrationStatus, "active" | "finalized">;
-type TargetStatus = Awaited<ReturnType<typeof observeEnsembleStatus>>;
 
 const CONSUMERS_UNKNOWN: Finding = {
   level: "unknown",
@@ -30,8 +33,7 @@ const CONSUMERS_UNKNOWN: Finding = {
 };
 
 /**
- * Reports the operation that is running on the target, if there is one. Otherwise reports the target's health, and also
- * the source's if the data should still be there. Changes nothing, and takes no lock.
+ * Changes nothing, and takes no lock.
  * @param location where the source runs, if the target's arguments say so
  */
 export async function observeTargetStatus(
@@ -40,56 +42,92 @@ export async function observeTargetStatus(
   options: LocalCommandOptions,
 ): Promise<StatusWithoutMigration> {
   const running = await observeEnsembleOperation(target, { ...options, isTarget: true });
-  // If the running operation does not know which side serves, the source is asked below.
-  if (running?.serving) return toRunningStatus(running);
+  if (running) return describeRunning(running, target, location);
+  return describeIdle(target, location);
+}
 
+/** Reports the operation that another process is running on the target's hosts, and which side serves meanwhile. */
+async function describeRunning(
+  running: RunningOperation,
+  target: EnsembleArgs,
+  location: SourceLocation | undefined,
+): Promise<StatusWithoutMigration> {
+  if (running.serving) return toRunningStatus(running);
+
+  // The target was not asked whether it serves, for example because it has no data yet. The source may be serving instead.
   const targetStatus = await observeEnsembleStatus(target, { isTarget: true });
-  // Once the data is on the target, the old addresses may lead there too, and prove nothing.
-  const canAskSource = targetStatus.expected === "source" && location !== undefined;
-  const source = canAskSource ? await ask(observeSource(location)) : undefined;
+  const source = await askSourceIfItHasData(targetStatus, location);
+  const doesSourceServe = source?.state === "known" && source.value.acceptsWrites;
+  return toRunningStatus({ ...running, serving: doesSourceServe ? "source" : undefined });
+}
 
-  if (running) {
-    const doesSourceServe = source?.state === "known" && source.value.acceptsWrites;
-    return toRunningStatus({ ...running, serving: doesSourceServe ? "source" : undefined });
-  }
+/** Reports the target's health, and also the source's if the data should still be there. */
+async function describeIdle(
+  target: EnsembleArgs,
+  location: SourceLocation | undefined,
+): Promise<StatusWithoutMigration> {
+  const targetStatus = await observeEnsembleStatus(target, { isTarget: true });
+  const source = await askSourceIfItHasData(targetStatus, location);
   if (!source) return describeTargetAlone(targetStatus, []);
   if (source.state === "unknown")
     return describeTargetAlone(targetStatus, [{ level: "unknown", text: source.error.text }]);
   return describeBothSides(source.value, targetStatus);
 }
 
-/** @param sourceFailures why the source has not answered, if it was asked */
+/**
+ * Once the data is on the target, the source's addresses may be forwarded there, so their answers would prove nothing.
+ * @returns undefined if the source was not asked
+ */
+async function askSourceIfItHasData(
+  { expected: sideWithData }: EnsembleStatus,
+  location: SourceLocation | undefined,
+): Promise<Answer<ServingVerification> | undefined> {
+  if (sideWithData !== "source" || location === undefined) return undefined;
+  return ask(observeSource(location));
+}
+
+/**
+ * Shows the target as a single ensemble is shown: in detail under `ensemble`, and without the list of both sides' `servers`.
+ * @param sourceFailures why the source has not answered, if it was asked
+ */
 function describeTargetAlone(
-  target: TargetStatus,
+  target: EnsembleStatus,
   sourceFailures: readonly Finding[],
 ): StatusWithoutMigration {
   const findings = [...target.findings, CONSUMERS_UNKNOWN, ...sourceFailures];
+  // A target that runs without the data says nothing about whether clients are served.
+  const hasData = target.expected === "target";
   return {
     level: findWorstLevel(findings),
     keptCopies: target.keptCopies,
     findings,
-    serving: target.expected === "target" ? target.serving : "unknown",
+    serving: hasData ? target.serving : "unknown",
     servers: {},
     ensemble: target.ensemble,
   };
 }
 
-function describeBothSides(source: ServingVerification, target: TargetStatus): StatusWithoutMigration {
+/** Shows the two sides as a migration is shown: with each server's mode under `servers`, and without the target's details. */
+function describeBothSides(source: ServingVerification, target: EnsembleStatus): StatusWithoutMigration {
   const findings = [...source.findings, ...target.findings, CONSUMERS_UNKNOWN];
-  // The source is expected to serve, so the target counts only if it serves although it must stay stopped.
-  const isTargetStray = target.isLeftDown && target.serving === "target";
-  const targetModes = Object.entries(target.ensemble.members).map(
-    ([name, { mode }]) => [name, mode] as const,
-  );
+  // The source has the data. A new target may run beside it, and does not count as serving. A target that must stay stopped,
+  // as after a rollback, does count if it runs.
+  const mustStayStopped = target.isLeftDown;
+  const isTargetStray = mustStayStopped && target.serving === "target";
   return {
     level: findWorstLevel(findings),
     keptCopies: target.keptCopies,
     findings,
     serving: combineServing(source.serving, isTargetStray ? "target" : "neither"),
-    servers: { source: formatModes(source.servers), target: Object.fromEntries(targetModes) },
+    servers: { source: formatModes(source.servers), target: getMemberModes(target) },
   };
 }
 
+function getMemberModes({ ensemble }: EnsembleStatus): Record<string, string> {
+  return Object.fromEntries(Object.entries(ensemble.members).map(([name, { mode }]) => [name, mode]));
+}
+
+/** Discovers the source's servers on their hosts, and asks them whether they serve. */
 function observeSource({ hosts, clientPort }: SourceLocation): Promise<ServingVerification> {
   // No migration exists yet, so the runtime gets an empty id.
   return withRuntime({ migration: "", hosts: [shortenConnectTimeouts(hosts)] }, async (runtime) => {

@@ -19,7 +19,8 @@ import { CONSUMER_STATES, isRepointed } from "../../migration/state/state-table"
 import { probePort } from "../../zookeeper/protocol/try-port";
 import { hasServingQuorum } from "../../zookeeper/server/quorum";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { judgeReturn, returnToOrigin } from "./return-to-origin";
+import { judgeReturn } from "./judge-return";
+import { returnToOrigin } from "./return-to-origin";
 
 /**
  * Unless the failure needs no further explanation, the first row that applies decides:

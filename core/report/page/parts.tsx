@@ -91,7 +91,7 @@ export function Diffs({ diffs }: { diffs: readonly Diff[] }) {
 function getDiffLineClass(line: string): string {
   if (line.startsWith("+")) return "add";
   if (line.startsWith("-")) return "del";
-  return line.startsWith("@@") ? "at" : "";
+  return line.startsWith("@@") ? "hunk" : "";
 }
 
 /** Formats a duration as `1.4 s`, `2 min 5 s` or `1 h 3 min`. */

@@ -180,7 +180,7 @@ function renderHostNames({ hosts }: PlanRow) {
   return hosts.map((host, index) => (
     <>
       {index > 0 && ", "}
-      <span class="whole">{host}</span>
+      <span class="nowrap">{host}</span>
     </>
   ));
 }

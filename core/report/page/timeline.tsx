@@ -85,8 +85,8 @@ function PauseBand({ pause, scale, height }: { pause: Pause; scale: Scale; heigh
   return (
     <>
       <rect class="pause" x={formatPercent(left)} y={0} width={formatPercent(right - left)} height={bottom} />
-      <line class="edge" x1={formatPercent(left)} x2={formatPercent(left)} y1={0} y2={bottom} />
-      <line class="edge" x1={formatPercent(right)} x2={formatPercent(right)} y1={0} y2={bottom} />
+      <line class="pause-edge" x1={formatPercent(left)} x2={formatPercent(left)} y1={0} y2={bottom} />
+      <line class="pause-edge" x1={formatPercent(right)} x2={formatPercent(right)} y1={0} y2={bottom} />
       <Label
         place={placeLabelAround((left + right) / 2)}
         y={15}

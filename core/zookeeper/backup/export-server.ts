@@ -13,9 +13,9 @@ import { CannotMergeError, LogChanges } from "../protocol/files/log-changes";
 import { readChildCounter } from "../server/donor-files";
 import type { Server } from "../server/ensemble";
 import { requireEpochsComplete } from "../server/epoch-ends";
+import { describeCoveredRanges } from "./covered-ranges";
 import { readReplay, type Until } from "./read-replay";
 import { listBases, readHistory, type ServerHistory } from "./server-history";
-import { describeCoveredRanges } from "./unbroken-logs";
 import { writeMergedTree, type ExportedTree, type WriteOptions } from "./write-merged-tree";
 
 export type { ExportedTree, Until };
@@ -57,7 +57,7 @@ export async function exportServerTree(
       if (replay.gap !== undefined) throw await createNotCoveredRefusal(history, replay.gap);
       await requireEpochsComplete(server, replay.epochEnds);
       log(`${server.name}: applying the logs up to ${formatZxid(changes.lastZxid)} to ${name}`);
-      return await writeMergedTree(history, { ...base, ...replay }, request);
+      return await writeMergedTree({ history, base, replay }, request);
     } catch (error) {
       if (!(error instanceof CannotMergeError || error instanceof BrokenFileError)) throw error;
       const reason = error instanceof BrokenFileError ? error.text : error.message;

@@ -7,11 +7,11 @@
  * writes one. The second part is not applied. It serves to prove that the snapshot reflects none of it
  * (`later-changes.ts`).
  */
-import { checkLogsReachServerZxid } from "../protocol/files/choose-file-set";
 import { formatZxid } from "../protocol/files/file-name";
 import type { LogChanges } from "../protocol/files/log-changes";
 import type { Txn } from "../protocol/files/txn";
-import { readSnapshotTxn } from "../server/donor-files";
+import { isStartOfLaterEpoch } from "../protocol/files/zxid-order";
+import { applySnapshotTxn } from "../server/donor-files";
 import { LaterChanges } from "./later-changes";
 import type { Base, ServerHistory } from "./server-history";
 import { walkUnbrokenLogs, type LogWalk } from "./unbroken-logs";
@@ -41,74 +41,91 @@ interface ReplayRequest {
   readonly until?: Until;
 }
 
+/** The requested point lies before the first transaction that exceeds either limit. Without any, it is the end of the logs. */
+interface Limits {
+  readonly maxZxid: bigint | undefined;
+  readonly maxTimeMs: number | undefined;
+}
+
 /** Reads the logs from the base to the requested point, and on to the base's horizon. */
-export async function readReplay(history: ServerHistory, request: ReplayRequest): Promise<Replay> {
+export async function readReplay(
+  history: ServerHistory,
+  { base, changes, until }: ReplayRequest,
+): Promise<Replay> {
   const { server } = history;
-  const { base, changes, until } = request;
-  const targetZxid = until?.zxid ?? history.committedZxid;
-  // The transaction that names the snapshot comes first, because a snapshot of 3.4 may hold only a part of it.
-  if (base.snapshot) await readSnapshotTxn(server, base.snapshot, changes);
-  const splitter = new TxnSplitter(request, targetZxid);
+  // A serving server's logs may end with proposals that are not committed yet, so a request by time has a zxid limit too.
+  const limits: Limits = { maxZxid: until?.zxid ?? history.committedZxid, maxTimeMs: until?.timeMs };
+
+  // The transaction whose zxid is in the snapshot's name is applied again, because 3.4 may have included only half of a multi.
+  if (base.snapshot) await applySnapshotTxn(server, base.snapshot, changes);
+  const splitter = new TxnSplitter(changes, limits, base.horizon);
   const walk = await walkUnbrokenLogs(server, { ...history, after: base.zxid }, (txn, file, payload) =>
     splitter.add(txn, file, payload),
   );
 
-  const laterChanges = reachesZxid(server.name, walk, base.horizon) ? splitter.laterChanges : undefined;
+  const laterChanges = hasWalkReached(walk, base.horizon) ? splitter.laterChanges : undefined;
   const replay = { changes, timeMs: splitter.lastAppliedTimeMs, epochEnds: walk.epochEnds, laterChanges };
-  const hasReachedPoint = splitter.hasPassedRequestedPoint || reachesZxid(server.name, walk, targetZxid);
-  return hasReachedPoint ? replay : { ...replay, gap: describeEarlyEnd(walk) };
+  const isComplete = splitter.hasExceededLimits || hasWalkReached(walk, limits.maxZxid);
+  return isComplete ? replay : { ...replay, gap: describeEarlyEnd(walk) };
+}
+
+/** Sorts transactions into those within the limits, which are applied, and the later ones. */
+class TxnSplitter {
+  readonly laterChanges = new LaterChanges();
+  lastAppliedTimeMs: number | undefined;
+  /** Set by the first transaction after the requested point. All that follow it count as later, whatever their times are. */
+  hasExceededLimits = false;
+
+  constructor(
+    private readonly appliedChanges: LogChanges,
+    private readonly limits: Limits,
+    private readonly horizon: bigint | undefined,
+  ) {}
+
+  add(txn: Txn, file: string, payload: Buffer): "stop" | "continue" {
+    if (exceedsLimits(txn, this.limits)) this.hasExceededLimits = true;
+    if (this.hasExceededLimits) {
+      this.laterChanges.add(file, txn);
+    } else {
+      this.appliedChanges.add(file, payload);
+      this.lastAppliedTimeMs = Number(txn.time);
+    }
+    return this.needsTxnsAfter(txn.zxid) ? "continue" : "stop";
+  }
+
+  private needsTxnsAfter(zxid: bigint): boolean {
+    const mayApplyMore = !this.hasExceededLimits && zxid !== this.limits.maxZxid;
+    if (mayApplyMore) return true;
+
+    // If even the first transaction after the snapshot is later than the requested time, the snapshot may be too. The
+    // caller then turns to an older one, so reading on would be useless.
+    const isBaseTooNew = this.limits.maxTimeMs !== undefined && this.lastAppliedTimeMs === undefined;
+    if (isBaseTooNew) return false;
+
+    // The later changes are needed up to the horizon. A base without a horizon needs them up to the end of the logs.
+    return this.horizon === undefined || zxid < this.horizon;
+  }
+}
+
+function exceedsLimits({ zxid, time }: Txn, { maxZxid, maxTimeMs }: Limits): boolean {
+  if (maxZxid !== undefined && zxid > maxZxid) return true;
+  return maxTimeMs !== undefined && time > maxTimeMs;
+}
+
+/**
+ * Whether the walk has visited every transaction up to `zxid`.
+ * @param zxid undefined stands for the end of the logs
+ */
+function hasWalkReached({ lastZxid, gap }: LogWalk, zxid: bigint | undefined): boolean {
+  if (zxid !== undefined && lastZxid >= zxid) return true;
+  if (gap !== undefined) return false;
+  if (zxid === undefined) return true;
+  // A new leader that has committed nothing yet reports the start of its epoch as its zxid. That is no transaction, so logs
+  // that end in an earlier epoch lack nothing.
+  return isStartOfLaterEpoch(zxid, lastZxid);
 }
 
 function describeEarlyEnd({ lastZxid, gap }: LogWalk): string {
   const last = formatZxid(lastZxid);
   return gap ? `a gap in the logs after ${last}: ${gap}` : `transactions up to ${last}`;
-}
-
-/** @param zxid undefined stands for the end of the logs, which any walk without a gap reaches */
-function reachesZxid(serverName: string, walk: LogWalk, zxid: bigint | undefined): boolean {
-  if (zxid !== undefined && walk.lastZxid >= zxid) return true;
-  if (walk.gap !== undefined) return false;
-  // This also accepts the start of a later epoch, which no log contains.
-  return checkLogsReachServerZxid(serverName, walk.lastZxid, zxid).length === 0;
-}
-
-/** Sorts transactions into those up to the requested point and the later ones, and says when enough have been read. */
-class TxnSplitter {
-  readonly laterChanges = new LaterChanges();
-  lastAppliedTimeMs: number | undefined;
-  hasPassedRequestedPoint = false;
-
-  /** @param targetZxid the last zxid to apply, if there is such a limit */
-  constructor(
-    private readonly request: ReplayRequest,
-    private readonly targetZxid: bigint | undefined,
-  ) {}
-
-  add(txn: Txn, file: string, payload: Buffer): "stop" | "continue" {
-    if (this.isLaterThanRequested(txn)) this.hasPassedRequestedPoint = true;
-    if (this.hasPassedRequestedPoint) {
-      this.laterChanges.add(file, txn);
-    } else {
-      this.request.changes.add(file, payload);
-      this.lastAppliedTimeMs = Number(txn.time);
-    }
-    return this.hasReadEnough(txn.zxid) ? "stop" : "continue";
-  }
-
-  private isLaterThanRequested({ zxid, time }: Txn): boolean {
-    if (this.targetZxid !== undefined && zxid > this.targetZxid) return true;
-    const untilMs = this.request.until?.timeMs;
-    return untilMs !== undefined && time > untilMs;
-  }
-
-  private hasReadEnough(zxid: bigint): boolean {
-    const { base, until } = this.request;
-    const hasReachedPoint = this.hasPassedRequestedPoint || zxid === this.targetZxid;
-    if (!hasReachedPoint) return false;
-    // If even the first transaction after the snapshot is later than the requested time, the snapshot may be too. The
-    // caller then turns to an older one, so reading on would be useless.
-    const isBaseTooNew = until?.timeMs !== undefined && this.lastAppliedTimeMs === undefined;
-    const hasReachedHorizon = base.horizon !== undefined && zxid >= base.horizon;
-    return isBaseTooNew || hasReachedHorizon;
-  }
 }

@@ -1,11 +1,11 @@
 /**
- * Follows a server's transactions from a snapshot on, for as long as none is missing. A move needs all logs to be
- * intact (`chain-logs.ts`), whereas a backup can end before a gap, or before damage in the middle of a log.
+ * Follows a server's transactions from a snapshot on, for as long as none is missing. A move needs all logs to be intact
+ * (`chain-logs.ts`), whereas a backup can end before a gap, or before damage in the middle of a log.
  *
- * If a backup cannot reach its point, {@link describeCoveredRanges} uses the same walk to tell the operator which
- * points it can reach.
+ * {@link feedLogs} streams the records into a {@link TxnSequence}, which checks their order and passes them to the caller's visitor.
+ * The walk ends when the visitor says `stop`, at the first gap, or at the end of the last log.
  */
-import { formatZxid, parseFileZxid } from "../protocol/files/file-name";
+import { parseFileZxid } from "../protocol/files/file-name";
 import type { LogEnd } from "../protocol/files/log-end";
 import { parseTxn, type Txn } from "../protocol/files/txn";
 import { classifyZxidOrder, findZxidGap } from "../protocol/files/zxid-order";
@@ -25,74 +25,83 @@ export interface LogWalk {
 
 type TxnVisitor = (txn: Txn, file: string, payload: Buffer) => "stop" | "continue";
 
-/** Visits each transaction after the zxid `after` once, in order, until the visitor returns `stop` or one is missing. */
+interface WalkRequest extends DataFiles {
+  /** The walk begins with the transaction after this zxid. */
+  readonly after: bigint;
+}
+
+/** Visits each transaction once, in order, until the visitor returns `stop` or a transaction is missing. */
 export async function walkUnbrokenLogs(
-  { host, ensemble: { dataLogDir } }: Server,
-  { snapshots, logs, after }: DataFiles & { readonly after: bigint },
+  server: Server,
+  request: WalkRequest,
   visit: TxnVisitor,
 ): Promise<LogWalk> {
-  const snapshotZxids = snapshots.map(({ name }) => parseFileZxid(name));
-  const sequence = new TxnSequence(after, snapshotZxids, visit);
-  const names = selectLogsToReplay(logs, after);
-  for (const log of logs.filter(({ name }) => names.includes(name))) {
-    const start =
-      parseFileZxid(log.name) < after ? await seekLog(host, { ...log, dataLogDir }, after) : undefined;
-    const reading = streamLogs(host, { dataLogDir, names: [log.name], start }, (payload, file) =>
-      sequence.add(payload, file),
-    );
-    const logEnd = await readUntil(reading, () => sequence.earlyResult !== undefined);
-    if (sequence.earlyResult) return sequence.earlyResult;
-    if (logEnd) sequence.endLog(log.name, logEnd);
+  const snapshotZxids = request.snapshots.map(({ name }) => parseFileZxid(name));
+  const sequence = new TxnSequence(request.after, snapshotZxids, visit);
+  for await (const _ of feedLogs(server, request, sequence)) {
+    if (sequence.hasStopped()) break;
   }
   return sequence.finish();
 }
 
-/**
- * Drives the stream of one log, whose visitor receives more records at each step. Closes it as soon as `shouldStop` holds.
- * @returns how the log ends, or undefined if it was not read to its end
- */
-async function readUntil(
-  reading: ReturnType<typeof streamLogs>,
-  shouldStop: () => boolean,
-): Promise<LogEnd | undefined> {
-  for (;;) {
-    const step = await reading.next();
-    if (step.done) return step.value[0]?.verdict.end;
-    if (shouldStop()) {
-      await reading.return([]);
-      return undefined;
-    }
+/** Downloads the logs into `sequence`. Yields before it waits for more bytes, so that the caller can end the download. */
+async function* feedLogs(
+  { host, ensemble: { dataLogDir } }: Server,
+  { logs, after }: WalkRequest,
+  sequence: TxnSequence,
+): AsyncGenerator<void, void, void> {
+  const namesToRead = selectLogsToReplay(logs, after);
+  for (const log of logs.filter(({ name }) => namesToRead.includes(name))) {
+    // The first log usually begins long before `after`. Seeking only saves the download of those earlier records.
+    const beginsEarlier = parseFileZxid(log.name) < after;
+    const start = beginsEarlier ? await seekLog(host, { ...log, dataLogDir }, after) : undefined;
+
+    const addRecord = (payload: Buffer, file: string) => sequence.add(payload, file);
+    const [readLog] = yield* streamLogs(host, { dataLogDir, names: [log.name], start }, addRecord);
+    if (readLog) sequence.endLog(log.name, readLog.verdict.end);
+    yield;
   }
 }
 
+/** How a transaction follows the previous one. A gap has the text for {@link LogWalk.gap}. */
+type Succession = { readonly kind: "next" | "new epoch" } | { readonly kind: "gap"; readonly gap: string };
+
 /** Passes the records of consecutive logs to a visitor, for as long as they continue without a gap. */
 class TxnSequence {
-  /** Set when the visitor or a gap has stopped the walk. Further records are ignored. */
-  earlyResult: LogWalk | undefined;
   private readonly epochEnds: bigint[] = [];
-  /** Set after a log that does not end cleanly. Only the very next zxid then proves that nothing is missing. */
+  /** Set after a log that does not end cleanly, until a later log continues with the very next zxid. */
   private damage: { readonly kind: LogEnd["kind"]; readonly text: string } | undefined;
+  /** The result of the walk, once the visitor or a gap has stopped it. */
+  private stoppedWalk: LogWalk | undefined;
 
+  /**
+   * @param snapshotZxids those of all the server's snapshots. At the end of an epoch or of the logs, the zxids of the records
+   *   cannot reveal a gap, but a snapshot can: if its zxid lies beyond the last record, the logs lack the transactions up to it.
+   */
   constructor(
     private lastZxid: bigint,
     private readonly snapshotZxids: readonly bigint[],
     private readonly visit: TxnVisitor,
   ) {}
 
+  hasStopped(): boolean {
+    return this.stoppedWalk !== undefined;
+  }
+
+  /** Ignores a record that is not newer than the last one, and the records that still arrive after a stop. */
   add(payload: Buffer, file: string): void {
     const txn = parseTxn(payload);
-    if (this.earlyResult || txn.zxid <= this.lastZxid) return;
-    if (classifyZxidOrder(this.lastZxid, txn.zxid) !== "next") {
-      const gap = this.damage?.text ?? this.findGapBefore(txn.zxid);
-      if (gap !== undefined) {
-        this.earlyResult = { ...this.progress, gap };
-        return;
-      }
-      this.epochEnds.push(this.lastZxid);
+    if (this.hasStopped() || txn.zxid <= this.lastZxid) return;
+
+    const succession = this.classify(txn.zxid);
+    if (succession.kind === "gap") {
+      this.stoppedWalk = { ...this.getWalkSoFar(), gap: succession.gap };
+      return;
     }
+    if (succession.kind === "new epoch") this.epochEnds.push(this.lastZxid);
     this.damage = undefined;
     this.lastZxid = txn.zxid;
-    if (this.visit(txn, file, payload) === "stop") this.earlyResult = this.progress;
+    if (this.visit(txn, file, payload) === "stop") this.stoppedWalk = this.getWalkSoFar();
   }
 
   endLog(name: string, end: LogEnd): void {
@@ -101,55 +110,26 @@ class TxnSequence {
     this.damage = { kind: end.kind, text };
   }
 
-  /** Call this after the last log. */
   finish(): LogWalk {
-    // A last log that is merely cut short is no gap, because this server has never acknowledged the partial record.
-    const gap = this.damage?.kind === "corrupt" ? this.damage.text : this.findGapBefore(undefined);
-    return { ...this.progress, gap };
+    return this.stoppedWalk ?? { ...this.getWalkSoFar(), gap: this.findGapAtEnd() };
   }
 
-  private get progress(): LogWalk {
+  private classify(zxid: bigint): Succession {
+    if (classifyZxidOrder(this.lastZxid, zxid) === "next") return { kind: "next" };
+    // The damaged part of the previous log may have held more transactions, even if a new epoch follows.
+    if (this.damage) return { kind: "gap", gap: this.damage.text };
+    const gap = findZxidGap(this.lastZxid, zxid, { snapshotZxids: this.snapshotZxids });
+    return gap === undefined ? { kind: "new epoch" } : { kind: "gap", gap };
+  }
+
+  private findGapAtEnd(): string | undefined {
+    // A last log that is merely cut short is no gap, because this server has never acknowledged the partial record.
+    if (this.damage?.kind === "corrupt") return this.damage.text;
+    // There is no next zxid, so only a later snapshot can show a gap.
+    return findZxidGap(this.lastZxid, undefined, { snapshotZxids: this.snapshotZxids });
+  }
+
+  private getWalkSoFar(): LogWalk {
     return { lastZxid: this.lastZxid, epochEnds: this.epochEnds };
   }
-
-  private findGapBefore(next: bigint | undefined): string | undefined {
-    return findZxidGap(this.lastZxid, next, { snapshotZxids: this.snapshotZxids });
-  }
-}
-
-/**
- * Describes the stretches of history that a server's files hold, such as
- * `0x100000001 (2030-01-31T20:00:00.000Z) to 0x100000a31 (2030-01-31T22:15:00.000Z)`.
- * @param starts the zxids after which a stretch can begin, in ascending order
- */
-export async function describeCoveredRanges(
-  server: Server,
-  files: DataFiles,
-  starts: readonly bigint[],
-): Promise<string[]> {
-  const ranges: string[] = [];
-  let coveredUpTo = -1n;
-  for (const after of starts) {
-    if (after <= coveredUpTo) continue;
-    let first: TxnPoint | undefined;
-    let last: TxnPoint | undefined;
-    const walk = await walkUnbrokenLogs(server, { ...files, after }, ({ zxid, time }) => {
-      last = { zxid, timeMs: Number(time) };
-      first ??= last;
-      return "continue";
-    });
-    ranges.push(first && last ? `${formatTxnPoint(first)} to ${formatTxnPoint(last)}` : formatZxid(after));
-    coveredUpTo = walk.lastZxid;
-  }
-  return ranges;
-}
-
-/** A transaction's place in history. The time is that of the leader's clock. */
-export interface TxnPoint {
-  readonly zxid: bigint;
-  readonly timeMs: number;
-}
-
-export function formatTxnPoint({ zxid, timeMs }: TxnPoint): string {
-  return `${formatZxid(zxid)} (${new Date(timeMs).toISOString()})`;
 }

@@ -1,24 +1,22 @@
 /**
- * Writes a backup: merges a server's snapshot with the logged changes up to the requested point, which `read-replay.ts`
- * has collected.
+ * Writes a backup: merges a server's snapshot with the logged changes up to the requested point, which `read-replay.ts` has collected.
  *
- * A server keeps committing while it writes a snapshot, so the snapshot may already reflect transactions after that
- * point. The backup is completed only if it is proven not to. No znode may have a later zxid, and the tree must have
- * the digest that the leader has logged (3.6 and later). Where no digest can be compared, the logs after the point must
- * show that the tree reflects none of their changes (`later-changes.ts`).
+ * The tree is never held in memory. It streams from the server through these stages:
+ * 1. The merge applies the changes to each znode of the snapshot.
+ * 2. The proof (`exactness-proof.ts`) looks for traces of transactions after the requested point.
+ * 3. The rewriter encodes the znodes, except the ephemerals, and the caller's `write` stores the bytes.
+ *
+ * The rewriter appends the seal only once the proof has succeeded, so no server can load a backup that has failed it.
  */
-import { formatZxid } from "../protocol/files/file-name";
 import type { Bytes } from "../protocol/files/jute-stream";
-import { CannotMergeError } from "../protocol/files/log-changes";
 import { repeatMergeIfNeeded, walkMergedSnapshot } from "../protocol/files/merge-snapshot";
 import { rewriteTree } from "../protocol/files/rewrite-snapshot";
 import type { SnapshotVisitor } from "../protocol/files/snapshot";
 import type { RewriteResult } from "../protocol/files/snapshot-rewriter";
 import type { TreeSummary } from "../protocol/files/tree-summary";
-import type { ZnodeView } from "../protocol/files/znode";
-import { getZxidCounter } from "../protocol/files/zxid-order";
 import { streamSnapshot } from "../server/donor-files";
 import type { Server } from "../server/ensemble";
+import { requireProofPossible, startExactnessProof, type ExactnessProof } from "./exactness-proof";
 import type { Replay } from "./read-replay";
 import type { Base, ServerHistory } from "./server-history";
 
@@ -53,115 +51,69 @@ export interface ExportedTree {
   readonly matchesDigest: boolean;
 }
 
-/** Everything that goes into a backup: a server, one of its snapshots, and what its logs hold after that snapshot. */
-interface MergeInput extends Base, Replay {
-  readonly server: Server;
+interface MergeInput {
+  readonly history: ServerHistory;
+  /** The snapshot to which the changes are applied. */
+  readonly base: Base;
+  readonly replay: Replay;
 }
 
 /** @throws CannotMergeError or BrokenFileError if this snapshot does not yield the exact tree */
-export async function writeMergedTree(
-  { server, logs }: ServerHistory,
-  replay: Base & Replay,
-  options: WriteOptions,
-): Promise<ExportedTree> {
-  const { changes, laterChanges, timeMs } = replay;
-  // The two proofs that the tree is exact. The later changes are unknown if the logs break off too early.
-  const canCompareDigest = changes.treeDigest !== undefined;
-  const canCheckLaterChanges = laterChanges !== undefined;
-  if (!canCompareDigest && !canCheckLaterChanges)
-    throw new CannotMergeError("the logs break off, so they cannot show when it was complete");
+export async function writeMergedTree(mergeInput: MergeInput, options: WriteOptions): Promise<ExportedTree> {
+  const { history, replay } = mergeInput;
+  const { changes, timeMs } = replay;
+  const serverName = history.server.name;
+  requireProofPossible(replay);
 
-  const mayBeInexact = options.allowsBareSnapshot && logs.length === 0;
-  const check = mayBeInexact ? undefined : (tree: RewriteResult) => requireExactTree(tree, replay);
-  // A merge may find out too late that a part which it has already written is wrong. It is then run a second time.
-  const {
-    written,
-    omitted,
-    input: wholeTree,
-  } = await repeatMergeIfNeeded(
-    () => attemptMerge({ ...replay, server }, options, check),
-    (line) => options.log(`${server.name}: ${line}`),
+  // An ephemeral can reveal that bytes already written are wrong: its session has ended, for example, so its parent needs a
+  // higher pzxid. The first merge then records all such corrections in `changes`, and a second merge applies them.
+  const tree = await repeatMergeIfNeeded(
+    () => mergeOnce(mergeInput, options),
+    (line) => options.log(`${serverName}: ${line}`),
   );
+
+  const { written, omitted, input: wholeTree } = tree;
   const matchesDigest = wholeTree.digest === changes.treeDigest;
-  return { server: server.name, zxid: changes.lastZxid, timeMs, matchesDigest, written, omitted };
+  return { server: serverName, zxid: changes.lastZxid, timeMs, matchesDigest, written, omitted };
 }
 
-/**
- * Streams the backup to `write`. Nothing is read until `write` consumes the stream. Then, in this order:
- * 1. {@link walkMergedTree} passes each merged znode to the rewriter, which encodes all but the ephemerals.
- * 2. `check` receives the summary of the whole tree. If it throws, the stream fails.
- * 3. The rewriter appends the checksum, without which no server loads the file.
- */
-async function attemptMerge(
-  input: MergeInput,
-  { write, log, membership }: WriteOptions,
-  check: ((tree: RewriteResult) => void) | undefined,
+/** Streams the backup to `write`. Nothing is downloaded until `write` consumes the stream. */
+async function mergeOnce(
+  { history, base, replay }: MergeInput,
+  { write, log, membership, allowsBareSnapshot = false }: WriteOptions,
 ): Promise<RewriteResult> {
-  const rewrite = rewriteTree(input.server.name, (writer) => walkMergedTree(input, writer, log), {
+  const { server, logs } = history;
+  const proof = startExactnessProof(replay, {
+    isAcceptedBareSnapshot: allowsBareSnapshot && logs.length === 0,
+  });
+  const walkMergedTree = (rewriter: Required<SnapshotVisitor>) =>
+    walkMergedSnapshot(openSnapshot(server, base, log), replay.changes, withProof(rewriter, proof));
+
+  const rewrite = rewriteTree(server.name, walkMergedTree, {
     endsSessions: true,
     membership,
-    check,
+    check: (tree) => proof.finish(tree),
   });
   await write(rewrite.bytes);
   return rewrite.result();
 }
 
-/**
- * Downloads the snapshot, applies the changes, and passes the resulting tree to `writer`.
- * @throws CannotMergeError after the last znode, if the tree reflects a later delete or setACL
- */
-async function* walkMergedTree(
-  { server, snapshot, changes, laterChanges }: MergeInput,
-  writer: Required<SnapshotVisitor>,
-  log: WriteOptions["log"],
-): AsyncGenerator<void, void, void> {
-  const laterChangeCheck = laterChanges?.startCheck();
-  const file = snapshot ? { file: snapshot.name, bytes: streamSnapshot(server, snapshot, log) } : undefined;
-  const visitor = withObserver(writer, (node) => laterChangeCheck?.onNode(node));
-  yield* walkMergedSnapshot(file, changes, visitor);
-  laterChangeCheck?.finish();
+/** @returns undefined if the base is the empty tree */
+function openSnapshot(server: Server, { snapshot }: Base, log: WriteOptions["log"]) {
+  if (!snapshot) return undefined;
+  return { file: snapshot.name, bytes: streamSnapshot(server, snapshot, log) };
 }
 
-/** @throws CannotMergeError if the tree has a later zxid, or not the digest that the server has logged */
-function requireExactTree(tree: RewriteResult, { changes, laterChanges }: Replay): void {
-  requireNoLaterZxid(tree, changes.lastZxid);
-  if (changes.treeDigest === undefined) return;
-  // A server digests paths in its JVM's charset, which its files do not reveal. So if any path is not ASCII, which
-  // makes the two digests of a summary differ, a mismatch with the logged digest proves nothing. The check of the later
-  // changes has to suffice then, as it does for servers without digests.
-  const hasNonAsciiPath = [tree.written, tree.omitted].some(
-    ({ digest, asciiDigest }) => digest !== asciiDigest,
-  );
-  if (hasNonAsciiPath && laterChanges) return;
-  const mergedDigest = tree.input.digest;
-  if (mergedDigest !== changes.treeDigest)
-    throw new CannotMergeError(
-      `the merged tree has the digest ${mergedDigest}, and the log has ${changes.treeDigest}`,
-    );
-}
-
-function requireNoLaterZxid({ written, omitted }: RewriteResult, lastZxid: bigint): void {
-  // A new leader stamps /zookeeper/config with the beginning of its epoch, which is no transaction.
-  const laterZxid = [written.maxZxid, omitted.maxZxid].find(
-    (zxid) => zxid > lastZxid && getZxidCounter(zxid) > 0n,
-  );
-  if (laterZxid !== undefined)
-    throw new CannotMergeError(`it already reflects the later transaction ${formatZxid(laterZxid)}`);
-}
-
-/** Returns a visitor that passes everything to `writer`, and each znode to `observe` first. */
-function withObserver(
-  writer: Required<SnapshotVisitor>,
-  observe: (node: ZnodeView) => void,
-): SnapshotVisitor {
+/** Returns a visitor that passes everything to the rewriter, and each znode to the proof first. */
+function withProof(rewriter: Required<SnapshotVisitor>, proof: ExactnessProof): SnapshotVisitor {
   return {
-    onSessionCount: (sessions) => writer.onSessionCount(sessions),
-    onSession: (id, timeoutMs) => writer.onSession(id, timeoutMs),
-    onAclCount: (lists) => writer.onAclCount(lists),
-    onAcl: (key, list, record) => writer.onAcl(key, list, record),
+    onSessionCount: (sessions) => rewriter.onSessionCount(sessions),
+    onSession: (id, timeoutMs) => rewriter.onSession(id, timeoutMs),
+    onAclCount: (lists) => rewriter.onAclCount(lists),
+    onAcl: (key, list, record) => rewriter.onAcl(key, list, record),
     onNode(node) {
-      observe(node);
-      writer.onNode(node);
+      proof.onNode(node);
+      rewriter.onNode(node);
     },
   };
 }

@@ -70,19 +70,19 @@ export async function readReplicationStatus(
 /**
  * Counts the transactions that the destination lacks. It sends the destination nothing, so a relay may be running.
  * @param seed see {@link readReplicationStatus}
- * @param options.triesNextRead whether to read the next transactions as a new relay would, which fails if they were purged
+ * @param options.probesDonorLogs whether to read the next transactions as a new relay would, which fails if they were purged
  * @throws MigrationError if an ensemble has no leader, or if a writer other than the relay has changed the destination
  */
 export async function measureLag(
   { from, to }: EnsemblePair,
   seed: bigint,
-  { triesNextRead = false } = {},
+  { probesDonorLogs = false } = {},
 ): Promise<number> {
   // Ask `from` first, so that the time taken to read the destination's log does not count as lag.
   const originLeader = await requireLeader(from);
   const destinationLeader = await requireLeader(to);
   const { position } = await findRelayPosition(destinationLeader.server, destinationLeader.zxid, seed);
-  if (triesNextRead)
+  if (probesDonorLogs)
     await new LogTailer(from.servers, position).readNext(originLeader.zxid, new AbortController().signal);
   return countTxnsBetween(position, originLeader.zxid);
 }

@@ -105,7 +105,7 @@ export function streamSnapshot(
  * Reads the transaction whose zxid is in the snapshot's name, and makes it the first of `changes`. Does nothing if the
  * logs no longer have it. {@link LogChanges.addSnapshotTxn} explains why the merge needs it.
  */
-export async function readSnapshotTxn(
+export async function applySnapshotTxn(
   server: Server,
   { name }: NamedFile,
   changes: LogChanges,

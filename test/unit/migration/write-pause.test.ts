@@ -3,7 +3,7 @@ import type { Run } from "../../../core/engine/journal";
 import { createMoveOperation } from "../../../core/engine/operation";
 import type { Route } from "../../../core/engine/route";
 import { readHistory } from "../../../core/migration/state/history";
-import { findWritePause } from "../../../core/operations/repoint/repoint";
+import { findWritePause } from "../../../core/operations/repoint/repoint-report";
 import { formatWriteStatus, WRITES_NOT_PAUSED } from "../../../core/migration/session/last-line";
 import { buildReport } from "../../../core/report/model";
 import { formatPauses } from "../../../core/report/pauses";

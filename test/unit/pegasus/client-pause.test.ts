@@ -11,7 +11,7 @@ import { listSteps } from "../../../core/engine/step";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { findWritePauseInJournal } from "../../../core/migration/state/write-pause";
 import { readHistory } from "../../../core/migration/state/history";
-import { findWritePause } from "../../../core/operations/repoint/repoint";
+import { findWritePause } from "../../../core/operations/repoint/repoint-report";
 import { getPartitionIndex } from "../../lab/pegasus/shell/data-commands";
 import { buildFakeRun } from "../engine/fake-execution";
 import { parseMigration } from "../inputs";

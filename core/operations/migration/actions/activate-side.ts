@@ -131,9 +131,8 @@ function resumeOrCopyAgain(
   const { to } = run.plan.operation;
   // Check outside `withMoveRecovery`, which would treat the refusal as a failed step.
   checkResume(run, session.args);
-  return continueOrCopyAgain(
-    session,
-    () => withMoveRecovery(session, to, () => resumeMove(session, run)),
-    () => runMove(session, { to, reviewed }),
-  );
+  return continueOrCopyAgain(session, {
+    continueMove: () => withMoveRecovery(session, to, () => resumeMove(session, run)),
+    ifCopyOutdated: () => runMove(session, { to, reviewed }),
+  });
 }

@@ -66,7 +66,10 @@ async function moveToTarget(
   const { standby } = context.history;
   const migrate = () => executePlan(session, plan, { to: "target", standby });
   if (!standby) return migrate();
-  return continueOrCopyAgain(session, migrate, () => runMove(session, request));
+  return continueOrCopyAgain(session, {
+    continueMove: migrate,
+    ifCopyOutdated: () => runMove(session, request),
+  });
 }
 
 /**

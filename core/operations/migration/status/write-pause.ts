@@ -2,8 +2,9 @@
  * Reports a write pause that an unfinished operation has left, for `status` and the preview. The journal says whether there may
  * be one, and the hosts confirm it. No server that may be frozen is asked, because it would never answer.
  */
-import { ask, askEach, isConfirmed, RETHROW_FAILED, selectUnconfirmed } from "../../../engine/ask";
-import { advise, OR, RECOVER, restore, UP } from "../../../engine/remedy";
+import { ask, askEach, RETHROW_FAILED, selectUnconfirmed } from "../../../engine/ask";
+import type { ActiveSide } from "../../../engine/operation";
+import { advise, OR, RECOVER, restore, UP, type Advice } from "../../../engine/remedy";
 import { getRecordedEnsemble } from "../../../migration/inputs/sides";
 import { toDeclaredConsumers, type MigrationContext } from "../../../migration/state/context";
 import {
@@ -20,34 +21,34 @@ export async function observeWritePause(context: MigrationContext): Promise<Find
   const { args, history } = context;
   const declared = toDeclaredConsumers(args);
   const pause = findWritePauseInJournal(history, declared);
-  if (!pause) return undefined;
-  const headline = await confirmPause(context, pause);
-  if (headline === undefined) return undefined;
+  if (!pause || !(await isPauseConfirmed(context, pause))) return undefined;
 
-  const [undeclared] = listUndeclaredConsumers(history, declared);
-  const condition =
-    undeclared === undefined ? "" : advise`, with ${restore(`consumers.${undeclared}`)} declared`;
-  const opening = pause.next === "recover" ? RECOVER_FIRST : "Run";
-  return createFinding("critical", `${headline}.`, advise`${opening} ${UP}${condition}.`);
+  const headline = formatHeadline(pause, history.active);
+  const removedConsumers = listUndeclaredConsumers(history, declared);
+  return createFinding("critical", `${headline}.`, adviseEndingPause(pause, removedConsumers));
 }
 
-/** @returns the headline, or undefined if the hosts show that the pause in the journal has ended or will end by itself */
-async function confirmPause(context: MigrationContext, pause: WritePause): Promise<string | undefined> {
+/** False if the hosts show that the pause in the journal has ended, or will end by itself. */
+async function isPauseConfirmed(context: MigrationContext, pause: WritePause): Promise<boolean> {
   switch (pause.of) {
     case "consumers":
       // The journal is right about consumers that are stopped or not repointed.
-      return pause.headline;
+      return true;
     case "servers":
-      return (await isServingAllClients(context)) ? undefined : pause.headline;
+      return !(await isServingAllClients(context));
     case "frozen servers":
-      if (!(await isQuorumPinned(context))) return undefined;
-      return `WRITES ARE PAUSED: an unfinished cutover has frozen the ${context.history.active} ${pause.state}`;
+      return isQuorumPinned(context);
   }
 }
 
-/** The beginning of the advice, which continues with `pulumi up`. */
-const RECOVER_FIRST = advise`Start no server by hand. First run ${RECOVER}, which resumes writes on the ensemble that has the data.
-  ${OR}Afterwards, or instead, run pulumi cancel if the stack is locked, and`;
+/** Makes the same observation as the last lines of a failed run. A destination may serve before its commit is recorded. */
+async function isServingAllClients(context: MigrationContext): Promise<boolean> {
+  const writes = await ask(observeWrites(context));
+  if (writes.state === "unknown") return false;
+  // `silent` lists the forwarded addresses at which clients get no answer, and is absent if there are none.
+  const doAllAddressesAnswer = writes.value.silent === undefined;
+  return writes.value.state === "serving" && doAllAddressesAnswer;
+}
 
 /**
  * Whether too many servers of the active side are pinned for the others to form a quorum. A frozen server thaws by itself when
@@ -60,8 +61,30 @@ export async function isQuorumPinned({ runtime, history }: MigrationContext): Pr
   return possiblyUnpinned.length < quorum;
 }
 
-/** Makes the same observation as the last lines of a failed run. A destination may serve before its commit is recorded. */
-async function isServingAllClients(context: MigrationContext): Promise<boolean> {
-  const writes = await ask(observeWrites(context));
-  return isConfirmed(writes, ({ state, silent }) => state === "serving" && silent === undefined);
+/**
+ * Of frozen servers, the journal's own headline says only that writes may be paused. The hosts have confirmed the pause by now, so
+ * the headline becomes `WRITES ARE PAUSED: an unfinished cutover has frozen the source (state: armed)`.
+ */
+function formatHeadline(pause: WritePause, active: ActiveSide): string {
+  if (pause.of !== "frozen servers") return pause.headline;
+  return `WRITES ARE PAUSED: an unfinished cutover has frozen the ${active} ${pause.state}`;
+}
+
+/** In the advice, `RECOVER` prints its command. `OR` prints nothing, and marks where an alternative begins. */
+function adviseEndingPause(pause: WritePause, removedConsumers: readonly string[]): Advice {
+  const up = nameUpCommand(removedConsumers);
+  if (pause.next !== "recover") return advise`Run ${up}.`;
+  return advise`Start no server by hand. First run ${RECOVER}, which resumes writes on the ensemble that has the data.
+    ${OR}Afterwards, or instead, run pulumi cancel if the stack is locked, and ${up}.`;
+}
+
+/**
+ * Prints `pulumi up`, or `pulumi up, with consumers.kafka declared`.
+ * @param removedConsumers the paused consumers that the arguments lack. Nothing can resume them until they are declared again.
+ *   The advice names the first, and `pulumi up` would refuse with a list of all.
+ */
+function nameUpCommand(removedConsumers: readonly string[]): Advice {
+  const [consumer] = removedConsumers;
+  if (consumer === undefined) return UP;
+  return advise`${UP}, with ${restore(`consumers.${consumer}`)} declared`;
 }

@@ -14,7 +14,7 @@ import type { Problem } from "../../../engine/errors";
 import type { BrokenFileError } from "./broken-file";
 import { buildLogChain, type ChainedLog, type LogChain, type LogFacts } from "./chain-logs";
 import { formatZxid, parseFileName, parseFileZxid } from "./file-name";
-import { getEpoch, getZxidCounter } from "./zxid-order";
+import { getZxidCounter, isStartOfLaterEpoch } from "./zxid-order";
 
 /** The result of validating a snapshot. */
 export type SnapshotFacts =
@@ -191,8 +191,7 @@ export function checkLogsReachServerZxid(
 ): readonly Problem[] {
   if (minZxid === undefined || minZxid <= lastZxid) return [];
   // A leader that has committed nothing yet reports the start of its epoch, which no log contains.
-  const isStartOfLaterEpoch = getZxidCounter(minZxid) === 0n && getEpoch(minZxid) > getEpoch(lastZxid);
-  if (isStartOfLaterEpoch) return [];
+  if (isStartOfLaterEpoch(minZxid, lastZxid)) return [];
   return [
     {
       code: "logs-end-before-server",

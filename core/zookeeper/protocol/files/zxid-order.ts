@@ -31,6 +31,14 @@ export function classifyZxidOrder(previous: bigint, next: bigint): ZxidOrder {
   return getEpoch(next) > getEpoch(previous) && getZxidCounter(next) === 1n ? "new-epoch" : "gap";
 }
 
+/**
+ * Whether `zxid` is the start of an epoch after that of `last`. A new leader reports such a zxid until it has committed something.
+ * It is no transaction, so no log contains it.
+ */
+export function isStartOfLaterEpoch(zxid: bigint, last: bigint): boolean {
+  return getZxidCounter(zxid) === 0n && getEpoch(zxid) > getEpoch(last);
+}
+
 /** What the rest of a server's files show about the end of an epoch. */
 export interface EpochEvidence {
   /**

@@ -1,7 +1,7 @@
 /** Previews a restart from the surviving servers' files: which server has the newest data, and up to which zxid. Read-only. */
 import { Refusal } from "../../../engine/errors";
+import { formatTxnPoint } from "../../backup/covered-ranges";
 import { exportTree } from "../../backup/export-tree";
-import { formatTxnPoint } from "../../backup/unbroken-logs";
 import { formatZxid } from "../../protocol/files/file-name";
 import type { Bytes } from "../../protocol/files/jute-stream";
 import { listVersionDirs } from "../../server/data/data-directory";

@@ -12,9 +12,9 @@ import { listServerFiles, selectLogsToReplay, type NamedFile } from "../../serve
 import { seekLog } from "../../server/data/seek-log";
 import { streamLogs } from "../../server/data/walk-logs";
 import {
+  applySnapshotTxn,
   awaitLogsReachReportedZxid,
   readChildCounter,
-  readSnapshotTxn,
   streamSnapshot,
 } from "../../server/donor-files";
 import type { Server } from "../../server/ensemble";
@@ -90,7 +90,7 @@ async function readLogsOnce(
     snapshotSessions: new Set(sessions),
   });
   try {
-    if (snapshot) await readSnapshotTxn(donor, snapshot, changes);
+    if (snapshot) await applySnapshotTxn(donor, snapshot, changes);
     const scannedLogs = await drainGenerator(
       streamLogs(host, { dataLogDir, names: namesToReplay, start }, (payload, file) =>
         changes.add(file, payload),

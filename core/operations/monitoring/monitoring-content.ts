@@ -1,0 +1,98 @@
+/**
+ * Turns the arguments of a `ZooKeeperMonitoring` into the _content_ of its files: the servers of both sides, how their metrics are
+ * collected, and the settings of the alerts. Pure.
+ *
+ * Each side gets a _role_, which is what the alerts expect of it: `serving`, `idle` (running, but without clients) or `stopped`.
+ * The roles depend on the stage of the migration:
+ *
+ * | stage       | source                                   | target                                                     |
+ * | ----------- | ---------------------------------------- | ---------------------------------------------------------- |
+ * | not moved   | serving                                  | idle, or serving if it is existing and the move is partial |
+ * | moved       | stopped, or serving after a partial move | serving                                                    |
+ * | rolled back | serving                                  | stopped                                                    |
+ * | destroyed   | serving                                  | stopped if it is managed, and serving if it is existing    |
+ */
+import { listHostNames } from "../../arguments/hosts";
+import type { ActiveSide } from "../../engine/operation";
+import type { WrittenMigration } from "../../migration/inputs/args";
+import { requestsWholeEnsemble } from "../../migration/inputs/route";
+import type {
+  MetricsSource,
+  MonitoredSide,
+  MonitoringArgs as MonitoringContent,
+  Role,
+} from "../../monitoring/args";
+import { DEFAULT_CLIENT_PORT, getHostAddress } from "../../zookeeper/config/args";
+import { isManaged } from "../../zookeeper/config/target";
+import type { MonitoringArguments } from "./monitoring-args";
+
+/** `rolled back` means a rollback that has stopped the target. After any other, the stage is `not moved` again. */
+export type MigrationStage = "not moved" | "moved" | "rolled back" | "destroyed";
+
+export type Roles = Readonly<Record<ActiveSide, Role>>;
+
+/** The stage as far as the arguments show it. Only the journal can tell `rolled back` from `not moved`. */
+export function getRequestedStage({ active }: WrittenMigration): MigrationStage {
+  return active === "source" ? "not moved" : "moved";
+}
+
+export function chooseRoles(migration: WrittenMigration, stage: MigrationStage): Roles {
+  const isTargetExisting = !isManaged(migration.target);
+  switch (stage) {
+    case "not moved": {
+      const mayServeOtherClients = isTargetExisting && !requestsWholeEnsemble(migration);
+      return { source: "serving", target: mayServeOtherClients ? "serving" : "idle" };
+    }
+    case "moved":
+      // A partial move leaves the source to its other clients.
+      return { source: requestsWholeEnsemble(migration) ? "stopped" : "serving", target: "serving" };
+    case "rolled back":
+      // The target has outdated data, so the alerts must not ask anybody to start it.
+      return { source: "serving", target: "stopped" };
+    case "destroyed":
+      // `pulumi destroy` rolls back, and then hands an existing target back to its owner, running.
+      return { source: "serving", target: isTargetExisting ? "serving" : "stopped" };
+  }
+}
+
+export function toMonitoringContent(args: MonitoringArguments, roles: Roles): MonitoringContent {
+  // The arguments about the delivery must not affect the files.
+  const {
+    host: _host,
+    config: _config,
+    promtool: _promtool,
+    reload: _reload,
+    files: _files,
+    ...content
+  } = args;
+  const { migration, source, target, ...alertSettings } = content;
+  return {
+    ...alertSettings,
+    onCall: migration.onCall,
+    ...(migration.finalized ? {} : { old: toMonitoredSide(migration.source, source, roles.source) }),
+    new: toMonitoredSide(migration.target, target, roles.target),
+    bothServe: roles.source === roles.target,
+  };
+}
+
+function toMonitoredSide(
+  ensemble: WrittenMigration["source"],
+  settings: { ensemble: string; metrics?: MetricsSource; nodeExporter: number | false },
+  role: Role,
+): MonitoredSide {
+  const { hosts, clientPort = DEFAULT_CLIENT_PORT } = ensemble;
+  const servers = Object.fromEntries(listHostNames(hosts).map((name) => [name, getHostAddress(hosts, name)]));
+  return {
+    ensemble: settings.ensemble,
+    servers,
+    role,
+    metrics: settings.metrics ?? getMetricsSource(ensemble),
+    clientPort,
+    nodeExporter: settings.nodeExporter,
+  };
+}
+
+function getMetricsSource(ensemble: WrittenMigration["source"]): MetricsSource {
+  if (!isManaged(ensemble) || ensemble.metrics === false) return { kind: "none" };
+  return { kind: "prometheus", ...ensemble.metrics };
+}

@@ -1,0 +1,99 @@
+/** Tells the operator how a finished repointing (`repoint.ts`) went: its timeline, the consumer's write pause, and any warnings. */
+import { z } from "zod";
+import { getConsumerDriver } from "../../consumers/drivers";
+import type { Run } from "../../engine/journal";
+import { toPrintableLine } from "../../engine/printable";
+import { showProgress } from "../../engine/progress";
+import {
+  buildTimeline,
+  findLongestPause,
+  findPauseSummary,
+  formatTimeline,
+  isAddedAfterMove,
+  listConsumerPauses,
+  resumesAtCutover,
+  type PhaseSpan,
+} from "../../engine/timeline";
+import type { RepointRequest } from "../../migration/prepare/repoint";
+import type { Session } from "../../migration/session/session";
+import type { History } from "../../migration/state/history";
+
+export interface RepointResult {
+  readonly timeline: readonly PhaseSpan[];
+  /** The longest time for which the consumer, or one of its servers, could not write, by the operator's clock. */
+  readonly writePauseSeconds?: number;
+}
+
+interface FinishedRepointing {
+  /** The history from before the repointing. */
+  readonly history: History;
+  readonly run: Run;
+}
+
+interface ConsumerPause {
+  readonly until: Date;
+  readonly seconds: number;
+  /** Whether the pause has ended with the move's cutover, because the old addresses are forwarded, and not with the repointing. */
+  readonly hasEndedAtCutover: boolean;
+}
+
+export async function reportRepointing(
+  session: Session,
+  request: RepointRequest,
+  { history, run }: FinishedRepointing,
+): Promise<RepointResult> {
+  const { progress } = session;
+  const { name } = request.consumer;
+  const timeline = buildTimeline(run);
+  const pause = findWritePause(history, name, run);
+
+  showProgress(progress, formatTimeline(timeline));
+  const summary = findPauseSummary(run);
+  if (summary !== undefined) progress.log(`${name}: ${toPrintableLine(summary)}`);
+  // If the pause has ended at the cutover, the move's commit has already announced that writes have resumed.
+  if (pause && !pause.hasEndedAtCutover)
+    progress.writes?.({ state: "resumed", subject: name, at: pause.until });
+
+  const stepWarnings = listStepWarnings(run);
+  const sideEffects = await findSideEffects(session, request, { history, run });
+  for (const warning of [...stepWarnings, ...sideEffects])
+    progress.log(`warning: ${name}: ${toPrintableLine(warning)}`);
+  return { timeline, writePauseSeconds: pause?.seconds };
+}
+
+/** Measures the consumer's longest write pause in the last move and its repointing. */
+export function findWritePause(
+  { runs }: History,
+  consumer: string,
+  repointing: Run,
+): ConsumerPause | undefined {
+  // Use the last finished move, because a standby or an undone rollback has not paused this consumer.
+  const move = runs.findLast(({ plan, outcome }) => plan.operation.kind === "move" && outcome === "done");
+  if (!move || isAddedAfterMove(runs, move, consumer)) return undefined;
+  const pause = findLongestPause(listConsumerPauses(move, consumer, repointing));
+  if (!pause) return undefined;
+  return {
+    until: new Date(pause.to),
+    seconds: pause.seconds,
+    hasEndedAtCutover: resumesAtCutover(move, consumer),
+  };
+}
+
+const warningsSchema = z.object({ warnings: z.array(z.string()) });
+
+/** Lists the `warnings` in the results of a run's steps. What a step logs is transient, so the operator could miss it. */
+function listStepWarnings({ results }: Run): string[] {
+  return [...results.values()].flatMap((result) => warningsSchema.safeParse(result).data?.warnings ?? []);
+}
+
+/** Asks the consumer's driver for warnings about what the move and the repointing have done to the consumer. */
+async function findSideEffects(
+  { runtime }: Session,
+  { consumer, to }: RepointRequest,
+  { history, run }: FinishedRepointing,
+): Promise<readonly string[]> {
+  const move = history.findLastMoveTo(to);
+  if (!move) return [];
+  const driver = getConsumerDriver(consumer);
+  return (await driver.findSideEffects?.({ runtime, consumer, move, repointing: run })) ?? [];
+}
