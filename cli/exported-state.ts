@@ -1,19 +1,22 @@
 /**
  * Finds this package's resources in a stack's state. Every `state` here is the JSON that `pulumi stack export
  * --show-secrets` prints.
+ *
+ * Pulumi _records_ a resource when its creation or update has ended. Until then the operation is _pending_, and only the
+ * state's list of pending operations has its inputs. The entry of a killed `pulumi up` stays in that list for good.
  */
 import { MigrationError } from "../core/engine/errors";
 import { groupBy } from "../core/engine/group-by";
 import { activate } from "../core/engine/remedy";
 import type { MigrationArgs } from "../core/migration/inputs/args";
-import { getResourceName, type Unchecked } from "../providers/lifecycle/lifecycle";
+import { getResourceName, type Properties, type Unchecked } from "../providers/lifecycle/lifecycle";
 import { ensembleStateSchema, migrationStateSchema, parseState } from "../providers/lifecycle/state";
 
 interface Resource {
   readonly type: string;
   readonly urn: string;
-  readonly inputs?: Readonly<Record<string, unknown>>;
-  readonly outputs?: Readonly<Record<string, unknown>>;
+  readonly inputs?: Properties;
+  readonly outputs?: Properties;
   /** Set if the resource was replaced, and only awaits its deletion. */
   readonly delete?: boolean;
 }
@@ -24,33 +27,48 @@ interface Deployment {
 }
 
 /**
- * Returns the inputs of the stack's migration in the last `up`, even if that was killed or has failed in its cutover. They come
- * from the first of these that applies: an update that is pending, the outputs of a failed cutover, or the recorded inputs.
+ * Returns the inputs of the stack's migration in the last `up`, even if that was killed or has failed in its cutover.
  * @param resource the migration's name, if the stack has several
  * @throws MigrationError unless exactly one migration matches
  */
-export function findMigrationInputs(state: string, resource?: string): Readonly<Record<string, unknown>> {
+export function findMigrationInputs(state: string, resource?: string): Properties {
   const migrations = listResources(state, "ZkDataMigration", resource);
   const [migration] = migrations;
   if (migrations.length !== 1 || !migration?.inputs) throw explainMissingMigration(state);
+  const { urn, inputs, outputs = {} } = migration;
 
-  // A pending `finalized` is ignored, because it would keep a command from touching any host, although the finalizing may
-  // not have happened. And once the recorded inputs are finalized, a pending update no longer matters.
-  const pendingInputs = findPendingUpdate(state, migration)?.inputs;
-  if (pendingInputs && !isFinalized(pendingInputs) && !isFinalized(migration.inputs)) return pendingInputs;
+  const pendingInputs = findUsablePendingInputs(state, urn, inputs);
+  if (pendingInputs) return pendingInputs;
 
   // After a failed cutover Pulumi keeps the earlier inputs, so only the outputs have that update's arguments.
-  const { outputs = {} } = migration;
-  return parseState(migrationStateSchema, outputs).incomplete ? outputs : migration.inputs;
+  const hasFailedInCutover = parseState(migrationStateSchema, outputs).incomplete;
+  return hasFailedInCutover ? outputs : inputs;
 }
 
-/** An update that is running, or was killed, has its inputs only among the pending operations. */
-function findPendingUpdate(state: string, { urn }: Resource): Resource | undefined {
+/** Returns the inputs of an update of the migration that is running or was killed. */
+function findUsablePendingInputs(
+  state: string,
+  urn: string,
+  recordedInputs: Properties,
+): Properties | undefined {
   const operations = parseDeployment(state).pending_operations;
-  return operations?.find(({ type, resource }) => type === "updating" && resource.urn === urn)?.resource;
+  const update = operations?.find(({ type, resource }) => type === "updating" && resource.urn === urn);
+  const pendingInputs = update?.resource.inputs;
+  if (!pendingInputs) return undefined;
+  // The update may have been killed before it finalized anything. Its inputs would make a command believe that the
+  // migration is over.
+  if (isFinalized(pendingInputs)) return undefined;
+  // Once finalizing is recorded, the migration is over, and the entry is left over from an earlier run.
+  if (isFinalized(recordedInputs)) return undefined;
+  return pendingInputs;
 }
 
-function explainMissingMigration(state: string): MigrationError {
+function isFinalized({ finalized }: Unchecked<MigrationArgs>): boolean {
+  return finalized === true;
+}
+
+/** Returns the error for a command that has found no migration, or several. */
+export function explainMissingMigration(state: string): MigrationError {
   const listNames = (type: string) => listResources(state, type).map(({ urn }) => getResourceName(urn));
   const migrations = listNames("ZkDataMigration");
   const ensembles = listNames("ZooKeeperEnsemble");
@@ -71,29 +89,39 @@ export function createNoMigrationError(): MigrationError {
 }
 
 /**
- * Lists the resources of a type or, if there are none, those whose creation has begun. A running or killed `up` has the
- * latter only among the pending operations. Pulumi never removes the entries of a killed `up` from that list, so one
- * resource can appear several times, the latest first.
+ * Lists the recorded resources of a type. If there are none, lists those whose creation is pending, unless the stack has
+ * no source any more.
  */
 export function listResources(state: string, typeName: string, name?: string): Resource[] {
   const deployment = parseDeployment(state);
   const isMatch = ({ type, urn }: Resource) =>
     type.endsWith(`:${typeName}`) && (name === undefined || getResourceName(urn) === name);
-  const current = (deployment.resources ?? []).filter((resource) => !resource.delete);
-  const recorded = current.filter(isMatch);
+  const recorded = listRecorded(deployment).filter(isMatch);
   if (recorded.length > 0) return recorded;
-  // An ensemble that stands alone has no migration. Any pending entry is then left over from before the source was removed.
-  if (current.some(isStandaloneEnsemble)) return [];
-  const pending = (deployment.pending_operations ?? []).map(({ resource }) => resource).filter(isMatch);
-  return groupBy(pending, ({ urn }) => urn).map(([latest]) => latest);
+  if (hasNoSourceAnyMore(deployment)) return [];
+  return listPending(deployment, isMatch);
 }
 
-function isFinalized({ finalized }: Unchecked<MigrationArgs>): boolean {
-  return finalized === true;
+function listRecorded({ resources }: Deployment): Resource[] {
+  return (resources ?? []).filter((resource) => !resource.delete);
 }
 
-function isStandaloneEnsemble({ type, inputs = {} }: Resource): boolean {
-  return type.endsWith(":ZooKeeperEnsemble") && parseState(ensembleStateSchema, inputs).standsAlone === true;
+/**
+ * Once `source` is removed from the stack's configuration, the program declares only the ensemble, and marks it with
+ * `standsAlone`. Any other resource among the pending operations is then left over from an earlier, killed `pulumi up`.
+ */
+function hasNoSourceAnyMore(deployment: Deployment): boolean {
+  return listRecorded(deployment).some(
+    ({ type, inputs = {} }) =>
+      type.endsWith(":ZooKeeperEnsemble") && parseState(ensembleStateSchema, inputs).standsAlone === true,
+  );
+}
+
+/** After several killed runs, one resource has several entries, of which the first is the latest. */
+function listPending(deployment: Deployment, isMatch: (resource: Resource) => boolean): Resource[] {
+  const operations = deployment.pending_operations ?? [];
+  const resources = operations.map(({ resource }) => resource).filter(isMatch);
+  return groupBy(resources, ({ urn }) => urn).map(([latest]) => latest);
 }
 
 function parseDeployment(state: string): Deployment {

@@ -13,7 +13,12 @@ import type { EnsembleArgs } from "../core/zookeeper/config/args";
 import type { Level } from "../core/zookeeper/observation/verify-serving";
 import { findEngineProcess } from "../providers/process/engine-process";
 import { formatStatus, type StatusResult } from "./format-status";
-import { loadStackSubject, type StackSelection, type StackSubject } from "./stack-state";
+import {
+  loadStackSubject,
+  type MigrationSubject,
+  type StackSelection,
+  type StackSubject,
+} from "./stack-state";
 
 /** The exit codes that Nagios and Icinga expect from a check. */
 const EXIT_CODES: Readonly<Record<Level, number>> = { ok: 0, warning: 1, critical: 2, unknown: 3 };
@@ -51,7 +56,7 @@ async function describeFailure(error: unknown, subject: StackSubject | undefined
   const text = error instanceof MigrationError ? error.message : `internal error: ${getErrorText(error)}`;
   const unknownStatus = { level: "unknown", serving: "unknown", servers: {} } as const;
   const findings = [{ level: "unknown", text } as const];
-  if (!subject || !("migration" in subject)) return { ...unknownStatus, findings };
+  if (subject?.kind !== "migration") return { ...unknownStatus, findings };
   const observed = await observeWithoutJournal(subject.migration).catch(() => undefined);
   return { ...unknownStatus, ...observed, isRecorded: subject.isRecorded, findings };
 }
@@ -59,14 +64,15 @@ async function describeFailure(error: unknown, subject: StackSubject | undefined
 const OBSERVE_OPTIONS = { isPulumiProcess: (pid: number) => findEngineProcess(pid) !== undefined };
 
 async function observeSubject(subject: StackSubject, checksRollback?: boolean): Promise<StatusResult> {
-  if ("migration" in subject) return observeMigration(subject, checksRollback);
+  if (subject.kind === "migration") return observeMigration(subject, checksRollback);
   // The ensemble is the target of a migration that is neither in Pulumi's state nor in the stack's file.
-  if (subject.lacksMigration) return observeTargetStatus(subject.ensemble, subject.source, OBSERVE_OPTIONS);
+  if (subject.kind === "target-without-migration")
+    return observeTargetStatus(subject.ensemble, subject.source, OBSERVE_OPTIONS);
   return observeLoneEnsemble(subject.ensemble);
 }
 
 async function observeMigration(
-  { stackName, migration, configured, isRecorded }: Extract<StackSubject, { migration: unknown }>,
+  { stackName, migration, configured, isRecorded }: MigrationSubject,
   checksRollback: boolean | undefined,
 ): Promise<StatusResult> {
   const readLocalUpdate = () =>

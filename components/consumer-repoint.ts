@@ -5,9 +5,10 @@
 import { sortForRepointing } from "../core/consumers/order";
 import { repointSchema } from "../core/migration/inputs/schema";
 import { PREPARED_BY_PROPERTY } from "../providers/lifecycle/lifecycle";
+import { findConsumer, type Consumers } from "./wiring/declared-consumers";
 import type { ConsumerArgument } from "./wiring/inputs";
 import { OwnResource } from "./wiring/own-resource";
-import { findConsumer, type Consumers, type Repointing } from "./wiring/repointings";
+import type { Repointing } from "./wiring/repointings";
 import * as pulumi from "./wiring/sdk";
 import { throwIfProblems } from "./wiring/throw-problems";
 import { checkIgnoredChanges, checkReplaceWith } from "./wiring/unsupported-options";

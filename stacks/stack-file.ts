@@ -3,7 +3,7 @@
  * printed. Only the file shows them, because Pulumi hands the program its settings already selected and decrypted.
  */
 import { join } from "node:path";
-import { listChildren, staysHidden } from "../components/wiring/secrets";
+import { listChildren, staysHidden } from "../components/wiring/exposed-secrets";
 import { isMap } from "../core/arguments/schema-lookup";
 import { parseStackFile } from "../core/configuration/project";
 import { defineProblem, type Problem } from "../core/engine/errors";

@@ -1,6 +1,13 @@
 /**
- * For `init`: decides which of the client processes that a driver has recognized form one consumer, such as the
- * replicas of one ClickHouse cluster, and names each consumer. Pure.
+ * For `init`: decides which of the client processes that a driver has recognized form one consumer, and names each
+ * consumer. Pure.
+ *
+ * Processes form one consumer if the driver has found the same settings in them, and they belong to the same cluster. A
+ * driver can identify a process's cluster in two ways, and may use both:
+ *
+ * - An _id_ is equal on all servers of a cluster, such as the chroot of Kafka's brokers.
+ * - _Links_ name what a server shares with some others of its cluster, such as ClickHouse's replicated tables. Two
+ *   processes belong together if they share a link, directly or through other processes.
  */
 import type { RecognizedConsumer } from "../../core/consumers/driver";
 import { groupBy } from "../../core/engine/group-by";
@@ -9,81 +16,99 @@ interface RecognizedProcess {
   readonly recognized: RecognizedConsumer;
 }
 
-/**
- * Groups processes that have the same arguments and belong to the same cluster (see {@link RecognizedConsumer.cluster}).
- * Groups and their members keep the order of `processes`.
- */
+/** Groups and their members keep the order of `processes`. */
 export function groupConsumers<Process extends RecognizedProcess>(
   processes: readonly Process[],
 ): Process[][] {
-  const getKey = ({ recognized: { cluster, tool: _tool, ...settings } }: Process) =>
-    JSON.stringify([settings, cluster?.id]);
-  return groupBy(processes, getKey).flatMap(splitByLinks);
+  return groupBy(processes, serializeSettingsAndId).flatMap(splitByLinks);
 }
 
-interface NamedGroup<Process> {
+/** Returns a text that is equal for processes with the same cluster id and the same settings, such as `args` and `name`. */
+function serializeSettingsAndId({ recognized }: RecognizedProcess): string {
+  // `tool` is not a setting. It holds a question for the operator, and the functions that try the answer.
+  const { cluster, tool: _tool, ...settings } = recognized;
+  return JSON.stringify([settings, cluster?.id]);
+}
+
+function splitByLinks<Process extends RecognizedProcess>(processes: Process[]): Process[][] {
+  const [firstLink] = processes.flatMap(getLinks);
+  // Without any links, nothing tells the processes apart.
+  if (firstLink === undefined) return [processes];
+
+  const clusters = mergeOverlappingSets(processes.map(getLinks));
+  return groupBy(processes, (process) => {
+    // All links of a process are in one cluster. A process without links joins the first process that has a link.
+    const link = getLinks(process)[0] ?? firstLink;
+    return clusters.findIndex((cluster) => cluster.has(link));
+  });
+}
+
+function getLinks({ recognized }: RecognizedProcess): readonly string[] {
+  return recognized.cluster?.links ?? [];
+}
+
+/** For example, turns `[a, b]`, `[c]` and `[b, d]` into `{c}` and `{a, b, d}`. */
+function mergeOverlappingSets(lists: readonly (readonly string[])[]): Set<string>[] {
+  let sets: Set<string>[] = [];
+  for (const list of lists) {
+    const overlaps = (set: Set<string>) => list.some((element) => set.has(element));
+    const overlappingElements = sets.filter(overlaps).flatMap((set) => [...set]);
+    const separateSets = sets.filter((set) => !overlaps(set));
+    sets = [...separateSets, new Set([...list, ...overlappingElements])];
+  }
+  return sets;
+}
+
+interface Group<Process> {
   readonly group: readonly Process[];
-  /** What was recognized in the group's first process. */
+  /** What was recognized in the group's first process. Its `name` and `after` are the driver's proposals. */
   readonly recognized: RecognizedConsumer;
+}
+
+interface NamedGroup<Process> extends Group<Process> {
+  /** The final name, which is unique. */
   readonly name: string;
-  /** The names of the groups that are repointed before this one. */
+  /** The final names of the groups that are repointed before this one. */
   readonly after: string[];
 }
 
-/**
- * Gives each group a unique name, and resolves its `after` to the names of other groups. Groups with fewer dependencies
- * are listed first.
- */
+/** Gives each group a unique name. Groups with fewer dependencies are listed first. */
 export function nameConsumerGroups<Process extends RecognizedProcess>(
   groups: readonly (readonly Process[])[],
 ): NamedGroup<Process>[] {
-  const candidates = [];
+  const sorted = sortByDependencyCount(groups);
+  return sorted.map((group) => ({
+    ...group,
+    name: chooseUniqueName(group, sorted),
+    after: listPredecessors(group, sorted).map((predecessor) => chooseUniqueName(predecessor, sorted)),
+  }));
+}
+
+function sortByDependencyCount<Process extends RecognizedProcess>(
+  groups: readonly (readonly Process[])[],
+): Group<Process>[] {
+  const described: Group<Process>[] = [];
   for (const group of groups) {
-    if (group[0]) candidates.push({ group, recognized: group[0].recognized });
+    if (group[0]) described.push({ group, recognized: group[0].recognized });
   }
-  const countDependencies = ({ after = [] }: RecognizedConsumer) => after.length;
-  candidates.sort((a, b) => countDependencies(a.recognized) - countDependencies(b.recognized));
-
-  // The first group gets the name that its driver proposes. Later ones with the same proposal get their position appended.
-  const namedGroups: Omit<NamedGroup<Process>, "after">[] = [];
-  for (const { group, recognized } of candidates) {
-    const proposedName = getProposedName(recognized);
-    const isTaken = namedGroups.some((earlier) => getProposedName(earlier.recognized) === proposedName);
-    namedGroups.push({
-      group,
-      recognized,
-      name: isTaken ? `${proposedName}-${namedGroups.length + 1}` : proposedName,
-    });
-  }
-
-  return namedGroups.map((namedGroup) => {
-    const { after = [] } = namedGroup.recognized;
-    const predecessors = namedGroups.filter(({ recognized }) => after.includes(getProposedName(recognized)));
-    return { ...namedGroup, after: predecessors.map(({ name }) => name) };
-  });
+  const countDependencies = ({ recognized }: Group<Process>) => recognized.after?.length ?? 0;
+  return described.sort((a, b) => countDependencies(a) - countDependencies(b));
 }
 
-function getProposedName({ name, args }: RecognizedConsumer): string {
-  return name ?? (args["kind"] as string);
+/** The first group with a proposed name gets that name. Later ones get their position appended, as in `kafka-3`. */
+function chooseUniqueName(group: Group<unknown>, allGroups: readonly Group<unknown>[]): string {
+  const proposedName = getProposedName(group);
+  const firstWithName = allGroups.find((other) => getProposedName(other) === proposedName);
+  if (firstWithName === group) return proposedName;
+  return `${proposedName}-${allGroups.indexOf(group) + 1}`;
 }
 
-/**
- * Splits the processes into clusters. A link names something that the servers of one cluster share, such as a table.
- * Two processes belong together if they share a link, directly or through others. A process without links joins the
- * first group.
- */
-function splitByLinks<Process extends RecognizedProcess>(processes: readonly Process[]): Process[][] {
-  const getLinks = (process: Process) => process.recognized.cluster?.links ?? [];
-  // Each set has the links of one cluster. A process whose links are in several sets merges them.
-  let clusters: Set<string>[] = [];
-  for (const links of processes.map(getLinks)) {
-    const overlapping = clusters.filter((cluster) => links.some((link) => cluster.has(link)));
-    const merged = new Set([...links, ...overlapping.flatMap((cluster) => [...cluster])]);
-    clusters = [...clusters.filter((cluster) => !overlapping.includes(cluster)), merged];
-  }
-  const firstLink = processes.flatMap(getLinks)[0];
-  return groupBy(processes, (process) => {
-    const link = getLinks(process)[0] ?? firstLink;
-    return clusters.find((cluster) => link !== undefined && cluster.has(link));
-  });
+/** A driver lists the predecessors by their proposed names, each of which may stand for several groups. */
+function listPredecessors(group: Group<unknown>, allGroups: readonly Group<unknown>[]): Group<unknown>[] {
+  const proposedNames = group.recognized.after ?? [];
+  return allGroups.filter((other) => proposedNames.includes(getProposedName(other)));
+}
+
+function getProposedName({ recognized }: Group<unknown>): string {
+  return recognized.name ?? (recognized.args["kind"] as string);
 }

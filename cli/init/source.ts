@@ -1,41 +1,33 @@
 /**
- * For `init`: finds the members of the old ensemble and its clients, beginning at the one server that the operator has
- * named.
+ * For `init`: finds out all about the old ensemble, beginning at the one server that the operator has named.
+ *
+ * 1. Find the members, and log in to them (`source-members.ts`).
+ * 2. Observe the ensemble, to learn the addresses of its clients. A client's process can be seen only on its own host.
+ * 3. Log in to the hosts at those addresses.
+ * 4. Observe the ensemble again, now with the clients' processes, which the consumer drivers try to recognize.
  */
-import { lookup } from "node:dns/promises";
-import { isIP } from "node:net";
 import { compareHostNames } from "../../core/arguments/hosts";
 import type { RecognizedConsumer } from "../../core/consumers/driver";
 import { recognizeConsumer } from "../../core/consumers/drivers";
 import type { FailedRequest } from "../../core/engine/ask";
-import { defineProblem, Refusal, type Problem } from "../../core/engine/errors";
-import { getKnownValue } from "../../core/engine/fact";
-import { isLoopback, resolveNames } from "../../core/host/addresses";
+import type { Problem } from "../../core/engine/errors";
+import { getKnownValue, type Fact } from "../../core/engine/fact";
+import { isLoopback } from "../../core/host/addresses";
 import type { Host } from "../../core/host/contract";
-import { splitHostAndPort } from "../../core/host/host-and-port";
-import { normalizeServerId, parseMembers } from "../../core/zookeeper/config/members";
 import type { EnsembleSettings } from "../../core/zookeeper/config/settings";
 import type { DiscoveredExisting } from "../../core/zookeeper/discovery/complete";
 import { formatClient, observeClients, type Client } from "../../core/zookeeper/observation/clients";
-import {
-  buildReadOnlyEnsemble,
-  discoverExistingEnsemble,
-  findServer,
-  type RunningServer,
-} from "../../core/zookeeper/observation/discover";
+import { buildReadOnlyEnsemble, discoverExistingEnsemble } from "../../core/zookeeper/observation/discover";
 import { observeEnsemble, type EnsembleFacts } from "../../core/zookeeper/observation/observe";
 import { observeSettings } from "../../core/zookeeper/observation/observe-settings";
 import { setActivity } from "../activity";
-import { isSilentHostError, offerLostMembers, type SilentMember } from "./lost-members";
-import { tooManyQuestionsProblem, type MachineRegistry } from "./machine-registry";
-import { toHostsArgument, withHosts, withServiceAddress, type Machine } from "./machines";
+import { tooManyQuestionsProblem } from "./host-logins";
+import type { MachineRegistry } from "./machine-registry";
+import { toHostsArgument, withHosts, type Machine } from "./machines";
 import type { OperatorPrompt } from "./operator";
+import { findMembers, type SourceMembers } from "./source-members";
 
-export interface Source {
-  readonly machines: readonly Machine[];
-  /** The address of each member that the operator has declared lost, by name. */
-  readonly lost: Readonly<Record<string, string>>;
-  readonly clientPort: number;
+export interface Source extends SourceMembers {
   /** The servers' directories and supervisors. */
   readonly discovered: DiscoveredExisting;
   readonly facts: EnsembleFacts;
@@ -62,133 +54,75 @@ interface ObservedClient {
   readonly recognized: RecognizedConsumer | undefined;
 }
 
-/** A member, as the first server's configuration lists it. */
-interface ListedMember {
-  readonly name: string;
-  /** What SSH dials. */
-  readonly address: string;
-  readonly isFirstServer: boolean;
+interface Observation extends Pick<Source, "discovered" | "facts" | "settings"> {
+  readonly clients: readonly ObservedClient[];
+  /** A line for each server that has more connections than could be listed in `clients`. */
+  readonly unlistedConnections: readonly string[];
 }
 
-/** @param where the `--source` option, as `HOST` or `HOST:CLIENT_PORT` */
+/** @param sourceOption the `--source` option, as `HOST` or `HOST:CLIENT_PORT` */
 export async function findSource(
-  where: string,
+  sourceOption: string,
   registry: MachineRegistry,
   operator: OperatorPrompt,
 ): Promise<Source> {
-  const { machines, lost, clientPort } = await findMembers(where, registry, operator);
+  const members = await findMembers(sourceOption, registry, operator);
 
-  // The servers tell only the addresses of remote clients. Their processes can be seen after a login there.
-  const seenFromServers = await observeSource(machines, clientPort, []);
+  const seenFromServers = await observeSource(members, { clientMachines: [] });
   const { machines: clientMachines, failures } = await registry.logInToClients(
-    listRemoteAddresses(seenFromServers.clients),
+    listAddressesToLogInTo(seenFromServers.clients),
     (tried) => setActivity(`logging in to the clients of the old servers: ${tried}`),
   );
   setActivity("looking at the clients of the old servers");
-  const { discovered, facts, settings, clients, unlistedClients } = await observeSource(
-    machines,
-    clientPort,
+  const { discovered, facts, settings, clients, unlistedConnections } = await observeSource(members, {
     clientMachines,
-  );
+  });
 
-  const problems = [...failures.values()].flatMap(({ error }) => error.problems);
+  const loginProblems = [...failures.values()].flatMap(({ error }) => error.problems);
   return {
-    machines,
-    lost,
-    clientPort,
+    ...members,
     discovered,
     facts,
     settings,
     clients: clients.map(({ client }) => client),
     version: facts.version,
-    consumers: listConsumerProcesses(new Set([...machines, ...clientMachines]), clients),
-    otherClients: [...describeUnrecognized(clients, failures), ...unlistedClients].sort(),
-    unasked: problems.filter(tooManyQuestionsProblem.matches),
+    consumers: listConsumerProcesses(new Set([...members.machines, ...clientMachines]), clients),
+    otherClients: [...describeUnrecognized(clients, failures), ...unlistedConnections].sort(),
+    unasked: loginProblems.filter(tooManyQuestionsProblem.matches),
   };
 }
 
-/** Logs in to the named server, and then to each member in its configuration. */
-async function findMembers(
-  where: string,
-  registry: MachineRegistry,
-  operator: OperatorPrompt,
-): Promise<Pick<Source, "machines" | "lost" | "clientPort">> {
-  const [firstAddress, port] = isIP(where) === 0 ? splitHostAndPort(where) : [where, ""];
-  const firstMachine = await registry.logInAndRegister(firstAddress, "an old server");
-  const { server, listedMembers } = await withHosts([firstMachine], async (getHost) => {
-    const host = getHost(firstMachine.name);
-    const server = await findServer(host, { clientPort: port === "" ? undefined : Number(port) });
-    if (!server) throw new Refusal([serverNotFoundProblem(where)]);
-    return { server, listedMembers: await resolveMembers(host, server) };
-  });
-
-  const machines: Machine[] = [];
-  const silentMembers: SilentMember[] = [];
-  for (const { name, address, isFirstServer } of listedMembers) {
-    try {
-      const machine = isFirstServer ? firstMachine : await registry.logInToMember(address);
-      machines.push(
-        isLoopback(address) ? machine : withServiceAddress(machine, machine.ownAddress ?? address),
-      );
-    } catch (error) {
-      if (!isSilentHostError(error)) throw error;
-      silentMembers.push({ name, address, error });
-    }
-  }
-  const lost = await offerLostMembers(silentMembers, machines.length, operator);
-  // A standalone server lists no members, not even itself.
-  if (!listedMembers.some(({ isFirstServer }) => isFirstServer)) machines.unshift(firstMachine);
-  return { machines, lost, clientPort: server.clientPort };
-}
-
-/** Lists the members, each by its name if that also resolves on this machine, and otherwise by its address. */
-async function resolveMembers(host: Host, { config, myid }: RunningServer): Promise<ListedMember[]> {
-  const members = parseMembers(config.entries)
-    .sort((a, b) => Number(a.id) - Number(b.id))
-    .map(({ id, hosts }) => ({ id, hostname: hosts[0] ?? "" }));
-  const addressesOnServer = await resolveNames(
-    host,
-    members.map(({ hostname }) => hostname),
-  );
-  return Promise.all(
-    members.map(async ({ id, hostname }) => {
-      const isAddress = isIP(hostname) !== 0;
-      const resolvesLocally = isAddress || (await lookup(hostname).then(Boolean, () => false));
-      const firstLabel = isAddress ? undefined : /^[A-Za-z0-9][\w-]*/.exec(hostname)?.[0];
-      return {
-        name: firstLabel ?? `server-${id}`,
-        address: resolvesLocally ? hostname : (addressesOnServer.get(hostname)?.at(-1) ?? hostname),
-        isFirstServer: id === normalizeServerId(myid ?? ""),
-      };
-    }),
-  );
-}
-
-/**
- * Observes the old ensemble and its clients. A client's process can be seen only on the servers and on
- * `clientMachines`.
- * @returns in `unlistedClients` a line for each server that has further connections, which cannot be listed
- */
-function observeSource(servers: readonly Machine[], clientPort: number, clientMachines: readonly Machine[]) {
-  const machines = [...clientMachines, ...servers];
-  return withHosts(machines, async (getHost) => {
-    const hosts = toHostsArgument(servers);
-    const discovered = await discoverExistingEnsemble(Object.keys(hosts).map(getHost), { clientPort });
-    const ensemble = buildReadOnlyEnsemble({ hosts, clientPort }, discovered).withHosts({
-      host: getHost,
-      hostNames: Object.keys(toHostsArgument(machines)),
-    });
+/** Observes the old ensemble and its clients. Client processes are looked for on the servers and on `clientMachines`. */
+function observeSource(
+  { machines: servers, clientPort }: SourceMembers,
+  { clientMachines }: { readonly clientMachines: readonly Machine[] },
+): Promise<Observation> {
+  const allMachines = [...clientMachines, ...servers];
+  return withHosts(allMachines, async (getHost) => {
+    const serverArgs = toHostsArgument(servers);
+    const discovered = await discoverExistingEnsemble(Object.keys(serverArgs).map(getHost), { clientPort });
+    const connections = { host: getHost, hostNames: Object.keys(toHostsArgument(allMachines)) };
+    const ensemble = buildReadOnlyEnsemble({ hosts: serverArgs, clientPort }, discovered).withHosts(
+      connections,
+    );
     const facts = await observeEnsemble(ensemble);
-    const { named, unnamed } = await observeClients(ensemble, facts, {
-      hosts: clientMachines.map(({ name }) => getHost(name)),
+
+    const clientHosts = clientMachines.map(({ name }) => getHost(name));
+    const { named: listed, unnamed: unlistedCounts } = await observeClients(ensemble, facts, {
+      hosts: clientHosts,
     });
     const clients = await Promise.all(
-      named.map((client) => recognizeClient(client, getHost, ensemble.tls?.securePort)),
+      listed.map((client) => recognizeClient(client, getHost, ensemble.tls?.securePort)),
     );
-    const unlistedClients = [...unnamed]
-      .filter(([, count]) => count.state !== "absent")
-      .map(([name, count]) => `${getKnownValue(count) ?? "perhaps"} more on ${name}, which cannot be seen`);
-    return { discovered, facts, settings: await observeSettings(ensemble, facts), clients, unlistedClients };
+
+    const settings = await observeSettings(ensemble, facts);
+    return {
+      discovered,
+      facts,
+      settings,
+      clients,
+      unlistedConnections: describeUnlistedConnections(unlistedCounts),
+    };
   });
 }
 
@@ -205,11 +139,23 @@ async function recognizeClient(
   return { client, recognized: { ...recognized, args: { ...recognized.args, secure: true } } };
 }
 
-/** Lists the distinct addresses of the clients that do not run on an old server's host. */
-function listRemoteAddresses(clients: readonly ObservedClient[]): string[] {
-  const addresses = clients
-    .filter(({ client }) => !client.program && !isLoopback(client.peer.address))
-    .map(({ client }) => client.peer.address);
+/** @param countsByServer the count is absent if all connections were listed, and unknown if there may be more */
+function describeUnlistedConnections(countsByServer: ReadonlyMap<string, Fact<number>>): string[] {
+  const lines: string[] = [];
+  for (const [server, count] of countsByServer) {
+    if (count.state === "absent") continue;
+    const howMany = getKnownValue(count) ?? "perhaps";
+    lines.push(`${howMany} more on ${server}, which cannot be seen`);
+  }
+  return lines;
+}
+
+/** Lists the distinct addresses of the clients whose process was not found, and may therefore run on another host. */
+function listAddressesToLogInTo(clients: readonly ObservedClient[]): string[] {
+  const withoutProcess = clients.filter(({ client }) => !client.program);
+  const addresses = withoutProcess
+    .map(({ client }) => client.peer.address)
+    .filter((address) => !isLoopback(address));
   return [...new Set(addresses)].sort(compareHostNames);
 }
 
@@ -241,12 +187,3 @@ function describeUnrecognized(
   }
   return lines;
 }
-
-const serverNotFoundProblem = defineProblem("init-server-not-found", (where: string) => ({
-  where: `--source ${where}`,
-  message:
-    "init found either no ZooKeeper server on this host, or several. It can find a server only with a login as root or with sudo.",
-  fix:
-    "Name another host of the old ensemble. If the host runs several, add the client port: --source " +
-    "HOST:2181. A server that HBase manages (HQuorumPeer) must first be restarted from a zoo.cfg of its own.",
-}));

@@ -5,9 +5,9 @@
 import * as pulumi from "@pulumi/pulumi";
 import type { ConstructResult } from "@pulumi/pulumi/provider";
 import { readOutput } from "../../components/wiring/deferred";
-import { checkSecretsStayHidden } from "../../components/wiring/secrets";
+import { checkSecretsStayHidden } from "../../components/wiring/exposed-secrets";
+import { checkStackConfiguration } from "../../components/wiring/steered-migrations";
 import { throwIfProblems } from "../../components/wiring/throw-problems";
-import { checkStackConfiguration } from "../../components/zk-data-migration";
 import { ZooKeeperMigration, type ZooKeeperMigrationArgs } from "../../components/zookeeper-migration";
 import { isMap } from "../../core/arguments/schema-lookup";
 import { mapValues } from "../../core/engine/json";

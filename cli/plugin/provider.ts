@@ -3,7 +3,8 @@
  * TypeScript program. Only the secrets in the properties are wrapped differently.
  */
 import type { Provider } from "@pulumi/pulumi/provider";
-import { checkSecretsStayHidden, unwrapSecrets } from "../../components/wiring/secrets";
+import { checkSecretsStayHidden } from "../../components/wiring/exposed-secrets";
+import { unwrapSecrets } from "../../components/wiring/secrets";
 import { hasUnknownValue } from "../../core/arguments/unknown-values";
 import {
   checkArgumentAgrees,

@@ -4,9 +4,10 @@
  * project.
  */
 import { REVIEWING_PROPERTY } from "../../providers/lifecycle/lifecycle";
+import { checkSecretsStayHidden } from "./exposed-secrets";
 import { PLUGIN_MARKER } from "./plugin-mark";
 import * as pulumi from "./sdk";
-import { checkSecretsStayHidden, markSecrets } from "./secrets";
+import { markSecrets } from "./secrets";
 import { renderThinProvider, type LifecycleName } from "./thin-provider";
 import { throwIfProblems } from "./throw-problems";
 
@@ -35,7 +36,7 @@ export abstract class OwnResource extends pulumi.CustomResource {
       name,
       buildProperties(name, definition, options.parent),
       // Creating the replacement first keeps the old resource in the state if the replacement fails. If this option is
-      // overridden, `providers/lifecycle/declared.ts` keeps the deletion away from the hosts.
+      // overridden, `providers/lifecycle/replacement-guard.ts` keeps the deletion away from the hosts.
       { ...options, deleteBeforeReplace: false },
     );
   }

@@ -1,107 +1,86 @@
 /**
- * Keeps a migration and its `ConsumerRepoint` resources, the repointings, together. A move may pause its consumers
- * until they are repointed, so every consumer needs a repointing, and no repointing may be left out of the update.
+ * Keeps a migration and its `ConsumerRepoint` resources, the repointings, together. A move may pause its consumers until
+ * they are repointed, so there are two checks:
+ *
+ * 1. Before the migration is registered with Pulumi, every consumer must have a repointing (`checkAllRepointed`).
+ * 2. In a preview, `--target` or `--exclude` must not leave a repointing out of the update (`checkMovedTogether`).
+ *
+ * Pulumi tells neither a program nor a provider about those flags, so the second check infers them from Pulumi's _answer_
+ * for each resource, which is its outputs. A resource that would be updated answers with its new inputs. A resource that
+ * is left out answers with its stored outputs, or with nothing if it does not exist yet.
  */
 import { isMap } from "../../core/arguments/schema-lookup";
-import { requestEach } from "../../core/engine/concurrently";
 import { defineProblem, type Problem } from "../../core/engine/errors";
-import { isDeferred, mapInput, readOutput } from "./deferred";
-import type { ConsumerArgument } from "./inputs";
+import { listConsumers, listKnownNames, type Consumers, type DeclaredConsumer } from "./declared-consumers";
+import { readOutput } from "./deferred";
 import * as pulumi from "./sdk";
-import { toRunError } from "./throw-problems";
 
-export type Consumers = readonly ConsumerArgument[] | Readonly<Record<string, ConsumerArgument>>;
-
-/** What a constructor can tell about a consumer, before any output is known. */
-export interface DeclaredConsumer {
-  /** Undefined if the name is an output. */
-  readonly name: string | undefined;
-  /** The consumers that are repointed first, as far as they are not outputs. The provider orders the others itself. */
-  readonly after: readonly string[];
-  /** The consumer's arguments. A consumer from a map has its key as the default `name`. */
-  readonly consumer: ConsumerArgument;
-}
+/** The default of a migration's argument `active`. */
+const DEFAULT_ACTIVE_SIDE = "target";
 
 export interface Repointing extends DeclaredConsumer {
   readonly resource: pulumi.CustomResource;
 }
 
-/**
- * Finds the consumer that a repointing names. An object that is not one of `consumers` is left to the provider, which
- * compares it with the migration's.
- *
- * @param where the name of the repointing
- * @throws RunError if there is no consumer with that name
- */
-export function findConsumer(
-  where: string,
-  consumers: Consumers,
-  nameOrConsumer: string | ConsumerArgument,
-): DeclaredConsumer {
-  const candidates = listConsumers(consumers);
-  if (typeof nameOrConsumer !== "string")
-    return candidates.find(({ original }) => original === nameOrConsumer) ?? describeConsumer(nameOrConsumer);
-  const match = candidates.find(({ name }) => name === nameOrConsumer);
-  if (!match) throw toRunError([noSuchConsumerProblem(where, nameOrConsumer, candidates)]);
-  return match;
-}
-
-/** Lists no consumer if the whole collection is an output. `original` is the very object that the program has passed. */
-function listConsumers(consumers: Consumers): (DeclaredConsumer & { readonly original: ConsumerArgument })[] {
-  if (isDeferred(consumers)) return [];
-  return Object.entries(consumers).map(([key, original]) => ({
-    ...describeConsumer(original, Array.isArray(consumers) ? undefined : key),
-    original,
-  }));
-}
-
-/** @param key the consumer's key in a map, which is its default name. In a list, the default is its kind. */
-function describeConsumer(consumer: ConsumerArgument, key?: string): DeclaredConsumer {
-  const fields = isMap(consumer) && !isDeferred(consumer) ? consumer : {};
-  const { kind, name = key ?? kind, after } = fields as Readonly<Record<string, unknown>>;
-  return {
-    name: typeof name === "string" ? name : undefined,
-    after: Array.isArray(after) ? after.filter((dependency) => typeof dependency === "string") : [],
-    consumer: key === undefined ? consumer : addDefaultName(consumer, key),
-  };
-}
-
-function addDefaultName(consumer: ConsumerArgument, name: string): ConsumerArgument {
-  return mapInput<unknown, object>(consumer, (fields) => ({
-    name,
-    ...(fields as object),
-  })) as ConsumerArgument;
-}
-
-/** Lists the names that are not outputs. */
-export function listKnownNames(consumers: readonly DeclaredConsumer[]): string[] {
-  return consumers.map(({ name }) => name).filter((name) => name !== undefined);
-}
-
-const noSuchConsumerProblem = defineProblem(
-  "repoint-names-no-consumer",
-  (where: string, name: string, consumers: readonly DeclaredConsumer[]) => ({
-    where,
-    message:
-      `its migration has no consumer ${name}. Its consumers are: ` +
-      `${listKnownNames(consumers).join(", ") || "none"}.`,
-    fix: "Correct the name, or add it to the consumers of the ZkDataMigration.",
-  }),
-);
-
-/** Reports the consumers without a repointing. A repointing whose consumer's name is an output may stand for any one consumer. */
+/** Reports the consumers without a repointing. */
 export function checkAllRepointed(
   migration: string,
   consumers: Consumers,
   repointings: readonly DeclaredConsumer[],
 ): Problem[] {
   const repointedNames = new Set(listKnownNames(repointings));
-  const unmatched = listConsumers(consumers).filter(
+  const unmatchedConsumers = listConsumers(consumers).filter(
     ({ name }) => name === undefined || !repointedNames.has(name),
   );
+  // If a repointing's consumer name is an output, that repointing may turn out to be for any one of those consumers.
   const unnamedRepointings = repointings.filter(({ name }) => name === undefined);
-  if (unmatched.length <= unnamedRepointings.length) return [];
-  return unmatched.map(({ name }) => repointMissingProblem(migration, name));
+  const mayAllBeMatchedLater = unmatchedConsumers.length <= unnamedRepointings.length;
+  if (mayAllBeMatchedLater) return [];
+  return unmatchedConsumers.map(({ name }) => repointMissingProblem(migration, name));
+}
+
+/** What Pulumi has answered for a migration and its repointings. A side may be a value that the preview does not know. */
+export interface Answers {
+  /** False if the migration is new, and is itself left out of the update. */
+  readonly hasMigration: boolean;
+  /** The migration's argument `active`. */
+  readonly active: unknown;
+  /** The side that each consumer will be on after the update. */
+  readonly consumers: readonly { readonly name: string | undefined; readonly side: unknown }[];
+}
+
+/** Resolves once Pulumi has answered for all of these resources. In an update, their work is done by then. */
+export async function waitForAnswers(
+  migration: pulumi.CustomResource,
+  repointings: readonly Repointing[],
+): Promise<Answers> {
+  const [target, active, consumers] = await Promise.all([
+    readProperty(migration, "target"),
+    readProperty(migration, "active"),
+    Promise.all(repointings.map(readConsumerSide)),
+  ]);
+  // `target` is a required argument, so only an empty answer lacks it.
+  return { hasMigration: target !== undefined, active, consumers };
+}
+
+/** A repointing has a copy of its migration's arguments, and points its consumer at the `active` side in that copy. */
+async function readConsumerSide({ name, resource }: Repointing): Promise<Answers["consumers"][number]> {
+  const migrationArgs = await readProperty(resource, "migration");
+  // A repointing that is not created has never moved its consumer away from the source.
+  if (!isMap(migrationArgs)) return { name, side: "source" };
+  return { name, side: migrationArgs["active"] ?? DEFAULT_ACTIVE_SIDE };
+}
+
+function readProperty(resource: pulumi.CustomResource, name: string): Promise<unknown> {
+  return readOutput(Reflect.get(resource, name));
+}
+
+/** Reports the consumers that a previewed update would leave on another side than the data. */
+export function checkMovedTogether({ hasMigration, active, consumers }: Answers): Problem[] {
+  if (!hasMigration || pulumi.isUnknown(active)) return [];
+  const dataSide = typeof active === "string" ? active : DEFAULT_ACTIVE_SIDE;
+  const leftBehind = consumers.filter(({ side }) => side !== dataSide);
+  return leftBehind.map(({ name = "a consumer" }) => repointLeftOutProblem(name, dataSide));
 }
 
 const repointMissingProblem = defineProblem("repoint-missing", (where: string, name: string = "NAME") => ({
@@ -109,42 +88,6 @@ const repointMissingProblem = defineProblem("repoint-missing", (where: string, n
   message: `there is no ConsumerRepoint for the consumer ${name}. It would stay paused, or keep the old addresses.`,
   fix: `Add new ConsumerRepoint("${name}", { migration, consumer: "${name}" }), with no await between the migration's constructor and this one.`,
 }));
-
-/**
- * Reports the repointings that `--target` or `--exclude` would leave on another side than the data. It resolves only
- * once Pulumi has answered for all of these resources, also in an update, where it reports nothing.
- *
- * Pulumi tells neither a program nor a provider about those flags, so they are inferred from the outputs in a preview.
- * A resource that would be updated returns its new inputs. One that is left out returns its stored outputs, or nothing
- * if it does not exist yet.
- */
-export async function checkMovedTogether(
-  migration: pulumi.CustomResource,
-  repointings: readonly Repointing[],
-): Promise<Problem[]> {
-  const [targetArgument, active, repointingOutputs] = await Promise.all([
-    readProperty(migration, "target"),
-    readProperty(migration, "active"),
-    requestEach(repointings, ({ resource }) => readProperty(resource, "migration")),
-  ]);
-  // `target` is a required argument, so it is missing only if the migration is new and itself left out.
-  const isMigrationAbsent = targetArgument === undefined;
-  if (!pulumi.isDryRun() || isMigrationAbsent || pulumi.isUnknown(active)) return [];
-  const dataSide = typeof active === "string" ? active : "target";
-  return repointingOutputs
-    .filter(([, migrationArgs]) => getRepointedSide(migrationArgs) !== dataSide)
-    .map(([{ name = "a consumer" }]) => repointLeftOutProblem(name, dataSide));
-}
-
-function readProperty(resource: pulumi.CustomResource, name: string): Promise<unknown> {
-  return readOutput(Reflect.get(resource, name));
-}
-
-/** @param migrationArgs a repointing's copy of its migration's arguments, which is absent if the repointing is not created */
-function getRepointedSide(migrationArgs: unknown): unknown {
-  if (!isMap(migrationArgs)) return "source";
-  return migrationArgs["active"] ?? "target";
-}
 
 const repointLeftOutProblem = defineProblem("repoint-left-out", (where: string, side: string) => ({
   where,

@@ -1,76 +1,110 @@
 /**
- * A program may declare several migrations, but its stack has only one set of configuration keys, such as `active`. A key
- * _steers_ a migration if it supplies an argument that the program has left out. A migration is _open_ unless the program
- * itself passes `finalized: true`.
+ * Decides to which migrations the keys of the stack's configuration apply. A program may declare several migrations, but
+ * its stack has only one set of keys.
+ *
+ * A key _steers_ a migration if it supplies an argument that the program has left out. For example, the key
+ * `options.acceptLoss` supplies the argument `acceptLoss`. A migration is _open_ unless the program itself passes
+ * `finalized: true`.
  *
  * | migration                | steered by the keys                                     |
  * | ------------------------ | ------------------------------------------------------- |
  * | open                     | yes, but a key that would steer several ones is refused |
  * | finalized by the program | only if the program has no open migration               |
+ *
+ * Each migration's constructor calls `recordMigration`. The records are therefore complete only in the event loop's next
+ * turn, when the program has constructed all of its migrations.
  */
-import type { ConfiguredArgument } from "../../core/configuration/operating-keys";
+import {
+  checkOptionsKey,
+  listMigrationKeys,
+  type ConfiguredArgument,
+} from "../../core/configuration/operating-keys";
 import { defineProblem, type Problem } from "../../core/engine/errors";
+import { addConfiguredArguments, checkConfiguredArguments, readProjectConfig } from "./configured-arguments";
 import * as pulumi from "./sdk";
 
+/** A migration's arguments as the program has passed them. */
 interface ProgramArgs {
   readonly finalized?: unknown;
 }
 
-/** For each stack, the keys that supply an argument of each open migration, by the migration's name. */
-const openMigrationsByStack = new WeakMap<object, Map<string, readonly string[]>>();
-/** The key for resources that are constructed outside a stack. */
+/** The keys that steer each open migration, by the migration's name. */
+type OpenMigrations = Map<string, readonly string[]>;
+
+/** The Automation API runs the programs of several stacks in one process, so each stack has its own records. */
+const openMigrationsByStack = new WeakMap<object, OpenMigrations>();
+/** Stands for the stack of the resources that are constructed outside any stack. */
 const NO_STACK = {};
 
 /**
- * Records whether a migration is open, and which keys steer it. Called while the migration is being constructed.
+ * Records whether a migration is open, and which keys steer it. This replaces any earlier record under the same name.
  * @param configured the arguments that the stack's configuration sets
- * @returns those of them that the program has left out
  */
-export function registerMigration(
+export function recordMigration(
   name: string,
   programArgs: ProgramArgs,
   configured: readonly ConfiguredArgument[],
-): ConfiguredArgument[] {
-  const supplied = configured.filter((argument) => Reflect.get(programArgs, argument.name) === undefined);
-  if (programArgs.finalized === true) {
+): void {
+  if (!isOpen(programArgs)) {
     getOpenMigrations().delete(name);
-    return withholdValuesIfExempt(supplied, programArgs);
+    return;
   }
-  const steeringKeys = supplied.map(({ key }) => key);
+  const leftOut = configured.filter((argument) => Reflect.get(programArgs, argument.name) === undefined);
+  const steeringKeys = leftOut.map(({ key }) => key);
   getOpenMigrations().set(name, steeringKeys);
-  return supplied;
 }
 
 /**
- * Replaces each value with a promise, which resolves to undefined if {@link isExemptFromKeys} holds. The program may still
- * construct an open migration after this one, so that is decided in the event loop's next turn.
+ * Fills in the arguments that the program has left out. For a finalized migration the added values are promises, because
+ * the program may still construct an open migration. If it does, they resolve to undefined.
  */
-function withholdValuesIfExempt(
-  supplied: readonly ConfiguredArgument[],
-  programArgs: ProgramArgs,
-): ConfiguredArgument[] {
-  const exemption = new Promise((resolve) => setImmediate(() => resolve(isExemptFromKeys(programArgs))));
-  return supplied.map((argument) => ({
+export function addSteeredArguments<Args extends ProgramArgs>(
+  programArgs: Args,
+  configured: readonly ConfiguredArgument[],
+): Args {
+  if (isOpen(programArgs)) return addConfiguredArguments(programArgs, configured);
+  const willBeSteered = new Promise<boolean>((resolve) =>
+    setImmediate(() => resolve(isSteeredSoFar(programArgs))),
+  );
+  const promised = configured.map((argument) => ({
     ...argument,
-    value: exemption.then((isExempt) => (isExempt ? undefined : argument.value)),
+    value: willBeSteered.then((isSteered) => (isSteered ? argument.value : undefined)),
   }));
+  return addConfiguredArguments(programArgs, promised);
 }
 
-/** Whether the program finalizes this migration itself, and has an open one that the keys are meant for. */
-export function isExemptFromKeys({ finalized }: ProgramArgs): boolean {
-  return finalized === true && getOpenMigrations().size > 0;
+/**
+ * Reports invalid keys, keys that would steer several migrations, and arguments of this migration that contradict their
+ * keys. It takes into account only the migrations that have been constructed so far.
+ */
+export async function checkStackConfiguration(name: string, programArgs: object): Promise<Problem[]> {
+  const config = readProjectConfig();
+  const invalidOptions = checkOptionsKey(config);
+  if (invalidOptions.length > 0) return invalidOptions;
+  if (!isSteeredSoFar(programArgs)) return [];
+  const configured = listMigrationKeys(config);
+  return [
+    ...configured.flatMap(checkKeySteersOneMigration),
+    ...(await checkConfiguredArguments(name, programArgs, configured)),
+  ];
 }
 
-/** Refuses each key that supplies an argument of several open migrations. */
-export function checkKeysSteerOneMigration(configured: readonly ConfiguredArgument[]): Problem[] {
-  return configured.flatMap((argument) => {
-    const steered = [...getOpenMigrations()].filter(([, keys]) => keys.includes(argument.key));
-    const names = steered.map(([name]) => name);
-    return names.length > 1 ? [severalSteeredProblem(argument, names)] : [];
-  });
+function checkKeySteersOneMigration(argument: ConfiguredArgument): Problem[] {
+  const steered = [...getOpenMigrations()].filter(([, keys]) => keys.includes(argument.key));
+  const names = steered.map(([name]) => name);
+  return names.length > 1 ? [severalSteeredProblem(argument, names)] : [];
 }
 
-function getOpenMigrations(): Map<string, readonly string[]> {
+function isOpen({ finalized }: ProgramArgs): boolean {
+  return finalized !== true;
+}
+
+/** Applies the table above to the migrations that have been constructed so far. */
+function isSteeredSoFar(programArgs: ProgramArgs): boolean {
+  return isOpen(programArgs) || getOpenMigrations().size === 0;
+}
+
+function getOpenMigrations(): OpenMigrations {
   const stack = pulumi.getStackResource() ?? NO_STACK;
   const migrations = openMigrationsByStack.get(stack) ?? new Map<string, readonly string[]>();
   openMigrationsByStack.set(stack, migrations);

@@ -1,23 +1,17 @@
 /**
- * Parses the old and the new properties that Pulumi passes to a `ZooKeeperEnsemble`'s methods, and says how they
- * differ. `providers/lifecycle/state.ts` describes the properties that are not arguments, such as `neverRan` and
- * `activeSide`.
+ * Parses the old and the new properties that Pulumi passes to a `ZooKeeperEnsemble`'s methods, and compares them. There
+ * are three comparisons, from the widest to the narrowest:
+ *
+ * | edit                      | `differsInState` | `differsOnHosts` | `haveMembersChanged` |
+ * | ------------------------- | ---------------- | ---------------- | -------------------- |
+ * | another SSH key file      | yes              | no               | no                   |
+ * | another heap or `version` | yes              | yes              | no                   |
+ * | a host added or removed   | yes              | yes              | yes                  |
  */
-import { existsSync } from "node:fs";
 import type { z } from "zod";
-import type { Hosts } from "../../core/host/contract";
-import { resolveLocalPath } from "../../core/host/local-path";
 import { discoverEnsemble } from "../../core/migration/discovery/discover-ensemble";
-import { managedEnsembleSchema } from "../../core/migration/inputs/args";
-import type { KnownInstallation } from "../../core/operations/ensemble/lost-data";
 import { haveHostsChanged } from "../../core/operations/ensemble/member-changes";
-import type { ChangeOptions } from "../../core/operations/ensemble/observe";
-import {
-  ensembleSchema,
-  getRestoreId,
-  type EnsembleArgs,
-  type WrittenEnsemble,
-} from "../../core/zookeeper/config/args";
+import { ensembleSchema, type EnsembleArgs, type WrittenEnsemble } from "../../core/zookeeper/config/args";
 import {
   areArgumentsEqual,
   extractArguments,
@@ -32,8 +26,11 @@ import { ensembleStateSchema } from "../lifecycle/state";
 export type EnsembleState = z.output<typeof ensembleStateSchema>;
 
 /**
- * One version of the resource's properties, parsed. Its arguments leave out `consumers`, which say nothing about the
- * ensemble's own hosts.
+ * One version of the resource. It has the flags of `EnsembleState`, and three views of the user's arguments:
+ *
+ * - `properties` is everything that Pulumi has sent, unparsed. Only this view has the argument `consumers`.
+ * - `written` is the arguments about the ensemble's own hosts, unvalidated and without defaults.
+ * - `args` is `written` after validation, with defaults. It is undefined if the arguments are absent or invalid.
  */
 export type EnsembleResource = Resource<EnsembleState, WrittenEnsemble>;
 
@@ -49,105 +46,62 @@ export function readChange(olds: Properties, news: Properties): Change {
 }
 
 export function readEnsemble(properties: Properties): EnsembleResource {
-  const { consumers: _consumers, ...ensembleProperties }: Record<string, unknown> = properties;
-  // The source of a finalized migration is never contacted, even if the program itself names it here.
-  if (ensembleProperties["finalizes"] === true && ensembleProperties["inheritFrom"])
-    delete ensembleProperties["inheritFrom"];
-  return {
-    ...readResource({ state: ensembleStateSchema, args: ensembleSchema }, ensembleProperties),
-    properties,
-  };
+  const schemas = { state: ensembleStateSchema, args: ensembleSchema };
+  const parsed = readResource(schemas, selectOwnProperties(properties));
+  return { ...parsed, properties };
 }
 
-/** @throws Refusal with the problems of invalid arguments */
-export function requireArguments({ args, written }: EnsembleResource): WrittenEnsemble {
+/** Leaves out `consumers`, which say nothing about the ensemble's own hosts, and an `inheritFrom` that is obsolete. */
+function selectOwnProperties(properties: Properties): Properties {
+  const { consumers: _consumers, ...own }: Record<string, unknown> = properties;
+  // `inheritFrom` names the migration's source, which may be switched off once the migration is finalized.
+  if (own["finalizes"] === true && own["inheritFrom"]) delete own["inheritFrom"];
+  return own;
+}
+
+/** Returns `args`. @throws Refusal with the problems of the arguments, if they are invalid */
+export function requireValidArgs({ args, written }: EnsembleResource): WrittenEnsemble {
   return args ?? parseResourceArgs(ensembleSchema, written);
 }
 
-/** Completes the arguments with what the hosts show, such as the ids of the installed servers. */
-export function resolveEnsembleArgs(resource: EnsembleResource): Promise<EnsembleArgs> {
-  return discoverEnsemble(requireArguments(resource));
+/** Completes `args` with what the hosts show, such as the ids of the installed servers. */
+export function discoverArgs(resource: EnsembleResource): Promise<EnsembleArgs> {
+  return discoverEnsemble(requireValidArgs(resource));
 }
 
+/** Whether the resource exists, and is more than the remains of a failed first installation (`neverRan`). */
 export function wasInstalled({ exists, neverRan }: EnsembleResource): boolean {
   return exists && !neverRan;
 }
 
-/** Whether the migration to this ensemble has `active: source`, so that a rollback from it may be due. */
-export function wantsSource({ old, desired }: Change): boolean {
-  return desired.activeSide === "source" && wasInstalled(old);
-}
-
-/**
- * Whether any argument differs. Adding or removing `inheritFrom` counts too: `refresh` and `destroy` contact the
- * hosts in the stored `inheritFrom`, and only an update can remove that from the outputs.
- */
-export function haveArgumentsChanged({ old, desired }: Change): boolean {
-  return (
-    Boolean(old.written.inheritFrom) !== Boolean(desired.written.inheritFrom) ||
-    !areArgumentsEqual(extractArguments(old.properties), extractArguments(desired.properties))
-  );
-}
-
-export function haveAddressesChanged({ old, desired }: Change): boolean {
-  return (
-    old.args !== undefined && desired.args !== undefined && haveHostsChanged(desired.args, old.args.hosts)
-  );
-}
-
-/**
- * Whether the arguments differ at most in the operator's own settings, such as SSH logins and local paths. The argument
- * `files` is exempt from that, and always compared as it was stored, because another local path may mean other content
- * on the hosts.
- */
-export function areHostArgumentsUnchanged({ old, desired }: Change): boolean {
-  const withLogins = replaceOperatorSettings(old.properties, desired.properties);
-  const { args } = readEnsemble({ ...withLogins, files: old.written.files });
-  return args !== undefined && desired.args !== undefined && areArgumentsEqual(args, desired.args);
-}
-
-/** Collects what the operations need to know about the ensemble's past, which only Pulumi's state has. */
-export function getChangeOptions(change: Change): ChangeOptions {
-  const { old, desired } = change;
-  const { hosts, consumers } = parseResourceArgs(managedEnsembleSchema, desired.properties);
-  const previous = wasInstalled(old) ? applyCurrentLogins(change).args : undefined;
-  return {
-    ...getKnownInstallation(old),
-    isTarget: desired.activeSide !== undefined,
-    consumers,
-    // The logs must stay where they are only if the user has never named `logDir`. Whoever removes it from the
-    // arguments asks for the default directory.
-    keepsLogDir: desired.written.logDir === undefined && old.written.logDir === undefined,
-    keepsConsumers: desired.keepsConsumers === true,
-    previousHosts: previous && replaceMissingKeyFiles(previous.hosts, hosts),
-  };
-}
-
-/** Returns what Pulumi's state says about the last installation or update. */
-export function getKnownInstallation(old: EnsembleResource): KnownInstallation {
-  const wasCompleted = !old.incomplete && !old.neverRan;
-  const backup = wasCompleted ? old.args?.restoreFrom : undefined;
-  return {
-    restored: backup && getRestoreId(backup),
-    wasInstalled: wasInstalled(old),
-    awaitsMigration: old.activeSide === "source",
-    isTarget: old.activeSide !== undefined,
-    storedTokens: old.written.acceptLoss,
-  };
-}
-
-/** Returns the old resource with the current operator's logins and local paths. */
+/** Returns the old resource with the current operator's SSH logins and local paths. */
 export function applyCurrentLogins({ old, desired }: Change): EnsembleResource {
   return readEnsemble(replaceOperatorSettings(old.properties, desired.properties));
 }
 
-/** The stored login of a leaving host may name another operator's key file. The current operator's is tried instead. */
-function replaceMissingKeyFiles(stored: Hosts, current: Hosts): Hosts {
-  const privateKeyFile = Object.values(current)[0]?.connection.privateKeyFile;
-  const entries = Object.entries(stored).map(([name, host]) => {
-    const path = host.connection.privateKeyFile;
-    const isUsable = path === undefined || existsSync(resolveLocalPath(path));
-    return [name, isUsable ? host : { ...host, connection: { ...host.connection, privateKeyFile } }] as const;
-  });
-  return Object.fromEntries(entries);
+/** Whether Pulumi's state needs an update, because any argument differs. */
+export function differsInState({ old, desired }: Change): boolean {
+  // `areArgumentsEqual` ignores `inheritFrom`. But `refresh` and `destroy` contact the hosts in the stored `inheritFrom`,
+  // so its removal has to reach the state.
+  const isInheritanceToggled = Boolean(old.written.inheritFrom) !== Boolean(desired.written.inheritFrom);
+  if (isInheritanceToggled) return true;
+  return !areArgumentsEqual(extractArguments(old.properties), extractArguments(desired.properties));
+}
+
+/**
+ * Whether the hosts may need an update, because the arguments differ in more than the operator's SSH logins and local
+ * paths. Arguments that are absent or invalid count as different.
+ */
+export function differsOnHosts({ old, desired }: Change): boolean {
+  const oldWithCurrentSettings = replaceOperatorSettings(old.properties, desired.properties);
+  // The local paths in `files` do count, because another path may mean other content on the hosts.
+  const comparable = readEnsemble({ ...oldWithCurrentSettings, files: old.written.files });
+  if (!comparable.args || !desired.args) return true;
+  return !areArgumentsEqual(comparable.args, desired.args);
+}
+
+/** Whether an address was added to `hosts`, or removed from it. */
+export function haveMembersChanged({ old, desired }: Change): boolean {
+  if (!old.args || !desired.args) return false;
+  return haveHostsChanged(desired.args, old.args.hosts);
 }

@@ -8,13 +8,13 @@ import { ask } from "../../core/engine/ask";
 import { MigrationError } from "../../core/engine/errors";
 import { findReturnedMembers, retireReturnedMember } from "../../core/operations/ensemble/returned-members";
 import { toCaller } from "../lifecycle/lifecycle";
-import { resolveEnsembleArgs, type Change } from "./change";
+import { discoverArgs, type Change } from "./change";
 
 /** Lists the addresses of the former members that run again. If that cannot be found out, it only warns. */
 export async function listReturnedMembers({ old, desired }: Change): Promise<string[]> {
   const { lostHosts } = old;
   if (lostHosts === undefined || hasUnknownValue(desired.properties)) return [];
-  const find = async () => findReturnedMembers(await resolveEnsembleArgs(desired), lostHosts);
+  const find = async () => findReturnedMembers(await discoverArgs(desired), lostHosts);
   const returned = await ask(find());
   if (returned.state === "known") return returned.value;
   toCaller(desired.properties).log(
@@ -34,7 +34,7 @@ export async function retireReturnedMembers(change: Change): Promise<boolean> {
   const returned = await listReturnedMembers(change);
   for (const address of returned) {
     try {
-      await retireReturnedMember(await resolveEnsembleArgs(desired), old.lostHosts?.[address]);
+      await retireReturnedMember(await discoverArgs(desired), old.lostHosts?.[address]);
       log(`${address}: the former member is stopped and disabled`);
     } catch (error) {
       if (!(error instanceof MigrationError)) throw error;

@@ -1,5 +1,5 @@
 /**
- * What a preview can check on an ensemble's hosts while some of its inputs are unknown. `check.ts` passes it to
+ * What a preview can check on an ensemble's hosts while some of its inputs are unknown. `check-results.ts` passes it to
  * `checkKnownInputs`.
  */
 import { hasUnknownValue } from "../../core/arguments/unknown-values";

@@ -2,7 +2,7 @@
  * A `ZkDataMigration` contributes inputs to the `ZooKeeperEnsemble` that is its target, such as `inheritFrom` and
  * `consumers`. They change when the migration is finalized, although the servers do not. So that this does not look
  * like a change of the ensemble, they travel in one property, which Pulumi stores and compares, but hides from `--diff`
- * because of its two underscores. `serve.ts` unpacks that property around each method.
+ * because of its two underscores. `complete-arguments.ts` unpacks that property around each method.
  */
 import { isMap } from "../../core/arguments/schema-lookup";
 import type { Properties } from "./lifecycle";

@@ -3,10 +3,12 @@
  * Pulumi CLI. It is for code that runs without the program, and so cannot use `pulumi.Config`.
  */
 import { isMap } from "../../core/arguments/schema-lookup";
+import { parseConfigValue, stackSchema } from "../../core/configuration/configuration";
 import type { ConfigTexts } from "../../core/configuration/operating-keys";
 import { parseStackFile } from "../../core/configuration/project";
 import { runPulumi } from "../../core/configuration/run-pulumi";
 import { mapValues } from "../../core/engine/json";
+import type { ActiveSide } from "../../core/engine/operation";
 import { resolveLocalPath } from "../../core/host/local-path";
 import { getSelfUrn, type Properties } from "./lifecycle";
 
@@ -19,6 +21,19 @@ export interface StackConfig {
 
 /** Captures the stack and the project in `urn:pulumi:STACK::PROJECT::TYPE::NAME`. */
 const STACK_AND_PROJECT_IN_URN = /^urn:pulumi:(.+?)::(.+?)::/;
+
+/** Returns the side that the stack's file asks for. Undefined if it names none, and a user's own program may therefore decide. */
+export function readConfiguredActiveSide(properties: Properties): ActiveSide | undefined {
+  const texts = readStackFileKeys(properties);
+  if (texts["active"] === "source" || texts["active"] === "target") return texts["active"];
+  return isPackagedConfiguration(texts) ? "target" : undefined;
+}
+
+/** Whether the configuration is that of this package's program. A user's own may have a `target` too, for its `acceptLoss`. */
+export function isPackagedConfiguration(texts: ConfigTexts): boolean {
+  const target = toMap(parseConfigValue(texts["target"] ?? ""));
+  return "hosts" in target && Object.keys(texts).every((name) => name in stackSchema.shape);
+}
 
 /** Returns the project's keys in the stack's file, without the secret ones. */
 export function readStackFileKeys(properties: Properties): ConfigTexts {

@@ -369,8 +369,8 @@ const TRUST_MUTANTS: readonly Mutant[] = [
   {
     name: "a colleague's SSH configuration replaces the stored host and key",
     file: "providers/lifecycle/current-settings.ts",
-    text: "pinsHosts: true",
-    instead: "pinsHosts: false",
+    text: "keepsStoredEndpoints: true",
+    instead: "keepsStoredEndpoints: false",
     caughtBy: "test/unit/stacks/current-settings.test.ts",
   },
 ];
@@ -943,7 +943,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a failed change of the target blocks the rollback",
-    file: "providers/ensemble/decide-work.ts",
+    file: "providers/ensemble/postponing.ts",
     text: "if (!wasInstalled(old)) return false;",
     instead: "if (old.incomplete) return false;",
     caughtBy: "test/unit/resources/ensemble.test.ts",

@@ -50,7 +50,7 @@ function mockQuery(host: Hosts[string]) {
     listedMembers: [SOURCE, MEMBER].map((peer) => ({ address: peer, isFirstServer: peer === SOURCE })),
     facts: {},
     clients: [],
-    unlistedClients: [],
+    unlistedConnections: [],
   };
 }
 
@@ -60,6 +60,11 @@ function createRegistry({ acceptsKeys = true } = {}) {
     askForSudoPassword: jest.fn(async () => "secret"),
   });
   return { operator, registry: new MachineRegistry({ user: "ops" }, operator) };
+}
+
+/** As if the sudo of some other host had asked for the password. */
+function giveSudoPassword(registry: MachineRegistry): void {
+  Object.defineProperty(registry, "sudoPassword", { value: "secret" });
 }
 
 async function registerClient() {
@@ -78,7 +83,7 @@ test("a client may get the sudo password only once it has proved to be a host th
   Object.assign(mockKeys, { [CLIENT]: toKey("T"), [TARGET]: toKey("T") });
   const { registry, client } = await registerClient();
   expect(registry.wouldExposePassword(client)).toBe(false);
-  registry.sudoPassword = "secret";
+  giveSudoPassword(registry);
   expect(registry.wouldExposePassword(client)).toBe(true);
   expect(await registry.logInAndRegister(TARGET, "a new host")).toBe(client);
   expect(registry.wouldExposePassword(client)).toBe(false);
@@ -107,7 +112,7 @@ describe("a member that only zoo.cfg names", () => {
     const { registry, operator } = createRegistry();
     const { machines } = await findSource(SOURCE, registry, operator);
     registry.requireVerifiedMembers(machines);
-    registry.sudoPassword = "secret";
+    giveSudoPassword(registry);
     expect(() => registry.requireVerifiedMembers(machines)).toThrow(MEMBER);
   });
 

@@ -1,7 +1,8 @@
 /** The settings that `init` chooses for the target, from observed facts. */
 import { chooseOtherDirectories } from "../../../cli/init/target-directories";
 import { choosePorts } from "../../../cli/init/target-ports";
-import { chooseHeap, chooseZooCfg } from "../../../cli/init/target-settings";
+import { chooseHeap } from "../../../cli/init/target-jvm";
+import { chooseConnectionLimit } from "../../../cli/init/target-settings";
 import type { Client } from "../../../core/zookeeper/observation/clients";
 import { toEnsemble } from "../../../core/zookeeper/server/build-ensemble";
 import type { HostFacts } from "../../../core/zookeeper/steps/install/preflight";
@@ -60,8 +61,10 @@ test.each([
 
 test("raises a connection limit that the forwarded connections would reach", () => {
   const choose = (maxClientCnxns: string) =>
-    chooseZooCfg(buildSource({ connections: 100 }), buildEnsembleArgs({ zooCfg: { maxClientCnxns } }))
-      .settings;
+    chooseConnectionLimit(
+      buildSource({ connections: 100 }),
+      buildEnsembleArgs({ zooCfg: { maxClientCnxns } }),
+    ).settings;
   expect(["60", "300", "0"].map(choose)).toEqual([{ zooCfg: { maxClientCnxns: 300 } }, {}, {}]);
 });
 

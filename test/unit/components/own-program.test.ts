@@ -4,15 +4,14 @@
  */
 import { unpackContributions } from "../../../providers/lifecycle/from-migration";
 import * as pulumi from "@pulumi/pulumi";
-import { registerMigration } from "../../../components/wiring/steered-migrations";
+import { checkStackConfiguration, recordMigration } from "../../../components/wiring/steered-migrations";
 import { listMigrationKeys } from "../../../core/configuration/operating-keys";
 import { ConsumerRepoint, ZkDataMigration, ZooKeeperEnsemble, ZooKeeperMigration } from "../../../components";
 import type { ZkDataMigrationArgs, ZooKeeperEnsembleArgs } from "../../../components";
 import type { Properties } from "../../../providers/lifecycle/lifecycle";
 import { migrationSchema } from "../../../core/migration/inputs/schema";
-import { checkStackConfiguration } from "../../../components/zk-data-migration";
 import { checkAllRepointed } from "../../../components/wiring/repointings";
-import { checkSecretsStayHidden } from "../../../components/wiring/secrets";
+import { checkSecretsStayHidden } from "../../../components/wiring/exposed-secrets";
 import { throwIfProblems } from "../../../components/wiring/throw-problems";
 import { buildEnsembleInput, buildHostArgs, EXISTING_ENSEMBLE, OLD_HOSTS } from "../zookeeper/samples";
 
@@ -270,7 +269,7 @@ describe("the stack's configuration", () => {
   test("is refused where it would steer several open migrations", async () => {
     configure({ finalized: "true" });
     for (const name of ["first", "second"])
-      registerMigration(name, {}, listMigrationKeys({ finalized: "true" }));
+      recordMigration(name, {}, listMigrationKeys({ finalized: "true" }));
     expect(await checkStackConfiguration("first", {})).toMatchObject([
       { code: "key-steers-several-migrations", fix: expect.stringContaining("pulumi config rm finalized") },
     ]);

@@ -1,5 +1,5 @@
 /** A fake of the operator's side of a Pulumi command: the arguments already have their logins, and the CLI has no flags. */
-import type { CommandContext } from "../../../providers/lifecycle/serve";
+import type { CommandContext } from "../../../providers/lifecycle/command-context";
 
 export function createFakeCommand(): CommandContext {
   return {

@@ -6,11 +6,10 @@ import { stringify } from "yaml";
 import { createPluginProvider, type Lifecycles } from "../../../cli/plugin/provider";
 import type { Lifecycle } from "../../../providers/lifecycle/lifecycle";
 import { resolveLocalPath, toPortablePath } from "../../../core/host/local-path";
-import { createCommandContext, serveLifecycle } from "../../../providers/lifecycle/serve";
-import {
-  applyCurrentSettings,
-  readConfiguredActiveSide,
-} from "../../../providers/lifecycle/current-settings";
+import { createCommandContext } from "../../../providers/lifecycle/command-context";
+import { serveLifecycle } from "../../../providers/lifecycle/serve";
+import { applyCurrentSettings } from "../../../providers/lifecycle/current-settings";
+import { readConfiguredActiveSide } from "../../../providers/lifecycle/stack-config";
 import { readConfiguration, toPortableArguments } from "../../../core/configuration/configuration";
 import { createSshConfigLookup, type SshEntry } from "../../../core/configuration/openssh";
 import { runPulumi } from "../../../core/configuration/run-pulumi";

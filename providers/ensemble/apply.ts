@@ -1,0 +1,88 @@
+/** Does the work of a `ZooKeeperEnsemble`'s `create` or `update` on the hosts, and builds the resource's outputs. */
+import { listHostNames } from "../../core/arguments/hosts";
+import type { Hosts } from "../../core/host/contract";
+import { ensureEnsemble } from "../../core/operations/ensemble/ensure";
+import { haveHostsChanged } from "../../core/operations/ensemble/member-changes";
+import { removeEnsemble } from "../../core/operations/ensemble/remove";
+import { selectLostHosts } from "../../core/operations/ensemble/returned-members";
+import { assignServerIds, getHostAddress, type EnsembleArgs } from "../../core/zookeeper/config/args";
+import { toEnsemble } from "../../core/zookeeper/server/build-ensemble";
+import { toCaller, toResourceOutputs, type Properties } from "../lifecycle/lifecycle";
+import {
+  applyCurrentLogins,
+  discoverArgs,
+  haveMembersChanged,
+  requireValidArgs,
+  type Change,
+  type EnsembleResource,
+  type EnsembleState,
+} from "./change";
+import { getChangeOptions } from "./change-options";
+import { checkImmutableArguments } from "./immutable-arguments";
+
+/** Installs, changes or repairs the ensemble, and returns the resource's outputs. */
+export async function applyEnsemble(args: EnsembleArgs, change: Change): Promise<Properties> {
+  const { old, desired } = change;
+  const timeline = await ensureEnsemble(
+    args,
+    toCaller(desired.properties, old.properties),
+    getChangeOptions(change),
+  );
+  // New members have got their server ids only now, so the arguments are discovered again.
+  const isFirstInstallation = !args.installedIds;
+  const hasNewMembers = isFirstInstallation || haveMembersChanged(change);
+  const installedArgs = hasNewMembers ? await discoverArgs(desired) : args;
+  const lostHosts = await updateLostHosts(change, installedArgs);
+  return buildOutputs(installedArgs, desired, { timeline, lostHosts });
+}
+
+/**
+ * Returns the output `lostHosts`: the former members that could not be disabled because they were down. Their logins are
+ * kept, so that a later update can stop their servers. The output is absent if there are none.
+ */
+async function updateLostHosts(change: Change, installedArgs: EnsembleArgs): Promise<Hosts | undefined> {
+  const { old } = change;
+  const lostEarlier = old.lostHosts ?? {};
+  const lostHosts = haveMembersChanged(change)
+    ? await selectLostHosts(installedArgs, lostEarlier, requireValidArgs(old).hosts)
+    : lostEarlier;
+  return listHostNames(lostHosts).length > 0 ? lostHosts : undefined;
+}
+
+/** Removes a first installation that has failed, if the corrected arguments put the ensemble somewhere else. */
+export async function removeFailedInstallation(change: Change): Promise<void> {
+  const corrected = await discoverArgs(change.desired);
+  const failed = await discoverArgs(applyCurrentLogins(change));
+  const isElsewhere =
+    checkImmutableArguments(failed, corrected).length > 0 || haveHostsChanged(corrected, failed.hosts);
+  if (isElsewhere) await removeEnsemble(failed, toCaller(change.old.properties));
+}
+
+/** Returns the outputs of an installed ensemble. */
+export function buildOutputs(
+  args: EnsembleArgs,
+  desired: EnsembleResource,
+  added: Partial<EnsembleState>,
+): Properties {
+  const ids = assignServerIds(args);
+  const { connectString, clientPort } = toEnsemble("target", args);
+  const describeServer = (name: string) => ({
+    id: ids.get(name),
+    address: getHostAddress(args.hosts, name),
+    clientPort,
+  });
+  return toResourceOutputs(desired.properties, {
+    ...added,
+    connectString,
+    servers: Object.fromEntries(listHostNames(args.hosts).map((name) => [name, describeServer(name)])),
+    rollbackPlan: `stop the servers, remove the release from ${args.installDir}; the data ${args.removeData ? "is removed too" : "stays"}`,
+    drift: [],
+  });
+}
+
+/** Returns the outputs of an update that has not changed the hosts: the new arguments with the old results. */
+export function keepOutputs({ old, desired }: Change, added: Partial<EnsembleState> = {}): Properties {
+  const { connectString, servers, rollbackPlan, timeline, drift, lostHosts } = old;
+  const kept = { connectString, servers, rollbackPlan, timeline, drift, lostHosts };
+  return toResourceOutputs(desired.properties, { ...kept, incomplete: undefined, ...added });
+}
