@@ -104,7 +104,8 @@ export class MachineRegistry {
 
   /** Whether the stack's sudo password would be at risk if the stack declared this machine, whose sudo could ask for it. */
   wouldExposePassword(machine: Machine): boolean {
-    const entry = this.entries.find((candidate) => candidate.machine === machine);
+    // The caller may have a copy of the machine with another service address, so the entry is found by its unique name.
+    const entry = this.entries.find((candidate) => candidate.machine.name === machine.name);
     return this.sudoPassword !== undefined && entry?.trust === "unverified" && machine.host.sudo === true;
   }
 

@@ -7,7 +7,7 @@
  * Pulumi gives `check` no outputs, so there are two variants. A _joining_ host is one on which this resource has not
  * installed the ensemble yet.
  *
- * | variant                      | for                        | hosts asked | knows its own by | if a joining host fails |
+ * | variant                      | for                        | hosts asked | knows its own by | if a command fails      |
  * | ---------------------------- | -------------------------- | ----------- | ---------------- | ----------------------- |
  * | `requireNoOtherStack`        | `diff`, `create`, `update` | all         | the token        | throws                  |
  * | `checkJoiningHostsUnclaimed` | `check`                    | joining     | the URN          | reports nothing         |

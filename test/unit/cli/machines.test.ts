@@ -1,5 +1,6 @@
 /** Which of the hosts that `init` logs in to it trusts. The hosts and their SSH are fakes. */
 import { MachineRegistry } from "../../../cli/init/machine-registry";
+import { withServiceAddress } from "../../../cli/init/machines";
 import { OperatorPrompt } from "../../../cli/init/operator";
 import { findSource } from "../../../cli/init/source";
 import type { Hosts } from "../../../core/host/contract";
@@ -87,6 +88,14 @@ test("a client may get the sudo password only once it has proved to be a host th
   expect(registry.wouldExposePassword(client)).toBe(true);
   expect(await registry.logInAndRegister(TARGET, "a new host")).toBe(client);
   expect(registry.wouldExposePassword(client)).toBe(false);
+});
+
+test("an unverified member stays unverified when it gets another service address", async () => {
+  mockKeys[MEMBER] = toKey("M");
+  const { registry } = createRegistry();
+  const member = withServiceAddress(await registry.logInToMember(MEMBER), "zk2.example.com");
+  giveSudoPassword(registry);
+  expect(() => registry.requireVerifiedMembers([member])).toThrow("[init-member-unverified]");
 });
 
 test("a client's hostname cannot make two hosts share a short name", async () => {
