@@ -8,7 +8,8 @@ import { Refusal } from "../core/engine/errors";
 import { toPortablePath } from "../core/host/local-path";
 import { discoverMigration } from "../core/migration/discovery/discover";
 import { checkWasRepointed } from "../core/migration/discovery/finalized";
-import { getMigrationId, type RepointArgs } from "../core/migration/inputs/args";
+import type { RepointArgs } from "../core/migration/inputs/args";
+import { getMigrationId } from "../core/migration/inputs/migration-id";
 import { repointSchema } from "../core/migration/inputs/schema";
 import {
   checkConsumerDeclared,

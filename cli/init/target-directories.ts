@@ -2,7 +2,8 @@
  * For `init`: chooses the directories of an ensemble that is to be installed, and inspects the new hosts with them.
  */
 import type { Hosts } from "../../core/host/contract";
-import { listSharedArguments, type OtherInstallation } from "../../core/migration/ownership/other-stacks";
+import { listSharedArguments } from "../../core/migration/ownership/installation-conflicts";
+import type { OtherInstallation } from "../../core/migration/ownership/other-stacks";
 import { withRuntime } from "../../core/migration/session/runtime";
 import type { EnsembleArgs } from "../../core/zookeeper/config/args";
 import { containsPath } from "../../core/zookeeper/config/own-directories";

@@ -6,11 +6,8 @@
 import type { PlainObject } from "../../core/configuration/connections";
 import type { Problem } from "../../core/engine/errors";
 import type { Hosts } from "../../core/host/contract";
-import {
-  checkOtherInstallations,
-  findOtherInstallations,
-  type OtherInstallation,
-} from "../../core/migration/ownership/other-stacks";
+import { checkOtherInstallations } from "../../core/migration/ownership/installation-conflicts";
+import { findOtherInstallations, type OtherInstallation } from "../../core/migration/ownership/other-stacks";
 import { recommendConnectionLimit } from "../../core/migration/preflight/forwarding/connection-limits";
 import { compareSettings } from "../../core/migration/preflight/settings/compare-settings";
 import { ensembleSchema, type EnsembleArgs } from "../../core/zookeeper/config/args";
@@ -103,7 +100,7 @@ async function listInstallations(machines: readonly Machine[]): Promise<readonly
 }
 
 function noteOtherStacks(installations: readonly OtherInstallation[]): TargetChoice {
-  const owners = [...new Set(installations.map(({ stack }) => stack))];
+  const owners = [...new Set(installations.map(({ owner }) => owner))];
   return {
     settings: {},
     notes: owners.map((owner) => `the stack ${owner} has an ensemble on these hosts too`),

@@ -3,7 +3,7 @@
  * resources. Each such ensemble turns what it is told here into its own inputs (`migration-inputs.ts`).
  */
 import type { Problem } from "../../core/engine/errors";
-import { mustTargetStartWithData } from "../../core/migration/inputs/args";
+import { deriveStartsWithData } from "../../core/migration/inputs/route";
 import type { ExistingEnsemble, ExistingTarget, Migration } from "../arguments";
 import { ZooKeeperEnsemble, type ZooKeeperEnsembleArgs } from "../zookeeper-ensemble";
 import { mapInput, readOutput } from "./deferred";
@@ -52,7 +52,7 @@ function describeNeeds(args: LinkedArgs, target: ZooKeeperEnsemble): MigrationNe
   return {
     handover: decideHandover(args, target),
     activeSide: mapInput(args.active, (active) => active ?? "target"),
-    startsWithData: mapInput<unknown, true | undefined>(args.strategy, mustTargetStartWithData),
+    startsWithData: mapInput<unknown, true | undefined>(args.strategy, deriveStartsWithData),
     inheritFrom: source && { hosts: source.hosts, clientPort: source.clientPort },
     isOpen: args.finalized !== true,
   };

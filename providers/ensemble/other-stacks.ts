@@ -18,8 +18,8 @@ import { hasUnknownValue } from "../../core/arguments/unknown-values";
 import { ask } from "../../core/engine/ask";
 import { Refusal, type Problem } from "../../core/engine/errors";
 import type { Hosts } from "../../core/host/contract";
+import { checkOtherInstallations } from "../../core/migration/ownership/installation-conflicts";
 import {
-  checkOtherInstallations,
   findOtherInstallations,
   UNKNOWN_OWNER,
   type OtherInstallation,
@@ -148,5 +148,5 @@ async function readInstallations(
  * answered. The check under the lock decides about such an installation.
  */
 function omitOwnerless(installations: readonly OtherInstallation[]): OtherInstallation[] {
-  return installations.filter(({ stack }) => stack !== UNKNOWN_OWNER);
+  return installations.filter(({ owner }) => owner !== UNKNOWN_OWNER);
 }

@@ -9,9 +9,10 @@
 import { readArguments } from "../../core/arguments/read";
 import { hasUnknownValue } from "../../core/arguments/unknown-values";
 import type { Problem } from "../../core/engine/errors";
-import { getMigrationId, type WrittenMigration } from "../../core/migration/inputs/args";
+import type { WrittenMigration } from "../../core/migration/inputs/args";
+import { getMigrationId } from "../../core/migration/inputs/migration-id";
 import { migrationSchema } from "../../core/migration/inputs/schema";
-import { checkDeclaredClaims } from "../../core/migration/ownership/claims";
+import { checkDeclaredClaims } from "../../core/migration/ownership/claim-conflicts";
 import {
   extractArguments,
   getResourceName,

@@ -1,15 +1,14 @@
 /** Does the work of a `ZkDataMigration`'s `create` or `update` on the hosts, and builds the resource's outputs. */
 import { describeSteps } from "../../core/engine/plan-text";
 import { toPortablePath } from "../../core/host/local-path";
-import { listOfflineConsumers } from "../../core/migration/declared-consumers";
+import { listConsumersOnTarget } from "../../core/migration/declared-consumers";
 import { discoverMigration } from "../../core/migration/discovery/discover";
-import {
-  discoverFinalized,
-  findFinalizedId,
-  restoreFinalizedMarks,
-} from "../../core/migration/discovery/finalized";
-import { excludeRetiredHosts } from "../../core/migration/discovery/retired-source";
-import { getMigrationId, type MigrationArgs, type WrittenMigration } from "../../core/migration/inputs/args";
+import { discoverFinalized } from "../../core/migration/discovery/finalized";
+import { findFinalizedId } from "../../core/migration/discovery/finalized-id";
+import { restoreFinalizedMarks } from "../../core/migration/discovery/finalized-marks";
+import { addRetiredHosts } from "../../core/migration/discovery/retired-source";
+import type { MigrationArgs, WrittenMigration } from "../../core/migration/inputs/args";
+import { getMigrationId } from "../../core/migration/inputs/migration-id";
 import { findMigrationRoute } from "../../core/migration/inputs/route";
 import { planRollbackOffline } from "../../core/migration/plan/offline";
 import { readReviewedChoices, writeReviewedChoices } from "../../core/migration/report/reviewed-choices";
@@ -48,7 +47,7 @@ export async function applyMigration(request: MigrationRequest): Promise<{ id: s
 
 async function moveToActiveSide({ inputs, written, caller }: MigrationRequest): Promise<Properties> {
   try {
-    const args = await excludeRetiredHosts(await discoverMigration(written));
+    const args = await addRetiredHosts(await discoverMigration(written));
     // The preview has saved its choices in a file, so that the move follows what the operator has reviewed. They are for
     // this move only, and are cleared after it.
     const reviewed = await readReviewedChoices(args);
@@ -71,7 +70,7 @@ async function moveToActiveSide({ inputs, written, caller }: MigrationRequest): 
 function describeRollback(args: MigrationArgs, history: History): readonly string[] {
   if (args.finalized) return FINALIZED_ROLLBACK_PLAN;
   return describeSteps(
-    planRollbackOffline(args, listOfflineConsumers(args, history), findMigrationRoute(history)),
+    planRollbackOffline(args, listConsumersOnTarget(args, history), findMigrationRoute(history)),
   );
 }
 

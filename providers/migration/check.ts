@@ -13,8 +13,10 @@ import {
 } from "../../core/engine/errors";
 import { toPortablePath } from "../../core/host/local-path";
 import { discoverMigration } from "../../core/migration/discovery/discover";
-import { discoverFinalized, findFinalizedId } from "../../core/migration/discovery/finalized";
-import { getMigrationId, type MigrationArgs, type WrittenMigration } from "../../core/migration/inputs/args";
+import { discoverFinalized } from "../../core/migration/discovery/finalized";
+import { findFinalizedId } from "../../core/migration/discovery/finalized-id";
+import type { MigrationArgs, WrittenMigration } from "../../core/migration/inputs/args";
+import { getMigrationId } from "../../core/migration/inputs/migration-id";
 import { migrationSchema } from "../../core/migration/inputs/schema";
 import { checkConsumerNames } from "../../core/migration/preflight/clients/check-consumers";
 import { omitRepeatedOutages } from "../../core/migration/preflight/hosts/target-hosts";

@@ -9,7 +9,8 @@ import { defineProblem } from "../../core/engine/errors";
 import { activate } from "../../core/engine/remedy";
 import type { Hosts } from "../../core/host/contract";
 import { getMigrationDirectory } from "../../core/journal/state-directory";
-import { getMigrationId, type WrittenMigration } from "../../core/migration/inputs/args";
+import type { WrittenMigration } from "../../core/migration/inputs/args";
+import { getMigrationId } from "../../core/migration/inputs/migration-id";
 import { migrationSchema } from "../../core/migration/inputs/schema";
 import type { FoundMigration } from "../../core/migration/ownership/found-migrations";
 import {

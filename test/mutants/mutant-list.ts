@@ -254,7 +254,7 @@ const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "the saved supervisors are not completed",
-    file: "core/migration/discovery/discover.ts",
+    file: "core/migration/discovery/missing-host-values.ts",
     text: "{ ...saved.source, ...addedToSource }",
     instead: "saved.source",
     caughtBy: "test/unit/migration/discover.test.ts",
@@ -291,7 +291,7 @@ const TRUST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a machine may be in both ensembles under two addresses",
-    file: "core/migration/preflight/migration-checks.ts",
+    file: "core/migration/preflight/passes/requested-route.ts",
     text: "if (shared.length > 0) return shared;",
     instead: "if (shared.length < 0) return shared;",
     caughtBy: "test/unit/migration/shared-hosts.test.ts",
@@ -548,8 +548,8 @@ const DATA_LOSS_MUTANTS: readonly Mutant[] = [
   {
     name: "the copy of an undone move is taken for the ensemble's data",
     file: "core/migration/ownership/other-migrations.ts",
-    text: "hosts.includes(host)",
-    instead: "hosts.length === 0",
+    text: "hostsWithJournal.includes(host)",
+    instead: "hostsWithJournal.length === 0",
     caughtBy: "test/unit/model/explorer/explorer.test.ts",
     title: "destroy; repair",
   },
@@ -1624,7 +1624,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a partial move drops the protection of ACLs on an existing target",
-    file: "core/migration/preflight/migration-checks.ts",
+    file: "core/migration/preflight/passes/requested-route.ts",
     text: "  checkAddedAccessSettings,\n  checkRootsUnused,",
     instead: "  (move) => checkAddedAccessSettings(move).slice(0, 0),\n  checkRootsUnused,",
     caughtBy: "test/unit/model/existing-target.test.ts",

@@ -3,7 +3,7 @@
  * consumer is stopped. Works from the state that `observe.ts` has returned, and contacts no host. An *offline* plan is
  * made from the arguments alone, so its consumers have no observed facts.
  */
-import type { ConsumerMove, ConsumerState } from "../../consumers/driver";
+import type { ConsumerHistory, ConsumerMove, ConsumerState } from "../../consumers/driver";
 import { getConsumerDriver } from "../../consumers/drivers";
 import { checkConsumerPortAvailable, selectPlainOrTlsEnsembles } from "../../consumers/secure";
 import type { Problem } from "../../engine/errors";
@@ -20,13 +20,17 @@ export function buildConsumerMove(args: MigrationArgs, state: ConsumerState, rou
 
 /**
  * Runs the driver's checks. Returns no problems for an offline plan, which has no observed facts.
- * @param options.healthMatters whether an unhealthy consumer is a problem too
+ * @param options.healthMatters true before a migration, which should start only with a consumer that works. False for a
+ *   rollback or a repointing, which may have to rescue a broken or fenced consumer, and so is refused for as little as
+ *   possible
  */
 export function checkConsumer(
   { facts, ...move }: ConsumerMove,
   { healthMatters }: { readonly healthMatters: boolean },
 ): Problem[] {
   if (!facts) return [];
+  // That both ensembles have the consumer's kind of port, plain or TLS, is part of what a migration requires in
+  // advance. A rescue is not refused for it.
   const portProblems = healthMatters ? checkConsumerPortAvailable(move) : [];
   return [...portProblems, ...getConsumerDriver(move.consumer).check({ ...move, facts }, healthMatters)];
 }
@@ -50,9 +54,10 @@ export function isForwardedDuringMove(move: ConsumerMove): boolean {
 
 /** Whether the move stops the consumer's own servers, as opposed to only its writers. */
 export function isStoppedDuringMove(move: ConsumerMove): boolean {
-  return getConsumerDriver(move.consumer)
-    .planFence(move)
-    .some(({ phase }) => phase === "fence");
+  // A driver's fence has stages in the phase `prepare`, which only check, and in the phase `fence`, which stop servers.
+  // The commands that pause the writers are not among them, because `plan/consumer-fence.ts` adds those.
+  const driverStages = getConsumerDriver(move.consumer).planFence(move);
+  return driverStages.some(({ phase }) => phase === "fence");
 }
 
 /** Lists the subtrees that the consumers replace on the destination of a move that copies nothing. */
@@ -60,19 +65,31 @@ export function listRebuiltRoots(consumers: readonly ConsumerState[]): string[] 
   return consumers.flatMap(({ facts }) => facts?.rebuiltPaths ?? []);
 }
 
+// The consumers' states for offline plans.
+
+/** Returns the consumers with nothing but their arguments. */
+export function listOfflineConsumers({ consumers }: Pick<MigrationArgs, "consumers">): ConsumerState[] {
+  return consumers.map((consumer) => ({ consumer }));
+}
+
 /**
- * Returns consumer states for an offline plan, without contacting any host.
- * @param history for the plan of the rollback, which finds every consumer repointed to the target
+ * Returns the consumers for the rollback plan that is shown after a migration, in its report and outputs. That plan
+ * assumes that every consumer has been repointed to the target. The drivers look up what earlier steps have found in
+ * `history`.
  */
-export function listOfflineConsumers(
+export function listConsumersOnTarget(
   { consumers }: Pick<MigrationArgs, "consumers">,
-  history?: History,
+  { findLastResult }: History,
 ): ConsumerState[] {
-  const past = history && ({ worked: { on: "target" }, findLastResult: history.findLastResult } as const);
+  const past: ConsumerHistory = { worked: { on: "target" }, findLastResult };
   return consumers.map((consumer) => ({ consumer, past }));
 }
 
-/** An observed consumer as it will be after the move, for the offline plan of the rollback. */
+/**
+ * Returns a consumer for the rollback plan that the preview shows before a migration, when no step has found anything
+ * yet. The observed facts will be out of date after the move. So they are passed as `earlierFacts`, from which a driver
+ * takes only what the move does not change.
+ */
 export function predictStateAfterMove({ consumer, facts }: ConsumerState): ConsumerState {
   return { consumer, earlierFacts: facts };
 }

@@ -3,9 +3,15 @@
  * are down are left out if the consumer can do without them (`state/deferred-hosts.ts`).
  */
 import { listHostNames } from "../../arguments/hosts";
-import { loadConfigFiles } from "../../consumers/config-files";
+import { loadConfigFiles, type LoadedConfigFile } from "../../consumers/config-files";
 import { findDownHostsAfresh } from "../../consumers/down-hosts";
-import type { ConsumerContext, ConsumerHistory, ConsumerState } from "../../consumers/driver";
+import type {
+  CommonFacts,
+  ConsumerContext,
+  ConsumerHistory,
+  ConsumerState,
+  Deferral,
+} from "../../consumers/driver";
 import { getConsumerDeclaration, getConsumerDriver, type Consumer } from "../../consumers/drivers";
 import { selectPlainOrTlsEnsembles } from "../../consumers/secure";
 import { askEach, listEvidence } from "../../engine/ask";
@@ -23,54 +29,94 @@ type ConsumerOperation = Pick<Move | Repointing, "kind" | "to">;
 
 /** Observes all consumers concurrently, before a move to the given side. */
 export function observeConsumers(context: MigrationContext, to: ActiveSide): Promise<ConsumerState[]> {
+  const { consumers } = context.args;
   return Promise.all(
-    context.args.consumers.map((consumer) => observeReachableHosts(context, consumer, { kind: "move", to })),
+    consumers.map((consumer) => observeConsumerWithoutDownHosts(context, consumer, { kind: "move", to })),
   );
 }
 
-/** Observes the consumer without the hosts that are down. If it cannot do without them, its driver's checks report them. */
-export async function observeReachableHosts(
+/**
+ * Observes the consumer without its hosts that are down. If it cannot do without them, all its hosts are observed, and
+ * its driver's checks then report those that are down.
+ */
+export async function observeConsumerWithoutDownHosts(
   context: MigrationContext,
   consumer: Consumer,
   operation: ConsumerOperation,
 ): Promise<ConsumerState> {
-  const names = listHostNames(getConsumerDeclaration(consumer).hosts);
-  const deferrableCount = getDeferralLimit(consumer);
-  if (deferrableCount === 0) return observeConsumer(context, consumer, operation);
-  const downHosts = await findDownHostsAfresh(context.runtime, names);
-  const areTooManyDown = downHosts.length > deferrableCount;
-  if (areTooManyDown) return observeConsumer(context, consumer, operation);
-  // How many more hosts may go down.
-  const spareHostCount = deferrableCount - downHosts.length;
-  const state = await observeConsumer(context, consumer, { ...operation, downHosts });
-  return { ...state, deferral: { downHosts, spareHostCount } };
+  const deferral = await findDeferral(context, consumer);
+  if (!deferral) return observeConsumer(context, consumer, operation);
+  const state = await observeConsumer(context, consumer, { ...operation, downHosts: deferral.downHosts });
+  return { ...state, deferral };
+}
+
+/**
+ * Finds the hosts that are down, and how many more may go down.
+ * @returns undefined if the consumer cannot do without them
+ */
+async function findDeferral(
+  { runtime }: MigrationContext,
+  consumer: Consumer,
+): Promise<Deferral | undefined> {
+  const maxDownHosts = getDeferralLimit(consumer);
+  if (maxDownHosts === 0) return undefined;
+  const downHosts = await findDownHostsAfresh(runtime, listHostNames(getConsumerDeclaration(consumer).hosts));
+  if (downHosts.length > maxDownHosts) return undefined;
+  return { downHosts, spareHostCount: maxDownHosts - downHosts.length };
 }
 
 /** @param options.downHosts the hosts to leave out. @default none */
 export async function observeConsumer(
   context: MigrationContext,
-  declared: Consumer,
+  consumer: Consumer,
   { downHosts = [], ...operation }: ConsumerOperation & { readonly downHosts?: readonly string[] },
 ): Promise<ConsumerState> {
-  const driver = getConsumerDriver(declared);
-  const consumer = omitHosts(declared, downHosts);
-  const consumerContext = { ...buildConsumerContext(context, declared, operation), consumer, downHosts };
-  // A driver observes by running some of the consumer's commands, so their programs must be trustworthy.
-  await requireTrustedCommands(context, consumer, { isWaiting: consumerContext.past.fencedBy !== undefined });
+  // The driver gets only the reachable part of the consumer. The history is still read for the whole consumer, because
+  // it lists the hosts that an earlier repointing has deferred, and these may be the ones that are down.
+  const reachablePart = omitHosts(consumer, downHosts);
+  const wholeContext = buildConsumerContext(context, consumer, operation);
+  const driverContext = { ...wholeContext, consumer: reachablePart, downHosts };
+  const { past } = driverContext;
+
+  // A driver observes by running some of the consumer's commands, so their programs must be trustworthy. If a move has
+  // cut the consumer off, checking the same commands again would prolong its write pause.
+  const isCutOffByMove = past.fencedBy !== undefined;
+  await requireTrustedCommands(context, reachablePart, { skipsAlreadyChecked: isCutOffByMove });
+
   const [facts, meetsOlderData] = await Promise.all([
-    driver.observe(consumerContext),
-    // A consumer is *held* if it was kept from writing because ZooKeeper went back to older data.
-    operation.kind === "repoint" ? driver.olderData?.procedure?.isHeld(consumerContext) : undefined,
+    getConsumerDriver(consumer).observe(driverContext),
+    observeMeetsOlderData(driverContext),
   ]);
-  const loadHostFiles = async (name: string) => {
-    const hostContext = { ...consumerContext, facts, host: context.runtime.host(name) };
-    return loadConfigFiles(hostContext, await driver.configFiles(hostContext));
-  };
-  // Ignore unreadable files here, because the driver's checks report them.
-  const files = listEvidence(
-    await askEach(listHostNames(getConsumerDeclaration(consumer).hosts), loadHostFiles),
-  );
-  return { consumer, past: consumerContext.past, facts, files: files.flat(), meetsOlderData };
+  const files = await loadReadableFiles(driverContext, facts);
+  return { consumer: reachablePart, past, facts, files, meetsOlderData };
+}
+
+/**
+ * Whether the destination has older data than the consumer has seen. A move to older data *holds* such a consumer, that
+ * is, keeps it from writing, so a repointing learns the answer by looking for the hold.
+ * @returns undefined before a move, whose own preparation knows which data it brings, and for a driver that needs no
+ *   hold
+ */
+async function observeMeetsOlderData(driverContext: ConsumerContext<Consumer>): Promise<boolean | undefined> {
+  if (driverContext.operation !== "repoint") return undefined;
+  return getConsumerDriver(driverContext.consumer).olderData?.procedure?.isHeld(driverContext);
+}
+
+/**
+ * Loads the consumer's configuration files. Skips the hosts on which that fails, because the driver's checks report
+ * them.
+ */
+async function loadReadableFiles(
+  driverContext: ConsumerContext<Consumer>,
+  facts: CommonFacts,
+): Promise<LoadedConfigFile[]> {
+  const { consumer, runtime } = driverContext;
+  const hostNames = listHostNames(getConsumerDeclaration(consumer).hosts);
+  const filesByHost = await askEach(hostNames, async (name) => {
+    const hostContext = { ...driverContext, facts, host: runtime.host(name) };
+    return loadConfigFiles(hostContext, await getConsumerDriver(consumer).configFiles(hostContext));
+  });
+  return listEvidence(filesByHost).flat();
 }
 
 /**
@@ -109,19 +155,21 @@ function getConsumerHistory(history: History, consumer: Consumer): ConsumerHisto
   const { name } = consumer;
   const state = history.getConsumerState(name);
   const isForwarded = CONSUMER_STATES[state].reachesData === "by forwarding";
-  // The move that the consumer has yet to follow. It has stopped the consumer, unless that works through the
-  // forwarding.
-  const precedingMove = isRepointed(state) ? undefined : history.findLastMoveTo(history.active);
-  const isRepointingToTarget = ({ plan: { operation } }: Run) =>
-    operation.kind === "repoint" && operation.consumer === name && operation.to === "target";
+  const moveAwaitingRepointing = isRepointed(state) ? undefined : history.findLastMoveTo(history.active);
   return {
+    // The side on which the consumer has last worked.
     worked: history.getPlacement(name),
-    fencedBy: isForwarded ? undefined : precedingMove?.id,
+    // The id of the move that has cut the consumer off from ZooKeeper. There is none if its connections are forwarded.
+    fencedBy: isForwarded ? undefined : moveAwaitingRepointing?.id,
     hasRunningWriters: state !== "stopped" && state !== "paused",
     isForwarded,
-    knowsOnlySource: !history.runs.some(isRepointingToTarget),
+    knowsOnlySource: !history.runs.some((run) => isRepointingToTarget(run, name)),
     deferredHosts: readDeferredHosts(history, consumer).declared,
-    precedingMove: precedingMove?.plan,
+    precedingMove: moveAwaitingRepointing?.plan,
     findLastResult: history.findLastResult,
   };
+}
+
+function isRepointingToTarget({ plan: { operation } }: Run, consumerName: string): boolean {
+  return operation.kind === "repoint" && operation.consumer === consumerName && operation.to === "target";
 }

@@ -1,4 +1,7 @@
-/** Refuses a consumer's commands if they would make root run a program that another user can change. */
+/**
+ * Refuses a consumer's commands if they would make root run a program that another user can change. The check asks the
+ * hosts, so this process remembers the commands that have passed, and need not check them again during the write pause.
+ */
 import type { Consumer } from "../../consumers/drivers";
 import { requireNoProblems } from "../../engine/errors";
 import { checkRootPrograms, type NamedCommand } from "../../zookeeper/discovery/root-programs";
@@ -6,33 +9,42 @@ import { fingerprintConsumerCommands, listConsumerCommands } from "../inputs/con
 import type { MigrationContext } from "../state/context";
 
 /**
- * @param options.isWaiting whether the consumer may be unable to write until it is repointed. The commands that have passed
- *   in this process are then not checked again, so a repointing right after its move does not prolong the pause.
- * @throws Refusal if `checkRootPrograms` objects to a program in one of the commands
+ * Checks all commands that the arguments give for the consumer.
+ * @param options.skipsAlreadyChecked whether to skip the commands that have passed before in this process
+ * @throws Refusal if a program in one of the commands is not trustworthy
  */
 export async function requireTrustedCommands(
   { runtime, args }: Pick<MigrationContext, "runtime" | "args">,
   consumer: Consumer,
-  { isWaiting }: { readonly isWaiting: boolean },
+  { skipsAlreadyChecked }: { readonly skipsAlreadyChecked: boolean },
 ): Promise<void> {
   const { trustedCommands } = runtime.state;
   const toKey = ({ on, run }: NamedCommand) => JSON.stringify([runtime.migration, on, run]);
-  const declared = listConsumerCommands(args, consumer);
-  const due = isWaiting ? declared.filter((command) => !trustedCommands.has(toKey(command))) : declared;
-  const remember = (command: NamedCommand) => trustedCommands.add(toKey(command));
-  requireNoProblems(await checkRootPrograms(runtime, due, remember));
+  const isUnchecked = (command: NamedCommand) => !trustedCommands.has(toKey(command));
+  const onCommandPassed = (command: NamedCommand) => trustedCommands.add(toKey(command));
+
+  const commands = listConsumerCommands(args, consumer);
+  const commandsToCheck = skipsAlreadyChecked ? commands.filter(isUnchecked) : commands;
+  requireNoProblems(await checkRootPrograms(runtime, commandsToCheck, onCommandPassed));
 }
 
 /**
- * Call this before a move is resumed or undone. It is not planned again then, but its steps run the current commands. If those
- * are the ones that the move has checked, no host is asked, so nothing can keep a recovery from ending the write pause.
+ * Checks the consumers' commands again if the user has edited them since the move was planned. Call this before a move
+ * is resumed or undone, because its steps run the commands of the current arguments.
+ *
+ * If nothing was edited, no host is asked, so this check cannot keep a recovery from ending the write pause.
  * @throws Refusal as {@link requireTrustedCommands} does
  */
 export async function requireEditedCommandsTrusted(context: MigrationContext): Promise<void> {
   const { args, history } = context;
   const move = history.pendingMove ?? history.undoableMove;
-  if (!move || move.plan.commands === fingerprintConsumerCommands(args)) return;
+  if (!move) return;
+  // A plan's `commands` is the fingerprint of the commands that were checked when it was made.
+  const areCommandsUnchanged = move.plan.commands === fingerprintConsumerCommands(args);
+  if (areCommandsUnchanged) return;
   await Promise.all(
-    args.consumers.map((consumer) => requireTrustedCommands(context, consumer, { isWaiting: true })),
+    args.consumers.map((consumer) =>
+      requireTrustedCommands(context, consumer, { skipsAlreadyChecked: true }),
+    ),
   );
 }

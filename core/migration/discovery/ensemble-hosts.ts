@@ -1,9 +1,13 @@
 /** How discovery reaches the hosts. It runs before the arguments are complete, so it cannot use a migration's runtime. */
 import { listHostNames } from "../../arguments/hosts";
 import { observeOnce } from "../../engine/observation";
-import type { Connections, Host } from "../../host/contract";
+import type { Connections, Host, Hosts } from "../../host/contract";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { EitherEnsemble } from "../inputs/args";
 import { withRuntime, type RuntimeOptions } from "../session/runtime";
+
+/** A runtime's id names a migration's directory on the hosts. A runtime that only lends its connections needs none. */
+export const NO_MIGRATION_ID = "";
 
 /** Opens the hosts for one observation, within which equal reads are shared (`engine/observation.ts`). */
 export function observeHosts<T>(
@@ -11,6 +15,14 @@ export function observeHosts<T>(
   observe: (runtime: Connections) => Promise<T>,
 ): Promise<T> {
   return observeOnce(() => withRuntime(options, observe));
+}
+
+/** Opens only the hosts of one ensemble, for a caller that does not know the migration's id. */
+export function withEnsembleRuntime<T>(
+  { hosts }: Pick<EitherEnsemble, "hosts">,
+  act: (runtime: RuntimeContext) => Promise<T>,
+): Promise<T> {
+  return withRuntime({ migration: NO_MIGRATION_ID, hosts: [hosts] }, act);
 }
 
 /** Returns the distinct hosts of the ensembles. */
@@ -21,4 +33,9 @@ export function getEnsembleHosts(
   return [...new Set(ensembles.flatMap(({ hosts }) => listHostNames(hosts)))].map((name) =>
     runtime.host(name),
   );
+}
+
+/** Returns the hosts of one map, in the order in which they are declared. */
+export function selectHosts(runtime: Connections, hosts: Hosts): Host[] {
+  return Object.keys(hosts).map((name) => runtime.host(name));
 }

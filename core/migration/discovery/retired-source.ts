@@ -1,13 +1,16 @@
 /**
- * Lets a migration be finalized although old hosts cannot be reached. They are never contacted afterwards, so their clean-up
- * cannot be deferred: they must come back, or be declared gone for good ("retired") with `sourceRetired`.
+ * Lets a migration be finalized although some old hosts cannot be reached. The old hosts are never contacted after
+ * finalizing, so their clean-up cannot be deferred. Either they come back, or the user sets `sourceRetired` to declare
+ * that the unreachable ones are gone for good. These *retired* hosts are then left out of the plan, and out of the
+ * quorum of the journal and its lock.
  *
- * Retired hosts also lose their votes for the journal and its lock, because the target alone is never a quorum
- * (`journal/quorum.ts`). The remaining hosts may then have missed a rollback, so nothing may answer at a retired address, and the
- * user must accept the loss of any writes that only the retired hosts could have.
+ * {@link addRetiredHosts} finds these hosts, and refuses to retire them in two cases:
+ * 1. Something still answers at the client port of one of them.
+ * 2. They are at least half of the source, and the journal on the remaining hosts does not show the migration as
+ *    complete.
  *
- * "The source is retired" (`isSourceRetired`) means that at least half of its hosts are. If fewer are, the others still are a
- * majority of the source, and the checks for a missed rollback are skipped.
+ * Half of the source or more may also have taken part in a rollback that the remaining hosts have missed.
+ * `retired-source-losses.ts` asks for consent to lose the writes since.
  */
 import {
   ask,
@@ -19,29 +22,28 @@ import {
   selectUnknown,
   type Answer,
 } from "../../engine/ask";
-import type { Loss } from "../../engine/consent";
 import { defineProblem, Refusal, type Problem } from "../../engine/errors";
-import { advise, moveOption, OR, repair, SAME_COMMAND, unset, UP, type Advice } from "../../engine/remedy";
+import { advise, moveOption, OR, repair, SAME_COMMAND, unset, UP } from "../../engine/remedy";
 import { pingScript } from "../../host/reachable";
 import { listServerNames } from "../../zookeeper/server/ensemble";
 import { acceptsConnectionFromAny } from "../../zookeeper/server/probe-without-login";
-import { hasServingQuorum } from "../../zookeeper/server/quorum";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { isSourceRetired, type MigrationArgs } from "../inputs/args";
+import { isHalfOfSourceRetired, type MigrationArgs } from "../inputs/args";
 import { toGoal } from "../prepare/goal";
 import { readMigrationHistory, withMigrationRuntime } from "../session/open";
 import { shortenConnectTimeouts } from "../session/runtime";
 import { checkOperation } from "../state/allowed-operations";
-import { listUnsettledConsumers, type MigrationContext } from "../state/context";
+import { listUnsettledConsumers } from "../state/context";
 import { findServingSide, type History } from "../state/history";
 import { predictHistoryIfSourceRetired } from "../state/next";
 import { readSituation } from "../state/situation";
+import { adviseOldHostsOrBackup } from "./retired-source-losses";
 
 /**
  * Completes the arguments of a finalization with {@link MigrationArgs.retiredHosts}. Returns other arguments unchanged.
- * @throws Refusal if an old host is unreachable, unless it is declared retired and its client port is silent
+ * @throws Refusal if an old host is unreachable, and cannot be retired
  */
-export async function excludeRetiredHosts(args: MigrationArgs): Promise<MigrationArgs> {
+export async function addRetiredHosts(args: MigrationArgs): Promise<MigrationArgs> {
   const isFinalizing = args.finalized && args.active === "target";
   const areRetiredHostsKnown = args.retiredHosts !== undefined;
   if (!isFinalizing || areRetiredHostsKnown) return args;
@@ -50,11 +52,14 @@ export async function excludeRetiredHosts(args: MigrationArgs): Promise<Migratio
   return withMigrationRuntime({ ...args, source }, async (runtime) => {
     const { unreachableHosts, obstacles } = await probeOldHosts(runtime, args);
     const argsAfterRetiring = { ...args, retiredHosts: unreachableHosts };
-    // If it is also too early to finalize, say so now. Nobody should give up an old host only to learn that afterwards.
-    if (obstacles.length > 0)
-      throw new Refusal([...obstacles, ...(await checkJournalAllowsFinalizing(argsAfterRetiring))]);
-    if (isSourceRetired(argsAfterRetiring)) {
-      const problems = await checkMigrationRecorded(argsAfterRetiring);
+    if (obstacles.length > 0) {
+      // If it is also too early to finalize, say so now. Nobody should give up an old host only to learn that
+      // afterwards.
+      const tooEarly = await checkNotTooEarlyToFinalize(argsAfterRetiring);
+      throw new Refusal([...obstacles, ...tooEarly]);
+    }
+    if (isHalfOfSourceRetired(argsAfterRetiring)) {
+      const problems = await checkRemainingHostsShowMigration(argsAfterRetiring);
       if (problems.length > 0) throw new Refusal(problems);
     }
     return argsAfterRetiring;
@@ -95,7 +100,8 @@ async function probeOldHosts(
   return { unreachableHosts, obstacles };
 }
 
-async function checkJournalAllowsFinalizing(args: MigrationArgs): Promise<Problem[]> {
+/** Reports in advance what finalizing would be refused for later, such as an unfinished move or repointing. */
+async function checkNotTooEarlyToFinalize(args: MigrationArgs): Promise<Problem[]> {
   const history = await readRemainingHistory(args);
   if (history.state === "unknown") return [];
   const consumers = args.consumers.map(({ name }) => name);
@@ -103,15 +109,19 @@ async function checkJournalAllowsFinalizing(args: MigrationArgs): Promise<Proble
 }
 
 /**
- * Checks that the remaining hosts have journaled the cutover and every repointing. The table of allowed operations would
- * refuse too, but its only advice is an update without `finalized`, which needs the old hosts.
+ * Checks that the journal on the remaining hosts shows the cutover and every repointing. Finalizing would refuse such a
+ * journal anyway, but would only advise to finish the migration first, which is impossible without the old hosts. The
+ * problems here offer another way out.
  */
-async function checkMigrationRecorded(args: MigrationArgs): Promise<Problem[]> {
+async function checkRemainingHostsShowMigration(args: MigrationArgs): Promise<Problem[]> {
   const { retiredHosts = [] } = args;
   const recorded = await readRemainingHistory(args);
   if (recorded.state === "unknown") return [];
   const isAlreadyFinalized = readSituation(recorded.value).state === "finalized";
   if (isAlreadyFinalized) return [];
+
+  // If an interrupted move leaves the data on the target, finalizing first finishes or undoes it. Assume that it has
+  // done so.
   const history = predictHistoryIfSourceRetired(recorded.value, toGoal(args));
   if (findServingSide(history) === "source") return [cutoverUnrecordedProblem(retiredHosts)];
   return listUnsettledConsumers({ args, history }).map((name) =>
@@ -120,104 +130,11 @@ async function checkMigrationRecorded(args: MigrationArgs): Promise<Problem[]> {
 }
 
 /**
- * Checks that finalizing may undo an interrupted rollback without the old hosts.
- *
- * The old hosts alone are enough to journal a rollback's commit, so a rollback that looks interrupted from the
- * remaining hosts may in fact have switched to the source.
- * - If the target does not serve, that rollback may have fenced it. It is then never reopened, whatever the user
- *   accepts.
- * - If the target serves, the rollback has not committed. But another rollback may have, while the target's hosts were
- *   off, so the user must accept the loss of its writes.
- *
- * @throws Refusal unless the target serves, and the user gives up what the retired source may have acknowledged since
- */
-export async function requireRollbackUndoable({ runtime, args, history }: MigrationContext): Promise<void> {
-  const { pendingMove } = history;
-  if (!pendingMove || !isSourceRetired(args) || history.isSettledOn("target")) return;
-  const { to, standby } = pendingMove.plan.operation;
-  const isRollback = to === "source" && !standby;
-  if (!isRollback) return;
-  const { retiredHosts = [] } = args;
-  if (!(await hasServingQuorum(runtime.ensemble("target"))))
-    throw new Refusal([targetMayBeFencedProblem(retiredHosts)]);
-  const loss = describeRetiredWrites(retiredHosts, pendingMove.id);
-  if (!runtime.consent.accepts(loss))
-    throw new Refusal([rollbackUnknownProblem(retiredHosts, runtime.consent.offer(loss))]);
-}
-
-/**
- * Refuses to retire the source without consent to the loss of its writes. Call this only if the last successful `pulumi up` had
- * `active: source`. A rollback can complete on the old hosts alone, so the journal on the remaining hosts may not show it, and only
- * Pulumi's state remembers that the source has the data.
- *
- * @param previousUp the arguments of that `pulumi up`, unvalidated. Its `acceptLoss` is hashed into the token that accepts this
- *   loss, so that a token which was set before the rollback does not accept it. The remaining hosts could not tell two such
- *   rollbacks apart.
- */
-export function checkRetiringSourceWithData(
-  { runtime, args, history }: MigrationContext,
-  previousUp: { readonly acceptLoss: unknown },
-): Problem[] {
-  if (!isSourceRetired(args)) return [];
-  const { retiredHosts = [] } = args;
-  const loss = {
-    ...describeRetiredWrites(retiredHosts, history.lastMoveId),
-    evidence: previousUp.acceptLoss,
-  };
-  if (runtime.consent.accepts(loss)) return [];
-  return [retiredWithDataProblem(retiredHosts, runtime.consent.offer(loss))];
-}
-
-function describeRetiredWrites(hosts: readonly string[], run: string | undefined): Loss {
-  const outcome = `without any writes that only ${hosts.join(", ")} have, and you vouch that these hosts stay off`;
-  return { kind: "retired-source", continues: "target", run, hosts, zxid: undefined, outcome };
-}
-
-/**
  * Reads the journal without the retired hosts. Callers ignore a failure, which the operation's own read reports later.
  */
 function readRemainingHistory(args: MigrationArgs): Promise<Answer<History>> {
   return ask(withMigrationRuntime(args, (runtime) => readMigrationHistory(runtime, args)));
 }
-
-const rollbackUnknownProblem = defineProblem(
-  "rollback-outcome-unknown",
-  (retired: readonly string[], offer: Advice) => ({
-    where: "sourceRetired",
-    message:
-      "only the retired hosts can tell how the last rollback has ended. The source may have acknowledged writes since.",
-    ...advise`Bring ${repair(retired, "the old hosts")} back, remove ${unset("finalized")}, and run ${UP}.
-    ${OR}Or give up any such writes. ${offer}`,
-  }),
-);
-
-const retiredWithDataProblem = defineProblem(
-  "retired-source-has-data",
-  (retired: readonly string[], offer: Advice) => ({
-    where: "sourceRetired",
-    message:
-      "the old hosts cannot be retired, because the last successful pulumi up has left the data on the source.",
-    ...advise`Remove ${unset("finalized")}, bring ${repair(retired, "the old hosts")} back, and run ${UP}. ${OR}Or restore a
-    backup on other hosts. ${OR}Or, if the target serves, give up the source's writes. ${offer}`,
-  }),
-);
-
-function adviseOldHostsOrBackup(retired: readonly string[]): Advice {
-  return advise`Bring ${repair(retired, "the old hosts")} back, remove ${unset("finalized")}, and run ${UP}.
-    ${OR}If they are gone for good, restore a backup on other hosts, in a stack that has only a target.
-    pulumi-zookeeper backup --side target saves the target's copy, which may lack the latest writes.`;
-}
-
-const targetMayBeFencedProblem = defineProblem(
-  "rollback-may-have-committed",
-  (retired: readonly string[]) => ({
-    where: "sourceRetired",
-    message:
-      "the old hosts cannot be retired after an interrupted rollback while the target does not serve. " +
-      "The rollback may already have switched to the source, which would then have the newest data.",
-    ...adviseOldHostsOrBackup(retired),
-  }),
-);
 
 const cutoverUnrecordedProblem = defineProblem("cutover-not-recorded", (retired: readonly string[]) => ({
   where: "sourceRetired",

@@ -1,9 +1,10 @@
 /**
- * Tells apart the migrations that bring different data from one source to one existing target, such as several Pegasus
- * clusters, each in its own stack. Their ids would be the same, so each counts the migrations that precede it.
+ * Numbers the migrations that bring different data from one source to one existing target, such as several Pegasus
+ * clusters, each in its own stack. A migration's id is a hash of the two ensembles, so they would all have the same.
+ * Each therefore adds its number in the series to the id: `predecessors`, the count of the migrations before it.
  *
- * The count follows from the journals alone, so a stack that has lost its state still finds its own. It cannot change during a
- * migration, because that begins only once its predecessors are finalized (`ownership/claims.ts`).
+ * The number follows from the journals alone, so a stack that has lost its state still finds its own. It cannot change
+ * during a migration, because that begins only once its predecessors are finalized (`ownership/claims.ts`).
  */
 import { getConsumerDeclaration, type Consumer } from "../../consumers/drivers";
 import { askEach } from "../../engine/ask";
@@ -11,62 +12,96 @@ import { movesWholeEnsemble } from "../../engine/route";
 import type { Plan } from "../../engine/step";
 import type { Hosts } from "../../host/contract";
 import { getMigrationDirectory } from "../../journal/state-directory";
-import { isAtOrBelow } from "../../zookeeper/protocol/znode-path";
 import { listClientHosts } from "../declared-consumers";
-import { getMigrationId, type WrittenMigration } from "../inputs/args";
+import type { WrittenMigration } from "../inputs/args";
+import { getMigrationId } from "../inputs/migration-id";
 import { getRequestedRoute } from "../inputs/route";
-import { findClaimingMove } from "../ownership/claims";
+import { doSubtreesOverlap, findClaimingMove } from "../ownership/claims";
 import { mergeJournals, readHostJournals, type FoundMigration } from "../ownership/found-migrations";
 import { shortenConnectTimeouts, withRuntime } from "../session/runtime";
 import type { History } from "../state/history";
+import { NO_MIGRATION_ID } from "./ensemble-hosts";
 
-/** Skips the hosts that cannot be read. If too few remain, the operation cannot read its journal either. */
+/**
+ * Reads the journals of all migrations on these hosts. Skips the hosts that cannot be read; if too few remain, the
+ * operation cannot read its own journal either.
+ */
 export async function findJournals(hosts: readonly Hosts[]): Promise<FoundMigration[]> {
-  return withRuntime({ migration: "", hosts: hosts.map(shortenConnectTimeouts) }, async (runtime) =>
-    mergeJournals(await askEach(runtime.hostNames, (name) => readHostJournals(runtime.host(name)))),
-  );
-}
-
-/** Counts the journals of earlier migrations between the same hosts, up to the first id that is free or is this migration's. Pure. */
-export function countPredecessors(written: WrittenMigration, journals: readonly FoundMigration[]): number {
-  for (let predecessors = 0; ; predecessors++) {
-    const folder = getMigrationDirectory(
-      getMigrationId({ ...written, target: { ...written.target, predecessors } }),
-    );
-    const journal = journals.find((candidate) => candidate.folder === folder);
-    if (!journal || !movesOtherData(journal.history, written)) return predecessors;
-  }
+  const options = { migration: NO_MIGRATION_ID, hosts: hosts.map(shortenConnectTimeouts) };
+  return withRuntime(options, async (runtime) => {
+    const answers = await askEach(runtime.hostNames, (name) => readHostJournals(runtime.host(name)));
+    return mergeJournals(answers);
+  });
 }
 
 /**
- * Whether the journal belongs to another migration, because it shares neither root znodes nor consumers with the
- * arguments. Returns false if that cannot be told, for example before the first move. Pure.
+ * Searches for this migration's number: it tries 0, 1, 2 and so on, and skips those that other migrations have. Pure.
  */
-export function movesOtherData(history: History, written: WrittenMigration): boolean {
-  const claimingMove = findClaimingMove(history);
+export function countPredecessors(written: WrittenMigration, journals: readonly FoundMigration[]): number {
+  let number = 0;
+  while (isTakenByOtherMigration(number, written, journals)) number++;
+  return number;
+}
+
+function isTakenByOtherMigration(
+  number: number,
+  written: WrittenMigration,
+  journals: readonly FoundMigration[],
+): boolean {
+  const id = getMigrationId({ ...written, target: { ...written.target, predecessors: number } });
+  const journal = journals.find(({ folder }) => folder === getMigrationDirectory(id));
+  if (!journal) return false;
+  return !mayBeThisMigration(journal.history, written);
+}
+
+/**
+ * Whether a journal may be that of the migration with these arguments, because they have znodes or a consumer in
+ * common. It also may if there is nothing to compare. Pure.
+ */
+export function mayBeThisMigration(history: History, written: WrittenMigration): boolean {
+  const firstMove = findClaimingMove(history);
+  const isJournalUnused = firstMove === undefined;
+  if (isJournalUnused) return true;
+
   const { roots = [] } = getRequestedRoute(written, "target");
-  if (!claimingMove || roots.length + written.consumers.length === 0) return false;
-  const plans = history.runs.slice(history.runs.indexOf(claimingMove)).map(({ plan }) => plan);
-  const movedRoots = plans.flatMap(({ route }) => route?.roots ?? []);
-  const sharesZnodes = roots.some((a) => movedRoots.some((b) => isAtOrBelow(a, b) || isAtOrBelow(b, a)));
-  // A move of the whole ensemble has taken all data.
-  const isWhole = plans.some(({ route }) => route && movesWholeEnsemble(route));
-  if (isWhole || sharesZnodes) return false;
-  return !written.consumers.some((consumer) => isRecordedIn(plans, consumer));
+  const hasNothingToCompare = roots.length === 0 && written.consumers.length === 0;
+  if (hasNothingToCompare) return true;
+
+  const plans = history.runs.slice(history.runs.indexOf(firstMove)).map(({ plan }) => plan);
+  return (
+    hasMovedAnyOf(plans, roots) || written.consumers.some((consumer) => isAboutConsumer(plans, consumer))
+  );
+}
+
+/** Whether the plans move any znode below these roots. A move of the whole ensemble takes all znodes. */
+function hasMovedAnyOf(plans: readonly Plan[], roots: readonly string[]): boolean {
+  const routes = plans.flatMap(({ route }) => route ?? []);
+  if (routes.some(movesWholeEnsemble)) return true;
+  const movedRoots = routes.flatMap((route) => route.roots ?? []);
+  return doSubtreesOverlap(roots, movedRoots);
 }
 
 /**
  * Whether the plans are about this consumer. Its name cannot tell, because `pulumi-zookeeper init` generates the same
  * names in every stack. So its hosts are compared, and then its files, in which two clusters on the same hosts differ.
  */
-function isRecordedIn(plans: readonly Plan[], consumer: Consumer): boolean {
-  const addresses = plans.flatMap(({ consumerHosts = {} }) => Object.values(consumerHosts));
-  if (!listClientHosts(consumer).some(({ address }) => addresses.includes(address))) return false;
-  const files = Object.values(getConsumerDeclaration(consumer).places).map((place) => JSON.stringify(place));
-  // Only a repointing records the files.
+function isAboutConsumer(plans: readonly Plan[], consumer: Consumer): boolean {
+  const recordedAddresses = plans.flatMap(({ consumerHosts = {} }) => Object.values(consumerHosts));
+  const sharesHost = listClientHosts(consumer).some(({ address }) => recordedAddresses.includes(address));
+  if (!sharesHost) return false;
+
+  // Only a repointing records a consumer's files. Until there has been one, the hosts alone decide.
   const repointings = plans.filter(({ operation }) => operation.kind === "repoint");
-  return (
-    repointings.length === 0 ||
-    repointings.some(({ places = {} }) => files.every((file) => Object.values(places).includes(file)))
-  );
+  if (repointings.length === 0) return true;
+  return repointings.some((plan) => recordsAllFiles(plan, consumer));
+}
+
+/**
+ * `places` are the paths that a consumer declares, such as its configuration files. A plan records each as a JSON
+ * string.
+ */
+function recordsAllFiles(repointing: Plan, consumer: Consumer): boolean {
+  const recordedPlaces = Object.values(repointing.places ?? {});
+  const declaredPlaces = Object.values(getConsumerDeclaration(consumer).places);
+  return declaredPlaces.every((place) => recordedPlaces.includes(JSON.stringify(place)));
 }

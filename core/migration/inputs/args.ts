@@ -1,25 +1,22 @@
 /**
- * The arguments of `ZkDataMigration` and `ConsumerRepoint`, in two forms: {@link WrittenMigration} as the user has written them,
- * and {@link MigrationArgs} once discovery has completed them. `schema.ts` checks the arguments against each other.
+ * The arguments of `ZkDataMigration` and `ConsumerRepoint`, in two forms: {@link WrittenMigration} as the user has
+ * written them, and {@link MigrationArgs} once discovery has completed them. This file has their schema, their types,
+ * and a few functions that read single arguments. `schema.ts` adds the rules that involve several arguments.
  */
-import { createHash } from "node:crypto";
 import { z } from "zod";
 import { listHostNames, userCommandSchema } from "../../arguments/hosts";
 import { moveOptionsSchema } from "../../arguments/move-options";
 import { isMap } from "../../arguments/schema-lookup";
-import { consumerSchema, getConsumerDeclaration, type Consumer } from "../../consumers/drivers";
+import { consumerSchema, type Consumer } from "../../consumers/drivers";
 import { sortForRepointing } from "../../consumers/order";
-import type { Problem } from "../../engine/errors";
-import type { Hosts } from "../../host/contract";
 import {
   ensembleSchema,
   existingEnsembleSchema,
   existingTargetSchema,
-  formatEnsembleConnectString,
   type EnsembleArgs,
   type ExistingArgs,
 } from "../../zookeeper/config/args";
-import { isManaged, type ExistingTargetArgs, type TargetArgs } from "../../zookeeper/config/target";
+import { isManaged, type TargetArgs } from "../../zookeeper/config/target";
 import {
   completeEnsembleArgs,
   completeExistingArgs,
@@ -29,38 +26,18 @@ import {
   type DiscoveredTarget,
 } from "../../zookeeper/discovery/complete";
 
+// The schema.
+
+/** The default for a `source` that is left out, which `schema.ts` allows once the migration is finalized. */
+const NO_SOURCE = { hosts: {} };
+
 /** An existing ensemble, or an ensemble installed by this package, which is recognised by its `distribution`. */
 const eitherEnsemble = z
   .union([existingEnsembleSchema, ensembleSchema])
   .describe("the ensemble that has the data");
 
-/** Stands in for a `source` that is left out, which `schema.ts` allows once the migration is finalized. */
-const NO_SOURCE = { hosts: {} };
-
-/** Whether the user has given a `source`. The default is recognised by its identity. */
-export function hasSource({ source }: { readonly source?: { readonly hosts?: object } }): boolean {
-  return source?.hosts !== NO_SOURCE.hosts;
-}
-
-/** Turns `{ kafka: {…} }` into `[{ name: "kafka", … }]`. Leaves any other value to the schema. */
-function toConsumerList(value: unknown): unknown {
-  if (!isMap(value)) return value;
-  return Object.entries(value).map(([name, consumer]: [string, unknown]) =>
-    isMap(consumer) ? { name, ...consumer } : consumer,
-  );
-}
-
-/**
- * Whether a new ensemble must stay stopped until it has the data, which is so with `strategy: live`. A client that
- * knows both ensembles would lose its session if it reached an empty server.
- * @param written the unvalidated `strategy` argument
- * @returns the value of the ensemble's optional argument `startsWithData`, which is left unset instead of false
- */
-export function mustTargetStartWithData(written: unknown): true | undefined {
-  return written === "live" || undefined;
-}
-
-export const commonSchema = z.strictObject({
+/** Validates each argument of a migration on its own. */
+export const migrationFieldsSchema = z.strictObject({
   source: eitherEnsemble
     .default(NO_SOURCE)
     .describe(
@@ -106,11 +83,26 @@ export const commonSchema = z.strictObject({
     .describe("the directory for plan pages and reports on the machine that runs Pulumi"),
 });
 
-/** The arguments of `ZooKeeperEnsemble`. Its consumers are repointed when its members change. */
-export const managedEnsembleSchema = ensembleSchema.safeExtend({ consumers: commonSchema.shape.consumers });
+/** Turns `{ kafka: {…} }` into `[{ name: "kafka", … }]`. Leaves any other value to the schema. */
+function toConsumerList(value: unknown): unknown {
+  if (!isMap(value)) return value;
+  return Object.entries(value).map(([name, consumer]: [string, unknown]) =>
+    isMap(consumer) ? { name, ...consumer } : consumer,
+  );
+}
+
+/**
+ * The arguments of `ZooKeeperEnsemble`. It takes `consumers` as a migration does, and repoints them when its members
+ * change.
+ */
+export const managedEnsembleSchema = ensembleSchema.safeExtend({
+  consumers: migrationFieldsSchema.shape.consumers,
+});
+
+// The two forms of the arguments.
 
 /** A migration as the user has written it, defaults filled in. */
-export type WrittenMigration = z.output<typeof commonSchema>;
+export type WrittenMigration = z.output<typeof migrationFieldsSchema>;
 
 /** The migration's arguments, completed with the values discovered on the hosts: see `discovery/discover.ts`. */
 export interface MigrationArgs extends WrittenMigration {
@@ -124,12 +116,13 @@ export interface MigrationArgs extends WrittenMigration {
   readonly stored?: { readonly activeSide?: unknown; readonly lastMoveId?: unknown };
 }
 
-/**
- * Drops `acceptLoss`, for an operation that no preview precedes. A loss may be accepted only after a preview has shown
- * it.
- */
-export function omitLossTokens(args: MigrationArgs): MigrationArgs {
-  return { ...args, acceptLoss: undefined };
+/** A completed ensemble, managed or existing. */
+export type EitherEnsemble = EnsembleArgs | ExistingArgs;
+
+/** The completed arguments of `ConsumerRepoint`. */
+export interface RepointArgs {
+  readonly consumer: Consumer;
+  readonly migration: MigrationArgs;
 }
 
 /** @throws Refusal for each argument that was neither set nor discovered */
@@ -141,6 +134,9 @@ export function completeMigration(
   } = {},
 ): MigrationArgs {
   const { source, target } = written;
+  // Only a move of the whole ensemble stops and starts an existing target. Its strategies are written as a string
+  // (`auto`, `live`, `snapshot`), and the others as an object.
+  const needsCommands = typeof written.strategy === "string";
   return {
     ...written,
     consumers: sortForRepointing(written.consumers),
@@ -149,12 +145,39 @@ export function completeMigration(
       : completeExistingArgs(source, discovered.source),
     target: isManaged(target)
       ? completeEnsembleArgs(target, discovered.target)
-      : completeExistingTarget(target, discovered.target ?? {}, {
-          // Only a move of the whole ensemble stops and starts the target. Its strategies are written as a string
-          // (`auto`, `live`, `snapshot`), and the others as an object.
-          needsCommands: typeof written.strategy === "string",
-        }),
+      : completeExistingTarget(target, discovered.target ?? {}, { needsCommands }),
   };
+}
+
+/**
+ * Drops `acceptLoss`, for an operation that no preview precedes. A loss may be accepted only after a preview has shown
+ * it.
+ */
+export function omitLossTokens(args: MigrationArgs): MigrationArgs {
+  return { ...args, acceptLoss: undefined };
+}
+
+// Reading single arguments.
+
+/**
+ * Whether the user has given a `source`. Testing for an empty map would not do, because a `hosts: {}` that the user has
+ * written is a mistake, and not an omitted source. So the default's map is recognized by its identity, which survives
+ * the shallow copies that zod and object spreads make of the `source` around it.
+ */
+export function hasSource({ source }: { readonly source?: { readonly hosts?: object } }): boolean {
+  return source?.hosts !== NO_SOURCE.hosts;
+}
+
+/** Returns the address of each member in `source.lost`, by name. */
+export function getLostMembers({
+  source,
+}: Pick<WrittenMigration, "source">): Readonly<Record<string, string>> {
+  return (isManaged(source) ? undefined : source.lost) ?? {};
+}
+
+/** Whether at least half of the old hosts are retired, so that the source can never serve again. */
+export function isHalfOfSourceRetired({ source, retiredHosts = [] }: MigrationArgs): boolean {
+  return retiredHosts.length >= listHostNames(source.hosts).length / 2;
 }
 
 /** Returns the `user:password` of each digest login, one per line. */
@@ -167,84 +190,4 @@ export function formatDigestLogins({ strategy }: MigrationArgs): string | undefi
 export function getVerifyCommands({ verify }: Pick<MigrationArgs, "verify">, consumer: string) {
   if (!Object.hasOwn(verify, consumer)) return [];
   return verify[consumer] ?? [];
-}
-
-export type EitherEnsemble = EnsembleArgs | ExistingArgs;
-
-export interface RepointArgs {
-  readonly consumer: Consumer;
-  readonly migration: MigrationArgs;
-}
-
-/** The arguments that the id depends on. It can be derived before and after discovery. */
-interface IdentifyingArgs extends Pick<WrittenMigration, "source">, Pick<MigrationArgs, "id"> {
-  readonly target: WrittenMigration["target"] &
-    Pick<EnsembleArgs, "origin"> &
-    Pick<ExistingTargetArgs, "predecessors">;
-}
-
-/**
- * Returns the id that names a migration on the hosts, such as `migration-3f9c0a71be42`.
- * It depends only on the two ensembles, so another checkout, another backend
- * or a stack that lost its state finds the same journal and lock.
- *
- * - A target whose members have changed counts with the addresses that it was installed with, once discovery has found them.
- * - Migrations of different data between the same two ensembles are numbered (`discovery/series.ts`).
- */
-export function getMigrationId({ source, target, id }: IdentifyingArgs): string {
-  if (id !== undefined) return id;
-  const to = target.origin?.connectString ?? formatDeclaredConnectString(target);
-  const seriesSuffix = target.predecessors ? ` ${target.predecessors}` : "";
-  const identity = `${formatDeclaredConnectString(source)} ${to}${seriesSuffix}`;
-  return `migration-${createHash("sha256").update(identity).digest("hex").slice(0, 12)}`;
-}
-
-/**
- * Leaves out a port that the user has not written but that was found on the hosts. The id is needed to look that port
- * up, so it must not depend on it.
- */
-function formatDeclaredConnectString(
-  ensemble: Pick<ExistingArgs, "hosts" | "lost" | "discovered"> & { readonly clientPort?: number },
-): string {
-  const isPortDiscovered = ensemble.discovered?.includes("clientPort");
-  return formatEnsembleConnectString(isPortDiscovered ? { ...ensemble, clientPort: undefined } : ensemble);
-}
-
-/** Returns the address of each member in `source.lost`, by name. */
-export function getLostMembers({
-  source,
-}: Pick<WrittenMigration, "source">): Readonly<Record<string, string>> {
-  return (isManaged(source) ? undefined : source.lost) ?? {};
-}
-
-/** The hosts of both sides and of every consumer. */
-export function listHostMaps(args: MigrationArgs): Hosts[] {
-  const ofConsumers = args.consumers.map((consumer) => getConsumerDeclaration(consumer).hosts);
-  return [args.source.hosts, args.target.hosts, ...ofConsumers];
-}
-
-/** Merges the host maps by name, and reports a problem if two different hosts share a name. */
-export function mergeHostMaps(maps: readonly Hosts[]): { hosts: Hosts; problems: Problem[] } {
-  const hosts: Record<string, Hosts[string]> = {};
-  const problems: Problem[] = [];
-  for (const [name, host] of maps.flatMap((map) => Object.entries(map))) {
-    const other = hosts[name];
-    if (other && other.connection.host !== host.connection.host) {
-      problems.push({
-        code: "host-name-used-twice",
-        where: `hosts.${name}`,
-        message:
-          `two hosts have that name: ${other.connection.host} and ${host.connection.host}. ` +
-          "A name must mean one machine, in all ensembles and consumers together.",
-        fix: "Rename one of them.",
-      });
-    }
-    hosts[name] = host;
-  }
-  return { hosts, problems };
-}
-
-/** Whether at least half of the old hosts are retired, so that the source can never serve again. */
-export function isSourceRetired({ source, retiredHosts = [] }: MigrationArgs): boolean {
-  return retiredHosts.length >= listHostNames(source.hosts).length / 2;
 }

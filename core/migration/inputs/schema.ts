@@ -9,11 +9,11 @@ import { isMap } from "../../arguments/schema-lookup";
 import type { ConsumerArgs } from "../../consumers/driver";
 import { consumerSchema } from "../../consumers/drivers";
 import { findCircularDependencies } from "../../consumers/order";
-import { commonSchema, getLostMembers, hasSource, type WrittenMigration } from "./args";
+import { getLostMembers, hasSource, migrationFieldsSchema, type WrittenMigration } from "./args";
 import { getRequestedRoute } from "./route";
 import { checkDeclaredHostsSeparate } from "./shared-hosts";
 
-export const migrationSchema = commonSchema
+export const migrationSchema = migrationFieldsSchema
   .refine((args) => args.finalized || hasSource(args), {
     path: ["source"],
     // In a refinement, `error` says what was expected.

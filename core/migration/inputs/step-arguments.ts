@@ -4,75 +4,113 @@
  */
 import { listHostNames } from "../../arguments/hosts";
 import { listLossTokens } from "../../arguments/loss-tokens";
-import { getConsumerDeclaration, getConsumerDriver } from "../../consumers/drivers";
+import { getConsumerDeclaration, getConsumerDriver, type Consumer } from "../../consumers/drivers";
 import { selectPlainOrTlsEnsembles } from "../../consumers/secure";
 import { Consent } from "../../engine/consent";
 import { MigrationError } from "../../engine/errors";
+import type { ActiveSide } from "../../engine/operation";
 import { advise, restore, SAME_COMMAND } from "../../engine/remedy";
+import type { HostsByName } from "../../host/contract";
+import type { EnsembleArgs } from "../../zookeeper/config/args";
 import { isManaged } from "../../zookeeper/config/target";
 import type { ConsumerHost } from "../../zookeeper/observation/client-processes";
 import { toEnsemble } from "../../zookeeper/server/build-ensemble";
+import type { Ensemble, EnsemblePair } from "../../zookeeper/server/ensemble";
 import type { Arguments } from "../../zookeeper/steps/definition/runtime";
-import { getMigrationId, getVerifyCommands, type MigrationArgs } from "./args";
+import { getVerifyCommands, type MigrationArgs } from "./args";
+import { getMigrationId } from "./migration-id";
 
 /** Converts the migration's arguments to the lookup interface that steps use. */
 export function toStepArguments(args: MigrationArgs): Arguments {
-  // With `forwardClientPort: auto`, only the journal tells whether a move has forwarded the client port. The code that
-  // reads the journal then calls `expectForwarding`, which builds both ensembles again with `mayForward`.
-  let ensembles = buildEnsembles(args, { mayForward: args.forwardClientPort === true ? true : undefined });
+  const ensembles = new CurrentEnsembles(args);
   return {
-    ensemble: (side) => ensembles[side],
-    expectForwarding() {
-      if (!ensembles.source.mayForward) ensembles = buildEnsembles(args, { mayForward: true });
-    },
-    installed() {
-      if (isManaged(args.target)) return args.target;
-      throw new MigrationError(
-        "target-not-managed",
-        "target: this has no distribution, but the recorded run began with a target that this stack installs. Put target.distribution back, and run the same command again.",
-      );
-    },
+    ensemble: (side) => ensembles.get(side),
+    expectForwarding: () => ensembles.expectForwarding(),
+    installed: () => requireManagedTarget(args),
     options: args,
     consent: new Consent(getMigrationId(args), "options.acceptLoss", listLossTokens(args.acceptLoss)),
-    consumer(name) {
-      const consumer = args.consumers.find((candidate) => candidate.name === name);
-      if (consumer) return consumer;
-      throw new MigrationError(
-        "consumer-removed",
-        `consumers: there is none with the name ${name}, but the recorded migration still needs that consumer.`,
-        {
-          advice: advise`Add ${restore(`consumers.${name}`, "it")} again, and run ${SAME_COMMAND}.`,
-        },
-      );
-    },
+    consumer: (name) => requireConsumer(args, name),
     consumerHosts: () => listConsumerHosts(args),
     verifyCommands: (consumer) => getVerifyCommands(args, consumer),
   };
 }
 
+/**
+ * Holds the two ensembles, which are replaced at most once, when it turns out that a move forwards.
+ *
+ * An ensemble has `mayForward` if its hosts may be proxying their client port to the other ensemble. This tool then
+ * connects at the reserved address, which is never forwarded. With `forwardClientPort: auto`, only the journal tells
+ * whether a move forwards, so the code that reads or writes the journal calls {@link expectForwarding}. Ensembles are
+ * immutable, and one that was fetched before that call stays without `mayForward`. Callers must therefore fetch an
+ * ensemble after the journal has been read.
+ */
+class CurrentEnsembles {
+  private ensembles: Record<ActiveSide, Ensemble>;
+
+  constructor(private readonly args: MigrationArgs) {
+    this.ensembles = this.build({ mayForward: args.forwardClientPort === true ? true : undefined });
+  }
+
+  get(side: ActiveSide): Ensemble {
+    return this.ensembles[side];
+  }
+
+  expectForwarding(): void {
+    if (!this.ensembles.source.mayForward) this.ensembles = this.build({ mayForward: true });
+  }
+
+  private build(traits: Pick<Ensemble, "mayForward">): Record<ActiveSide, Ensemble> {
+    return {
+      source: toEnsemble("source", this.args.source).withTraits(traits),
+      target: toEnsemble("target", this.args.target).withTraits(traits),
+    };
+  }
+}
+
+function requireManagedTarget({ target }: MigrationArgs): EnsembleArgs {
+  if (isManaged(target)) return target;
+  throw new MigrationError(
+    "target-not-managed",
+    "target: this has no distribution, but the recorded run began with a target that this stack installs. Put target.distribution back, and run the same command again.",
+  );
+}
+
+function requireConsumer({ consumers }: MigrationArgs, name: string): Consumer {
+  const consumer = consumers.find((candidate) => candidate.name === name);
+  if (consumer) return consumer;
+  throw new MigrationError(
+    "consumer-removed",
+    `consumers: there is none with the name ${name}, but the recorded migration still needs that consumer.`,
+    {
+      advice: advise`Add ${restore(`consumers.${name}`, "it")} again, and run ${SAME_COMMAND}.`,
+    },
+  );
+}
+
 /** Lists each host of each consumer, with its driver's means of telling the consumer's connections from those of other clients. */
 export function listConsumerHosts({ consumers }: Pick<MigrationArgs, "consumers">): ConsumerHost[] {
   return consumers.flatMap((consumer) => {
-    const { selectOwn, listSessions } = getConsumerDriver(consumer);
-    return listHostNames(getConsumerDeclaration(consumer).hosts).map((host) => ({
-      consumer: consumer.name,
-      host,
-      stopDuringPause: "stopDuringPause" in consumer && consumer.stopDuringPause,
-      selectOwn: (programs) => selectOwn(programs, consumer),
-      listSessions:
-        listSessions &&
-        ((hosts, sides) =>
-          listSessions({ consumer, host: hosts.host(host), ...selectPlainOrTlsEnsembles(consumer, sides) })),
-    }));
+    const hostNames = listHostNames(getConsumerDeclaration(consumer).hosts);
+    return hostNames.map((hostName) => toConsumerHost(consumer, hostName));
   });
 }
 
-function buildEnsembles(
-  { source, target }: MigrationArgs,
-  traits: { readonly mayForward: true | undefined },
-) {
-  return {
-    source: toEnsemble("source", source).withTraits(traits),
-    target: toEnsemble("target", target).withTraits(traits),
+function toConsumerHost(consumer: Consumer, hostName: string): ConsumerHost {
+  const { selectOwn, listSessions } = getConsumerDriver(consumer);
+  const consumerHost: ConsumerHost = {
+    consumer: consumer.name,
+    host: hostName,
+    stopDuringPause: "stopDuringPause" in consumer && consumer.stopDuringPause,
+    selectOwn: (programs) => selectOwn(programs, consumer),
   };
+  // Only some drivers can ask their consumer for its ZooKeeper sessions.
+  if (!listSessions) return consumerHost;
+
+  const listSessionsOnHost = (connections: HostsByName, ensembles: EnsemblePair) =>
+    listSessions({
+      consumer,
+      host: connections.host(hostName),
+      ...selectPlainOrTlsEnsembles(consumer, ensembles),
+    });
+  return { ...consumerHost, listSessions: listSessionsOnHost };
 }

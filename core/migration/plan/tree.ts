@@ -16,7 +16,8 @@ import { awaitQuorumStep } from "../../zookeeper/steps/service/await-quorum";
 import { backUpDataStep } from "../../zookeeper/steps/tree/back-up-data";
 import { copyBulkStep } from "../../zookeeper/steps/tree/copy-bulk";
 import { verifyCopyStep } from "../../zookeeper/steps/tree/verify-copy";
-import { getMemberAddresses, getSourceTraits } from "../inputs/sides";
+import { getMemberAddresses } from "../inputs/sides";
+import { getSourceTraits } from "../inputs/traits";
 
 export interface TreeMoveArgs {
   readonly operation: Move;

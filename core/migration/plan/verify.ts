@@ -1,5 +1,12 @@
 /**
- * Plans the checks that a consumer works, both before it is fenced and after it is repointed.
+ * Plans the checks that a consumer works: its driver's built-in checks, and the user's `verify` commands. The same
+ * commands run on up to three *occasions*, which only label their steps:
+ *
+ * | occasion    | when                                                             |
+ * | ----------- | ---------------------------------------------------------------- |
+ * | `preflight` | before the move                                                  |
+ * | `verify`    | in the repointing, right before the consumer may write again     |
+ * | `final`     | after a later restart of the consumer, or of a ZooKeeper server  |
  *
  * A check that fails before the move stops the run before anything is fenced. Without that baseline, a later failure
  * could not be attributed to the move.
@@ -8,12 +15,11 @@ import type { ConsumerArgs, ConsumerState } from "../../consumers/driver";
 import { getConsumerDriver } from "../../consumers/drivers";
 import { commandSteps } from "../../consumers/steps/command";
 import type { Route } from "../../engine/route";
-import { buildStages, isClosingPhase, listSteps, type Stage } from "../../engine/step";
+import { buildStages, isClosingPhase, listSteps, type Phase, type Stage } from "../../engine/step";
 import { isManaged } from "../../zookeeper/config/target";
 import { tryLoginSteps } from "../../zookeeper/steps/install/try-login";
 import { buildConsumerMove } from "../declared-consumers";
-import type { MigrationArgs } from "../inputs/args";
-import { toStepArguments } from "../inputs/step-arguments";
+import { getVerifyCommands, type MigrationArgs } from "../inputs/args";
 
 /** Plans a trial login to the target, followed by each consumer's built-in check and the user's verify commands. */
 export function planPreflightChecks(
@@ -23,7 +29,7 @@ export function planPreflightChecks(
 ): Stage[] {
   const consumerChecks = consumers.flatMap((state) => [
     ...getConsumerDriver(state.consumer).planPreflight(buildConsumerMove(args, state, route)),
-    ...planVerifyCommands(args, state.consumer, "preflight"),
+    ...planVerifyCommands(args, state.consumer, { occasion: "preflight", phase: "prepare" }),
   ]);
   return [
     ...buildStages("prepare", isManaged(args.target) ? tryLoginSteps(args.target) : []),
@@ -31,42 +37,56 @@ export function planPreflightChecks(
   ];
 }
 
-/** Plans each consumer's built-in check and the user's verify commands, for after a disconnection that follows the repointing. */
+/**
+ * Plans each consumer's built-in check and the user's verify commands. `prepare/maintenance.ts` runs them after it has
+ * restarted a ZooKeeper server, which disconnects the consumers once more after their repointing.
+ */
 export function planHealthChecks(args: MigrationArgs, route: Route): Stage[] {
   return args.consumers.flatMap((consumer) => {
     const driver = getConsumerDriver(consumer);
     const builtInChecks = driver.planHealthChecks?.(buildConsumerMove(args, { consumer }, route)) ?? [];
-    const userChecks = planVerifyCommands(args, consumer, "final").map(({ steps }) => steps);
-    return buildStages("clean up", builtInChecks, ...userChecks);
+    return [
+      ...buildStages("clean up", builtInChecks),
+      ...planVerifyCommands(args, consumer, { occasion: "final", phase: "clean up" }),
+    ];
   });
 }
 
-/** Adds the user's checks to a repointing, right before the writers continue, and again if restarts follow that. */
+/**
+ * Adds the user's verify commands to the stages of a repointing. They run before the phase `release`, in which the
+ * consumer begins to write again. If the consumer is restarted after that, they run once more at the end.
+ */
 export function insertVerifyStages(
   stages: readonly Stage[],
   args: MigrationArgs,
   consumer: ConsumerArgs,
 ): Stage[] {
-  const checks = planVerifyCommands(args, consumer, "verify");
-  const firstClosingIndex = stages.findIndex(({ phase }) => isClosingPhase(phase));
-  const insertIndex = firstClosingIndex === -1 ? stages.length : firstClosingIndex;
-  const closingStages = stages.slice(insertIndex);
-  const restartsLater = listSteps({ stages: closingStages }).some(({ role }) => role === "restart");
-  const finalChecks = restartsLater ? planVerifyCommands(args, consumer, "final") : [];
-  return [...stages.slice(0, insertIndex), ...checks, ...closingStages, ...finalChecks];
+  const { beforeRelease, fromRelease } = splitAtRelease(stages);
+  const result = [
+    ...beforeRelease,
+    ...planVerifyCommands(args, consumer, { occasion: "verify", phase: "repoint" }),
+    ...fromRelease,
+  ];
+  const restartsAfterRelease = listSteps({ stages: fromRelease }).some(({ role }) => role === "restart");
+  if (restartsAfterRelease)
+    result.push(...planVerifyCommands(args, consumer, { occasion: "final", phase: "repoint" }));
+  return result;
 }
 
-/**
- * Plans the user's `verify` commands, one at a time and in the declared order.
- * @param occasion `preflight` is before the fence, `verify` before the writers resume, and `final` after any later restart
- */
+/** Splits the stages before the first one in a *closing* phase, which is `release` or `clean up`. */
+function splitAtRelease(stages: readonly Stage[]): { beforeRelease: Stage[]; fromRelease: Stage[] } {
+  const firstClosing = stages.findIndex(({ phase }) => isClosingPhase(phase));
+  const splitIndex = firstClosing === -1 ? stages.length : firstClosing;
+  return { beforeRelease: stages.slice(0, splitIndex), fromRelease: stages.slice(splitIndex) };
+}
+
+/** Plans a stage for each of the user's verify commands, so that they run one at a time and in the declared order. */
 function planVerifyCommands(
   args: MigrationArgs,
   consumer: ConsumerArgs,
-  occasion: "preflight" | "verify" | "final",
+  { occasion, phase }: { readonly occasion: "preflight" | "verify" | "final"; readonly phase: Phase },
 ): Stage[] {
-  const verify = toStepArguments(args).verifyCommands(consumer.name);
-  const steps = commandSteps({ consumer, verify }, occasion);
-  const phase = occasion === "preflight" ? "prepare" : "repoint";
+  const commands = getVerifyCommands(args, consumer.name);
+  const steps = commandSteps({ consumer, verify: commands }, occasion);
   return buildStages(phase, ...steps.map((step) => [step]));
 }

@@ -22,7 +22,7 @@ import {
   checkCommandHostsUp,
   checkDownHostsStopped,
 } from "./clients/deferred-hosts";
-import { checkDisconnectedClients, checkForeignClients } from "./clients/foreign-clients";
+import { checkForeignClients, reportForeignClients } from "./clients/foreign-clients";
 import type { Ensembles, ObservedRollback, ObservedTarget } from "./facts";
 import { checkPortsForwarded } from "./forwarding/check-forwarding";
 import { checkSourceConnectionLimit } from "./forwarding/connection-limits";
@@ -37,7 +37,7 @@ import { checkRollbackPython } from "./hosts/check-python";
 import { checkServerIdsExist } from "./hosts/data-directories";
 import { checkAllMembersStoppable, checkTargetMembers } from "./members/stoppable";
 import { checkStrayServers } from "./members/stray-servers";
-import { checkDataLoss, checkSourceCanRestart, checkTargetCanBeFenced } from "./rollback-losses";
+import { checkConsentToEmptySource, checkDataLoss, checkTargetCanBeFenced } from "./rollback-losses";
 import { runChecks, type Check } from "./run-checks";
 import { checkOverwrittenWrites } from "./split-brain/abandoned-writes";
 import { toDisableRemedy } from "./split-brain/disable-remedy";
@@ -92,7 +92,7 @@ const EVERY_ROLLBACK: readonly Check<ChosenRollback>[] = [
 const WHOLE_ENSEMBLE_ROLLBACK: readonly Check<ObservedRollback>[] = [
   checkTargetCanBeFenced,
   checkDataLoss,
-  checkSourceCanRestart,
+  checkConsentToEmptySource,
   (rollback) => checkRollbackPython(rollback, rollback.reachable, rollback.ensembles.target),
   ({ source, reachable }) => checkQuorumReachable(source, reachable),
   ({ history, source, reachable }) => checkStrayServers(history, source, reachable),
@@ -136,7 +136,7 @@ async function checkSourceClients(context: ObservedRollback): Promise<Problem[]>
   const clients = await classifyClients(context, source.withHosts(context.runtime), facts);
   const stop = { fix: formatStopInstructions(source), remedies: [toDisableRemedy(source.servers)] };
   const advice = advise`Find out whose it is, and end it for the time of the rollback. ${OR}Or cut it off. ${stop}`;
-  const problems = checkDisconnectedClients(clients, { side: "source", isRollback: true });
+  const problems = reportForeignClients(clients, { side: "source", isRollback: true });
   return problems.map((problem) => ({ ...problem, ...advice }));
 }
 

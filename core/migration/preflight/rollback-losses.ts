@@ -1,8 +1,16 @@
 /**
- * Refuses a rollback that would lose data, unless the operator has accepted that very loss (`engine/consent.ts`).
+ * Refuses a rollback that would lose data, unless the operator has accepted that very loss. `rollback-checks.ts` runs
+ * these checks.
  *
  * A rollback normally copies the files of one target server, the *donor*. If no server has a complete set, the source can only
- * restart on its *own files*, which lack what was written since the migration. `rollback-checks.ts` runs these checks.
+ * restart on its *own files*. That can mean two losses, each of which needs its own consent:
+ * 1. The target's data is given up: every write after the *last kept write*, which is the newest one in the source's
+ *    files.
+ * 2. If most of the source's servers have lost their files too, even writes from before the migration may be gone.
+ *
+ * The operator consents with a token, which is a hash of every field of a `Loss` except its `outcome`
+ * (`engine/consent.ts`). So these fields serve to tell one loss from another, and a token stops applying when one of
+ * them changes.
  */
 import type { Loss } from "../../engine/consent";
 import type { Problem } from "../../engine/errors";
@@ -22,6 +30,38 @@ import { findLastCopiedZxid } from "./split-brain/abandoned-writes";
 /** The part of a rollback's facts that decides what it loses. */
 type LossFacts = Omit<ObservedRollback, "reachable" | "usesStandby">;
 
+/** Returns the donor's problems. If there is no donor, asks for consent to the first loss. */
+export async function checkDataLoss(facts: LossFacts): Promise<readonly Problem[]> {
+  const { runtime, donor, source } = facts;
+  if (!restartsOnOwnFiles(facts)) return donor.problems;
+  const { servers } = source.withHosts(runtime).selectServers(listSourceServersWithData(facts));
+  const lastKeptWrite = await findLastKeptWrite(servers);
+  return checkConsentToLoseTarget(facts, lastKeptWrite);
+}
+
+/** Asks for consent to the second loss, if the source must restart on its own files and a majority lacks them. */
+export function checkConsentToEmptySource(facts: LossFacts): Problem[] {
+  if (!restartsOnOwnFiles(facts)) return [];
+  const { runtime, source, members: sourceMembers, history } = facts;
+  // The source's files should reach up to the last transaction that the migration has copied from them.
+  const lastCopiedZxid = toZxid(findLastCopiedZxid(history, "source")?.zxid);
+  const emptyMajorityProblems = findEmptyMajority(source, sourceMembers, lastCopiedZxid);
+  if (emptyMajorityProblems.length === 0) return [];
+
+  const loss = describeSourceLoss(facts, lastCopiedZxid);
+  if (runtime.consent.accepts(loss)) return [];
+  return emptyMajorityProblems.map((problem) => offerEmptyMajority(problem, runtime.consent.offer(loss)));
+}
+
+/** Refuses to open the source beside a target that still runs on hosts which SSH does not reach. */
+export function checkTargetCanBeFenced({ runtime, source, ensembles }: LossFacts): Promise<Problem[]> {
+  const reachable = listSeenNames(ensembles.target);
+  return checkNoUnfencedQuorum(
+    { from: runtime.ensemble("target"), to: source.withHosts(runtime) },
+    reachable,
+  );
+}
+
 /**
  * Whether an interrupted restart of the source on its own files may be finished: the operator has accepted every loss, and
  * the target can be fenced.
@@ -30,21 +70,12 @@ export async function mayRestartOnOwnFiles(facts: LossFacts, interrupted: Run): 
   // Take the last kept write from the plan instead of the hosts, because the run may have replaced their logs already.
   // That is safe, since the run itself refuses data that is older than it was planned for.
   const lastKeptWrite = stageOlderData.findParams(interrupted.plan)?.lastWrite;
-  const unacceptedLosses = [...checkTargetLoss(facts, lastKeptWrite), ...checkSourceCanRestart(facts)];
+  const unacceptedLosses = [
+    ...checkConsentToLoseTarget(facts, lastKeptWrite),
+    ...checkConsentToEmptySource(facts),
+  ];
   if (unacceptedLosses.length > 0) return false;
   return (await checkTargetCanBeFenced(facts)).length === 0;
-}
-
-/**
- * Returns the donor's problems. If the target has no usable files, also reports what restarting on the source's own
- * files would lose.
- */
-export async function checkDataLoss(facts: LossFacts): Promise<readonly Problem[]> {
-  const { runtime, donor, source, members } = facts;
-  if (!restartsOnOwnFiles(facts)) return donor.problems;
-  const withData = listServerNames({ servers: members.filter(mayHoldData) });
-  const { servers } = source.withHosts(runtime).selectServers(withData);
-  return checkTargetLoss(facts, await findLastKeptWrite(servers));
 }
 
 /** Whether no server of the target has the files to be a donor. */
@@ -52,29 +83,13 @@ function restartsOnOwnFiles({ donor }: LossFacts): boolean {
   return !donor.chosen;
 }
 
-/**
- * Asks for consent to give up all of the target's data. The operator consents with a token that is derived from the
- * `Loss`.
- * @param lastKeptWrite the last write in the source's files. It is part of the token, because it can change after the
- * consent: a standby copies newer data to the source, and discarding the standby restores the older files
- */
-function checkTargetLoss(facts: LossFacts, lastKeptWrite: LoggedWrite | undefined): Problem[] {
-  const { runtime, donor, history, ensembles } = facts;
-  const migration = history.findLastMoveTo("target");
-  const lastZxid = tail.findResult(migration)?.lastZxid;
-  const zxid = lastZxid === undefined ? undefined : BigInt(lastZxid);
-  const target = runtime.ensemble("target");
-  const lostWrites: Loss = {
-    kind: "whole-target",
-    continues: "source",
-    run: history.lastMoveId,
-    hosts: listServerNames(target),
-    zxid,
-    evidence: lastKeptWrite?.zxid,
-    outcome: describeOwnFiles(facts, lastKeptWrite),
-  };
-  // If a quorum of the target cannot be stopped either, the consent has to cover that too.
-  const loss = addUnfencedQuorum(lostWrites, target, ensembles.target);
+function listSourceServersWithData({ members: sourceMembers }: LossFacts): string[] {
+  return listServerNames({ servers: sourceMembers.filter(mayHoldData) });
+}
+
+function checkConsentToLoseTarget(facts: LossFacts, lastKeptWrite: LoggedWrite | undefined): Problem[] {
+  const { runtime, donor } = facts;
+  const loss = describeTargetLoss(facts, lastKeptWrite);
   if (runtime.consent.accepts(loss)) return [];
   return [
     ...donor.problems,
@@ -88,7 +103,29 @@ function checkTargetLoss(facts: LossFacts, lastKeptWrite: LoggedWrite | undefine
   ];
 }
 
-/** Completes "The source would continue …". Its files may be newer than the migration, if a standby has filled them. */
+function describeTargetLoss(facts: LossFacts, lastKeptWrite: LoggedWrite | undefined): Loss {
+  const { runtime, history, ensembles } = facts;
+  const cutoverZxid = toZxid(tail.findResult(history.findLastMoveTo("target"))?.lastZxid);
+  const target = runtime.ensemble("target");
+  const lostWrites: Loss = {
+    kind: "whole-target",
+    continues: "source",
+    run: history.lastMoveId,
+    hosts: listServerNames(target),
+    zxid: cutoverZxid,
+    // The last kept write can change after the operator has consented: a standby copies newer data to the source, and
+    // discarding the standby restores the older files. The old token must not accept that greater loss.
+    evidence: lastKeptWrite?.zxid,
+    outcome: describeOwnFiles(facts, lastKeptWrite),
+  };
+  // If a quorum of the target cannot be stopped either, the consent has to cover that too.
+  return addUnfencedQuorum(lostWrites, target, ensembles.target);
+}
+
+/**
+ * Returns the end of the sentence "The source would continue …", with which `Consent.offer` describes a loss. The
+ * source's files may be newer than the migration, if a standby has filled them.
+ */
 function describeOwnFiles({ history }: LossFacts, lastKeptWrite: LoggedWrite | undefined): string {
   if (lastKeptWrite)
     return `with its own files, which have ${describeKeptWrites(lastKeptWrite)}. Every later write would be lost`;
@@ -97,36 +134,23 @@ function describeOwnFiles({ history }: LossFacts, lastKeptWrite: LoggedWrite | u
   return `with its own files. Every write since the cutover of ${migration} would be lost, unless a standby or an unfinished rollback has copied it`;
 }
 
-/** Refuses to open the source beside a target that still runs on hosts which SSH does not reach. */
-export function checkTargetCanBeFenced({ runtime, source, ensembles }: LossFacts): Promise<Problem[]> {
-  const reachable = listSeenNames(ensembles.target);
-  return checkNoUnfencedQuorum(
-    { from: runtime.ensemble("target"), to: source.withHosts(runtime) },
-    reachable,
-  );
-}
-
-/** Without a donor, the source restarts on its own files, which a majority must still have. */
-export function checkSourceCanRestart(facts: LossFacts): Problem[] {
-  if (!restartsOnOwnFiles(facts)) return [];
-  const { runtime, source, members, history } = facts;
-  const fenceZxid = findLastCopiedZxid(history, "source")?.zxid;
-  const expectedZxid = fenceZxid === undefined ? undefined : BigInt(fenceZxid);
-  const problems = findEmptyMajority(source, members, expectedZxid);
-  if (problems.length === 0) return [];
-  const survivors = listServerNames({ servers: members.filter(mayHoldData) });
+function describeSourceLoss(facts: LossFacts, lastCopiedZxid: bigint | undefined): Loss {
+  const survivors = listSourceServersWithData(facts);
   const outcome =
     survivors.length > 0
       ? `with the files of ${survivors.join(", ")}, which may lack even writes from before the move`
       : "with an EMPTY tree";
-  const loss: Loss = {
+  return {
     kind: "source-majority",
     continues: "source",
-    run: history.lastMoveId,
-    hosts: listServerNames(source).filter((name) => !survivors.includes(name)),
-    zxid: expectedZxid,
+    run: facts.history.lastMoveId,
+    hosts: listServerNames(facts.source).filter((name) => !survivors.includes(name)),
+    zxid: lastCopiedZxid,
     outcome,
   };
-  if (runtime.consent.accepts(loss)) return [];
-  return problems.map((problem) => offerEmptyMajority(problem, runtime.consent.offer(loss)));
+}
+
+/** The journal stores zxids as strings. */
+function toZxid(stored: string | undefined): bigint | undefined {
+  return stored === undefined ? undefined : BigInt(stored);
 }

@@ -1,4 +1,4 @@
-/** Runs the lists of checks in `migration-checks.ts` and `rollback-checks.ts`. */
+/** Runs the lists of checks in `passes/` and `rollback-checks.ts`. */
 import type { Problem } from "../../engine/errors";
 import { gatherInOrder } from "../../engine/errors/combine-failures";
 import type { ObservedMigration } from "./facts";

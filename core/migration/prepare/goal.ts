@@ -1,5 +1,5 @@
 /** Converts the user's arguments to the goal that `state/next.ts` decides from. */
-import { isSourceRetired, type MigrationArgs } from "../inputs/args";
+import { isHalfOfSourceRetired, type MigrationArgs } from "../inputs/args";
 import { matchesArgumentFingerprint } from "../plan/choices";
 import type { Goal } from "../state/next";
 
@@ -7,7 +7,7 @@ export function toGoal(args: MigrationArgs): Goal {
   return {
     active: args.active,
     finalized: args.finalized,
-    isSourceRetired: isSourceRetired(args),
+    isSourceRetired: isHalfOfSourceRetired(args),
     consumers: args.consumers.map(({ name }) => name),
     isStillWanted: ({ plan }) => matchesArgumentFingerprint(plan, args),
   };

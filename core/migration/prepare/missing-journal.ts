@@ -8,7 +8,7 @@ import { getOppositeSide } from "../../engine/operation";
 import { movesWholeEnsemble } from "../../engine/route";
 import { getMigrationDirectory } from "../../journal/state-directory";
 import { BUILT_IN_ZNODE_COUNT } from "../../zookeeper/observation/check-unused";
-import { isSourceRetired } from "../inputs/args";
+import { isHalfOfSourceRetired } from "../inputs/args";
 import type { MigrationContext } from "../state/context";
 import { listDeferredSteps } from "./deferred-steps";
 
@@ -16,7 +16,7 @@ import { listDeferredSteps } from "./deferred-steps";
 export async function requireMovesJournaled(context: MigrationContext): Promise<void> {
   const { runtime, args, history } = context;
   // If the old hosts are gone, `discovery/retired-source.ts` checks the journal instead.
-  if (history.finalized || isSourceRetired(args)) return;
+  if (history.finalized || isHalfOfSourceRetired(args)) return;
   if (lacksMoveOfPulumiState(context)) throw new Refusal([journalLacksMoveProblem(runtime.migration)]);
   if (await hasLeftActiveSide(context))
     throw new Refusal([

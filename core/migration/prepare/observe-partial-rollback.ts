@@ -3,7 +3,8 @@
  * nothing. Both ensembles keep serving. `rollback.ts` calls this, and `observe-rollback.ts` for a whole ensemble.
  */
 import type { Route } from "../../engine/route";
-import { applyObservedTraits, findNonServingServerNames } from "../inputs/sides";
+import { findNonServingServerNames } from "../inputs/sides";
+import { applyObservedTraits } from "../inputs/traits";
 import { planPartialMove } from "../plan/partial";
 import { checkTreeRootsNotReplaced } from "../preflight/data/replaced-roots";
 import { checkTreeRollback } from "../preflight/data/tree-copy";

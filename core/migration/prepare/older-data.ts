@@ -21,7 +21,8 @@ import { reviewSurvivors } from "../../zookeeper/steps/older-data/survivors";
 import { stopStep } from "../../zookeeper/steps/service/stop";
 import { buildConsumerContext } from "../declared-consumers";
 import { getRecordedEnsemble } from "../inputs/sides";
-import { planHold, planRebuild } from "../plan/consumer-stages";
+import { planHold } from "../plan/consumer-fence";
+import { planRebuild } from "../plan/consumer-stages";
 import {
   checkConsumersReadyForOlderData,
   describeOlderData,

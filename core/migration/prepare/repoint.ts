@@ -6,9 +6,11 @@ import { formatOperation, type ActiveSide, type Repointing } from "../../engine/
 import type { Route } from "../../engine/route";
 import type { Plan } from "../../engine/step";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { buildConsumerMove, checkConsumer, observeReachableHosts } from "../declared-consumers";
+import { buildConsumerMove, checkConsumer, observeConsumerWithoutDownHosts } from "../declared-consumers";
 import type { MigrationArgs } from "../inputs/args";
-import { checkRouteAfterMove, chooseRepointRoute, type ReviewedChoices } from "../inputs/route";
+import { chooseRepointRoute } from "../inputs/repoint-route";
+import type { ReviewedChoices } from "../inputs/route";
+import { checkRouteAfterMove } from "../inputs/route-checks";
 import { attachArgumentFingerprint } from "../plan/choices";
 import { planRepointStages } from "../plan/consumer-stages";
 import { checkAllHostsUpForOlderData } from "../preflight/clients/deferred-hosts";
@@ -33,7 +35,7 @@ export async function planRepoint(
 ): Promise<{ plan: Plan; observed: ConsumerState; route: Route }> {
   const operation: Repointing = { kind: "repoint", consumer: consumer.name, to };
   const context = { runtime, args: migration, history };
-  const observed = { ...(await observeReachableHosts(context, consumer, operation)), staleHosts };
+  const observed = { ...(await observeConsumerWithoutDownHosts(context, consumer, operation)), staleHosts };
   const route = chooseRepointRoute(migration, history, { to, reviewed });
   const problems = [
     ...checkConsumer(buildConsumerMove(migration, observed, route), { healthMatters: false }),

@@ -7,7 +7,7 @@ import { hasLeader } from "../../zookeeper/protocol/srvr";
 import { formatServers } from "../../zookeeper/server/ensemble";
 import { describeSlowExpiry, listServersWithExpiryMode } from "../../zookeeper/server/expiry";
 import { listSourceData } from "../../zookeeper/steps/finalize/clean-source";
-import { isSourceRetired } from "../inputs/args";
+import { isHalfOfSourceRetired } from "../inputs/args";
 import { findMigrationRoute, hasStoppedSource } from "../inputs/route";
 import { listRootsToRemove } from "../plan/finalize";
 import { listForwardedClients } from "../preflight/forwarding/forwarded-clients";
@@ -77,7 +77,7 @@ function describeRetiredHosts({ args }: MigrationContext): Row[] {
   const retired = `${retiredHosts.join(", ")}: not cleaned up, now or later. Their data and any forwarding stay there`;
   const rows: Row[] = [["Retired", retired]];
   // A rollback can be journaled on a majority of the old hosts alone, so the remaining hosts may have missed it.
-  if (isSourceRetired(args))
+  if (isHalfOfSourceRetired(args))
     rows.push([
       "Warning",
       "if somebody has rolled back while the target's hosts were off, only the retired hosts have the writes since",

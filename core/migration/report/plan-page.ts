@@ -22,7 +22,7 @@ import {
   listOfflineConsumers,
   predictStateAfterMove,
 } from "../declared-consumers";
-import { getMigrationId } from "../inputs/args";
+import { getMigrationId } from "../inputs/migration-id";
 import { planRepointStages } from "../plan/consumer-stages";
 import { collectEnsembleWarnings } from "../preflight/settings/ensemble-warnings";
 import type { EnsembleReview } from "../preview/ensemble-review";

@@ -12,7 +12,8 @@ import { joinHostAndPort } from "../../host/host-and-port";
 import type { Row } from "../../report/model";
 import { getHostAddress } from "../../zookeeper/config/args";
 import { listClientHosts } from "../declared-consumers";
-import { listHostMaps, mergeHostMaps, type EitherEnsemble, type MigrationArgs } from "../inputs/args";
+import type { EitherEnsemble, MigrationArgs } from "../inputs/args";
+import { listHostMaps, mergeHostMaps } from "../inputs/host-maps";
 import { planRollbackOffline } from "../plan/offline";
 import type { History } from "../state/history";
 

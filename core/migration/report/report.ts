@@ -12,8 +12,9 @@ import { readPackageVersion } from "../../report/package-version";
 import { renderReportPage } from "../../report/page/report-page";
 import { formatFacts } from "../../report/plan-text";
 import { findMoveRun, groupRunsByReport } from "../../report/run-groups";
-import { listOfflineConsumers } from "../declared-consumers";
-import { getMigrationId, type MigrationArgs } from "../inputs/args";
+import { listConsumersOnTarget } from "../declared-consumers";
+import type { MigrationArgs } from "../inputs/args";
+import { getMigrationId } from "../inputs/migration-id";
 import { findMigrationRoute, getRequestedRoute } from "../inputs/route";
 import { describeOutcome, formatOutlookRows } from "../preview/next-steps";
 import { readMigrationHistory, withMigrationRuntime } from "../session/open";
@@ -115,7 +116,7 @@ function buildLatestMoveReport(args: MigrationArgs, runs: readonly Run[], error:
     consumers: args.consumers.map(({ name }) => name),
     error,
     outlook: formatOutlookRows(history, error !== undefined),
-    ...describeRollback(args, { ...history, migrationRoute }, listOfflineConsumers(args, history)),
+    ...describeRollback(args, { ...history, migrationRoute }, listConsumersOnTarget(args, history)),
     written: new Date().toISOString(),
   });
   return concealSecrets(report, collectMigrationSecrets(args));

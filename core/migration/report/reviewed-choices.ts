@@ -7,7 +7,8 @@ import { mkdir, readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { z } from "zod";
 import { MigrationError } from "../../engine/errors";
-import { getMigrationId, type MigrationArgs } from "../inputs/args";
+import type { MigrationArgs } from "../inputs/args";
+import { getMigrationId } from "../inputs/migration-id";
 import type { ReviewedChoices } from "../inputs/route";
 import { resolveReportsDirectory } from "./report-files";
 

@@ -14,14 +14,15 @@ import { DIGESTS_SECRET } from "../../zookeeper/steps/tree/tree-args";
 import {
   formatDigestLogins,
   getLostMembers,
-  getMigrationId,
-  listHostMaps,
   type MigrationArgs,
   type WrittenMigration,
 } from "../inputs/args";
+import { listHostMaps } from "../inputs/host-maps";
+import { getMigrationId } from "../inputs/migration-id";
 import { toStepArguments } from "../inputs/step-arguments";
-import { findClaimingMove, observeClaims } from "../ownership/claims";
+import { findClaimingMove } from "../ownership/claims";
 import { readHostJournals } from "../ownership/found-migrations";
+import { observeClaims } from "../ownership/observe-claims";
 import type { MigrationContext } from "../state/context";
 import { listDeferrableHosts } from "../state/deferred-hosts";
 import { readHistory, type History } from "../state/history";

@@ -14,7 +14,7 @@ import { revertToStandby, undoRun } from "../../engine/undo";
 import type { IsTrusted } from "../../journal/copy-policy";
 import { applyAcceptedLoss, type AcceptedLoss } from "../../zookeeper/steps/definition/arguments";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { findRecordedTraits } from "../inputs/sides";
+import { findRecordedTraits } from "../inputs/traits";
 import { getOperationHandlers } from "./handlers";
 import type { Caller } from "./progress";
 

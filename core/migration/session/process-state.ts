@@ -66,9 +66,9 @@ export class ProcessState {
   readonly journals = new Map<string, KnownJournal>();
   /**
    * The values that are saved on the hosts, so that repointing does not read them again during the write pause. The key is
-   * the `getLookupId` of `discovery/saved-values.ts`.
+   * the `getCacheKey` of `discovery/ids.ts`.
    */
-  readonly discoveries = new Map<string, { readonly migration: string; readonly found: Discovery }>();
+  readonly discoveries = new Map<string, { readonly journalId: string; readonly discovery: Discovery }>();
   /** The consumers' commands that have passed the check of `declared-consumers/trusted-commands.ts`. */
   readonly trustedCommands = new Set<string>();
   /** Aborted when the operator cancels the Pulumi command. */

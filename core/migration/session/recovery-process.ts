@@ -21,7 +21,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { isMap } from "../../arguments/schema-lookup";
 import type { PhaseEvent } from "../../engine/progress";
 import { resolveLocalPath } from "../../host/local-path";
-import { getMigrationId, type MigrationArgs } from "../inputs/args";
+import type { MigrationArgs } from "../inputs/args";
+import { getMigrationId } from "../inputs/migration-id";
 import { getProcessState } from "./process-state";
 import type { Caller } from "./progress";
 

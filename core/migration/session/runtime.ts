@@ -15,7 +15,7 @@ import type { Lock } from "../../journal/lock";
 import { collectSecrets } from "../../report/conceal";
 import { bindArgumentsToHosts, NO_ARGUMENTS } from "../../zookeeper/steps/definition/arguments";
 import { SessionState, type Arguments, type RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { mergeHostMaps } from "../inputs/args";
+import { mergeHostMaps } from "../inputs/host-maps";
 import { concealError } from "./conceal-secrets";
 import { openDeclaredHost } from "./open-host";
 import { getProcessState } from "./process-state";

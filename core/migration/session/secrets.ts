@@ -6,14 +6,14 @@ import { collectSecrets, listPrintedForms } from "../../report/conceal";
 import { ensembleSchema, type WrittenEnsemble } from "../../zookeeper/config/args";
 import { listFilesForHost, type SecurityFile } from "../../zookeeper/config/security-files";
 import { isManaged } from "../../zookeeper/config/target";
-import { commonSchema, formatDigestLogins, type MigrationArgs } from "../inputs/args";
+import { formatDigestLogins, migrationFieldsSchema, type MigrationArgs } from "../inputs/args";
 
 export function collectMigrationSecrets(args: MigrationArgs): string[] {
   const digestPasswords = (formatDigestLogins(args)?.split("\n") ?? []).map((digest) =>
     digest.replace(/^[^:]*:/, ""),
   );
   return [
-    ...collectSecrets(commonSchema, args),
+    ...collectSecrets(migrationFieldsSchema, args),
     ...digestPasswords.flatMap(listPrintedForms),
     ...[args.source, args.target].flatMap((side) => (isManaged(side) ? collectFileSecrets(side) : [])),
   ];

@@ -7,7 +7,7 @@ import { filterConcurrently } from "../../engine/concurrently";
 import type { FoundMigration } from "../../migration/ownership/found-migrations";
 import {
   hasOutdatedCopy,
-  isLeftByMigration,
+  isAbandonedByMigration,
   isStoppedByMove,
   listRemainingConsumers,
 } from "../../migration/ownership/other-migrations";
@@ -65,7 +65,7 @@ function findReasonInJournals(args: EnsembleArgs, migrations: readonly FoundMigr
   if (consumers.length > 0) return `${consumers.join(", ")} may still use them until repointed to the source`;
   if (migrations.some((migration) => isStoppedByMove(args, migration)))
     return "a move that is not finished starts and stops them";
-  const leaving = migrations.find((migration) => isLeftByMigration(args, migration));
+  const leaving = migrations.find((migration) => isAbandonedByMigration(args, migration));
   if (leaving)
     return `the stack ${leaving.stack} has migrated their data to another ensemble. Only its rollback starts them`;
   return undefined;

@@ -5,7 +5,7 @@
 import { listHostNames } from "../../arguments/hosts";
 import type { Consumer } from "../../consumers/drivers";
 import { sortForRepointing } from "../../consumers/order";
-import { commonSchema, type MigrationArgs } from "../../migration/inputs/args";
+import { migrationFieldsSchema, type MigrationArgs } from "../../migration/inputs/args";
 import { withMigrationRuntime } from "../../migration/session/open";
 import type { Caller } from "../../migration/session/progress";
 import { collectMigrationSecrets } from "../../migration/session/secrets";
@@ -41,7 +41,7 @@ export function toMigrationArgs({ roster, members, consumers }: MemberChange): M
     (name) => !roster.wanted.includes(name) && !members.includes(name),
   );
   return {
-    ...commonSchema.omit({ source: true, target: true }).parse({}),
+    ...migrationFieldsSchema.omit({ source: true, target: true }).parse({}),
     id: getEnsembleId(reachable),
     source: selectMembers(reachable, leaving),
     target: selectMembers(reachable, members),

@@ -1,6 +1,6 @@
 /** Compares a managed ensemble's hosts with its arguments, for `pulumi refresh` and `status`. Changes nothing, and takes no lock. */
 import { ask, askEach, isConfirmed, listEvidence, RETHROW_FAILED } from "../../engine/ask";
-import { readFinalizedIds } from "../../migration/discovery/finalized";
+import { readFinalizedIds } from "../../migration/discovery/finalized-marks";
 import { findMigrationsOfEnsemble } from "../../migration/ownership/found-migrations";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";

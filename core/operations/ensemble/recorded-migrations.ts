@@ -7,7 +7,7 @@ import { MigrationError, type Problem } from "../../engine/errors";
 import type { ActiveSide } from "../../engine/operation";
 import { advise, OR, UP } from "../../engine/remedy";
 import { getMigrationDirectory } from "../../journal/state-directory";
-import { readFinalizedIds } from "../../migration/discovery/finalized";
+import { readFinalizedIds } from "../../migration/discovery/finalized-marks";
 import { findMigrationsOfEnsemble, type FoundMigration } from "../../migration/ownership/found-migrations";
 import { isOpeningDeferred } from "../../migration/preflight/split-brain/lifted-pin";
 import { findServingSide } from "../../migration/state/history";

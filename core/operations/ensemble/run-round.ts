@@ -6,7 +6,7 @@ import { StepFailed } from "../../engine/execute";
 import { logSuccess } from "../../engine/progress";
 import { buildTimeline, type PhaseSpan } from "../../engine/timeline";
 import { saveEnsembleDiscovery } from "../../migration/discovery/discover-ensemble";
-import { copyFinalizedMarks } from "../../migration/discovery/finalized";
+import { copyFinalizedMarks } from "../../migration/discovery/finalized-marks";
 import type { Session } from "../../migration/session/session";
 import { requireServing } from "../../migration/verification/require-outcome";
 import { formatFacts } from "../../report/plan-text";

@@ -6,7 +6,7 @@ import { ask, assumeIfUnknown } from "../../engine/ask";
 import { reconstructRuns } from "../../engine/journal";
 import type { Operation } from "../../engine/operation";
 import { findMigrationsOfEnsemble, type FoundMigration } from "../../migration/ownership/found-migrations";
-import { isLeftByRollback } from "../../migration/ownership/other-migrations";
+import { isAbandonedByRollback } from "../../migration/ownership/other-migrations";
 import { createDescriberFor } from "../../migration/session/check-run";
 import { findLockHolder, type LocalCommandOptions } from "../../migration/session/lock-holder";
 import { readJournal } from "../../migration/session/locked-journal";
@@ -107,7 +107,7 @@ async function isUsedByClients(
   if (migrations.some(({ history }) => history.pendingMove)) return false;
   const hasTakenDataAway = (migration: FoundMigration) => {
     if (hasMovedDataTo(args, migration)) return false;
-    return migration.history.active === "target" || isLeftByRollback(args, migration.history);
+    return migration.history.active === "target" || isAbandonedByRollback(args, migration.history);
   };
   if (migrations.some(hasTakenDataAway)) return false;
   if (migrations.some((migration) => hasMovedDataTo(args, migration))) return true;

@@ -2,7 +2,8 @@
 import { unobservedProblem } from "../../engine/ask";
 import { Refusal } from "../../engine/errors";
 import { listMissingFromQuorum } from "../../journal/quorum";
-import { checkOtherInstallations, findOtherInstallations } from "../../migration/ownership/other-stacks";
+import { checkOtherInstallations } from "../../migration/ownership/installation-conflicts";
+import { findOtherInstallations } from "../../migration/ownership/other-stacks";
 import { withSession, type Session, type SessionOptions } from "../../migration/session/session";
 import type { WrittenEnsemble } from "../../zookeeper/config/args";
 

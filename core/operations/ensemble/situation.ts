@@ -4,14 +4,11 @@
  */
 import { findReachable } from "../../host/reachable";
 import { getMigrationDirectory } from "../../journal/state-directory";
-import { readFinalizedIds } from "../../migration/discovery/finalized";
+import { readFinalizedIds } from "../../migration/discovery/finalized-marks";
 import { hasStoppedSource } from "../../migration/inputs/route";
-import {
-  findMigrationsOfEnsemble,
-  isSourceOf,
-  type FoundMigration,
-} from "../../migration/ownership/found-migrations";
+import { findMigrationsOfEnsemble, type FoundMigration } from "../../migration/ownership/found-migrations";
 import { isMigrationOver } from "../../migration/ownership/other-migrations";
+import { isSourceOf } from "../../migration/ownership/recorded-ensembles";
 import { readHistory, type History } from "../../migration/state/history";
 import { FINALIZED, readSituation, type Situation } from "../../migration/state/situation";
 import type { EnsembleArgs } from "../../zookeeper/config/args";

@@ -12,7 +12,8 @@ import type { ActiveSide } from "../../engine/operation";
 import { showProgress } from "../../engine/progress";
 import { advise, SAME_COMMAND } from "../../engine/remedy";
 import { LockLost } from "../../journal/lock";
-import { getMigrationId, type MigrationArgs } from "../../migration/inputs/args";
+import type { MigrationArgs } from "../../migration/inputs/args";
+import { getMigrationId } from "../../migration/inputs/migration-id";
 import { updateKnownEntries } from "../../migration/session/last-line";
 import {
   EnsembleClaimed,

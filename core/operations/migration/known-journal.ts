@@ -2,7 +2,8 @@
  * The journal as this process has last read and written it. After a failure the hosts may be unreachable, so the decision
  * whether writes may still be paused relies on this copy.
  */
-import { getMigrationId, type MigrationArgs } from "../../migration/inputs/args";
+import type { MigrationArgs } from "../../migration/inputs/args";
+import { getMigrationId } from "../../migration/inputs/migration-id";
 import { updateKnownEntries } from "../../migration/session/last-line";
 import { readMigrationEntries, toHistory, withMigrationRuntime } from "../../migration/session/open";
 import { getProcessState, type KnownJournal } from "../../migration/session/process-state";

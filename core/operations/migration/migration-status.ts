@@ -7,7 +7,8 @@ import { askEach, selectConfirmed } from "../../engine/ask";
 import type { ActiveSide } from "../../engine/operation";
 import type { Pause } from "../../engine/timeline";
 import type { MigrationArgs } from "../../migration/inputs/args";
-import { findClaimingMove, observeClaims } from "../../migration/ownership/claims";
+import { findClaimingMove } from "../../migration/ownership/claims";
+import { observeClaims } from "../../migration/ownership/observe-claims";
 import { requireMovesJournaled } from "../../migration/prepare/missing-journal";
 import {
   findLockHolder,

@@ -6,7 +6,8 @@
  * process that ends the pause if this one dies. After an ordinary failure, `failed-operation.ts` ends the pause.
  */
 import { MigrationError } from "../../engine/errors";
-import { getMigrationId, type MigrationArgs } from "../../migration/inputs/args";
+import type { MigrationArgs } from "../../migration/inputs/args";
+import { getMigrationId } from "../../migration/inputs/migration-id";
 import { addProgressLog, logFailure } from "../../migration/report/progress-log";
 import { writeReport } from "../../migration/report/report";
 import { withMigrationSession, type MigrationSession } from "../../migration/session/open";

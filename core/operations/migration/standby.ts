@@ -18,7 +18,8 @@ import { MigrationError } from "../../engine/errors";
 import { getOppositeSide, type ActiveSide } from "../../engine/operation";
 import { LockHeld, LockLost, outranks, type LockHolder } from "../../journal/lock";
 import { dropCachedDiscovery } from "../../migration/discovery/saved-values";
-import { getMigrationId, type MigrationArgs } from "../../migration/inputs/args";
+import type { MigrationArgs } from "../../migration/inputs/args";
+import { getMigrationId } from "../../migration/inputs/migration-id";
 import { findLockHolder, groupJournalHosts, parseOwner } from "../../migration/session/lock-holder";
 import {
   readMigrationHistory,

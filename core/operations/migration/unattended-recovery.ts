@@ -11,7 +11,7 @@ import { Deadline } from "../../host/deadline";
 import { pingScript } from "../../host/reachable";
 import { addressMovedProblem } from "../../host/taken-addresses";
 import { LockHeld, LockLost } from "../../journal/lock";
-import { observeTakenAddresses } from "../../migration/discovery/recorded-addresses";
+import { observeTakenAddresses } from "../../migration/discovery/moved-ip-addresses";
 import type { MigrationArgs } from "../../migration/inputs/args";
 import { toStepArguments } from "../../migration/inputs/step-arguments";
 import { findLockHolder, groupJournalHosts } from "../../migration/session/lock-holder";

@@ -14,8 +14,9 @@ import { MigrationError } from "../../engine/errors";
 import type { Entry } from "../../engine/journal";
 import type { Progress } from "../../engine/progress";
 import { discoverMigration } from "../../migration/discovery/discover";
-import { getMigrationId, type MigrationArgs } from "../../migration/inputs/args";
-import { isLeftByRollback } from "../../migration/ownership/other-migrations";
+import type { MigrationArgs } from "../../migration/inputs/args";
+import { getMigrationId } from "../../migration/inputs/migration-id";
+import { isAbandonedByRollback } from "../../migration/ownership/other-migrations";
 import {
   readMigrationEntries,
   readMigrationHistory,
@@ -103,7 +104,7 @@ async function hasRollbackStoppedTarget(opened: RuntimeContext, migration: Migra
   if (migration.active === "target") return false;
   const history = await readMigrationHistory(opened, migration).catch(ignoreUserError);
   if (!history) return false;
-  if (isManaged(migration.target)) return isLeftByRollback(migration.target, history);
+  if (isManaged(migration.target)) return isAbandonedByRollback(migration.target, history);
   // The source is active here. If an existing target still holds the data of a finished migration, that migration must have
   // been rolled back. The target then stays stopped until `pulumi destroy` hands it back.
   return holdsCopy(history);

@@ -8,7 +8,7 @@ import { findLastEdits, type ConsumerArgs } from "../../consumers/driver";
 import { askEach } from "../../engine/ask";
 import type { HandlerContext } from "../../engine/step";
 import { findReachable } from "../../host/reachable";
-import { chooseRepointRoute } from "../../migration/inputs/route";
+import { chooseRepointRoute } from "../../migration/inputs/repoint-route";
 import { planRepointStages } from "../../migration/plan/consumer-stages";
 import type { RepointRequest } from "../../migration/prepare/repoint";
 import { handlers } from "../../migration/session/handlers";

@@ -78,8 +78,7 @@ async function resumeRepointing(
 ): Promise<Run> {
   const { runtime } = session;
   // A resumed run is not planned again, but its steps run the current commands, which may have been edited.
-  // `isWaiting` says that the consumer may be paused meanwhile, so commands that this process has already checked are skipped.
-  await requireTrustedCommands({ runtime, args }, consumer, { isWaiting: true });
+  await requireTrustedCommands({ runtime, args }, consumer, { skipsAlreadyChecked: true });
   await requireRootsReplaceable({ runtime, args, history }, interrupted.plan);
   return session.resume(interrupted, { afterRelease });
 }

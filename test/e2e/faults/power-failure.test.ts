@@ -1,9 +1,9 @@
 /** All hosts lose power, and with it everything that was not flushed. Each test continues from the previous one. */
 import { detachTablesPermanently } from "../../../core/consumers/clickhouse/older-data/tables";
 import { getMigrationDirectory, STATE_DIRECTORY } from "../../../core/journal/state-directory";
+import { getMigrationId } from "../../../core/migration/inputs/migration-id";
 import { observeStatus } from "../../../core/operations/migration/migration-status";
 import { withMigrationRuntime } from "../../../core/migration/session/open";
-import { getMigrationId } from "../../../core/migration/inputs/args";
 import type { Arguments } from "../../lab/arguments";
 import { queryClickHouse } from "../../lab/clickhouse";
 import { CLICKHOUSE_HTTP_PORT, ZK_DATA_DIR, ZK_DATA_LOG_DIR, type HostSpec } from "../../lab/layout";

@@ -1,4 +1,5 @@
 /** The preflight refuses a live move between ensembles that cannot replicate, before anything is changed. */
+import { applyObservedTraits, getSourceTraits } from "../../../core/migration/inputs/traits";
 import type { EnsembleArgs } from "../../../core/zookeeper/config/args";
 import type { Sample, TreeSummary } from "../../../core/zookeeper/protocol/files/tree-summary";
 import {
@@ -7,7 +8,6 @@ import {
   checkTargetCanReplicate,
   findReplicationBlocker,
 } from "../../../core/migration/preflight/settings/check-live";
-import { applyObservedTraits, getSourceTraits } from "../../../core/migration/inputs/sides";
 import type { EnsembleInput } from "../inputs";
 import { toEnsemble } from "../../../core/zookeeper/server/build-ensemble";
 import {

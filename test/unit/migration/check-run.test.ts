@@ -16,12 +16,12 @@ import {
   isTrustedEntry,
 } from "../../../core/migration/session/check-run";
 import type { MigrationArgs } from "../../../core/migration/inputs/args";
-import { addConsumerFence } from "../../../core/migration/plan/consumer-stages";
 import { planOperationOffline } from "../../../core/migration/plan/offline";
 import { getMoveEnsembles } from "../../../core/migration/inputs/sides";
 import { rereadFromJournal, buildFakeRun } from "../engine/fake-execution";
 import { buildEnsembleInput, EXISTING_ENSEMBLE, buildHostArgs } from "../zookeeper/samples";
 import { getRequestedRoute } from "../../../core/migration/inputs/route";
+import { addConsumerFence } from "../../../core/migration/plan/consumer-fence";
 import { parseMigration } from "../inputs";
 import { planWholeEnsembleOffline } from "../../../core/migration/plan/whole-ensemble";
 

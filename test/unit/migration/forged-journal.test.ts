@@ -9,11 +9,12 @@ import { listSteps } from "../../../core/engine/step";
 import { JOURNAL_FORMAT, toStoredPlan, type StoredPlan } from "../../../core/engine/stored-plan";
 import { getMigrationDirectory } from "../../../core/journal/state-directory";
 import { attachArgumentFingerprint } from "../../../core/migration/plan/choices";
-import { getMigrationId, type MigrationArgs } from "../../../core/migration/inputs/args";
+import type { MigrationArgs } from "../../../core/migration/inputs/args";
 import { moveData } from "../../../core/operations/migration/move";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { previewMigration } from "../../../core/operations/migration/preview";
 import { parseJournalEntry } from "../../../core/engine/read-entry";
+import { getMigrationId } from "../../../core/migration/inputs/migration-id";
 import {
   findMigrationsOnHosts,
   readJournalsScript,

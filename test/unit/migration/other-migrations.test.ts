@@ -10,10 +10,11 @@ import {
   readJournalsScript,
 } from "../../../core/migration/ownership/found-migrations";
 import { listRemainingConsumers } from "../../../core/migration/ownership/other-migrations";
-import { observeClaims, RELEASE_PLAN } from "../../../core/migration/ownership/claims";
+import { RELEASE_PLAN } from "../../../core/migration/ownership/claims";
 import { attachArgumentFingerprint } from "../../../core/migration/plan/choices";
 import { Refusal } from "../../../core/engine/errors";
 import { reconstructRuns } from "../../../core/engine/journal";
+import { observeClaims } from "../../../core/migration/ownership/observe-claims";
 import { buildTestPlan, fakeStep } from "../engine/fake-execution";
 import {
   buildEnsembleArgs,

@@ -2,8 +2,8 @@
 import type { Entry } from "../../../core/engine/journal";
 import { createMoveOperation } from "../../../core/engine/operation";
 import { JOURNAL_FORMAT } from "../../../core/engine/stored-plan";
+import { getMigrationId } from "../../../core/migration/inputs/migration-id";
 import { trackJournal } from "../../../core/migration/session/last-line";
-import { getMigrationId } from "../../../core/migration/inputs/args";
 import { readHistory } from "../../../core/migration/state/history";
 import { listResumableConsumers } from "../../../core/operations/migration/recovery-attempt";
 import { buildFakeRun, buildTestPlan, fakeStep, MemoryStore } from "../engine/fake-execution";

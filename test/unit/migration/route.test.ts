@@ -1,23 +1,17 @@
 /** Which route each operation takes, and what `auto` chooses. */
 import { HostUnreachable, Refusal } from "../../../core/engine/errors";
 import { StepFailed } from "../../../core/engine/execute";
+import { chooseRepointRoute } from "../../../core/migration/inputs/repoint-route";
+import { chooseRollbackRoute, mayFallBack } from "../../../core/migration/inputs/rollback-route";
 import { createMoveUndoneError, RollbackRefused } from "../../../core/operations/migration/move-errors";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { replicate } from "../../../core/zookeeper/steps/cutover/replicate";
 import { buildFakeRun, fakeStep } from "../engine/fake-execution";
 import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
-import { mustTargetStartWithData } from "../../../core/migration/inputs/args";
 import { readHistory } from "../../../core/migration/state/history";
 import { isReplicationRefusal } from "../../../core/operations/migration/fallback";
-import {
-  getRequestedRoute,
-  checkRollbackRoute,
-  checkRouteAfterMove,
-  chooseRoute,
-  mayFallBack,
-  chooseRollbackRoute,
-  chooseRepointRoute,
-} from "../../../core/migration/inputs/route";
+import { chooseRoute, deriveStartsWithData, getRequestedRoute } from "../../../core/migration/inputs/route";
+import { checkRollbackRoute, checkRouteAfterMove } from "../../../core/migration/inputs/route-checks";
 import { parseMigration } from "../inputs";
 import { predictSourceState } from "../../../core/migration/report/report-facts";
 
@@ -34,7 +28,7 @@ const NONE = { kind: "none" };
 
 test("only the target of an explicitly live move stays stopped until it has the data", () => {
   const written = [undefined, null, "auto", "live", "snapshot", "lve", { kind: "none" }];
-  expect(written.filter(mustTargetStartWithData)).toEqual(["live"]);
+  expect(written.filter(deriveStartsWithData)).toEqual(["live"]);
 });
 
 test.each([

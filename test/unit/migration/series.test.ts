@@ -4,7 +4,7 @@ import { getMigrationDirectory } from "../../../core/journal/state-directory";
 import { checkConsumersMoveAlone } from "../../../core/migration/preflight/clients/check-consumers";
 import type { FoundMigration } from "../../../core/migration/ownership/found-migrations";
 import { countPredecessors } from "../../../core/migration/discovery/series";
-import { getMigrationId } from "../../../core/migration/inputs/args";
+import { getMigrationId } from "../../../core/migration/inputs/migration-id";
 import { readHistory } from "../../../core/migration/state/history";
 import { migrationSchema } from "../../../core/migration/inputs/schema";
 import { buildFakeRun, buildTestPlan } from "../engine/fake-execution";

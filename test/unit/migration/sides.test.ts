@@ -2,7 +2,6 @@
  * The version and flags of an existing source come from its running servers, or from the journal once they are stopped.
  */
 import type { Run } from "../../../core/engine/journal";
-import { applyObservedTraits, applyRecordedTraits } from "../../../core/migration/inputs/sides";
 import type { ServerFacts } from "../../../core/zookeeper/observation/observe";
 import { planMove } from "../../../core/migration/plan/whole-ensemble";
 import {
@@ -15,6 +14,7 @@ import { toEnsemble } from "../../../core/zookeeper/server/build-ensemble";
 import { listServerNames, listObserverNames } from "../../../core/zookeeper/server/ensemble";
 import { parseExistingEnsemble } from "../inputs";
 import { ABSENT } from "../../../core/engine/fact";
+import { applyObservedTraits, completeSourceForRollback } from "../../../core/migration/inputs/traits";
 
 const args = parseExistingEnsemble(EXISTING_ENSEMBLE);
 const plain = toEnsemble("source", args);
@@ -60,8 +60,8 @@ test("a stopped source has the version and flags that the journal recorded", () 
   const facts = { servers: stopped };
   const now = applyObservedTraits(plain, facts);
   expect([now.version, now.extendedTypes]).toEqual([undefined, false]);
-  expect(applyRecordedTraits(now, facts, buildMigrationRun(source))).toEqual(source);
-  expect(applyRecordedTraits(now, facts, undefined)).toEqual(now);
+  expect(completeSourceForRollback(now, facts, buildMigrationRun(source))).toEqual(source);
+  expect(completeSourceForRollback(now, facts, undefined)).toEqual(now);
 });
 
 test("servers without a quorum report their flags but not their version", () => {
@@ -71,13 +71,13 @@ test("servers without a quorum report their flags but not their version", () => 
       seen: { ...member.seen!, config: buildRunningConfig({}) },
     })),
   };
-  const now = applyRecordedTraits(applyObservedTraits(plain, facts), facts, buildMigrationRun(source));
+  const now = completeSourceForRollback(applyObservedTraits(plain, facts), facts, buildMigrationRun(source));
   expect(now).toMatchObject({ version: "3.5.9", extendedTypes: false });
 });
 
 test("observers are known from the move", () => {
   const listObservers = (run: Run) =>
-    listObserverNames(applyRecordedTraits(plain, { servers: stopped }, run));
+    listObserverNames(completeSourceForRollback(plain, { servers: stopped }, run));
   expect(listObservers(buildMigrationRun(source.withTraits({ observers: ["zk-old3"] })))).toEqual([
     "zk-old3",
   ]);

@@ -3,7 +3,7 @@ import { formatInstallRows } from "../../../core/migration/preview/ensemble-revi
 import { numberRows, toPlanRows } from "../../../core/engine/plan-text";
 import { formatFacts } from "../../../core/report/plan-text";
 import { listOfflineConsumers } from "../../../core/migration/declared-consumers";
-import { planRepointStages, addConsumerFence } from "../../../core/migration/plan/consumer-stages";
+import { planRepointStages } from "../../../core/migration/plan/consumer-stages";
 import { planMoveOffline, planRollbackOffline } from "../../../core/migration/plan/offline";
 import {
   formatPreviewRows,
@@ -19,6 +19,7 @@ import {
 } from "../zookeeper/samples";
 import { getRequestedRoute } from "../../../core/migration/inputs/route";
 import { getMoveEnsembles } from "../../../core/migration/inputs/sides";
+import { addConsumerFence } from "../../../core/migration/plan/consumer-fence";
 import { endWithConfirmation } from "../../../providers/process/confirmation";
 import { parseMigration } from "../inputs";
 import { planWholeEnsembleOffline } from "../../../core/migration/plan/whole-ensemble";

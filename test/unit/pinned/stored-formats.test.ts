@@ -4,8 +4,8 @@
  */
 import { PHASE_NAMES, listSteps } from "../../../core/engine/step";
 import { JOURNAL_FORMAT, toStoredPlan } from "../../../core/engine/stored-plan";
+import { getMigrationId } from "../../../core/migration/inputs/migration-id";
 import { getEnsembleId } from "../../../core/zookeeper/config/args";
-import { getMigrationId } from "../../../core/migration/inputs/args";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { toResourceOutputs } from "../../../providers/lifecycle/lifecycle";
 import { parseMigration } from "../inputs";

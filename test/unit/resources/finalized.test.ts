@@ -1,9 +1,9 @@
 /** Once a migration is finalized, none of its resources contacts the old hosts, whatever has changed. */
 import { CLICKHOUSE, fake, buildMigrationArgs, NEW, OLD } from "../migration/fake-migration";
 import { getFinalizedMarkFile } from "../../../core/journal/finalized-marks";
-import { getMigrationId } from "../../../core/migration/inputs/args";
 import { migrationSchema } from "../../../core/migration/inputs/schema";
 import { discoverFinalized } from "../../../core/migration/discovery/finalized";
+import { getMigrationId } from "../../../core/migration/inputs/migration-id";
 import { getEnsembleId } from "../../../core/zookeeper/config/args";
 import type { CheckResult, Properties } from "../../../providers/lifecycle/lifecycle";
 import { migrationLifecycle } from "../../../providers/zk-data-migration";

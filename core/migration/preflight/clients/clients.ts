@@ -1,6 +1,9 @@
 /**
  * Lists the connections to an ensemble, and finds out whose each one is: a declared consumer's, a writer's that a consumer
  * pauses, one that a host of the other ensemble forwards, or a *foreign* client's. `foreign-clients.ts` judges the result.
+ *
+ * Only the connections that the servers' hosts show among their sockets can be classified. `observeClients` calls these
+ * `named`. Those that a server merely counts are `unnamed`, and are passed on unchanged.
  */
 import type { ConsumerArgs } from "../../../consumers/driver";
 import { askEach, listEvidence, RETHROW_FAILED } from "../../../engine/ask";
@@ -36,99 +39,136 @@ export interface ClassifiedClients extends Clients {
   readonly foreign: readonly Client[];
 }
 
+type Context = Pick<MigrationContext, "runtime" | "args">;
+
 export async function classifyClients(
-  context: Pick<MigrationContext, "runtime" | "args">,
+  context: Context,
   ensemble: Ensemble,
   facts: EnsembleFacts,
 ): Promise<ClassifiedClients> {
-  const { runtime, args } = context;
-  const { unreachable, clients, consumerAddresses, forwarderAddresses } = await observeConnections(
+  const { consumers } = context.args;
+  const { clients, unreachableHosts, consumerAddresses, forwarderAddresses } = await observeConnections(
     context,
     ensemble,
     facts,
   );
-  // `clients.named` has the connections that the servers' hosts show, and `clients.unnamed` counts the others.
-  const declaredHosts = listConsumerHosts(args).map((consumerHost) => ({
-    ...consumerHost,
-    connections: selectConsumerClients(runtime, consumerHost, clients.named),
-  }));
-  const consumerConnections = new Set<Client>(declaredHosts.flatMap(({ connections }) => connections));
-  const connectedHosts = declaredHosts
-    .filter(({ connections }) => connections.length > 0)
-    .map(({ host }) => host);
-  const unreachableConsumerHosts = declaredHosts
-    .map(({ host }) => host)
-    .filter((host) => unreachable.includes(host));
-  const writerAddresses = args.consumers.flatMap(({ writers }: ConsumerArgs) => writers?.addresses ?? []);
-  const direct = clients.named.filter((client) => !isForwarded(client, forwarderAddresses));
+  const consumersOnHosts = matchConnectionsToConsumers(context, clients.named);
+  const ofConsumers = new Set(consumersOnHosts.flatMap(({ connections }) => connections));
+  const writerAddresses = consumers.flatMap(({ writers }: ConsumerArgs) => writers?.addresses ?? []);
 
-  const listCandidateConsumers = (client: Client) => {
-    const owners = declaredHosts.filter(({ connections }) =>
-      connections.some((candidate) => candidate === client),
-    );
-    return args.consumers.filter(({ name }) => owners.some(({ consumer }) => consumer === name));
-  };
-  const isForeign = (client: Client) => {
-    if (consumerConnections.has(client) || writerAddresses.includes(client.peer.address)) return false;
-    // On a consumer's unreachable host, the program behind a connection cannot be looked up. Such a connection does not
-    // count as foreign, so that the host cannot block a rollback. `observeClients` reports the host in `unnamed`
-    // instead.
-    const isFromUnreachableHost =
-      !client.program && unreachableConsumerHosts.some((host) => host === client.origin);
-    return !isFromUnreachableHost;
-  };
+  const direct = clients.named.filter((client) => !isForwarded(client, forwarderAddresses));
+  const foreign = direct
+    .filter((client) => !ofConsumers.has(client))
+    .filter((client) => !writerAddresses.includes(client.peer.address))
+    .filter((client) => !isFromUnreachableConsumerHost(client, consumersOnHosts, unreachableHosts));
   return {
     ...clients,
     addresses: [...new Set([...writerAddresses, ...consumerAddresses])],
-    consumerHosts: [...new Set(connectedHosts)],
-    ofConsumers: [...consumerConnections].map((client) => ({
+    consumerHosts: listConnectedHosts(consumersOnHosts),
+    ofConsumers: [...ofConsumers].map((client) => ({
       ...client,
-      consumers: listCandidateConsumers(client),
+      consumers: listCandidateConsumers(client, consumers, consumersOnHosts),
     })),
     direct,
-    foreign: direct.filter(isForeign),
+    foreign,
   };
 }
 
 /** Reads the ensemble's connections, and the addresses from which consumers and forwarding hosts would connect. */
-async function observeConnections(
-  context: Pick<MigrationContext, "runtime" | "args">,
-  ensemble: Ensemble,
-  facts: EnsembleFacts,
-) {
-  const { runtime, args } = context;
-  // Add the addresses that the host really connects from, which may differ from its declared name or address.
-  const observeAddresses = async ({ name, address }: { name: string; address: string }) => {
-    const listSources = (port: number) => listOutgoingSourceAddresses(runtime.host(name), port);
-    const answers = await askEach(listClientPorts(ensemble), listSources, RETHROW_FAILED);
-    return [address, ...listEvidence(answers).flat()];
-  };
+async function observeConnections(context: Context, ensemble: Ensemble, facts: EnsembleFacts) {
   // After a live move, the hosts of the other ensemble may proxy their client port to this one.
-  const forwardingSide = ensemble.mayForward ? runtime.ensemble(getOppositeSide(ensemble.side)) : undefined;
+  const otherSide = getOppositeSide(ensemble.side);
+  const forwardingSide = ensemble.mayForward ? context.runtime.ensemble(otherSide) : undefined;
   const forwarders = forwardingSide?.servers ?? [];
-  const hosts = [...getAllConsumerHosts(context), ...forwarders.map(({ host }) => host)];
-  const [{ unreachable, ...clients }, addressesByHost, forwarderAddresses] = await Promise.all([
-    observeClients(ensemble, facts, { hosts, forwarders }),
-    Promise.all(args.consumers.flatMap(listClientHosts).map(observeAddresses)),
+  const hostsToScan = [...getAllConsumerHosts(context), ...forwarders.map(({ host }) => host)];
+  const [{ unreachable, ...clients }, consumerAddresses, forwarderAddresses] = await Promise.all([
+    observeClients(ensemble, facts, { hosts: hostsToScan, forwarders }),
+    observeConsumerAddresses(context, ensemble),
     forwardingSide ? listForwarderAddresses({ from: forwardingSide, to: ensemble }) : [],
   ]);
-  return { unreachable, clients, consumerAddresses: addressesByHost.flat(), forwarderAddresses };
+  return { clients, unreachableHosts: unreachable, consumerAddresses, forwarderAddresses };
 }
 
 /**
- * Whether a host of the other ensemble has forwarded the connection. Not every connection from such a host is: a
- * process there may have dialled the server's own address (`own`) directly.
+ * Lists the declared address of each consumer's host, and the addresses that it really connects from, which may differ.
  */
-function isForwarded(
-  { own, peer, dialled, forwarded }: Client,
-  forwarderAddresses: readonly string[],
-): boolean {
-  if (forwarded !== undefined) return true;
-  return forwarderAddresses.includes(peer.address) && dialled !== own.address;
+async function observeConsumerAddresses({ runtime, args }: Context, ensemble: Ensemble): Promise<string[]> {
+  const declaredHosts = args.consumers.flatMap(listClientHosts);
+  const addressesByHost = await Promise.all(
+    declaredHosts.map(async ({ name, address }) => {
+      const localAddresses = await listLocalAddresses(runtime.host(name), listClientPorts(ensemble));
+      return [address, ...localAddresses];
+    }),
+  );
+  return addressesByHost.flat();
 }
 
-/** Lists the local addresses from which a host connects to `peerPort` on other hosts. */
-async function listOutgoingSourceAddresses(host: Host, peerPort: number): Promise<string[]> {
-  const connections = await listTcpConnections(host, { peer: peerPort });
-  return connections.map(({ own }) => own.address);
+/** Lists the local addresses of a host's connections to these remote ports. An unreachable host has none. */
+async function listLocalAddresses(host: Host, remotePorts: readonly number[]): Promise<string[]> {
+  const answers = await askEach(
+    remotePorts,
+    (port) => listTcpConnections(host, { peer: port }),
+    RETHROW_FAILED,
+  );
+  const connections = listEvidence(answers).flat();
+  return connections.map(({ own: localEnd }) => localEnd.address);
+}
+
+/** One consumer on one of its hosts, and the connections that may be its own there. */
+interface ConsumerOnHost {
+  readonly consumer: string;
+  readonly host: string;
+  readonly connections: readonly Client[];
+}
+
+function matchConnectionsToConsumers(
+  { runtime, args }: Context,
+  clients: readonly Client[],
+): ConsumerOnHost[] {
+  return listConsumerHosts(args).map((consumerHost) => ({
+    consumer: consumerHost.consumer,
+    host: consumerHost.host,
+    connections: selectConsumerClients(runtime, consumerHost, clients),
+  }));
+}
+
+/** Whether a host of the other ensemble has forwarded the connection. */
+function isForwarded(client: Client, forwarderAddresses: readonly string[]): boolean {
+  // With a proxy, the connection has been traced back to the client's own connection to that proxy.
+  const isProxied = client.forwarded !== undefined;
+  if (isProxied) return true;
+
+  // Otherwise a connection from a forwarding host counts as forwarded, unless a process there is known to have dialled
+  // the server's own address.
+  const { own: serverEnd, peer: clientEnd, dialled: dialledAddress } = client;
+  const hasDialledServerItself = dialledAddress === serverEnd.address;
+  return forwarderAddresses.includes(clientEnd.address) && !hasDialledServerItself;
+}
+
+/**
+ * On a consumer's unreachable host, the program behind a connection cannot be looked up. Such a connection does not
+ * count as foreign, so that the host cannot block a rollback. `observeClients` reports the host in `unnamed` instead.
+ */
+function isFromUnreachableConsumerHost(
+  { program, origin: clientHost }: Client,
+  consumersOnHosts: readonly ConsumerOnHost[],
+  unreachableHosts: readonly string[],
+): boolean {
+  if (program || clientHost === undefined) return false;
+  return unreachableHosts.includes(clientHost) && consumersOnHosts.some(({ host }) => host === clientHost);
+}
+
+function listConnectedHosts(consumersOnHosts: readonly ConsumerOnHost[]): string[] {
+  const connected = consumersOnHosts.filter(({ connections }) => connections.length > 0);
+  return [...new Set(connected.map(({ host }) => host))];
+}
+
+function listCandidateConsumers(
+  client: Client,
+  consumers: readonly ConsumerArgs[],
+  consumersOnHosts: readonly ConsumerOnHost[],
+): ConsumerArgs[] {
+  const matches = consumersOnHosts.filter(({ connections }) => connections.includes(client));
+  const names = matches.map(({ consumer }) => consumer);
+  return consumers.filter(({ name }) => names.includes(name));
 }

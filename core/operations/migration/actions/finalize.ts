@@ -2,7 +2,7 @@
 import { runOrSkip } from "../../../engine/ask";
 import type { Run } from "../../../engine/journal";
 import { listSteps } from "../../../engine/step";
-import { deleteAddressesForEnsemble } from "../../../migration/discovery/recorded-addresses";
+import { deleteAddressFiles } from "../../../migration/discovery/saved-values";
 import { prepareFinalize } from "../../../migration/prepare/finalize";
 import type { MigrationSession } from "../../../migration/session/open";
 import { removeCopiedRoots } from "../../../zookeeper/steps/finalize/remove-copied-roots";
@@ -13,7 +13,7 @@ export async function runFinalize(session: MigrationSession): Promise<Run> {
   await checkBeforeFinalize(context);
   // The record of where the host names led is needed only for a rollback. It is deleted first, because nothing would
   // delete it later if the run were killed after finalizing.
-  const deletion = deleteAddressesForEnsemble(context.runtime, context.args);
+  const deletion = deleteAddressFiles(context.runtime, context.args);
   await runOrSkip("deleting the recorded addresses", deletion, session.progress.log);
 
   const run = await session.run(prepareFinalize(context));

@@ -1,6 +1,6 @@
 /**
  * Builds and adapts the {@link Arguments} through which steps look up their ensembles. The arguments of an installation are
- * built here, and those of a migration in `migration/inputs/args.ts`.
+ * built here, and those of a migration in `migration/inputs/step-arguments.ts`.
  */
 import { listLossTokens } from "../../../arguments/loss-tokens";
 import { moveOptionsSchema } from "../../../arguments/move-options";

@@ -1,0 +1,99 @@
+/**
+ * Reads and repairs the *marks* of a finalized migration. A mark is a file on each host of the target that holds the
+ * migration's id (`journal/finalized-marks.ts`). It records the finalization even if Pulumi's state is lost.
+ *
+ * A managed target has a single mark, whose file is named after the ensemble's id. An existing target can receive
+ * several migrations, and has a mark for each, whose file is named after that migration's id.
+ */
+import { askEach, listEvidence, RETHROW_FAILED, runOrSkip, selectUnknown } from "../../engine/ask";
+import { gatherOrRefuse } from "../../engine/errors";
+import type { Host } from "../../host/contract";
+import { requireAnyAnswer } from "../../host/reachable";
+import { getFinalizedMarkFile, readFinalizedMark, writeFinalizedMark } from "../../journal/finalized-marks";
+import { getEnsembleId, type WrittenEnsemble } from "../../zookeeper/config/args";
+import { isManaged } from "../../zookeeper/config/target";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import type { WrittenMigration } from "../inputs/args";
+import { getEnsembleHosts, withEnsembleRuntime } from "./ensemble-hosts";
+
+export interface Marks {
+  /** The id in each mark that was found. */
+  readonly migrationIds: string[];
+  readonly unreachableHosts: readonly string[];
+}
+
+// For a migration.
+
+export function readMarksOnManagedTarget(target: WrittenEnsemble): Promise<Marks> {
+  return withEnsembleRuntime(target, (runtime) => readMarks(runtime, getEnsembleMarkFile(target)));
+}
+
+/** Looks for the marks of the given migrations. */
+export async function readMarksOnExistingTarget(
+  target: WrittenMigration["target"],
+  migrationIds: readonly string[],
+): Promise<Marks> {
+  const files = migrationIds.map((id) => getFinalizedMarkFile(id));
+  const marksByFile = await withEnsembleRuntime(target, (runtime) =>
+    Promise.all(files.map((file) => readMarks(runtime, file))),
+  );
+  return {
+    migrationIds: marksByFile.flatMap((marks) => marks.migrationIds),
+    // Every file is read on the same hosts, so the first read is enough to tell which of them are unreachable.
+    unreachableHosts: marksByFile[0]?.unreachableHosts ?? [],
+  };
+}
+
+/**
+ * Marks the hosts that an interrupted run has missed, or that were rebuilt since. Skips unreachable and broken hosts.
+ */
+export async function restoreFinalizedMarks(
+  { target }: WrittenMigration,
+  migrationId: string,
+  log: (line: string) => void,
+): Promise<void> {
+  const file = isManaged(target) ? getEnsembleMarkFile(target) : getFinalizedMarkFile(migrationId);
+  const markHost = (host: Host) =>
+    runOrSkip(`marking ${host.name} as finalized`, writeMarkIfMissing(host, file, migrationId), log);
+  await withEnsembleRuntime(target, (runtime) =>
+    Promise.all(getEnsembleHosts(runtime, target).map(markHost)),
+  );
+}
+
+// For the operations of a managed ensemble, whose arguments are `runtime.installed()`.
+
+/** Returns the migration's id from the mark on each reachable host. */
+export async function readFinalizedIds(runtime: RuntimeContext): Promise<string[]> {
+  const { migrationIds } = await readMarks(runtime, getEnsembleMarkFile(runtime.installed()));
+  return migrationIds;
+}
+
+/** Passes the mark on to new and rebuilt members, so that it outlasts the hosts on which it was written. */
+export async function copyFinalizedMarks(runtime: RuntimeContext, names: readonly string[]): Promise<void> {
+  const [migrationId] = await readFinalizedIds(runtime);
+  if (migrationId === undefined) return;
+  const file = getEnsembleMarkFile(runtime.installed());
+  await gatherOrRefuse(names.map((name) => writeMarkIfMissing(runtime.host(name), file, migrationId)));
+}
+
+// Helpers.
+
+function getEnsembleMarkFile(ensemble: Pick<WrittenEnsemble, "clientPort" | "dataDir">): string {
+  return getFinalizedMarkFile(getEnsembleId(ensemble));
+}
+
+/** Reads the file on each of the runtime's hosts. @throws MigrationError if no host answers */
+async function readMarks(runtime: RuntimeContext, file: string): Promise<Marks> {
+  const hosts = runtime.hostNames.map((name) => runtime.host(name));
+  const answers = await askEach(hosts, (host) => readFinalizedMark(host, file), RETHROW_FAILED);
+  await requireAnyAnswer(answers, "whether its migration is finalized");
+  return {
+    migrationIds: listEvidence(answers).filter((id) => id !== undefined),
+    unreachableHosts: selectUnknown(answers).map(({ name }) => name),
+  };
+}
+
+async function writeMarkIfMissing(host: Host, file: string, migrationId: string): Promise<void> {
+  const isMissing = (await readFinalizedMark(host, file)) === undefined;
+  if (isMissing) await writeFinalizedMark(host, file, migrationId);
+}

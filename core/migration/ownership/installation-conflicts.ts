@@ -1,0 +1,92 @@
+/**
+ * Refuses to install an ensemble over or beside one that another stack has installed on the same host
+ * (`other-stacks.ts`). The user can adopt that ensemble instead, by naming its owner in `takeOverFrom`. Pure.
+ */
+import { defineProblem, type Problem } from "../../engine/errors";
+import { advise, OR, SAME_COMMAND, setting, UP } from "../../engine/remedy";
+import { STATE_DIRECTORY } from "../../journal/state-directory";
+import { getEnsembleId, type WrittenEnsemble } from "../../zookeeper/config/args";
+import type { FixedArguments } from "./installed-releases";
+import { UNKNOWN_OWNER, type OtherInstallation } from "./other-stacks";
+
+/** @param ownHosts the hosts that this stack has used before */
+export function checkOtherInstallations(
+  args: WrittenEnsemble,
+  others: readonly OtherInstallation[],
+  ownHosts: readonly string[],
+): Problem[] {
+  return others
+    .filter((other) => isInTheWay(args, other, ownHosts))
+    .flatMap((other) => checkOwner(args, other));
+}
+
+function isInTheWay(args: WrittenEnsemble, other: OtherInstallation, ownHosts: readonly string[]): boolean {
+  // On a host that this stack already uses, only another owner of this very ensemble is a conflict. A port or directory
+  // that is already shared there must not block a rollback or a repair.
+  if (ownHosts.includes(other.host)) return other.id === getEnsembleId(args);
+  return listSharedArguments(args, other).length > 0;
+}
+
+/** Lists the arguments whose values the other installation needs too, such as `clientPort 2181`. */
+export function listSharedArguments(
+  args: WrittenEnsemble,
+  { directories, ports }: OtherInstallation,
+): string[] {
+  const { installDir, dataDir, dataLogDir, clientPort, peerPort, electionPort, metrics } = args;
+  const needs = { installDir, dataDir, dataLogDir, clientPort, peerPort, electionPort };
+  const taken: readonly unknown[] = [...directories, ...ports];
+  return Object.entries({ ...needs, "metrics.port": metrics && metrics.port })
+    .filter(([, value]) => taken.includes(value))
+    .map(([name, value]) => `${name} ${value}`);
+}
+
+function checkOwner(args: WrittenEnsemble, other: OtherInstallation): Problem[] {
+  if (other.owner === args.takeOverFrom) return checkTakeover(args, other);
+  const shared = listSharedArguments(args, other);
+  if (other.owner === UNKNOWN_OWNER) return [unknownOwnerProblem(other, shared)];
+  return [otherStackProblem(other, shared)];
+}
+
+/**
+ * Refuses a takeover with other directories or ports. This stack would install a second ensemble over the first, and
+ * the first would keep its old owner.
+ */
+function checkTakeover(args: WrittenEnsemble, other: OtherInstallation): Problem[] {
+  const differing = Object.entries(other.installed).filter(
+    ([name, value]) => value !== undefined && value !== args[name as keyof FixedArguments],
+  );
+  return differing.length > 0 ? [takeoverDiffersProblem(other, differing)] : [];
+}
+
+const takeoverDiffersProblem = defineProblem(
+  "takeover-arguments-differ",
+  ({ host, owner }: OtherInstallation, differing: readonly (readonly [string, string | number])[]) => ({
+    where: host,
+    message: `takeOverFrom names ${owner}, but its ensemble here was installed with other directories or ports. A takeover cannot change them.`,
+    fix:
+      `Set the installed values, and run the same command again: ${differing.map((entry) => entry.join(": ")).join(", ")}. ` +
+      "For a second ensemble, remove takeOverFrom, and choose directories and ports that the first does not use.",
+  }),
+);
+
+const unknownOwnerProblem = defineProblem(
+  "ensemble-owner-unknown",
+  ({ host, owner }: OtherInstallation, shared: readonly string[]) => ({
+    where: host,
+    message: `an ensemble is installed here with ${shared.join(", ")}, but no record of its owner can be read in ${STATE_DIRECTORY} on its hosts. It may belong to somebody else.`,
+    ...advise`If it is this stack's to change or remove, set ${setting("takeOverFrom", owner)} on the target ensemble, and run ${UP}.
+      To continue a pulumi destroy, first set active: source on any migration, so that this update does not migrate again.
+      ${OR}For a second ensemble, choose other hosts, or other directories and ports.`,
+  }),
+);
+
+const otherStackProblem = defineProblem(
+  "owned-by-another-stack",
+  ({ host, owner }: OtherInstallation, shared: readonly string[]) => ({
+    where: host,
+    message: `the stack ${owner} has an ensemble here with ${shared.join(", ")}. Whatever their names, this stack's state does not show it as the owner, and it would reconfigure or disturb those servers.`,
+    ...advise`For a second ensemble, choose other hosts, or other directories and ports, as pulumi-zookeeper init does.
+      ${OR}To adopt that ensemble, because the state was lost or the resource is being replaced, set ${setting("takeOverFrom", owner)}
+      on the target ensemble, and run ${SAME_COMMAND} again.`,
+  }),
+);

@@ -1,0 +1,58 @@
+/**
+ * The third pass of a migration's checks (`../migration-checks.ts`): what the old hosts need in order to forward their
+ * client port after a live move. With `forwardClientPort: auto`, a problem makes the move do without forwarding. It
+ * refuses the move if the user demands forwarding, or if the preview has promised it.
+ */
+import type { Problem } from "../../../engine/errors";
+import { runTrial } from "../../../engine/observation";
+import { testPortForwarding } from "../../../zookeeper/steps/forwarding/try-forwarding";
+import { checkSourceHasNoIpAcls } from "../data/snapshot-checks";
+import type { ObservedMigration } from "../facts";
+import {
+  checkClientNamesNotVerified,
+  checkPortsForwarded,
+  checkTopologyAllowsForwarding,
+} from "../forwarding/check-forwarding";
+import { checkConnectionLimit } from "../forwarding/connection-limits";
+import { checkForwardedIdentities } from "../forwarding/forwarded-identities";
+import { checkSessionsIdentifiable } from "../forwarding/forwarding";
+import { checkUnitsDoNotFilter } from "../forwarding/unit-address-filter";
+import { checkReservedAddress } from "../network/check-reserved-address";
+import { runChecks, type Check } from "../run-checks";
+import { canRollBackLive } from "./live-support";
+
+/**
+ * Returns the reasons why the old hosts cannot forward.
+ * @param options.runsTrial whether to forward a spare port as a trial, if nothing else rules forwarding out
+ */
+export async function checkMigrationForwarding(
+  move: ObservedMigration,
+  { runsTrial }: { readonly runsTrial: boolean },
+): Promise<Problem[]> {
+  const problems = await runChecks(FORWARDING_CHECKS, move);
+  if (problems.length > 0 || !runsTrial) return problems;
+  return runTrial(() => testPortForwarding({ from: move.source, to: move.target }, move.clients.named));
+}
+
+/** `clients.named` are the connections that the source's hosts show among their sockets. */
+const FORWARDING_CHECKS: readonly Check[] = [
+  checkSourceHasNoIpAcls,
+  ({ sourceFacts }) => checkTopologyAllowsForwarding(sourceFacts),
+  ({ source, sourceFacts }) => checkUnitsDoNotFilter(source, sourceFacts),
+  ({ source, target, clients }) => checkPortsForwarded({ from: source, to: target }, clients.named),
+  ({ args, clients }) => checkConnectionLimit(clients.named, args.target),
+  ({ args }) => checkClientNamesNotVerified(args.target),
+  checkSessionsIdentifiable,
+  checkForwardedIdentities,
+  checkSourceAtReservedAddress,
+];
+
+/**
+ * Once the old hosts forward, this tool can reach their own servers only at the reserved address, which is not
+ * forwarded.
+ */
+async function checkSourceAtReservedAddress({ args, source }: ObservedMigration): Promise<Problem[]> {
+  // A live rollback needs that address too, so `live-support.ts` tests it if such a rollback is possible.
+  if (canRollBackLive(source)) return [];
+  return checkReservedAddress(source, args.target);
+}
