@@ -39,8 +39,8 @@ import { checkAllMembersStoppable, checkTargetMembers } from "./members/stoppabl
 import { checkStrayServers } from "./members/stray-servers";
 import { checkConsentToEmptySource, checkDataLoss, checkTargetCanBeFenced } from "./rollback-losses";
 import { runChecks, type Check } from "./run-checks";
-import { checkOverwrittenWrites } from "./split-brain/abandoned-writes";
 import { toDisableRemedy } from "./split-brain/disable-remedy";
+import { checkOverwrittenWrites } from "./split-brain/overwritten-writes";
 
 /** For a rollback that stops the target, and copies its files. Runs before the route is chosen. */
 export function checkWholeEnsembleRollback(rollback: ObservedRollback): Promise<Problem[]> {

@@ -2,14 +2,14 @@
  * Lets a rollback do without broken hosts, as it does without unreachable ones. A broken host answers over SSH, but its ZooKeeper
  * server does not work. A rollback may be urgent, so it must not wait for such a host while the others are a quorum.
  */
-import { askEach, selectConfirmed, selectUnconfirmed } from "../../engine/ask";
+import { askEach, selectConfirmed } from "../../engine/ask";
 import type { Problem } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import { listSteps, type Step } from "../../engine/step";
 import { checkAnswered } from "../../host/reachable";
 import { hasProcess, type EnsembleFacts } from "../../zookeeper/observation/observe";
 import { isProcessUp } from "../../zookeeper/protocol/srvr";
-import { listServerNames, type Ensemble, type Server } from "../../zookeeper/server/ensemble";
+import type { Ensemble, Server } from "../../zookeeper/server/ensemble";
 import { readFence } from "../../zookeeper/server/fence/fence";
 import { hasServingQuorum } from "../../zookeeper/server/quorum";
 import { start } from "../../zookeeper/steps/service/start";
@@ -19,28 +19,32 @@ import type { MigrationContext } from "../state/context";
 import type { History } from "../state/history";
 
 /**
- * Deferred steps, which earlier runs have skipped on broken hosts, normally run before any move. If a rollback is due
- * and a quorum of the target serves, this drops those of the target's stopped and hung servers, so that the rollback
- * need not wait for them. A server that an undo has left fenced keeps its steps, because the fence's firewall rules
- * would fail the rollback's checks.
+ * Deferred steps, which earlier runs have skipped on some hosts, normally run before any move. But a rollback should not wait
+ * for steps that would bring back a server of the target, which it is about to stop anyway. So if a rollback is due and a quorum
+ * of the target serves, this removes the steps of each target server that is stopped or hung.
+ *
+ * @param stages the deferred steps, stage by stage
  */
-export async function omitRepairsBeforeRollback(
+export async function omitStepsOfDownServers(
   { runtime, args, history }: MigrationContext,
   stages: readonly (readonly Step[])[],
 ): Promise<readonly (readonly Step[])[]> {
   const isRollbackDue = history.active === "target" && args.active === "source";
   if (!isRollbackDue) return stages;
   const target = runtime.ensemble("target");
-  const serversWithSteps = target.servers.filter(({ name }) =>
-    stages.flat().some(({ host }) => host === name),
-  );
+  const hostsWithSteps = stages.flat().map(({ host }) => host);
+  const serversWithSteps = target.servers.filter(({ name }) => hostsWithSteps.includes(name));
   if (serversWithSteps.length === 0 || !(await hasServingQuorum(target))) return stages;
-  const isDownAndUnfenced = async (server: Server) =>
-    !isProcessUp({ answer: await server.status() }) && !(await readFence(server.endpoint));
-  const omitted = listServerNames({
-    servers: selectConfirmed(await askEach(serversWithSteps, isDownAndUnfenced)),
-  });
+  const downServers = selectConfirmed(await askEach(serversWithSteps, isDownAndUnfenced));
+  const omitted = downServers.map(({ name }) => name);
   return stages.map((steps) => steps.filter(({ host }) => !omitted.includes(host)));
+}
+
+/** A server that an undo has left fenced must keep its steps, because the fence's firewall rules would fail the rollback's checks. */
+async function isDownAndUnfenced(server: Server): Promise<boolean> {
+  if (isProcessUp({ answer: await server.status() })) return false;
+  const fence = await readFence(server.endpoint);
+  return !fence;
 }
 
 /**
@@ -65,6 +69,18 @@ export function listBrokenHosts({ runs, standby, findLastMoveTo }: History): str
   return [...failedTwice];
 }
 
+/** Lists once each host that a failure in the run names, or on which a server has failed to start. */
+function listFailedHosts({ plan, entries }: Run): string[] {
+  const starts = listSteps(plan).filter(({ kind }) => kind === start.kind);
+  const hosts = new Set<string>();
+  for (const entry of entries) {
+    if (entry.event !== "failed") continue;
+    const host = entry.host ?? starts.find(({ id }) => id === entry.step)?.host;
+    if (host !== undefined) hosts.add(host);
+  }
+  return [...hosts];
+}
+
 export interface SourceServers {
   /** The names of the servers that the rollback fills and starts. */
   readonly usable: string[];
@@ -74,27 +90,62 @@ export interface SourceServers {
   readonly warnings: readonly Problem[];
 }
 
-/** Inspects the old hosts, and leaves out those that cannot run their servers, as far as the quorum allows. */
+/**
+ * Inspects the old hosts, and leaves out those that cannot run their servers, as far as the quorum allows.
+ * @param facts what was observed of both ensembles
+ */
 export async function chooseSourceServers(
   context: MigrationContext,
   source: Ensemble,
-  ensembles: Ensembles,
+  facts: Ensembles,
 ): Promise<SourceServers> {
-  const { faults, risks } = await inspectOldHosts(context, ensembles);
-  const broken = [...listBrokenHosts(context.history), ...faults.map(({ where }) => where)];
-  const usable = await listUsableServers(source.withHosts(context.runtime), ensembles.source, broken);
-  const unobserved = await checkServersObserved(context, ensembles);
-  const isOnUsableServer = ({ where }: Problem) => usable.includes(where);
-  const tolerated = [...faults, ...unobserved].filter((fault) => !isOnUsableServer(fault));
+  // A *fault*, such as a missing Java, keeps a server from running. A *risk* only may keep it from joining its ensemble.
+  const { faults, risks } = await inspectOldHosts(context, facts);
+  const broken = [...listBrokenHosts(context.history), ...faults.map(getHostName)];
+  // `source` may have been built from the journal, so it is given this operation's connections to the hosts.
+  const connectedSource = source.withHosts(context.runtime);
+  const usable = await listUsableServers(connectedSource, facts.source, broken);
+
+  // A fault refuses the rollback if the server is needed. The operator is only warned of the servers that are left out.
+  const isOnUsableServer = (problem: Problem) => usable.includes(getHostName(problem));
+  const unobserved = await explainUnobservedServers(context, facts);
+  const reasonsForLeavingOut = [...faults, ...unobserved].filter((problem) => !isOnUsableServer(problem));
   return {
     usable,
     problems: faults.filter(isOnUsableServer),
-    warnings: [...tolerated.map(toLeftOutWarning), ...risks],
+    warnings: [...reasonsForLeavingOut.map(toLeftOutWarning), ...risks],
   };
 }
 
-/** Explains the servers of either ensemble whose observation has failed. */
-async function checkServersObserved(
+/** The problems in this file are each about one host, and have its name as their location. */
+function getHostName({ where }: Problem): string {
+  return where;
+}
+
+/** Lists the reachable servers without the broken ones. If the rest are no quorum, the broken ones are needed too. */
+async function listUsableServers(
+  source: Ensemble,
+  facts: EnsembleFacts,
+  broken: readonly string[],
+): Promise<string[]> {
+  const reachable = facts.servers.filter(({ seen }) => seen);
+  // A broken server is left out only if it is stopped and disabled, so that its outdated files cannot take part in an
+  // election. It rejoins later.
+  const brokenAndStopped = reachable.filter(
+    (member) => broken.includes(member.server.name) && !hasProcess(member),
+  );
+  const answers = await askEach(brokenAndStopped, async ({ server }) =>
+    source.server(server.name).isDisabled(),
+  );
+  const leftOut = selectConfirmed(answers);
+
+  const remaining = reachable.filter((member) => !leftOut.includes(member)).map(({ server }) => server.name);
+  const isQuorum = source.selectServers(remaining).voters.servers.length >= source.quorum;
+  return isQuorum ? remaining : reachable.map(({ server }) => server.name);
+}
+
+/** The rollback also does without the servers that could not be observed, in either ensemble. This says what is wrong with them. */
+async function explainUnobservedServers(
   { runtime }: MigrationContext,
   { source, target }: Ensembles,
 ): Promise<Problem[]> {
@@ -106,35 +157,4 @@ async function checkServersObserved(
 
 function toLeftOutWarning(fault: Problem): Problem {
   return { ...fault, fix: `${fault.fix} Until then, a rollback is by snapshot, and without this server.` };
-}
-
-/**
- * Lists the reachable servers without the broken ones, or with them if the rest are no quorum. A broken server is left out only
- * if it is stopped and disabled, so that its outdated files cannot take part in an election. It rejoins later.
- */
-async function listUsableServers(
-  source: Ensemble,
-  facts: EnsembleFacts,
-  broken: readonly string[],
-): Promise<string[]> {
-  const reachable = facts.servers.filter(({ seen }) => seen);
-  const isLeftOut = await askEach(reachable, async (member) => {
-    const { name } = member.server;
-    return broken.includes(name) && !hasProcess(member) && source.server(name).isDisabled();
-  });
-  const remaining = selectUnconfirmed(isLeftOut).map(({ server }) => server.name);
-  const isQuorum = source.selectServers(remaining).voters.servers.length >= source.quorum;
-  return isQuorum ? remaining : reachable.map(({ server }) => server.name);
-}
-
-/** Lists once each host that a failure in the run names, or on which a server has failed to start. */
-function listFailedHosts({ plan, entries }: Run): string[] {
-  const starts = listSteps(plan).filter(({ kind }) => kind === start.kind);
-  const hosts = new Set<string>();
-  for (const entry of entries) {
-    if (entry.event !== "failed") continue;
-    const host = entry.host ?? starts.find(({ id }) => id === entry.step)?.host;
-    if (host !== undefined) hosts.add(host);
-  }
-  return [...hosts];
 }

@@ -21,55 +21,73 @@ type RuntimeAndHistory = Pick<MigrationContext, "runtime" | "history">;
 /** Returns all outstanding work, as the steps of consecutive stages. A stage may be empty. */
 export function listDeferredSteps({ runtime, history }: RuntimeAndHistory): (readonly Step[])[] {
   const { active, finalized, standby, isSettledOn } = history;
+  const isMoveUnderWay = !isSettledOn(active);
   // Nothing is due during a move or a standby, which control the hosts' state, or after finalizing.
-  if (finalized || standby || !isSettledOn(active)) return [];
+  if (finalized || standby || isMoveUnderWay) return [];
   const ensemble = getRecordedEnsemble(runtime, history.runs, active);
   const lost = listServerNames({ servers: runtime.ensemble("source").lost });
+  // The last move's own steps come first, and then what later runs have left behind. Servers rejoin last, because they
+  // need the rest of their ensemble to be running.
   const stages = [
     ...listDeferredMoveStages({ runtime, history }),
     listRestartsAfterUndo(ensemble, history),
     listStagingToRemove({ runtime, history }),
     ...listRejoinSteps(ensemble, history),
   ];
+  // A host in `source.lost` will never come back.
   return stages.map((steps) => steps.filter(({ host }) => !lost.includes(host)));
 }
 
 /** Returns the steps that the last move has skipped, stage by stage, under the names that their hosts have now. */
 function listDeferredMoveStages({ runtime, history }: RuntimeAndHistory): (readonly Step[])[] {
   const move = history.findLastMoveTo(history.active);
-  return history.deferred.map(({ steps }) =>
-    move ? toCurrentHosts(move.plan, steps, listMembers(runtime)) : [],
-  );
+  if (!move) return [];
+  return history.deferred.map(({ steps }) => toCurrentHosts(move.plan, steps, listMembers(runtime)));
 }
 
 function listMembers(runtime: RuntimeAndHistory["runtime"]): Member[] {
   return [...runtime.ensemble("source").servers, ...runtime.ensemble("target").servers];
 }
 
-/**
- * Returns the steps that start the active side's servers which an undo has left frozen or stopped. There are two
- * causes: the undo could not reach the host, or the server was stopped in order to get older data. An undo does not
- * start the latter, because it starts only what its own move has stopped.
- */
+/** Returns the steps that start the active side's servers which a run since the last finished move has left frozen or stopped. */
 function listRestartsAfterUndo(ensemble: Ensemble, { runs, active, findLastMoveTo }: History): Step[] {
   const move = findLastMoveTo(active);
   const laterRuns = move ? runs.slice(runs.indexOf(move) + 1) : runs;
-  const startsById = new Map<string, Step>();
+  // Several runs may have left the same server stopped, which is started only once.
+  const restartsById = new Map<string, Step>();
   for (const run of laterRuns) {
-    for (const step of toCurrentHosts(run.plan, listSteps(run.plan), ensemble.servers)) {
-      if (!leavesServerStopped(run, step) || step.params["side"] !== active) continue;
-      if (ensemble.lost.some(({ name }) => name === step.host)) continue;
-      const restart = startStep(ensemble, { name: step.host }, { servesOthers: true });
-      if (!isCompletedSince(runs, run, restart.id)) startsById.set(restart.id, restart);
+    for (const name of listServersLeftStopped(run, ensemble)) {
+      // `servesOthers` keeps an undo of this start from stopping the server again.
+      const restart = startStep(ensemble, { name }, { servesOthers: true });
+      if (!isCompletedSince(runs, run, restart.id)) restartsById.set(restart.id, restart);
     }
   }
-  return [...startsById.values()];
+  return [...restartsById.values()];
 }
 
-/** Whether the step has stopped or frozen a server that no undo has started again. */
-function leavesServerStopped(run: Run, { id, kind }: Step): boolean {
-  if (kind === activateOlderData.kind) return run.plan.operation.kind === "maintenance";
-  return run.deferredUndo.has(id) && (kind === stop.kind || kind === arm.kind);
+/** Returns the current names of the ensemble's servers that the run has stopped or frozen, and no undo has started again. */
+function listServersLeftStopped(run: Run, ensemble: Ensemble): string[] {
+  const lost = listServerNames({ servers: ensemble.lost });
+  return toCurrentHosts(run.plan, listSteps(run.plan), ensemble.servers)
+    .filter((step) => hasUndoMissedHost(run, step) || wasStoppedForOlderData(run, step))
+    .filter((step) => step.params["side"] === ensemble.side && !lost.includes(step.host))
+    .map(({ host }) => host);
+}
+
+/**
+ * The step `stop` stops a server, and `arm` prepares its host to freeze it. An undo reverses both, but if it cannot reach the host,
+ * it only notes the step's id in `deferredUndo`.
+ */
+function hasUndoMissedHost(run: Run, { id, kind }: Step): boolean {
+  return (kind === stop.kind || kind === arm.kind) && run.deferredUndo.has(id);
+}
+
+/**
+ * A maintenance run may have stopped a server in order to give it older data. The undo of a move does not start that server,
+ * because it starts only what its own move has stopped.
+ */
+function wasStoppedForOlderData(run: Run, { kind }: Step): boolean {
+  return kind === activateOlderData.kind && run.plan.operation.kind === "maintenance";
 }
 
 /**

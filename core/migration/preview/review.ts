@@ -110,7 +110,7 @@ function buildReview(planned: PlannedMigration, inspection: Inspection): Review 
       ...targetArguments.map((text) => `target.${text}`),
     ],
     inherited: settings.inherited,
-    notInherited: settings.notInherited,
+    notInherited: settings.changed,
     warnings: inspection.warnings,
     files: computeFileChecksums(consumers.flatMap(({ files = [] }) => files)),
     steps: describeStepsInFull(plan),

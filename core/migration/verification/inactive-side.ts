@@ -12,7 +12,8 @@ import { hasLeader } from "../../zookeeper/protocol/srvr";
 import { formatServers, type Server, type ServerStatus } from "../../zookeeper/server/ensemble";
 import { awaitStopCommand } from "../../zookeeper/server/stop-server";
 import { requestsWholeEnsemble } from "../inputs/route";
-import { findAbandonedSide, reportServersOpenToClients } from "../preflight/split-brain/abandoned-side";
+import { findAbandonedSide } from "../preflight/split-brain/abandoned-side";
+import { reportServersOpenToClients } from "../preflight/split-brain/serving-again";
 import type { MigrationContext } from "../state/context";
 
 interface InactiveSide {

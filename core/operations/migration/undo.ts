@@ -10,7 +10,7 @@ import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
 import { advise, type Advice } from "../../engine/remedy";
 import { UndoFailed } from "../../engine/undo";
-import { findCommitToWithdraw } from "../../migration/preflight/split-brain/interrupted-commit";
+import { decideInterruptedCommit } from "../../migration/preflight/split-brain/interrupted-commit";
 import { planOverdueHandBack } from "../../migration/prepare/hand-back";
 import { offerUndoLosses } from "../../migration/prepare/undo-losses";
 import { recordFailedWrites } from "../../migration/session/failed-writes";
@@ -100,10 +100,11 @@ export async function withdrawUnsafeCommit(
   session: MigrationSession,
   options?: { readonly cannotOpen: boolean },
 ): Promise<boolean> {
-  const withdrawn = await findCommitToWithdraw(await session.readContext(), options);
-  if (!withdrawn) return false;
+  const decision = await decideInterruptedCommit(await session.readContext(), options);
+  if (decision.action === "refuse") throw new Refusal(decision.problems);
+  if (decision.action !== "withdraw") return false;
   session.progress.log("the interrupted commit has opened no server to clients, and is withdrawn");
-  await session.withdrawStep(withdrawn.run, withdrawn.step);
+  await session.withdrawStep(decision.run, decision.step);
   return true;
 }
 

@@ -21,7 +21,7 @@ import { createFakeServerSocket, type FakeServerState } from "../zookeeper/fake-
 import { readRecordedFile } from "../zookeeper/protocol/recorded";
 import { EXISTING_ENSEMBLE, buildHostArgs } from "../zookeeper/samples";
 import { listFilesScript } from "../../../core/zookeeper/server/data/data-directory";
-import { readUnitScript } from "../../../core/migration/preflight/hosts/data-directories";
+import { readUnitScript } from "../../../core/migration/preflight/hosts/transient-directories";
 import { toDataFiles } from "../data-files";
 
 const FIVE_MEMBERS = [1, 2, 3, 4, 5].map((id) => `server.${id}=10.0.0.1${id}:2888:3888`).join("\n");

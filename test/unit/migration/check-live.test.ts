@@ -66,7 +66,7 @@ test("a target with one server is refused", () => {
 
 test("a standalone source cannot replicate in a rollback", () => {
   expect(findReplicationBlocker(source)).toBeUndefined();
-  expect(findReplicationBlocker(source.selectServers(["zk-old1"]))).toContain("only one host");
+  expect(findReplicationBlocker(source.selectServers(["zk-old1"]))?.because).toContain("only one host");
 });
 
 test("an ensemble that enforces quotas is no destination of a live move", () => {
@@ -75,7 +75,7 @@ test("an ensemble that enforces quotas is no destination of a live move", () => 
   const observed = applyObservedTraits(source, buildSourceFacts({ enforceQuota: "true" }));
   // A rollback knows the stopped source only from the migration's plan.
   const recorded = getSourceTraits({ from: observed, to: toEnsemble("target", target) });
-  expect(findReplicationBlocker(source.withTraits(recorded))).toContain("enforces quotas");
+  expect(findReplicationBlocker(source.withTraits(recorded))?.because).toContain("enforces quotas");
 });
 
 test("local sessions are refused on either side, unless the release ignores the setting", () => {

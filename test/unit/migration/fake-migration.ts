@@ -18,7 +18,7 @@ import type { MigrationArgs } from "../../../core/migration/inputs/args";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { previewMigration } from "../../../core/operations/migration/preview";
 import { listAffectedServicesScript } from "../../../core/migration/preflight/hosts/check-service";
-import { readUnitScript } from "../../../core/migration/preflight/hosts/data-directories";
+import { readUnitScript } from "../../../core/migration/preflight/hosts/transient-directories";
 import { readJournalsScript } from "../../../core/migration/ownership/found-migrations";
 import { checkPythonScript } from "../../../core/migration/preflight/hosts/check-python";
 import { inspectOldHostScript } from "../../../core/migration/preflight/hosts/old-hosts";

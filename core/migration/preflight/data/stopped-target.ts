@@ -8,14 +8,14 @@ import { isManaged } from "../../../zookeeper/config/target";
 import { listServerNames } from "../../../zookeeper/server/ensemble";
 import type { StoppedTarget } from "../../../zookeeper/steps/tree/start-target";
 import type { MigrationContext } from "../../state/context";
-import { isMoveToTarget } from "./target-data";
+import { isMoveToTarget } from "./earlier-copies";
 
 /**
- * Finds out whether a move has to start the target first, and which of its servers have outdated data. A *disabled*
- * server is one that a rollback has stopped and kept from starting again.
+ * Finds out whether a move has to start the target first, and which of its servers have outdated data.
  *
- * The answer is the same before and after the target's installation, so that `up` makes the plan that the preview has
- * shown.
+ * It decides from the causes of a stop, and never looks at whether the servers run. The preview may see a target that is not
+ * installed yet, and `up` must make the same plan once it is.
+ *
  * @returns undefined unless the target waits for a move to start it
  */
 export async function findStoppedTarget({
@@ -27,14 +27,22 @@ export async function findStoppedTarget({
   const target = runtime.ensemble("target");
   const answers = await askEach(target.servers, (server) => server.isDisabled(), RETHROW_FAILED);
   const disabled = selectConfirmed(answers).map(({ name }) => name);
+
   // If a quorum cannot form without disabled servers, a rollback has left this target. Every server is then outdated,
   // even one that the rollback failed to disable.
   const enabledCount = target.servers.length - disabled.length;
   if (enabledCount < target.quorum) return { outdated: listServerNames(target) };
-  // Undoing a whole-ensemble move leaves the servers stopped, with their original files.
+
+  // If only a few servers are disabled, only their data is outdated.
+  if (disabled.length > 0) return { outdated: disabled };
+
+  // With `startsWithData`, the installation does not start the servers, but leaves that to a move.
+  if (args.target.startsWithData) return { outdated: [] };
+
+  // An earlier move of the whole ensemble must have been undone: had it finished, the rollback since would have disabled
+  // the servers. An undo leaves them stopped, with their original files.
   const lastRoute = history.runs.findLast(isMoveToTarget)?.plan.route;
-  const hadWholeEnsembleMove = lastRoute !== undefined && movesWholeEnsemble(lastRoute);
-  // With `startsWithData`, the installation leaves the servers stopped until a move starts them.
-  const isStopped = disabled.length > 0 || args.target.startsWithData || hadWholeEnsembleMove;
-  return isStopped ? { outdated: disabled } : undefined;
+  if (lastRoute && movesWholeEnsemble(lastRoute)) return { outdated: [] };
+
+  return undefined;
 }

@@ -1,8 +1,11 @@
 /**
  * Keeps a partial move (strategy `tree` or `none`) from overwriting other applications' znodes on an existing target.
  *
- * The *roots* are the subtrees that the move fills there. The first move *claims* them in the journal, and needs them to be
- * empty. From then on, they may hold only what this migration has written.
+ * The *roots* are the subtrees that are filled there. With `tree`, the move copies them. With `none`, nothing is copied, and
+ * each consumer *rebuilds* its own roots when it is repointed.
+ *
+ * The first move *claims* the roots in the journal, and needs them to be empty. From then on, they may hold only what this
+ * migration has written. That is checked before a move is planned, before it is resumed, and before a repointing.
  */
 import { defineProblem, type Problem } from "../../../engine/errors";
 import { movesWholeEnsemble } from "../../../engine/route";
@@ -20,17 +23,21 @@ import { listRebuiltRoots, mayHaveWritten } from "../../declared-consumers";
 import { findNonServingServerNames, omitServers } from "../../inputs/sides";
 import type { MigrationContext } from "../../state/context";
 import { findWriteBound, isRebuildingOnTarget, readCustody } from "../../state/custody";
+import type { History } from "../../state/history";
 import { isRepointed } from "../../state/state-table";
 import type { ObservedMigration } from "../facts";
 
 /** Runs before a migration is planned. Unclaimed roots must be empty, and claimed ones must hold nobody else's znodes. */
 export async function checkRootsUnused(move: ObservedMigration): Promise<Problem[]> {
   if (!needsRootClaim(move)) return [];
-  if (readCustody(move.history)?.servers) return [targetTakenOverProblem()];
+  // An earlier move of the whole ensemble has taken the servers from their owner and stopped them.
+  const hasTakenOverServers = readCustody(move.history)?.servers !== undefined;
+  if (hasTakenOverServers) return [targetTakenOverProblem()];
   const tooWide = checkRootsNotWider(move.route.roots ?? [], listRebuiltRoots(move.consumers));
   if (tooWide.length > 0) return tooWide;
   const outages = checkQuorumServes(move.targetFacts);
   if (outages.length > 0) return outages;
+
   const target = openServingTarget(move);
   const unclaimed = listUnclaimedRoots(move);
   const claimed = listNeededRoots(move).filter((root) => !unclaimed.includes(root));
@@ -68,10 +75,17 @@ export async function checkClaimedRoots(context: MigrationContext): Promise<Prob
 
 /** Runs before a repointing that rebuilds the roots or copies them again, perhaps days after the move. */
 export async function checkRootsBeforeRepointing(context: MigrationContext, plan: Plan): Promise<Problem[]> {
-  const { history } = context;
   const replacesZnodes = listSteps(plan).some(({ role }) => role === "copy");
-  const isTargetUnused = history.undoableMove !== undefined && !isRebuildingOnTarget(history);
+  const isTargetUnused = !mayConsumersUseRoots(context.history);
   return replacesZnodes && isTargetUnused ? checkClaimedRoots(context) : [];
+}
+
+/** Once a consumer writes below the roots, its znodes cannot be told from another application's, so the check must be skipped. */
+function mayConsumersUseRoots(history: History): boolean {
+  // A partial move stays undoable only until a consumer may have been started on the target.
+  if (history.undoableMove === undefined) return true;
+  // Even before its start, an interrupted repointing may have begun to rebuild the consumer's roots.
+  return isRebuildingOnTarget(history);
 }
 
 /**
@@ -94,13 +108,15 @@ export function openServingTarget({ runtime, target, targetFacts }: ObservedMigr
   return openNamespace(runtime, omitServers(target, findNonServingServerNames(targetFacts)));
 }
 
+/** Refuses the roots that have *foreign* znodes: those written after the migration's last write, which the source lacks. */
 async function checkNoForeignZnodes(
   context: MigrationContext,
   target: Namespace,
   roots: readonly string[],
 ): Promise<Problem[]> {
   const { runtime, history } = context;
-  const foreignRoots = await listForeignRoots(runtime, target, { roots, bound: findWriteBound(history) });
+  const lastOwnWrite = findWriteBound(history);
+  const foreignRoots = await listForeignRoots(runtime, target, { roots, bound: lastOwnWrite });
   if (foreignRoots.length === 0 || (await mayConsumerHaveWritten(context))) return [];
   return foreignRoots.map(rootWrittenProblem);
 }
@@ -133,6 +149,7 @@ function listUnclaimedRoots(move: ObservedMigration): string[] {
   );
 }
 
+/** Lists the roots that the route copies or, with the strategy `none`, those that the consumers rebuild. */
 function listNeededRoots({ route, consumers }: ObservedMigration): readonly string[] {
   return route.roots ?? listRebuiltRoots(consumers);
 }

@@ -6,17 +6,12 @@ import type { ComparedWarning } from "../../../engine/compared-warning";
 import type { Problem } from "../../../engine/errors";
 import { getKnownValue } from "../../../engine/fact";
 import { isAuthProviderKey } from "../../../zookeeper/config/settings";
-import {
-  formatSettingAdvice,
-  getTargetSettings,
-  locateSetting,
-  type TargetArgs,
-} from "../../../zookeeper/config/target";
+import { getTargetSettings, locateSetting, type TargetArgs } from "../../../zookeeper/config/target";
 import { formatClient, type Client } from "../../../zookeeper/observation/clients";
 import type { EnsembleFacts } from "../../../zookeeper/observation/observe";
 import type { EnsemblePair } from "../../../zookeeper/server/ensemble";
-import { getConnectionLimits, listPortPairs } from "../../../zookeeper/server/forwarding-pairs";
-import { getSufficientLimit } from "./connection-limits";
+import { listPortPairs } from "../../../zookeeper/server/forwarding-pairs";
+import { warnOfSharedConnectionLimit } from "./connection-limits";
 
 const CLIENT_NAME_VERIFICATION = "ssl.clientHostnameVerification";
 
@@ -58,18 +53,6 @@ function listAddressUsers(target: TargetArgs): string[] {
     if (isAuthProviderKey(key) && !className.startsWith("org.apache.zookeeper.")) users.push(key);
   }
   return users;
-}
-
-/** The advised value also keeps the source's limit, so this warning replaces the one that the target's limit is lower. */
-export function warnOfSharedConnectionLimit(move: EnsemblePair, target: TargetArgs): ComparedWarning[] {
-  // `perAddress` is the limit that the proxy applies to each client. `total` is the target's `maxClientCnxns`, or 0 for none.
-  const { perAddress, total } = getConnectionLimits(move);
-  if (total === 0 || total >= getSufficientLimit(perAddress)) return [];
-  const advised = Math.max(perAddress, getSufficientLimit(perAddress));
-  return [
-    `maxClientCnxns is ${perAddress} on the old servers, and ${total} on the new ones. The clients that an old host forwards share that limit, ` +
-      `and one address gets at most ${Math.ceil(total / 2)} of its connections. To make room, ${formatSettingAdvice(target, "maxClientCnxns", advised)}`,
-  ];
 }
 
 /** Checks where the old servers run, which no setting of the target can change. */

@@ -2,6 +2,7 @@
  * Checks that forwarded clients fit within the destination's `maxClientCnxns`. ZooKeeper applies that limit to each client
  * address, and all clients that one host forwards arrive from that host's address. Pure.
  */
+import type { ComparedWarning } from "../../../engine/compared-warning";
 import type { Problem } from "../../../engine/errors";
 import { findReachedLimits } from "../../../host/firewall/forwarding/limits";
 import { DEFAULT_MAX_CLIENT_CONNECTIONS, readInteger } from "../../../zookeeper/config/setting-values";
@@ -34,7 +35,7 @@ export function recommendConnectionLimit(clients: readonly Client[], perAddress:
  * or ZooKeeper's default if that is lower. It is twice as much, because the proxy gives one address at most half of the
  * limit.
  */
-export function getSufficientLimit(perAddress: number): number {
+function getSufficientLimit(perAddress: number): number {
   return 2 * Math.min(perAddress, DEFAULT_MAX_CLIENT_CONNECTIONS);
 }
 
@@ -51,6 +52,23 @@ export function checkConnectionLimit(clients: readonly Client[], target: TargetA
         "With forwardClientPort, they may all come through one old host.",
       fix: `To go on, ${formatSettingAdvice(target, "maxClientCnxns", HEADROOM_FACTOR * clients.length)}. A value of 0 means no limit.`,
     },
+  ];
+}
+
+/**
+ * Warns if a forwarded client would get fewer connections than it may have now. The advised value is never below the source's
+ * limit, so `warnings.ts` shows this warning instead of the general one about a lowered `maxClientCnxns`.
+ */
+export function warnOfSharedConnectionLimit(move: EnsemblePair, target: TargetArgs): ComparedWarning[] {
+  // The proxy applies the source's `maxClientCnxns` to each client address, and the target's to all of them together.
+  const { perAddress: sourceLimit, total: targetLimit } = getConnectionLimits(move);
+  const isUnlimited = targetLimit === 0;
+  if (isUnlimited || targetLimit >= getSufficientLimit(sourceLimit)) return [];
+  const shareOfOneAddress = Math.ceil(targetLimit / 2);
+  const advised = Math.max(sourceLimit, getSufficientLimit(sourceLimit));
+  return [
+    `maxClientCnxns is ${sourceLimit} on the old servers, and ${targetLimit} on the new ones. The clients that an old host forwards share that limit, ` +
+      `and one address gets at most ${shareOfOneAddress} of its connections. To make room, ${formatSettingAdvice(target, "maxClientCnxns", advised)}`,
   ];
 }
 

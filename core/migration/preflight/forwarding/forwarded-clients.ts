@@ -8,18 +8,16 @@ import { advise, moveOption, OR, SAME_COMMAND } from "../../../engine/remedy";
 import { isLoopback, readOwnAddresses } from "../../../host/addresses";
 import {
   formatForwardedClients,
-  listForwarderAddresses,
   observeForwardedClients,
-  RECENT_REQUEST_SECONDS,
   type ForwardedClient,
   type ForwardedClients,
 } from "../../../zookeeper/observation/forwarded-clients";
-import { checkReconnected } from "../../../zookeeper/steps/cutover/check-reconnected";
 import { listClientHosts } from "../../declared-consumers";
 import type { MigrationContext } from "../../state/context";
 import { findForwardingPair, findForwardingSide } from "../../state/forwarding";
 import { isRepointed } from "../../state/state-table";
 import { offerCuttingOff } from "../clients/foreign-clients";
+import { listReconnectingClients } from "./reconnecting-clients";
 
 /** Lists the clients that have connected through forwarded addresses, or returns undefined if neither ensemble should forward. */
 export async function listForwardedClients(context: MigrationContext): Promise<ForwardedClients | undefined> {
@@ -47,8 +45,10 @@ export async function checkNewAddressesUnused(context: MigrationContext): Promis
   const { clients = [], unobserved = [] } = (await listForwardedClients(context)) ?? {};
   if (unobserved.length > 0) return unobserved.map(offerCuttingOff);
   const current = formatCurrentClients(clients);
-  const dependents = current.length > 0 ? current : await listReconnectingAddresses(context);
-  return dependents.map(newAddressesInUseProblem);
+  if (current.length > 0) return current.map(newAddressesInUseProblem);
+  // No proxy has a current client. But right after the rollback, clients may simply not have reconnected yet.
+  const reconnecting = await listReconnectingClients(context);
+  return reconnecting.map(newAddressesInUseProblem);
 }
 
 interface RepointedHost {
@@ -60,10 +60,12 @@ interface RepointedHost {
 
 /** Whether the client was on that host, and has not been seen since the host's consumer was repointed. */
 function wasRepointedSince(client: ForwardedClient, host: RepointedHost): boolean {
-  const { isConnected, through, address = "", lastSeen = "" } = client;
+  const { isConnected, through: forwardingHost, address, lastSeen } = client;
   if (isConnected) return false;
-  // A client with a loopback address runs on the host through which it was forwarded.
-  const isOnHost = isLoopback(address) ? host.name === through : host.addresses.includes(address);
+  // Nothing is known about the client if its forwarding host is unreachable.
+  if (address === undefined || lastSeen === undefined) return false;
+  // A client with a loopback address runs on the forwarding host itself.
+  const isOnHost = isLoopback(address) ? host.name === forwardingHost : host.addresses.includes(address);
   return isOnHost && Date.parse(lastSeen) <= host.untilMs;
 }
 
@@ -111,28 +113,4 @@ function formatCurrentClients(clients: readonly ForwardedClient[]): string[] {
   return formatForwardedClients(clients)
     .filter(({ isCurrent }) => isCurrent)
     .map(({ text }) => text);
-}
-
-/**
- * Right after a rollback, the target's clients may still be reconnecting, so no proxy has seen them yet although they
- * need the forwarding. The rollback's `checkReconnected` step has recorded the clients that had not come back. This
- * lists them, unless that run began more than {@link RECENT_REQUEST_SECONDS} ago.
- */
-async function listReconnectingAddresses({ runtime, history }: MigrationContext): Promise<string[]> {
-  const latestRun = history.runs.findLast(
-    ({ plan }) => checkReconnected.isIn(plan) || plan.operation.kind === "move",
-  );
-  const missing = checkReconnected.findResult(latestRun)?.missing ?? [];
-  const secondsAgo = (new Date().getTime() - Date.parse(latestRun?.begun ?? "")) / 1000;
-  if (missing.length === 0 || secondsAgo > RECENT_REQUEST_SECONDS) return [];
-  // Connections from the old hosts were forwarded to the target. Their clients use the old addresses, and need no
-  // forwarding now.
-  const oldHostAddresses = await listForwarderAddresses({
-    from: runtime.ensemble("source"),
-    to: runtime.ensemble("target"),
-  });
-  const addresses = missing
-    .map(({ address }) => address ?? "somebody")
-    .filter((address) => !oldHostAddresses.includes(address));
-  return [...new Set(addresses)].map((address) => `${address}, which has not been seen since the rollback`);
 }

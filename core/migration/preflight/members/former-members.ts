@@ -2,7 +2,7 @@
  * Finds servers of a managed ensemble that run although they are no longer members. The candidates come from the records of
  * which hosts have had which server ids (`zookeeper/server/id-records.ts`).
  */
-import { askEach, listEvidence, RETHROW_FAILED } from "../../../engine/ask";
+import { askEach, RETHROW_FAILED, type Answers } from "../../../engine/ask";
 import { filterConcurrently } from "../../../engine/concurrently";
 import { defineProblem, type Problem } from "../../../engine/errors";
 import { advise, disableServerAt, SAME_COMMAND } from "../../../engine/remedy";
@@ -12,7 +12,7 @@ import { probePort } from "../../../zookeeper/protocol/try-port";
 import { formatDisableCommand } from "../../../zookeeper/server/disable";
 import { askStatus, type Ensemble, type Server } from "../../../zookeeper/server/ensemble";
 import { readIdRecords, type IdRecord } from "../../../zookeeper/server/id-records";
-import { inspectInstallation } from "../../../zookeeper/steps/install/installation";
+import { inspectInstallation, type HostInstallation } from "../../../zookeeper/steps/install/installation";
 
 /**
  * Finds the servers that run although they are not members: one that was removed while its host was unreachable, or one
@@ -21,30 +21,50 @@ import { inspectInstallation } from "../../../zookeeper/steps/install/installati
  */
 export async function checkFormerMembersStopped(ensemble: Ensemble, args: EnsembleArgs): Promise<Problem[]> {
   const formerMembers = await listFormerMembers(ensemble, args);
-  const isRunning = async ({ address }: IdRecord) =>
-    (await listServersThatReach(ensemble.servers, address)).length > 0;
-  const running = await filterConcurrently(formerMembers, isRunning);
+  const running = await filterConcurrently(formerMembers, ({ address }) =>
+    isZooKeeperRunningAt(ensemble.servers, address),
+  );
   return running.map((record) => formerMemberRunsProblem(record, args));
 }
 
 /** Lists the hosts that have had a server id, are no members now, and may never have been disabled. */
 async function listFormerMembers({ servers }: Ensemble, args: EnsembleArgs): Promise<IdRecord[]> {
+  const isInArguments = ({ address }: IdRecord) => servers.some((server) => server.address === address);
+
+  // 1. The records name the suspects: hosts that were removed while they were unreachable, and hosts that were given an id
+  // but are not in the arguments.
   const hosts = servers.map(({ host }) => host);
-  const isDeclared = ({ address }: IdRecord) => servers.some((server) => server.address === address);
   const records = await readIdRecords(hosts, getEnsembleId(args));
-  // The suspects were removed while they were unreachable, or were given an id but are not in the arguments.
-  const suspects = records.filter((record) => record.wasLost || (record.isIssued && !isDeclared(record)));
+  const suspects = records.filter((record) => record.wasLost || (record.isIssued && !isInArguments(record)));
   if (suspects.length === 0) return [];
-  // After an interrupted change the arguments are outdated, so the other servers' lists decide who is a member.
+
+  // 2. A suspect may be a member after all, because the arguments are outdated after an interrupted change. So the servers'
+  // own lists of voters decide. The arguments count only if no such list can be read.
   const installations = await askEach(servers, ({ host }) => inspectInstallation(host, args), RETHROW_FAILED);
-  const isMember = (record: IdRecord) => {
-    const peerInstallations = installations.filter(([{ address }]) => address !== record.address);
-    const listedVoters = listEvidence(peerInstallations).flatMap(({ voters }) => voters);
-    // If no other server's list could be read, the arguments are all that is known.
-    if (listedVoters.length === 0) return isDeclared(record);
-    return listedVoters.some(({ address }) => address === record.address);
+  const isMember = (suspect: IdRecord) => {
+    const voters = listVotersKnownToOthers(suspect, installations);
+    return voters.length > 0 ? voters.includes(suspect.address) : isInArguments(suspect);
   };
-  return suspects.filter((record) => !isMember(record));
+  return suspects.filter((suspect) => !isMember(suspect));
+}
+
+/**
+ * Lists the addresses of the voters in the configurations of the other servers that have answered. The suspect's own configuration
+ * is ignored, because a server that has missed its removal still lists itself.
+ */
+function listVotersKnownToOthers(suspect: IdRecord, installations: Answers<Server, HostInstallation>): string[] {
+  const addresses: string[] = [];
+  for (const [server, installation] of installations) {
+    if (server.address === suspect.address || installation.state !== "known") continue;
+    addresses.push(...installation.value.voters.map(({ address }) => address));
+  }
+  return addresses;
+}
+
+/** We may have no login on a former member's host, so it is probed over the network, from the current members' hosts. */
+async function isZooKeeperRunningAt(members: readonly Server[], address: string): Promise<boolean> {
+  const witnesses = await listServersThatReach(members, address);
+  return witnesses.length > 0;
 }
 
 /** Returns the names of the servers from whose hosts a running ZooKeeper answers at the address. */

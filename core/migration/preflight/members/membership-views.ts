@@ -1,13 +1,13 @@
 /**
- * Reads which members each server of an ensemble knows (its `server.N` lines), and matches those lines with the hosts in the
- * arguments. `check-members.ts` refuses the differences.
+ * Reads the two lists that `check-members.ts` compares: the members that the arguments declare, with all their addresses, and
+ * the members that each running server knows. The latter is that server's *view*, and consists of `server.N` lines.
  */
 import { readProperties } from "../../../editors/properties/parse-properties";
 import { ask, askEach, listEvidence, RETHROW_FAILED } from "../../../engine/ask";
 import { getKnownValue } from "../../../engine/fact";
 import { isLoopback, readOwnAddresses, resolveNames } from "../../../host/addresses";
 import { requireAnyAnswer } from "../../../host/reachable";
-import { parseMembers, type Member } from "../../../zookeeper/config/members";
+import { parseMembers, type Member as ServerLine } from "../../../zookeeper/config/members";
 import {
   getConfigEntries,
   type EnsembleFacts,
@@ -28,14 +28,18 @@ export interface DeclaredHost extends DeclaredMember {
 
 /** The membership according to one server. */
 export interface MembershipView {
+  /** The server that has this view. */
   readonly owner: DeclaredHost;
   /** The host and file that this list of members was read from, such as `zk1:/etc/zoo.cfg`. */
   readonly where: string;
-  /** The members, with their host names resolved on the owner's host. */
-  readonly members: readonly Member[];
+  /** The `server.N` lines. Their `hosts` are the addresses to which the names resolve on the owner's host. */
+  readonly lines: readonly ServerLine[];
 }
 
+/** Adds to the facts of each server the addresses under which its peers may know it. */
 export function observeDeclaredHosts(ensemble: Ensemble, facts: EnsembleFacts): Promise<DeclaredHost[]> {
+  // The comparison treats observers differently from voters. The arguments may not say which servers are observers, so
+  // that is taken from the facts.
   const observers = listObserverNames({ servers: facts.servers.map(({ server }) => server) });
   const withObservers = ensemble.withTraits({ observers });
   return Promise.all(
@@ -44,35 +48,6 @@ export function observeDeclaredHosts(ensemble: Ensemble, facts: EnsembleFacts): 
       const observed = serverFacts.seen ? await readHostAddresses(server) : [];
       return { ...serverFacts, server, addresses: new Set([server.address, ...observed]) };
     }),
-  );
-}
-
-/** @throws Refusal if no host answers, unless they are all down */
-export async function readMembershipViews(hosts: readonly DeclaredHost[]): Promise<MembershipView[]> {
-  const answers = await askEach(hosts, readViewsOfServer, RETHROW_FAILED);
-  await requireAnyAnswer(
-    answers.map(([{ server }, fact]) => [server.host, fact]),
-    "its list of members",
-  );
-  return listEvidence(answers).flat();
-}
-
-/** Whether a `server.N` line from one of the views refers to the given host. */
-export function refersToHost(line: Member, host: DeclaredMember, views: readonly MembershipView[]): boolean {
-  const lineOwner = views.find(({ members }) => members.includes(line))?.owner;
-  const sharesAddressWithLine = (addresses: Iterable<string>) =>
-    [...addresses].some((address) => line.hosts.includes(address));
-  const myid = host.seen?.myid;
-  // If the host's id is unknown, the address decides. Otherwise the id must match, and the address must be plausible.
-  if (myid === undefined) return sharesAddressWithLine(host.addresses);
-  if (myid !== line.id) return false;
-  if (host === lineOwner || sharesAddressWithLine(host.addresses)) return true;
-  // The remaining case is NAT, behind which a host does not know the address at which its peers reach it. Accept the
-  // line if the host serves, and every peer's line for its id has an address of this line.
-  const linesOfPeers = views.filter((view) => view.owner !== host).flatMap(({ members }) => members);
-  return (
-    host.seen?.answer.kind === "serving" &&
-    linesOfPeers.every(({ id, hosts }) => id !== myid || sharesAddressWithLine(hosts))
   );
 }
 
@@ -87,28 +62,34 @@ async function readHostAddresses({ host, address }: Server): Promise<string[]> {
   return [...(resolved.get(address) ?? []), ...interfaceAddresses].filter((ip) => !isLoopback(ip));
 }
 
+/** @throws Refusal if no host answers, unless they are all down */
+export async function readMembershipViews(hosts: readonly DeclaredHost[]): Promise<MembershipView[]> {
+  const answers = await askEach(hosts, readViewsOfServer, RETHROW_FAILED);
+  await requireAnyAnswer(
+    answers.map(([{ server }, fact]) => [server.host, fact]),
+    "its list of members",
+  );
+  return listEvidence(answers).flat();
+}
+
 /** Reads the membership from the server's configuration files and, from 3.5 on, from its answer to `conf`. */
 async function readViewsOfServer(owner: DeclaredHost): Promise<MembershipView[]> {
   const { server, seen } = owner;
-  const inMemory = seen?.answer.kind === "serving" ? await queryMembers(server) : [];
-  const views = [
-    {
-      where: `${server.name}:${getKnownValue(seen?.config)?.path}`,
-      members: parseMembers(getConfigEntries(seen)),
-    },
-  ];
-  if (inMemory.length > 0) views.push({ where: `${server.name}, in its answer to conf`, members: inMemory });
+  const inMemory = seen?.answer.kind === "serving" ? await queryServerLines(server) : [];
+  const configPath = getKnownValue(seen?.config)?.path;
+  const views = [{ where: `${server.name}:${configPath}`, lines: parseMembers(getConfigEntries(seen)) }];
+  if (inMemory.length > 0) views.push({ where: `${server.name}, in its answer to conf`, lines: inMemory });
 
-  const hostNames = views.flatMap(({ members }) => members.flatMap(({ hosts }) => hosts));
+  const hostNames = views.flatMap(({ lines }) => lines).flatMap(({ hosts }) => hosts);
   const addressesByName = await resolveNames(server.host, hostNames);
-  const resolveMemberHosts = (member: Member) => ({
-    ...member,
-    hosts: member.hosts.flatMap((name) => addressesByName.get(name) ?? []),
+  const resolveHosts = (line: ServerLine) => ({
+    ...line,
+    hosts: line.hosts.flatMap((name) => addressesByName.get(name) ?? []),
   });
-  return views.map(({ where, members }) => ({ owner, where, members: members.map(resolveMemberHosts) }));
+  return views.map(({ where, lines }) => ({ owner, where, lines: lines.map(resolveHosts) }));
 }
 
-async function queryMembers(server: Server): Promise<Member[]> {
+async function queryServerLines(server: Server): Promise<ServerLine[]> {
   const answer = await server.sendFourLetterWord("conf");
   if (answer.kind !== "answered") return [];
   // Lines such as `server.1=zk1:2888:3888:participant`.

@@ -1,7 +1,9 @@
 /**
  * Finds the problems that prevent live replication, from the arguments and the observed facts. Pure.
  *
- * A snapshot move works in all these cases, so every refusal suggests that first.
+ * A snapshot move works in all these cases, so every refusal suggests that first. With the strategy `auto`, a problem
+ * selects a snapshot move instead of refusing. The preview then gives the problem's `because` as the reason, or its message if it
+ * has no such shorter clause.
  */
 import { BlockList, isIPv4 } from "node:net";
 import { defineProblem, type Problem } from "../../../engine/errors";
@@ -24,52 +26,64 @@ import type { Ensemble } from "../../../zookeeper/server/ensemble";
 
 const USE_SNAPSHOT_ADVICE = "Use strategy snapshot.";
 
+export interface ReplicationBlocker {
+  readonly kind: "lost members" | "standalone" | "quotas";
+  /** A clause that can follow the word "because". */
+  readonly because: string;
+}
+
 /**
- * Explains why an ensemble cannot be the destination of a live move, in which a relay replays each transaction on it.
- * @returns a clause that follows "because", or undefined if nothing prevents that
+ * Finds what keeps an ensemble from being the destination of a live move, in which a relay replays each transaction on it. A
+ * blocker on the target rules out a live migration, and one on the source makes a rollback go by snapshot.
  */
 export function findReplicationBlocker({
   side,
   servers,
   lost,
   enforcesQuotas,
-}: Ensemble): string | undefined {
+}: Ensemble): ReplicationBlocker | undefined {
   // No firewall rule can be put on a lost host, so it would admit clients if it came back during the replication.
-  if (lost.length > 0) return `the ${side} has lost members`;
-  // The relay connects to the leader's quorum port, which a standalone server lacks.
-  if (servers.length === 1) return `the ${side} has only one host`;
+  if (lost.length > 0) return { kind: "lost members", because: `the ${side} has lost members` };
+  // The relay joins the leader as an observer, on the quorum port. A standalone server has no such port.
+  if (servers.length === 1) return { kind: "standalone", because: `the ${side} has only one host` };
   // A leader checks a quota against the transactions that it has applied, and ignores those in flight
   // (`ZooKeeperServer.checkQuota`). So the same writes can pass on one ensemble and fail on the other.
-  if (enforcesQuotas)
-    return `the ${side} enforces quotas, and could reject a replicated write near a hard limit`;
+  if (enforcesQuotas) {
+    const because = `the ${side} enforces quotas, and could reject a replicated write near a hard limit`;
+    return { kind: "quotas", because };
+  }
   return undefined;
 }
 
-/** Refuses a live migration if the target has a blocker. The same blocker on the source makes a rollback go by snapshot. */
 export function checkTargetCanReplicate(target: Ensemble, args: TargetArgs): Problem[] {
-  const because = findReplicationBlocker(target);
-  if (because === undefined) return [];
-  if (target.servers.length === 1) return [standaloneProblem(because)];
-  // Only the source can have lost members, so the remaining blocker is the quotas.
-  const turnOff = `${formatSettingAdvice(args, "enforceQuota", "false")} until after the move`;
-  return [
-    {
-      code: "live-quotas-enforced",
-      where: locateSetting(args, "enforceQuota"),
-      message: `${because}.`,
-      because: `${because} (to avoid that, ${turnOff})`,
-      fix: `${USE_SNAPSHOT_ADVICE} Or ${turnOff}.`,
-    },
-  ];
+  const blocker = findReplicationBlocker(target);
+  if (!blocker) return [];
+  // The third kind does not occur here, because only the source can have lost members.
+  if (blocker.kind === "standalone") return [standaloneProblem(blocker)];
+  return [quotasProblem(blocker, args)];
 }
 
-const standaloneProblem = defineProblem("live-takes-no-observer", (because: string) => ({
+const standaloneProblem = defineProblem("live-takes-no-observer", ({ because }: ReplicationBlocker) => ({
   where: "target",
   message: `${because}. A live move, which copies the data while clients keep writing, does not work with a standalone server.`,
   because,
   fix: USE_SNAPSHOT_ADVICE,
+  // The same advice as data, which tests follow to show that it helps.
   remedies: setting("strategy", "snapshot").remedies,
 }));
+
+const quotasProblem = defineProblem(
+  "live-quotas-enforced",
+  ({ because }: ReplicationBlocker, target: TargetArgs) => {
+    const turnOff = `${formatSettingAdvice(target, "enforceQuota", "false")} until after the move`;
+    return {
+      where: locateSetting(target, "enforceQuota"),
+      message: `${because}.`,
+      because: `${because} (to avoid that, ${turnOff})`,
+      fix: `${USE_SNAPSHOT_ADVICE} Or ${turnOff}.`,
+    };
+  },
+);
 
 /**
  * Refuses a source container that could not be closed to clients while it replicates in a rollback. There are two
@@ -141,8 +155,9 @@ export function checkNoLocalSessions(source: EnsembleFacts, target: TargetArgs):
 
 /**
  * Refuses ACL schemes for which the target has no provider. A server loads such ACLs but rejects setting them
- * (`PrepRequestProcessor.fixupACL`). A provider is recognised by the scheme in its class name, as in
- * `SASLAuthenticationProvider`.
+ * (`PrepRequestProcessor.fixupACL`).
+ *
+ * Every server has the schemes `world`, `auth`, `digest` and `ip` built in. Of these, the summary's `aclSchemes` lists only `ip`.
  */
 export function checkAclSchemesSupported(
   where: string,
@@ -161,6 +176,7 @@ export function checkAclSchemesSupported(
     }));
 }
 
+/** A provider is recognised by the scheme in its class name, such as `sasl` in `SASLAuthenticationProvider`. */
 export function hasAuthProvider(target: TargetArgs, scheme: string): boolean {
   return listAuthProviders(target).join(" ").toLowerCase().includes(scheme.toLowerCase());
 }

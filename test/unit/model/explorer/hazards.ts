@@ -12,7 +12,7 @@ import { checkCommandsScript } from "../../../../core/migration/preflight/hosts/
 import { listAffectedServicesScript } from "../../../../core/migration/preflight/hosts/check-service";
 import { findManagementSignsScript } from "../../../../core/migration/preflight/hosts/management-signs";
 import { inspectRootProgramsScript } from "../../../../core/zookeeper/discovery/root-programs";
-import { readUnitScript } from "../../../../core/migration/preflight/hosts/data-directories";
+import { readUnitScript } from "../../../../core/migration/preflight/hosts/transient-directories";
 import { listScheduledJobsScript } from "../../../../core/migration/preflight/hosts/scheduled-jobs";
 import { startConsumer, writeAsUndeclaredClient, CONSUMER_CONFIG } from "../clients";
 import { getClientAddresses, getMembers, LAYOUTS, type Cluster, type ServerMachine } from "../cluster";

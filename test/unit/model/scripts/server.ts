@@ -3,7 +3,7 @@ import { normalize } from "node:path";
 import { CommandFailed } from "../../../../core/engine/errors";
 import { checkCommandsScript } from "../../../../core/migration/preflight/hosts/check-commands";
 import { compareConfigScript } from "../../../../core/migration/preflight/hosts/command-mismatch";
-import { readUnitScript } from "../../../../core/migration/preflight/hosts/data-directories";
+import { readUnitScript } from "../../../../core/migration/preflight/hosts/transient-directories";
 import { readJournalsScript } from "../../../../core/migration/ownership/found-migrations";
 import { listAffectedServicesScript } from "../../../../core/migration/preflight/hosts/check-service";
 import { findManagementSignsScript } from "../../../../core/migration/preflight/hosts/management-signs";

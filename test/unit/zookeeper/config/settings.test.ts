@@ -82,7 +82,7 @@ test("every setting that changes or is dropped is named, once for each value", (
     "server.1": "zk1:2888:3888",
     "-Xmx": "8g",
   };
-  expect(inheritSettings([old, { ...old, initLimit: "30" }]).notInherited).toEqual([
+  expect(inheritSettings([old, { ...old, initLimit: "30" }]).changed).toEqual([
     "-Xmx8g (becomes 5120m)",
     "autopurge.purgeInterval=1 (becomes 24)",
     "initLimit=20 (becomes 10)",
@@ -90,13 +90,13 @@ test("every setting that changes or is dropped is named, once for each value", (
     "snapCount=3000000",
   ]);
   const kept = { zooCfg: { "autopurge.purgeInterval": 1, snapCount: 3_000_000 }, jvm: { maxHeap: "8g" } };
-  expect(inheritSettings([old], kept).notInherited).toEqual([]);
+  expect(inheritSettings([old], kept).changed).toEqual([]);
 });
 
 test("a setting that may be a secret is named without its old or new value", () => {
   const old = { "my.token": "hunter2", "metricsProvider.ssl.keyStore.password": "hunter2" };
   const secretSettings = { "metricsProvider.ssl.keyStore.password": "hunter3" };
-  expect(inheritSettings([old], { zooCfg: { "my.token": "hunter3" }, secretSettings }).notInherited).toEqual([
+  expect(inheritSettings([old], { zooCfg: { "my.token": "hunter3" }, secretSettings }).changed).toEqual([
     "metricsProvider.ssl.keyStore.password (changes)",
     "my.token (changes)",
   ]);
@@ -158,7 +158,7 @@ test("our own four-letter words are added to the old ones", () => {
 
 test("unknown keys, and keys that the old version ignores, are listed without their values", () => {
   const compared = inheritSettings([{ "my.token": "hunter2", enforceQuota: "true" }], {}, "3.4.14");
-  expect(compared.notInherited).toEqual(["enforceQuota", "my.token"]);
+  expect(compared.changed).toEqual(["enforceQuota", "my.token"]);
   expect(JSON.stringify(compared)).not.toContain("hunter2");
 });
 
@@ -226,7 +226,7 @@ test("logins and TLS are inherited with their paths, and without the passwords o
   expect(compared).toMatchObject({
     target: { zooCfg, jvm: { flags: [`${jaas}=/etc/jaas.conf`] } },
     problems: [],
-    notInherited: ["ssl.keyStore.password"],
+    changed: ["ssl.keyStore.password"],
   });
   expect(JSON.stringify(compared)).not.toContain("hunter2");
 });

@@ -1,57 +1,98 @@
 #!/bin/sh
 # Prints `affected=TEXT` for the other services that would end if the server with the process id $pid were stopped. The
-# arguments are the words of the stop command, which is not run. process-tree.sh provides the functions that find the
-# server's container and systemd unit, and `describe_neighbours`, which names the other programs in a list of processes.
+# arguments are the words of the stop command, which is not run. A service is affected if it shares the server's container,
+# shares its systemd unit, or depends on that unit.
+#
+# process-tree.sh provides these functions:
+#   find_container PID        sets $container, which is empty if there is none, and $engine, such as `docker`
+#   find_unit PID             sets $unit, which is empty if there is none
+#   get_unit_property NAME    prints a property of the unit that find_unit has found
+#   list_unit_pids            prints the processes of that unit
+#   list_descendants PID      prints a process and its descendants
+#   describe_neighbours PID   reads process ids, and names in one line those that are not part of the server
 . ../../../../zookeeper/discovery/process-tree.sh
 : "${pid?}"
 
-# is_named NAME tests whether the stop command has that word, without a directory, and with or without `.service`.
-words=$(printf '%s\n' "$@" | sed 's,.*/,,')
-is_named() { echo "$words" | grep -qxF -e "$1" -e "${1%.service}"; }
+# The words of the stop command, one on each line, and without directories: `/usr/bin/docker` becomes `docker`.
+command_words=$(printf '%s\n' "$@" | sed 's,.*/,,')
 
-# 1. Stopping a container ends all programs in it. `find_container` sets $container and $engine, such as `docker`.
-find_container "$pid"
-if [ -n "$container" ] && is_named "$engine" && ! is_named exec; then
-  main=$("$engine" inspect -f '{{.State.Pid}}' "$container") || exit 1
-  list_descendants "$main" | describe_neighbours "$pid" | sed -n 's/..*/affected=& in the same container/p'
-fi
+main() {
+  find_container "$pid"
+  if [ -n "$container" ] && stops_container "$engine"; then
+    main_pid=$("$engine" inspect -f '{{.State.Pid}}' "$container") || exit 1
+    list_descendants "$main_pid" | report_neighbours "in the same container"
+  fi
 
-# 2. Stopping a unit ends all programs in it, depending on its KillMode. `find_unit` sets $unit.
-find_unit "$pid"
-if [ -z "$unit" ]; then exit 0; fi
+  find_unit "$pid"
+  if [ -n "$unit" ] && stops_unit "$unit"; then
+    if kills_all_processes "$unit"; then list_unit_pids | report_neighbours "in the unit $unit"; fi
+    report_dependent_units "$unit"
+  fi
+}
 
-# The unit stops if the command names it, and also when its main process exits, whichever command has ended that process.
-unit_stops() { is_named "$unit" || [ "$(get_unit_property MainPID)" = "$pid" ]; }
+# command_has_word WORD
+# A unit may be written with or without `.service`.
+command_has_word() { echo "$command_words" | grep -qxF -e "$1" -e "${1%.service}"; }
 
-# KillMode is heeded only if the command does not name the unit.
-unit_kills_members() {
-  if is_named "$unit"; then return 0; fi
+# stops_container ENGINE
+# A command such as `docker exec zk zkServer.sh stop` stops only the server inside, and not the container.
+stops_container() { command_has_word "$1" && ! command_has_word exec; }
+
+# stops_unit UNIT
+# A unit stops if the command names it, and also when its main process exits, whichever command has ended that process.
+stops_unit() { command_has_word "$1" || [ "$(get_unit_property MainPID)" = "$pid" ]; }
+
+# kills_all_processes UNIT
+# With KillMode `process` or `none`, systemd spares the unit's other processes. But a command that names the unit may end them
+# anyway, through the unit's ExecStop or with `systemctl kill`, so for such a command we assume the worst.
+kills_all_processes() {
+  if command_has_word "$1"; then return 0; fi
   case $(get_unit_property KillMode) in
     process | none) return 1 ;;
     *) return 0 ;;
   esac
 }
 
-if ! unit_stops; then exit 0; fi
-if unit_kills_members; then
-  list_unit_pids | describe_neighbours "$pid" | while read -r neighbours; do
-    if [ -n "$neighbours" ]; then echo "affected=$neighbours in the unit $unit"; fi
-  done
-fi
+# report_neighbours PLACE
+# Reads process ids, and prints a line such as `affected=nginx (pid 30) PLACE` if any belong to another service.
+report_neighbours() {
+  neighbours=$(describe_neighbours "$pid")
+  if [ -n "$neighbours" ]; then echo "affected=$neighbours $1"; fi
+}
 
-# 3. A stop or an automatic restart propagates along Requires=, Requisite=, BindsTo= and PartOf=, also through targets.
-# Each round replaces $pending by the units that depend on those and were not seen yet, one on each line.
-pending=$unit seen=$unit
-while [ -n "$pending" ]; do
-  # shellcheck disable=SC2086 # one word for each unit
-  pending=$(systemctl show -p RequiredBy -p RequisiteOf -p BoundBy -p ConsistsOf -p PropagatesStopTo -- $pending |
-    sed 's/^[^=]*=//' | tr ' ' '\n' | grep . | grep -vxF -e "$seen" | sort -u)
-  seen=$(printf '%s\n%s' "$seen" "$pending")
-  for dependent in $pending; do
-    case $dependent in
-      *.service)
-        if systemctl -q is-active -- "$dependent"; then echo "affected=$dependent, which depends on $unit"; fi
-        ;;
-    esac
+# report_dependent_units UNIT
+# Reports the running services that depend on the unit, directly or through other units such as targets. This is a
+# breadth-first search, in which $frontier and $seen have one unit on each line.
+report_dependent_units() {
+  frontier=$1 seen=$1
+  while [ -n "$frontier" ]; do
+    frontier=$(list_direct_dependents "$frontier" | drop_lines "$seen" | sort -u)
+    seen=$(printf '%s\n%s' "$seen" "$frontier")
+    for dependent in $frontier; do
+      if is_running_service "$dependent"; then echo "affected=$dependent, which depends on $1"; fi
+    done
   done
-done
+}
+
+# list_direct_dependents UNITS
+# Prints, one on each line, the units to which a stop or an automatic restart of these units propagates. systemctl prints
+# lines such as `RequiredBy=kafka.service app.target`, or `BoundBy=` if there are none.
+list_direct_dependents() {
+  # shellcheck disable=SC2086 # one word for each unit
+  systemctl show -p RequiredBy -p RequisiteOf -p BoundBy -p ConsistsOf -p PropagatesStopTo -- $1 |
+    sed 's/^[^=]*=//' | tr ' ' '\n' | grep .
+}
+
+# drop_lines LINES
+# Copies its input without these lines. grep takes each line of a pattern as a pattern of its own.
+drop_lines() { grep -vxF -e "$1"; }
+
+# is_running_service UNIT
+is_running_service() {
+  case $1 in
+    *.service) systemctl -q is-active -- "$1" ;;
+    *) return 1 ;;
+  esac
+}
+
+main

@@ -1,0 +1,72 @@
+/**
+ * Refuses a move that would overwrite clients' writes on its destination. An earlier move may have abandoned that
+ * ensemble, and somebody may have started it again since. What clients have then written there exists nowhere else, so the
+ * operator has to consent to its loss.
+ */
+import type { Loss } from "../../../engine/consent";
+import { defineProblem, type Problem } from "../../../engine/errors";
+import type { ActiveSide } from "../../../engine/operation";
+import { advise, OR, repair, type Advice } from "../../../engine/remedy";
+import { hasLeader } from "../../../zookeeper/protocol/srvr";
+import {
+  formatServers,
+  listServerNames,
+  type Ensemble,
+  type Server,
+} from "../../../zookeeper/server/ensemble";
+import { describeDiscardedWrites, type Writes } from "../../../zookeeper/server/writes-since";
+import type { MigrationContext } from "../../state/context";
+import { findLastCopiedZxid, formatStrayWrites, readWritesSinceAbandoned } from "./abandoned-writes";
+import { toDisableRemedy } from "./disable-remedy";
+
+/** @param side the destination of the move */
+export async function checkOverwrittenWrites(
+  context: MigrationContext,
+  side: ActiveSide,
+): Promise<Problem[]> {
+  const overwritten = await findOverwrittenWrites(context, side);
+  const { consent } = context.runtime;
+  if (!overwritten || consent.accepts(overwritten.loss)) return [];
+  const ensemble = context.runtime.ensemble(side);
+  const statuses = await ensemble.status({ quick: true });
+  const serving = statuses.filter(hasLeader).map(({ server }) => server);
+  const offer = consent.offer(overwritten.loss);
+  return [writesReplacedProblem(ensemble, overwritten.writes, adviseProceeding(serving, offer))];
+}
+
+/** Returns the clients' writes that a move to the side would replace, or undefined if there are certainly none. */
+export async function findOverwrittenWrites(
+  context: MigrationContext,
+  side: ActiveSide,
+): Promise<{ readonly writes: Writes; readonly loss: Loss } | undefined> {
+  const { runtime, history } = context;
+  const writes = await readWritesSinceAbandoned(context, side);
+  if (writes.state === "absent") return undefined;
+  const copied = findLastCopiedZxid(history, side)?.zxid;
+  return { writes, loss: await describeDiscardedWrites(runtime.ensemble(side), copied, history.lastMoveId) };
+}
+
+/**
+ * Tells how to accept the loss. The consent's token names the last write, so it is of no use while clients keep writing.
+ * @param serving the servers that accept writes now
+ * @param offer describes the loss, and gives the command that accepts it
+ */
+function adviseProceeding(serving: readonly Server[], offer: Advice): Advice {
+  if (serving.length === 0) return advise`Or proceed without it. ${offer}`;
+  const stopServers = { fix: "stop its servers", remedies: [toDisableRemedy(serving)] };
+  return advise`Or proceed without it. If clients still write there, ${stopServers} first: each write changes the token. ${offer}`;
+}
+
+const writesReplacedProblem = defineProblem(
+  "writes-would-be-replaced",
+  (ensemble: Ensemble, writes: Writes, proceed: Advice) => ({
+    where: formatServers(ensemble),
+    message: `there are ${formatStrayWrites(writes, ensemble.side)}. The move would replace the ${ensemble.side}'s data.`,
+    ...advise`${adviseAvoidingLoss(ensemble, writes)}. ${OR}${proceed}`,
+  }),
+);
+
+function adviseAvoidingLoss(ensemble: Ensemble, writes: Writes): Advice | string {
+  if (writes.state === "known") return "Copy what is needed of it to the other ensemble";
+  return advise`Bring ${repair(listServerNames(ensemble), "its hosts")} back if they are down`;
+}
