@@ -56,7 +56,9 @@ function listConsumerCommands(consumer: MigrationArgs["consumers"][number]): Dec
   });
 }
 
-function listVerifyCommands(commandsByConsumer: Readonly<Record<string, readonly UserCommand[]>>): DeclaredCommand[] {
+function listVerifyCommands(
+  commandsByConsumer: Readonly<Record<string, readonly UserCommand[]>>,
+): DeclaredCommand[] {
   return Object.entries(commandsByConsumer).flatMap(([consumer, list]) =>
     list.map(({ run, on }) => ({ where: `verify.${consumer}`, run, on })),
   );

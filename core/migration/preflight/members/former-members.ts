@@ -52,7 +52,10 @@ async function listFormerMembers({ servers }: Ensemble, args: EnsembleArgs): Pro
  * Lists the addresses of the voters in the configurations of the other servers that have answered. The suspect's own configuration
  * is ignored, because a server that has missed its removal still lists itself.
  */
-function listVotersKnownToOthers(suspect: IdRecord, installations: Answers<Server, HostInstallation>): string[] {
+function listVotersKnownToOthers(
+  suspect: IdRecord,
+  installations: Answers<Server, HostInstallation>,
+): string[] {
   const addresses: string[] = [];
   for (const [server, installation] of installations) {
     if (server.address === suspect.address || installation.state !== "known") continue;

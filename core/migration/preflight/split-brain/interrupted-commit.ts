@@ -121,8 +121,7 @@ async function checkReadyToResume(
   interrupted: InterruptedCommit,
   pin: Pin,
 ): Promise<Problem[]> {
-  if (pin.state === "holds") return [];
-  if (pin.state === "unconfirmed") return checkDiscardAccepted(context, interrupted, pin.writes);
+  if (pin.state !== "lifted") return [];
   return [...pin.openServerProblems, ...(await checkDiscardAccepted(context, interrupted, pin.writes))];
 }
 

@@ -20,8 +20,8 @@ import { reportServersOpenToClients } from "./serving-again";
 export type Pin =
   /** Nothing suggests that `from` has served since it was pinned. */
   | { readonly state: "holds" }
-  /** No server is seen to accept clients, but servers may have served unnoticed on hosts that cannot be reached. */
-  | { readonly state: "unconfirmed"; readonly unreachableHosts: readonly string[]; readonly writes: Writes }
+  /** No sign of use was found, but servers may have served unnoticed on hosts that cannot be reached. */
+  | { readonly state: "unconfirmed"; readonly unreachableHosts: readonly string[] }
   /** Servers accept clients again, or clients have written there since the pin, or both. */
   | { readonly state: "lifted"; readonly openServerProblems: readonly Problem[]; readonly writes: Writes };
 
@@ -81,13 +81,13 @@ async function examineServers(
   const statuses = await Promise.all(from.servers.map(observeServer));
   const openServerProblems = await reportServersOpenToClients(context, from.side, statuses);
   const writes = await readWritesSincePinned(from, run);
-  if (openServerProblems.length > 0) return { state: "lifted", openServerProblems, writes };
+  if (openServerProblems.length > 0 || writes.state === "known")
+    return { state: "lifted", openServerProblems, writes };
 
   // Servers may have served unnoticed if a quorum of them could start, and too few logs are readable to rule that out.
   // If every member had to be pinned, not even the logs of a majority rule out a write on the others.
   const mayHaveServed = needsEveryMember || (couldQuorumStart && writes.state === "unknown");
   const unreachableHosts = statuses.filter(({ answer }) => !answer).map(({ name }) => name);
-  if (mayHaveServed && unreachableHosts.length > 0) return { state: "unconfirmed", unreachableHosts, writes };
-  if (writes.state === "known") return { state: "lifted", openServerProblems, writes };
+  if (mayHaveServed && unreachableHosts.length > 0) return { state: "unconfirmed", unreachableHosts };
   return { state: "holds" };
 }
