@@ -68,7 +68,7 @@ export async function checkDataOutlivesServer(host: Host, seen: ObservedServer):
 
   return listServerDirectories(config, realPaths).flatMap((directory) => {
     const reason = explainLoss(directory, { unit, keepsContainer });
-    return reason ? [transientDirectoryProblem(host.name, pid, directory, reason)] : [];
+    return reason ? [transientDirectoryProblem({ host: host.name, pid }, directory, reason)] : [];
   });
 }
 
@@ -134,7 +134,11 @@ function removesDirectory(command: string, path: string): boolean {
 
 const transientDirectoryProblem = defineProblem(
   "data-directory-transient",
-  (host: string, pid: number, { setting, configured }: ServerDirectory, reason: string) => ({
+  (
+    { host, pid }: { host: string; pid: number },
+    { setting, configured }: ServerDirectory,
+    reason: string,
+  ) => ({
     where: host,
     message: `${configured} (${setting}) ${reason}. The move stops the server and reads its files, so they must outlive it.`,
     fix:

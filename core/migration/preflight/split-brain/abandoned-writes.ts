@@ -13,7 +13,6 @@ import { hasBackup } from "../../../zookeeper/server/data/backup";
 import type { WriteBaseline } from "../../../zookeeper/server/data/changes-after";
 import type { Ensemble, Server } from "../../../zookeeper/server/ensemble";
 import { collectWrites, formatWriteList, type Writes } from "../../../zookeeper/server/writes-since";
-import { cutover } from "../../../zookeeper/steps/cutover/cutover";
 import { seed } from "../../../zookeeper/steps/seed/seed";
 import { tail } from "../../../zookeeper/steps/tail/tail";
 import { getRecordedEnsemble } from "../../inputs/sides";

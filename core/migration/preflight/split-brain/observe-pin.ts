@@ -59,7 +59,7 @@ export async function observePin(
 
   const seenDisabled = selectConfirmed(reports, ({ isDisabled }) => isDisabled);
   const couldQuorumStart = servers.length - seenDisabled.length >= from.quorum;
-  const pin = await examineServers(context, from, run, { needsEveryMember, couldQuorumStart });
+  const pin = await examineServers(context, { from, run, needsEveryMember, couldQuorumStart });
   return { pin, hasRedirectedClients };
 }
 
@@ -71,12 +71,19 @@ async function readFenceReport(server: Server): Promise<FenceReport> {
   return { isDisabled, isPinned: hasCommitted || fence?.state === "pinned", hasCommitted };
 }
 
+/** A pin that too few hosts have confirmed. */
+interface DoubtfulPin {
+  readonly from: Ensemble;
+  readonly run: Run;
+  readonly needsEveryMember: boolean;
+  /** Whether a quorum of the servers was not seen to be disabled. */
+  readonly couldQuorumStart: boolean;
+}
+
 /** Looks for signs that `from` has served: servers that accept clients now, and clients' writes in the logs. */
 async function examineServers(
   context: MigrationContext,
-  from: Ensemble,
-  run: Run,
-  { needsEveryMember, couldQuorumStart }: { needsEveryMember: boolean; couldQuorumStart: boolean },
+  { from, run, needsEveryMember, couldQuorumStart }: DoubtfulPin,
 ): Promise<Pin> {
   const statuses = await Promise.all(from.servers.map(observeServer));
   const openServerProblems = await reportServersOpenToClients(context, from.side, statuses);
