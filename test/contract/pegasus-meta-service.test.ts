@@ -11,10 +11,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { STATE_DIRECTORY } from "../../core/journal/state-directory";
-import { findMetasUsingEnsemble } from "../../core/consumers/pegasus/destination-ensemble";
+import { findMetasOnDestination } from "../../core/consumers/pegasus/locate-metas";
 import { observeLoadedConfig } from "../../core/consumers/pegasus/loaded-config";
 import {
-  checkRequiredTools,
   hasPendingRestart,
   observeStoppedAndBlockRestart,
   readAutoRestartHostsList,
@@ -23,6 +22,7 @@ import {
   stopService,
   type MetaService,
 } from "../../core/consumers/pegasus/meta-service";
+import { checkRequiredTools } from "../../core/consumers/pegasus/observe-metas";
 import { AUTO_RESTART_TIMEOUT_SECONDS } from "../../core/consumers/pegasus/restart-command";
 import type { RunResult, Script } from "../../core/host/contract";
 import type { RuntimeContext } from "../../core/zookeeper/steps/definition/runtime";
@@ -92,13 +92,13 @@ beforeEach(async () => {
     path: join(folder, "config.ini"),
     start: `TOKEN=${SECRET} "${process.execPath}" ${folder}/server.js ${folder} ${port} & echo $! > ${folder}/pid`,
     stop: `TOKEN=${SECRET}; kill $(cat ${folder}/pid)`,
-    comesBack: true,
+    autoRestarts: true,
   };
   writeConfig(OLD);
   await startService(createOperatorContext());
 });
 afterEach(async () => {
-  await stopService(createOperatorContext({ comesBack: false }));
+  await stopService(createOperatorContext({ autoRestarts: false }));
   rmSync(folder, { recursive: true });
 });
 
@@ -113,7 +113,12 @@ const writeConfig = (list: string, more = "") =>
   writeFileSync(service.path, `[zookeeper]\nhosts_list = ${list}\n${more}`);
 const readHostsListOfEachStart = () => readFileSync(join(folder, "starts"), "utf8").trim().split("\n");
 const readLoadedConfig = (servers = NEW, left = OLD) =>
-  observeLoadedConfig(host, { ...service, destinationServers: servers, originServers: left });
+  observeLoadedConfig(host, service.port, {
+    path: service.path,
+    destinationServers: servers,
+    originServers: left,
+    restoresOriginal: false,
+  });
 const waitForRestartCommandExit = () =>
   waitForValue("the end of the command", async () => !(await hasPendingRestart(createOperatorContext())));
 
@@ -157,11 +162,13 @@ describe("the last meta of a copy", () => {
       const runtime = { ...meta.runtime, host: () => host } as unknown as RuntimeContext;
       const other = list === OLD ? NEW : OLD;
       const findMetas = (servers: string, left: string) =>
-        findMetasUsingEnsemble(runtime, [{ name: "m", ...service }], {
-          ...service,
-          destinationServers: servers,
-          originServers: left,
-          restoresOriginal: false,
+        findMetasOnDestination(runtime, [{ name: "m", ...service }], {
+          repointing: {
+            path: service.path,
+            destinationServers: servers,
+            originServers: left,
+            restoresOriginal: false,
+          },
           consumer: "p",
         });
       expect([await findMetas(list, other), await findMetas(other, list)]).toEqual([["m"], []]);
@@ -196,15 +203,17 @@ describe("the last meta of a copy", () => {
 
   test("a run that needs the meta stopped permanently cancels the restart", async () => {
     (await stopMeta()).isLost();
-    expect(await observeStoppedAndBlockRestart(createOperatorContext({ comesBack: false }))).toMatchObject({
-      done: true,
-    });
+    expect(await observeStoppedAndBlockRestart(createOperatorContext({ autoRestarts: false }))).toMatchObject(
+      {
+        done: true,
+      },
+    );
     expect(await hasPendingRestart(createOperatorContext())).toBe(false);
     expect(readHostsListOfEachStart()).toEqual([OLD]);
   });
 
   test("a meta that was already stopped is not started", async () => {
-    await stopMeta({ comesBack: false });
+    await stopMeta({ autoRestarts: false });
     expect(await hasPendingRestart(await stopMeta())).toBe(false);
     expect(readHostsListOfEachStart()).toEqual([OLD]);
   });

@@ -67,18 +67,22 @@ export function defineGenericDriver<Args extends ProgramArgs, Schema>(
     describe: (move) => describeImpact(toProgramMove(move)),
     warnOfRestartOutages: (move) => warnOfRestartOutages(toProgramMove(move)),
     planPreflight: (move) =>
-      buildStages("prepare", planPerHost(move, planTrialWrite), planPerHost(move, service.healthyBefore)),
+      buildStages(
+        "prepare",
+        planPerHost(move, planTrialWrite),
+        planPerHost(move, service.planHealthBeforeMove),
+      ),
     planFence: (move) =>
-      buildStages("fence", isFenced(toProgramMove(move)) ? planPerHost(move, service.stop) : []),
+      buildStages("fence", isFenced(toProgramMove(move)) ? planPerHost(move, service.planStop) : []),
     planRepoint(move) {
       const stages = planRepoint(toProgramMove(move), {
         edit: (host) => planEdit(move, host),
-        checkStillHealthy: (host) => service.stillHealthy(move, host),
+        checkStillHealthy: (host) => service.planStillHealthy(move, host),
         restart: (hosts, options) => service.planRestart(move, hosts, options),
       });
       return tolerateDownHosts(move, stages);
     },
-    planHealthChecks: (move) => planPerHost(move, service.stillHealthy),
+    planHealthChecks: (move) => planPerHost(move, service.planStillHealthy),
   };
 }
 

@@ -14,7 +14,7 @@ import { listHostNames } from "../../arguments/hosts";
 import { buildStages, type Stage, type Step } from "../../engine/step";
 import { findSessionsClosedOnRestart } from "../../zookeeper/steps/cutover/keep-sessions";
 import { canJoinDestinationEarly, type ConsumerMove } from "../driver";
-import type { RestartOptions } from "../steps/service";
+import type { RestartOptions } from "../steps/service-restart";
 import type { ProgramArgs } from "./args";
 import { chooseBatchSize, sortHostsForRestart, splitIntoBatches } from "./batches";
 import type { Facts, RestartRisk } from "./observe";

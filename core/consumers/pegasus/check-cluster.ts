@@ -1,13 +1,29 @@
 /**
- * Checks a Pegasus cluster as a whole before a move, in this order: the argument `metas` lists exactly the cluster's
- * meta servers, the argument `shell` reaches them, and the cluster is healthy. Only the first of these that fails is
- * reported, so that a typo in the arguments never looks like damage. Pure.
+ * Checks a Pegasus cluster as a whole before a move. There are three checks, which run in this order. Only the first
+ * that fails is reported, so that a typo in the arguments never looks like damage.
+ *
+ * 1. Declaration: the argument `metas` lists exactly the cluster's meta servers ("metas").
+ * 2. Shell: the argument `shell`, which runs Pegasus's command-line shell, reaches them.
+ * 3. Health: a meta leads, and every partition is fully healthy.
+ *
+ * A move that rescues a cluster, such as a rollback, must work even if the cluster is ill or has lost a meta. So not
+ * every move runs every check. The first row that applies decides:
+ *
+ * | move                                                   | declaration | shell | health |
+ * | ------------------------------------------------------ | ----------- | ----- | ------ |
+ * | rebuilds the metadata while no meta runs               | yes         | yes   |        |
+ * | moves a working cluster, or finds an undeclared leader | yes         | yes   | yes    |
+ * | is a rescue that is going to stop the metas            |             | yes   |        |
+ * | is any other rescue                                    |             |       |        |
+ *
+ * The first two rows apply even to a rescue, because a meta that `metas` omits could then lead a second cluster. Pure.
  */
 import { defineProblem, type Problem } from "../../engine/errors";
-import type { PegasusArgs } from "./args";
 import { checkMetasMatch, checkOneMetaOnHost, checkShellListsMetas } from "./check-declaration";
 import { readServerList } from "./config";
 import {
+  areMetasUnexpectedlyDown,
+  isFenced,
   recoversWithoutMetas,
   type ClusterState,
   type MetaFacts,
@@ -21,22 +37,31 @@ export const DAMAGED_METADATA_ADVICE =
   "If the metadata in ZooKeeper is damaged, stop every meta server, set method: recover, and list every replica " +
   "server in replicaServers.";
 
-/** @param options `healthMatters`: true when moving a working cluster, false when rescuing one, as in a rollback */
-export function checkCluster(
-  move: PegasusMove,
-  { healthMatters }: { readonly healthMatters: boolean },
-): Problem[] {
-  // `checkMeta` in check.ts reports a host whose file was not read.
-  if (move.facts.metas.some((meta) => !meta.config)) return [];
-  if (healthMatters) return checkFully(move);
-  // Even a rescue needs a complete `metas` in these two cases, or a meta that is left out could lead a second cluster.
-  if (startsRecoveryWithoutMetas(move) || hasUndeclaredLeader(move.facts)) return checkFully(move);
-  return checkRescue(move);
+type ClusterCheck = (move: PegasusMove) => Problem[];
+
+interface CheckOptions {
+  /** True when moving a working cluster, false when rescuing one. */
+  readonly healthMatters: boolean;
 }
 
-/** With `staleHosts`, only outdated files are corrected, and nothing is recovered. */
-function startsRecoveryWithoutMetas({ facts, staleHosts }: PegasusMove): boolean {
-  return recoversWithoutMetas(facts) && !staleHosts;
+export function checkCluster(move: PegasusMove, options: CheckOptions): Problem[] {
+  // `check-metas.ts` reports a host whose config.ini was not read.
+  if (move.facts.metas.some((meta) => !meta.config)) return [];
+  for (const check of chooseChecks(move, options)) {
+    const problems = check(move);
+    if (problems.length > 0) return problems;
+  }
+  return [];
+}
+
+/** Implements the table in the header. */
+function chooseChecks(move: PegasusMove, { healthMatters }: CheckOptions): ClusterCheck[] {
+  const { facts, staleHosts } = move;
+  // A repair (`staleHosts`) only corrects outdated files, and rebuilds nothing.
+  if (recoversWithoutMetas(facts) && !staleHosts) return [checkDeclaration, checkShell];
+  if (healthMatters || hasUndeclaredLeader(facts)) return [checkDeclaration, checkShell, checkHealth];
+  const willStopMetas = !isRolling(move) && !isFenced(facts);
+  return willStopMetas ? [checkShell] : [];
 }
 
 /** Whether Pegasus names a leading meta server that matches none of the declared ones. */
@@ -44,30 +69,26 @@ function hasUndeclaredLeader({ cluster }: PegasusFacts): boolean {
   return cluster?.info.primaryMetaServer !== undefined && cluster.primary === undefined;
 }
 
-/** A rescue tolerates a lost meta server and ill health, but must not stop the metas without a working shell. */
-function checkRescue(move: PegasusMove): Problem[] {
-  const willStopMetas = !isRolling(move) && move.facts.fencedBy === undefined;
-  return willStopMetas ? checkShell(move) : [];
-}
-
-function checkFully(move: PegasusMove): Problem[] {
-  const declarationProblems = checkDeclaredMetas(move);
-  if (declarationProblems.length > 0) return declarationProblems;
-  const shellProblems = checkShell(move);
-  if (shellProblems.length > 0) return shellProblems;
-  // Without a meta server, nothing can report on the health.
-  return startsRecoveryWithoutMetas(move) ? [] : checkHealth(move.consumer, move.facts);
-}
-
-function checkDeclaredMetas({ consumer, facts }: PegasusMove): Problem[] {
-  const { metas, cluster, otherMetas = [] } = facts;
+function checkDeclaration({ consumer: { name }, facts }: PegasusMove): Problem[] {
+  const { metas } = facts;
   const sharedHostProblems = metas.flatMap((meta) => checkOneMetaOnHost(meta, listConfiguredMetas(meta)));
   if (sharedHostProblems.length > 0) return sharedHostProblems;
-  // If no meta server leads, Pegasus cannot be asked for its list. A meta server that `metas` omits then shows only in
-  // the queue of the metas' lock in ZooKeeper (`otherMetas`), or in the `server_list` of a config.ini.
-  if (otherMetas.length > 0) return [undeclaredMetaRunsProblem(consumer.name, otherMetas)];
-  const listed = cluster?.info ?? { metaServers: metas.flatMap(listConfiguredMetas) };
-  return listed.metaServers.length > 0 ? checkMetasMatch(consumer.name, metas, listed) : [];
+
+  // While no meta leads, a running meta that `metas` omits still shows in the queue for the leader's lock.
+  if (recoversWithoutMetas(facts)) {
+    const { undeclaredMetas = [] } = facts;
+    if (undeclaredMetas.length > 0) return [undeclaredMetaRunsProblem(name, undeclaredMetas)];
+  }
+
+  const metaServers = listKnownMetas(facts);
+  if (metaServers.length === 0) return [];
+  const primaryMetaServer = facts.cluster?.info.primaryMetaServer;
+  return checkMetasMatch(name, metas, { metaServers, primaryMetaServer });
+}
+
+/** Returns the `host:port` of the cluster's metas as the leader lists them or, without a leader, as the files do. */
+function listKnownMetas({ cluster, metas }: PegasusFacts): readonly string[] {
+  return cluster ? cluster.info.metaServers : metas.flatMap(listConfiguredMetas);
 }
 
 /** Returns the `server_list` in a meta's config.ini. */
@@ -81,18 +102,12 @@ function checkShell({ consumer, facts }: PegasusMove): Problem[] {
   return checkShellListsMetas(consumer.name, facts.shell);
 }
 
-function checkHealth(consumer: PegasusArgs, facts: PegasusFacts): Problem[] {
-  if (!facts.cluster || facts.whyEnvsUnread !== undefined) return [notAnsweringProblem(consumer.name, facts)];
-  return findHealthProblems(facts.cluster).map((finding) => ({
-    code: "pegasus-unhealthy",
-    where: consumer.name,
-    message:
-      `the cluster is not healthy: ${finding}. Every partition must be fully healthy before ` +
-      "the move begins.",
-    fix:
-      "Repair the Pegasus cluster (nodes -d and ls -d in its shell show the state), and run the same command again. After the move the cause would be unclear, and `method: recover` would lose what only a dead node has. " +
-      DAMAGED_METADATA_ADVICE,
-  }));
+function checkHealth({ consumer: { name }, facts }: PegasusMove): Problem[] {
+  if (facts.source === "offline") return [notAnsweringProblem(name, "no answer", facts)];
+  if (facts.source !== "leader") return [notAnsweringProblem(name, facts.whyNoCluster, facts)];
+  // The move must save the tables' settings ("envs"), so a leader that does not return them counts as not answering.
+  if (facts.whyEnvsUnread !== undefined) return [notAnsweringProblem(name, facts.whyEnvsUnread, facts)];
+  return findHealthProblems(facts.cluster).map((finding) => unhealthyProblem(name, finding));
 }
 
 /**
@@ -110,13 +125,16 @@ export const shellFailedProblem = defineProblem("pegasus-shell-failed", (name: s
   fix: "Write it as `cd DIRECTORY && ./run.sh shell --cluster ADDRESS:PORT,…`, with the directory of Pegasus's tools. Before 2.4, the shell accepts only IP addresses. In 2.5.0, first run `mkdir -p build/latest && ln -s ../.. build/latest/output` there. If the argument has `on`, name a host that is up.",
 }));
 
-const notAnsweringProblem = defineProblem("pegasus-not-answering", (where: string, facts: PegasusFacts) => ({
-  where,
-  message: `Pegasus's shell did not reach a meta server that leads: ${facts.whyNoCluster ?? facts.whyEnvsUnread ?? "no answer"}.`,
-  fix: facts.areMetasDown
-    ? `Check that metas and configPath are those of the meta servers, and start them. ${DAMAGED_METADATA_ADVICE}`
-    : "Check that the --cluster of the argument shell lists this cluster's meta servers. If it does, their logs say why none answers.",
-}));
+const notAnsweringProblem = defineProblem(
+  "pegasus-not-answering",
+  (where: string, reason: string, facts: PegasusFacts) => ({
+    where,
+    message: `Pegasus's shell did not reach a meta server that leads: ${reason}.`,
+    fix: areMetasUnexpectedlyDown(facts)
+      ? `Check that metas and configPath are those of the meta servers, and start them. ${DAMAGED_METADATA_ADVICE}`
+      : "Check that the --cluster of the argument shell lists this cluster's meta servers. If it does, their logs say why none answers.",
+  }),
+);
 
 export const undeclaredMetaRunsProblem = defineProblem(
   "pegasus-undeclared-meta-runs",
@@ -126,3 +144,11 @@ export const undeclaredMetaRunsProblem = defineProblem(
     fix: "Stop it, add it to metas, and run pulumi up. If it has only just stopped, wait until its ZooKeeper session has expired.",
   }),
 );
+
+const unhealthyProblem = defineProblem("pegasus-unhealthy", (where: string, finding: string) => ({
+  where,
+  message: `the cluster is not healthy: ${finding}. Every partition must be fully healthy before the move begins.`,
+  fix:
+    "Repair the Pegasus cluster (nodes -d and ls -d in its shell show the state), and run the same command again. After the move the cause would be unclear, and `method: recover` would lose what only a dead node has. " +
+    DAMAGED_METADATA_ADVICE,
+}));

@@ -2,31 +2,44 @@
  * Preflight checks for `method: recover`, in which Pegasus rebuilds its metadata from its replica servers on an empty
  * root. The recovery must not crash, must leave the tables writable, and must lose nothing that the user has not
  * accepted. Pure.
+ *
+ * A recovery begins in one of two situations:
+ * - Usually the meta servers ("metas") work. The old metadata is then read, to find out exactly what would be lost.
+ * - If no meta runs (`recoversWithoutMetas`), the old metadata is presumed to be damaged, and is not read. The user
+ *   lists the replica servers in the argument `replicaServers`, because no meta can be asked for them.
  */
 import { defineProblem, type Problem } from "../../engine/errors";
 import { getUnknownReason } from "../../engine/fact";
 import type { PegasusArgs } from "./args";
 import { DAMAGED_METADATA_ADVICE } from "./check-cluster";
-import { recoversWithoutMetas, type PegasusFacts, type PegasusMove } from "./facts";
+import {
+  isFenced,
+  recoversWithoutMetas,
+  type ClusterState,
+  type FactsFromReplicaList,
+  type PegasusFacts,
+  type PegasusMove,
+} from "./facts";
 import { describeRecoveryRisk } from "./release";
 import { getClusterZnodes } from "./znodes";
 
-/** Finds no problem for the other methods. */
-export function checkRecovery(move: PegasusMove): Problem[] {
+export function checkRecovery({ consumer, facts }: PegasusMove): Problem[] {
+  if (consumer.method !== "recover") return [];
   return [
-    ...checkReleaseCanRecover(move),
-    ...checkRecoveryCanFinish(move),
-    ...checkRecoveryLosses(move.consumer, move.facts),
+    ...checkReleaseCanRecover(consumer, facts),
+    ...checkRecoveryCanFinish(consumer, facts),
+    ...checkRecoveryLosses(consumer, facts),
   ];
 }
 
 /**
  * Refuses a recovery on a release of Pegasus in which it may crash, provided that the metadata is intact and can be
- * copied instead. If it is not, a recovery is the only way, and the preview merely warns.
+ * copied instead. Without intact metadata, a recovery is the only way, and the preview merely warns.
  */
-function checkReleaseCanRecover({ consumer, facts }: PegasusMove): Problem[] {
+function checkReleaseCanRecover(consumer: PegasusArgs, facts: PegasusFacts): Problem[] {
   const risk = describeRecoveryRisk(consumer, facts);
-  if (risk === undefined || !facts.hasIntactTables) return [];
+  const canCopyInstead = facts.source === "leader" && facts.hasIntactTables;
+  if (risk === undefined || !canCopyInstead) return [];
   const whyReleaseIsUnknown = getUnknownReason(facts.release);
   const detail = whyReleaseIsUnknown === undefined ? "" : ` (${whyReleaseIsUnknown})`;
   const action = whyReleaseIsUnknown === undefined ? "Set" : "Run the same command again, or set";
@@ -46,34 +59,28 @@ function checkReleaseCanRecover({ consumer, facts }: PegasusMove): Problem[] {
  * takes no writes until the meta server has added a secondary. That needs a meta level that allows repairs, and
  * replica servers that answer.
  */
-function checkRecoveryCanFinish({ consumer, facts }: PegasusMove): Problem[] {
-  // Once a move has stopped the metas, there is no level to read, and the cluster stays down until it is repointed.
-  if (consumer.method !== "recover" || isFenced(facts)) return [];
-  return [
-    ...(facts.unresolvedServers ?? []),
-    ...checkLevelAllowsRepairs(consumer, facts),
-    ...checkReplicaServersAnswer(consumer, facts),
-  ];
+function checkRecoveryCanFinish(consumer: PegasusArgs, facts: PegasusFacts): Problem[] {
+  // Once a move has stopped the metas, the cluster stays down until it is repointed, so a refusal would not help.
+  if (isFenced(facts)) return [];
+  if (facts.source === "leader") return checkLevelAllowsRepairs(consumer, facts.cluster);
+  if (recoversWithoutMetas(facts)) return checkDeclaredReplicaServers(consumer, facts);
+  return [];
 }
 
-function checkLevelAllowsRepairs({ name }: PegasusArgs, { cluster }: PegasusFacts): Problem[] {
-  // Only a leading meta reports the level.
-  if (!cluster) return [];
-  const { level } = cluster.info;
+/** Pegasus's *meta level* determines which changes the leading meta makes. */
+function checkLevelAllowsRepairs({ name }: PegasusArgs, { info: { level } }: ClusterState): Problem[] {
   const repairsPartitions = level === "steady" || level === "lively";
   return repairsPartitions ? [] : [levelTooLowProblem(name, level)];
 }
 
-/** The servers in `replicaServers` are probed only for a recovery that begins while no meta runs. */
-function checkReplicaServersAnswer({ name, skipBadNodes }: PegasusArgs, facts: PegasusFacts): Problem[] {
-  const { silentReplicaServers = [] } = facts;
-  if (skipBadNodes || silentReplicaServers.length === 0) return [];
-  return [silentReplicaServersProblem(name, silentReplicaServers)];
-}
-
-/** Whether a move has stopped the metas, and they are not repointed yet. */
-function isFenced({ fencedBy }: PegasusFacts): boolean {
-  return fencedBy !== undefined;
+function checkDeclaredReplicaServers(
+  { name, skipBadNodes }: PegasusArgs,
+  { unresolvedServerProblems, silentReplicaServers }: FactsFromReplicaList,
+): Problem[] {
+  const problems = [...unresolvedServerProblems];
+  if (silentReplicaServers.length > 0 && !skipBadNodes)
+    problems.push(silentReplicaServersProblem(name, silentReplicaServers));
+  return problems;
 }
 
 function checkRecoveryLosses(consumer: PegasusArgs, facts: PegasusFacts): Problem[] {
@@ -93,28 +100,21 @@ const DAMAGED_METADATA_LOSS =
   "whatever only the damaged metadata had, such as the tables' current envs, duplications, backup policies and the deletion of tables";
 
 /**
- * Lists what the next recovery would lose, in a migration or a rollback. Returns nothing for a recovery that is already
- * under way, because `steps/save-settings.ts` checks that one.
+ * Lists what the next recovery would lose, for the check above and for the preview. Each entry completes the sentence
+ * "a recovery would lose …".
  */
 export function findRecoveryLosses({ method }: PegasusArgs, facts: PegasusFacts): string[] {
-  // If the destination still has the newest metadata, nothing is rebuilt.
-  if (method !== "recover" || !facts.originHasNewest) return [];
+  if (method !== "recover" || facts.source === "offline") return [];
+  // If a migration is rolled back before any meta has led on the target, the source still has the newest metadata. The
+  // metas then return to that metadata, and nothing is rebuilt.
+  if (!facts.originHasNewest) return [];
+  // If an earlier move has already stopped the metas for a recovery, `steps/save-settings.ts` checks the losses.
   const isUnderWay = isFenced(facts) && facts.record?.recovers === true;
-  if (isUnderWay || !wasClusterObserved(facts)) return [];
-  return [...listLostMetadata(facts), ...facts.resurrectedTables];
-}
+  if (isUnderWay) return [];
 
-/** False in a plan that is made without contacting a host. Every observation lists `resurrectedTables`, even if there are none. */
-function wasClusterObserved(
-  facts: PegasusFacts,
-): facts is PegasusFacts & { readonly resurrectedTables: readonly string[] } {
-  return facts.resurrectedTables !== undefined;
-}
-
-/** Lists the exact losses if the metadata could be read, and otherwise what may be lost. */
-function listLostMetadata(facts: PegasusFacts): readonly string[] {
-  if (facts.recoveryLosses) return facts.recoveryLosses;
-  return [recoversWithoutMetas(facts) ? DAMAGED_METADATA_LOSS : UNKNOWN_LOSS];
+  if (recoversWithoutMetas(facts)) return [DAMAGED_METADATA_LOSS];
+  const { lostMetadata = [UNKNOWN_LOSS], lostTableDeletions } = facts;
+  return [...lostMetadata, ...lostTableDeletions];
 }
 
 const levelTooLowProblem = defineProblem("pegasus-recovery-while-frozen", (where: string, level: string) => ({

@@ -12,18 +12,18 @@ import { AUTO_RESTART_TIMEOUT_SECONDS } from "./restart-command";
 
 export function describePegasus(move: PegasusMove): string[] {
   const { consumer, facts } = move;
-  const { cluster } = facts;
   if (recoversWithoutMetas(facts))
     return [`no meta server runs; recovering from the replicaServers ${consumer.replicaServers?.join(", ")}`];
-  if (!cluster) return [`no meta server answers: ${facts.whyNoCluster ?? "none was asked"}`];
+  if (facts.source === "offline") return ["no meta server answers: none was asked"];
+  if (facts.source === "no leader") return [`no meta server answers: ${facts.whyNoCluster}`];
 
-  const lines = [...describeClusterState(cluster), ...describeImpact(move)];
+  const lines = [...describeClusterState(facts.cluster), ...describeImpact(move)];
   const wereMetasStoppedByLastMove = facts.fencedBy !== undefined && !isRolling(move);
   if (wereMetasStoppedByLastMove && consumer.method !== "recover")
     lines.push(
       "a meta server runs although the last move is not finished: what it wrote is copied before anything replaces it",
     );
-  for (const loss of facts.recoveryLosses ?? []) lines.push(`method recover does not bring back ${loss}`);
+  for (const loss of facts.lostMetadata ?? []) lines.push(`method recover does not bring back ${loss}`);
   return lines;
 }
 
@@ -91,7 +91,7 @@ export function formatRecoveryImpact(consumer: PegasusArgs, facts: PegasusFacts)
     lines.push(
       "NOT CHECKED without a meta server: that replicaServers is complete, and that every table comes back",
     );
-    if (!facts.otherMetas)
+    if (!facts.undeclaredMetas)
       lines.push("NOT CHECKED without the old ensemble: that no other meta server holds the lock there");
     lines.push(
       "the damaged metadata is not read: tables get the envs that an earlier move has saved, or else at most those with which they were created",

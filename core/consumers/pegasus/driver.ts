@@ -15,23 +15,22 @@ import {
   formatCrashImpact,
   formatRecoveryImpact,
 } from "./describe";
-import {
-  findMetasOnAbandonedEnsemble,
-  findMetasUsingEnsemble,
-  toDestinationEnsemble,
-} from "./destination-ensemble";
 import type { PegasusFacts, PegasusMove } from "./facts";
-import { findLastClusterRecord, readJournalFacts } from "./history";
-import { buildOfflineFacts, observeMetas, observePegasus } from "./observe";
+import { findLastClusterRecord } from "./history";
+import { findMetasOnDestination } from "./locate-metas";
+import { observePegasus } from "./observe";
+import { observeMetas } from "./observe-metas";
+import { fillMissingFacts } from "./offline-facts";
 import { judgeOldMetadata } from "./old-metadata";
 import { planFence, planPreflight, planRepoint } from "./plan";
-import { listAliveAddresses } from "./read/nodes";
 import { isMeta, recognizeMetaServer } from "./recognize";
-import { formatRelease, observeRelease, type ReleaseFacts } from "./release";
+import { formatRelease } from "./release";
+import { toRepointing } from "./repointing";
 import { checkNoMetaOnDestination } from "./steps/check-no-meta-on-destination";
 import { clearRoot } from "./steps/clear-root";
+import { listConfigFiles, trialWrite } from "./steps/config-file";
 import { copyAgain } from "./steps/copy-again";
-import { editConfig, listConfigFiles, trialWrite } from "./steps/edit-config";
+import { editConfig } from "./steps/edit-config";
 import { ensureMetaIsDown } from "./steps/ensure-meta-is-down";
 import { recordCluster } from "./steps/record-cluster";
 import { recordTablesAgain } from "./steps/record-tables-again";
@@ -49,7 +48,6 @@ import { unlockBackups } from "./steps/unlock-backups";
 import { verifyHealthy, verifyServing } from "./steps/verify-healthy";
 import { waitForLeases } from "./steps/wait-for-leases";
 import { waitForTableSync } from "./steps/wait-for-table-sync";
-import { listLockQueuePaths, listRebuiltPaths } from "./znodes";
 
 export const pegasus = {
   schema: pegasusSchema,
@@ -82,7 +80,7 @@ export const pegasus = {
   selectOwn: (programs) => programs.filter(isMeta),
   recognize: recognizeMetaServer,
   movesAlone: true,
-  observe: observeConsumer,
+  observe: observePegasus,
   check: checkPegasus,
   planPreflight: (move) => planPreflight(fillMissingFacts(move)),
   planFence: (move) => planFence(fillMissingFacts(move)),
@@ -92,8 +90,7 @@ export const pegasus = {
       "its replica servers may have newer tables and ballots than this metadata. Rebuild it with Pegasus's recover (docs/guides/pegasus.md)",
   },
   describe: (move) => describeMove(fillMissingFacts(move)),
-  estimatePause: (move) =>
-    move.route.strategy === "tree" ? describePauseDuringCopy(fillMissingFacts(move)) : undefined,
+  estimatePause,
   canReturn: (context) => judgeOldMetadata(context, findLastClusterRecord(context.consumer, context.past)),
   hasPossibleWrites,
 } satisfies ConsumerDriver<PegasusArgs, PegasusFacts>;
@@ -112,71 +109,31 @@ function describeMove(move: PegasusMove) {
 }
 
 /**
- * How long a copy leaves the cluster without a leader is not known in advance. So instead of an estimate, this says
- * for how long the replica servers keep serving without one, which is until their leases expire.
+ * Only the strategy `tree` gets an estimate. It copies the znodes while the metas are stopped, and how long that takes is
+ * not known in advance. So instead of a duration, the text says for how long the replica servers keep serving without a
+ * leading meta, which is until their leases expire.
  */
-function describePauseDuringCopy({ consumer, facts }: PegasusMove): string {
+function estimatePause(move: ConsumerMove<PegasusArgs, PegasusFacts>): string | undefined {
+  if (move.route.strategy !== "tree") return undefined;
+  const { consumer, facts } = fillMissingFacts(move);
   const { servesFor } = facts.leaseWindow;
   if (servesFor === 0) return `possible in ${consumer.name}, whose leases are too short to outlast the copy`;
   return `none in ${consumer.name}, if a meta server leads again within ${servesFor} s`;
 }
 
+/**
+ * Whether a meta may have written metadata to the destination before it was repointed, for example because its host has
+ * restarted it. Undoing the move would lose those writes.
+ */
 async function hasPossibleWrites(context: ConsumerContext<PegasusArgs>): Promise<boolean> {
   const { runtime, consumer, past } = context;
-  // A meta that was started for a recovery writes nothing until it receives `recover`.
+  // With this method, a meta that starts on the destination writes nothing until it receives the command `recover`.
   if (consumer.method === "recover") return false;
-  const ensemble = { ...toDestinationEnsemble(context), consumer: consumer.name, since: past.fencedBy };
   const metas = await observeMetas(runtime, consumer);
-  const metasOnDestination = await findMetasUsingEnsemble(runtime, metas, ensemble);
+  const metasOnDestination = await findMetasOnDestination(runtime, metas, {
+    repointing: toRepointing(context),
+    consumer: consumer.name,
+    fencedBy: past.fencedBy,
+  });
   return metasOnDestination.length > 0;
-}
-
-async function observeConsumer(context: ConsumerContext<PegasusArgs>) {
-  const { runtime, consumer, past, operation } = context;
-  const journal = readJournalFacts(context);
-  const facts = await observePegasus(runtime, consumer, journal);
-
-  const isAlreadyRepointed =
-    journal.newest === "destination" && facts.record !== undefined && !past.precedingMove;
-  const strayMetas =
-    operation === "repoint" && isAlreadyRepointed ? await findStrayMetas(context, facts) : undefined;
-  // Read Pegasus's version only before the metas are stopped. Afterwards the query would delay the waiting clients.
-  const isBeforeFence = operation === "move" && facts.fencedBy === undefined;
-  const release: ReleaseFacts = isBeforeFence ? await observeClusterRelease(context, facts) : {};
-
-  return {
-    ...facts,
-    ...release,
-    strayMetas,
-    excludedPaths: listLockQueuePaths(consumer, facts),
-    rebuiltPaths: listRebuiltPaths(consumer, facts),
-  };
-}
-
-/** Finds the metas of a repointed cluster that somebody has started on the abandoned ensemble again. */
-function findStrayMetas(context: ConsumerContext<PegasusArgs>, { metas }: Pick<PegasusFacts, "metas">) {
-  const reachableMetas = metas.filter(({ unreachable }) => unreachable === undefined);
-  return findMetasOnAbandonedEnsemble(context.runtime, reachableMetas, toDestinationEnsemble(context));
-}
-
-/** A recovery may begin while no meta runs. The replica servers are then asked for their version. */
-function observeClusterRelease(
-  { runtime, consumer }: ConsumerContext<PegasusArgs>,
-  { shell, areMetasDown, record }: Pick<PegasusFacts, "shell" | "areMetasDown" | "record">,
-): Promise<ReleaseFacts> {
-  const asksReplicaServers = areMetasDown && consumer.method === "recover";
-  const replicaServers = asksReplicaServers ? listAliveAddresses(record?.nodes ?? []) : [];
-  return observeRelease(runtime, shell, replicaServers);
-}
-
-/**
- * A plan that is made without observing the consumer (an offline plan) has no `facts`. It gets placeholders, in which only
- * the lease duration is real, if an earlier observation or the journal has it.
- */
-function fillMissingFacts(move: ConsumerMove<PegasusArgs, PegasusFacts>): PegasusMove {
-  const { consumer, facts, earlierFacts, past } = move;
-  if (facts) return { ...move, facts };
-  const record = earlierFacts?.record ?? (past && findLastClusterRecord(consumer, past));
-  const leaseSeconds = record?.leaseSeconds ?? earlierFacts?.leaseWindow.stoppedAfter;
-  return { ...move, facts: buildOfflineFacts(consumer, leaseSeconds) };
 }

@@ -1,63 +1,89 @@
 /**
  * Computes how `steps/edit-config.ts` changes the config.ini of a Pegasus meta server, and decides when the current
- * file must first be saved as the user's original.
+ * file must first be saved. The saved copy is called the *original*.
  *
- * Every edit changes at most `hosts_list` and the recovery flag, `recover_from_replica_server`. A rollback
- * takes only `hosts_list` from the original, so the recovery flag can never come back with it.
+ * An edit changes at most two values: `hosts_list`, which is the ZooKeeper connect string, and the *recovery flag*
+ * `recover_from_replica_server`, which makes the server rebuild its metadata. A rollback takes only `hosts_list` from
+ * the original, so the recovery flag can never come back with it.
  */
 import { EditError } from "../../editors/errors";
 import { Refusal } from "../../engine/errors";
-import type { Host } from "../../host/contract";
+import type { EditedFile } from "../../journal/in-place";
 import { shouldSaveOriginal } from "../../journal/originals";
-import { applyZooKeeperSettings, isRecoveryEnabled, readZooKeeperSettings } from "./config";
-import type { DestinationEnsemble } from "./destination-ensemble";
+import {
+  applyZooKeeperSettings,
+  isRecoveryEnabled,
+  readZooKeeperSettings,
+  type ZooKeeperSettings,
+} from "./config";
 import { replaceHostsListServers } from "./hosts-list";
-import { classifyHostsList, readUserConfig } from "./user-config";
+import { classifyHostsList, type Repointing } from "./repointing";
+import { findConfigNamingSource } from "./user-config";
 
-export interface ConfigEdit extends DestinationEnsemble {
-  readonly host: Host;
-  readonly migration: string;
-  /** Whether `recover_from_replica_server` must be on or off. @default it stays as it is */
-  readonly recover?: boolean;
+export interface ConfigEdit {
+  readonly file: EditedFile;
+  readonly repointing: Repointing;
+  readonly recoveryFlag: "on" | "off" | "keep";
 }
 
 /** Returns the file as it is after the edit. @throws Refusal if the file cannot be edited */
 export async function computeEditedConfig(edit: ConfigEdit, current: Buffer): Promise<Buffer> {
-  const { host, path, recover } = edit;
   const settings = readZooKeeperSettings(current);
   const hostsList = await chooseHostsList(edit, settings.hostsList);
-  const changesFlag = recover !== undefined && recover !== isRecoveryEnabled(settings);
   try {
-    return applyZooKeeperSettings(current, { hostsList, recover: changesFlag ? String(recover) : undefined });
+    return applyZooKeeperSettings(current, { hostsList, recover: chooseFlagValue(edit, settings) });
   } catch (error) {
     if (!(error instanceof EditError)) throw error;
-    throw new Refusal([{ where: `${host.name}:${path}`, ...error.problem }]);
+    throw new Refusal([{ where: `${edit.file.host.name}:${edit.file.path}`, ...error.problem }]);
   }
 }
 
-/**
- * A rollback takes the `hosts_list` of the user's own file. A migration replaces the servers in the current list, and so
- * does a rollback if that file is missing or no longer leads to the source.
- */
+/** A rollback restores the list as the user wrote it, if that list still works. Otherwise the servers are replaced. */
 async function chooseHostsList(edit: ConfigEdit, currentHostsList: string): Promise<string> {
-  if (edit.restoresOriginal) {
-    const userConfig = await readUserConfig(edit.host, edit.migration, edit);
+  const { restoresOriginal, destinationServers } = edit.repointing;
+  if (restoresOriginal) {
+    const userConfig = await findUserConfig(edit);
     if (userConfig) return readZooKeeperSettings(userConfig).hostsList;
   }
-  return replaceHostsListServers(edit.destinationServers, currentHostsList);
+  return replaceHostsListServers(destinationServers, currentHostsList);
+}
+
+/**
+ * For a rollback, whose destination is the source: returns the original or, if none was saved, the current file.
+ * @returns undefined if the `hosts_list` in that file does not lead to the source alone
+ */
+function findUserConfig({ file, repointing }: ConfigEdit): Promise<Buffer | undefined> {
+  return findConfigNamingSource(file, {
+    sourceServers: repointing.destinationServers,
+    targetServers: repointing.originServers,
+  });
+}
+
+/** @returns the text to write for the recovery flag, or undefined if its line stays as it is */
+function chooseFlagValue({ recoveryFlag }: ConfigEdit, current: ZooKeeperSettings): string | undefined {
+  const isOn = isRecoveryEnabled(current);
+  if (recoveryFlag === "on" && !isOn) return "true";
+  if (recoveryFlag === "off" && isOn) return "false";
+  return undefined;
 }
 
 /** Whether the current file must be saved as the original before it is edited. */
 export async function mustSaveAsOriginal(edit: ConfigEdit, current: Buffer): Promise<boolean> {
+  const { file, repointing } = edit;
   const settings = readZooKeeperSettings(current);
   // A file with the recovery flag was left by an interrupted recovery. It must never count as the original, because
   // anybody who copied it back would crash every meta server.
   if (isRecoveryEnabled(settings)) return false;
-  // A rollback normally finds a file that the migration has edited, which must not be saved. The exception is a file
-  // that is still the user's own, and whose first edit is this one, to enable the recovery.
-  if (edit.restoresOriginal) {
-    const userConfig = await readUserConfig(edit.host, edit.migration, edit);
+
+  // A rollback normally finds a file that the migration has edited, which must not be saved. But if the migration
+  // failed before it reached this host, the file is still as the user wrote it. A rollback that rebuilds the metadata is
+  // then the first to change the file, because it switches the recovery flag on.
+  if (repointing.restoresOriginal) {
+    const userConfig = await findUserConfig(edit);
     return userConfig?.equals(current) === true;
   }
-  return shouldSaveOriginal(edit, await classifyHostsList(edit.host, settings.hostsList, edit));
+
+  // A migration saves a file that names only the source. `shouldSaveOriginal` also decides the unusual cases.
+  const namedEnsembles = await classifyHostsList(file.host, settings.hostsList, repointing);
+  return shouldSaveOriginal(file, namedEnsembles);
 }

@@ -2,8 +2,18 @@
  * What is known about a Pegasus cluster when a move is checked and planned. `observe.ts` gathers these facts.
  *
  * The cluster's meta servers ("metas") keep its metadata in ZooKeeper, and one of them leads. Its replica servers hold
- * the tables, and never use ZooKeeper. The cluster is "fenced" from when a move stops all metas until they are
- * repointed. The *origin* is the ensemble that the metas leave.
+ * the tables, and never use ZooKeeper. The cluster is *fenced* from when a move stops all metas until they are
+ * repointed. The *origin* is the ensemble that the metas leave. A *recovery* (`method: recover`) rebuilds the metadata
+ * from the replica servers instead of copying it.
+ *
+ * How much is known depends on who could be asked, which the tag `source` says:
+ *
+ * | source         | situation                                                                           |
+ * | -------------- | ----------------------------------------------------------------------------------- |
+ * | `leader`       | the leading meta has answered. This is the usual case                               |
+ * | `no leader`    | no meta has answered, for example because the cluster is fenced                     |
+ * | `replica list` | no meta runs, and a recovery is to begin from the argument `replicaServers`         |
+ * | `offline`      | no host was contacted, because the plan is an offline plan. Values are placeholders |
  */
 import type { Problem } from "../../engine/errors";
 import type { Route } from "../../engine/route";
@@ -18,12 +28,66 @@ import type { ShellLocation } from "./shell";
 /** A cluster's arguments and observed facts, from which its steps are planned. */
 export type PegasusMove = ConsumerMove<PegasusArgs, PegasusFacts> & { readonly facts: PegasusFacts };
 
-export interface PegasusFacts
-  extends LeaderFacts, HistoryFacts, MetadataFacts, FactsWithoutMetas, ReleaseFacts {
+export type PegasusFacts = FactsFromLeader | FactsWithoutLeader | FactsFromReplicaList | OfflineFacts;
+
+export interface FactsFromLeader extends BaseFacts, RecoveryLosses {
+  readonly source: "leader";
+  readonly cluster: ClusterState;
+  /** Why the leader did not return the tables' envs, which are Pegasus's per-table settings. Absent if it did. */
+  readonly whyEnvsUnread?: string;
+  /** Whether the origin was seen to have a valid znode for every table that the leader lists. Only a recovery looks. */
+  readonly hasIntactTables: boolean;
+}
+
+export interface FactsWithoutLeader extends BaseFacts, RecoveryLosses {
+  readonly source: "no leader";
+  readonly cluster?: never;
+  readonly whyNoCluster: string;
+  /** Whether no meta runs, although the cluster is not fenced. */
+  readonly areMetasDown: boolean;
+}
+
+export interface FactsFromReplicaList extends BaseFacts {
+  readonly source: "replica list";
+  readonly cluster?: never;
+  readonly whyNoCluster: string;
+  /** The servers in `replicaServers` that accept no connection. */
+  readonly silentReplicaServers: readonly string[];
+  /** A problem for each name in `replicaServers` that has no usable address. */
+  readonly unresolvedServerProblems: readonly Problem[];
+  /** The metas that queue for the leader's lock on the origin, but are not declared. Absent if the origin cannot be read. */
+  readonly undeclaredMetas?: readonly string[];
+}
+
+export interface OfflineFacts extends BaseFacts {
+  readonly source: "offline";
+  readonly cluster?: never;
+}
+
+/** The facts that every source has. */
+interface BaseFacts extends ReleaseFacts {
   readonly metas: readonly MetaFacts[];
   readonly shell: ShellLocation;
   /** How long replica servers keep serving without a meta. */
   readonly leaseWindow: LeaseWindow;
+  /** Whether the origin has the newest metadata. If not, the destination's metadata is still valid. */
+  readonly originHasNewest: boolean;
+  /** The last record of the cluster in the journal. With the source `replica list`, it is made from the arguments. */
+  readonly record?: ClusterRecord;
+  /** The id of the move that left the cluster fenced; absent if the cluster is not fenced. */
+  readonly fencedBy?: string;
+  /** The route of the last move, if that move left the metas running and they have not been repointed since. */
+  readonly unfencedMove?: Route;
+  /** The metas of a repointed cluster that run on the origin again. Absent if the cluster awaits repointing. */
+  readonly strayMetas?: readonly string[];
+}
+
+/** What a recovery would lose. Each entry completes the sentence "a recovery would lose …". */
+export interface RecoveryLosses {
+  /** Such as `2 bulk loads: t1, t2`. Absent if the origin's metadata was not read, so that the losses are unknown. */
+  readonly lostMetadata?: readonly string[];
+  /** Such as `the deletion of the table t3 (3), which would come back`. */
+  readonly lostTableDeletions: readonly string[];
 }
 
 /** One declared meta server. If its host is `unreachable`, the port is the default, and the names are the declared ones. */
@@ -49,56 +113,17 @@ export interface ClusterState extends Cluster {
   readonly primary?: string;
 }
 
-/** What the leading meta has answered. */
-interface LeaderFacts {
-  /** Absent when no meta leads, or the shell does not work. */
-  readonly cluster?: ClusterState;
-  /** Why there is no {@link cluster}. */
-  readonly whyNoCluster?: string;
-  /** Whether no meta server runs, although no move has stopped them. @default false */
-  readonly areMetasDown?: boolean;
-  /**
-   * Why the leading meta did not return the tables' envs, which are Pegasus's per-table settings. The query is a trial,
-   * so that a failure shows before the fence.
-   */
-  readonly whyEnvsUnread?: string;
+export function isFenced({ fencedBy }: PegasusFacts): boolean {
+  return fencedBy !== undefined;
 }
 
-/** Where earlier moves have left the cluster. */
-interface HistoryFacts {
-  /** Whether the ensemble being left has the newest metadata. If not, the destination's metadata is still valid. */
-  readonly originHasNewest: boolean;
-  /** The last record in the journal or, for a recovery that begins without a meta server, one made from the arguments. */
-  readonly record?: ClusterRecord;
-  /** The id of the move that left the cluster fenced; absent if the cluster is not fenced. */
-  readonly fencedBy?: string;
-  /** The route of the last move, if that move left the metas running and they have not been repointed since. */
-  readonly unfencedMove?: Route;
-  /** The metas of a repointed cluster that run on the abandoned ensemble again. Absent if the cluster awaits repointing. */
-  readonly strayMetas?: readonly string[];
+/** Whether this is a recovery that begins while no meta runs. */
+export function recoversWithoutMetas(facts: PegasusFacts): facts is FactsFromReplicaList {
+  return facts.source === "replica list";
 }
 
-/** How `method: recover`, which rebuilds the metadata from the replica servers, would change the metadata. */
-interface MetadataFacts {
-  /** Descriptions of what a recovery would lose; undefined if the metadata could not be read. */
-  readonly recoveryLosses?: readonly string[];
-  /** Whether the ensemble being left has a valid znode for every table that the leader lists. @default false */
-  readonly hasIntactTables?: boolean;
-  /** Descriptions of the dropped tables that a recovery would restore; undefined in an offline plan. */
-  readonly resurrectedTables?: readonly string[];
-}
-
-/** Whether this is a recovery that begins while no meta server runs, and so has the {@link FactsWithoutMetas}. */
-export function recoversWithoutMetas({ silentReplicaServers }: PegasusFacts): boolean {
-  return silentReplicaServers !== undefined;
-}
-
-/** Set only for a recovery that begins while no meta server runs, and so relies on the argument `replicaServers`. */
-interface FactsWithoutMetas {
-  /** The declared replica servers that accept no connection. Always set for such a recovery, even if it is empty. */
-  readonly silentReplicaServers?: readonly string[];
-  /** A problem for each name in `replicaServers` that has no usable address. */
-  readonly unresolvedServers?: readonly Problem[];
-  /** The meta servers outside `metas` that queue for the lock on the ensemble being left; undefined if unknown. */
-  readonly otherMetas?: readonly string[];
+/** Whether no meta runs, although the cluster is not fenced. */
+export function areMetasUnexpectedlyDown(facts: PegasusFacts): boolean {
+  if (facts.source === "no leader") return facts.areMetasDown;
+  return recoversWithoutMetas(facts);
 }

@@ -1,12 +1,30 @@
-/** Reads from the journal where earlier moves have left a Pegasus cluster and its meta servers ("metas"). Pure. */
+/**
+ * Reads from the journal where earlier moves have left a Pegasus cluster and its meta servers ("metas"). Pure.
+ *
+ * A move normally *fences* the cluster: it records the tables and replica servers (`record.ts`), and then stops all
+ * metas until they are repointed. An *unfenced* move has left the metas running instead, either because it forwards
+ * their connections, or because the cluster was not declared yet.
+ */
 import type { Route } from "../../engine/route";
 import { listSteps } from "../../engine/step";
+import type { Ensemble } from "../../zookeeper/server/ensemble";
 import type { ConsumerContext, ConsumerHistory, ConsumerPlacement } from "../driver";
 import type { PegasusArgs } from "./args";
-import type { JournalFacts } from "./observe";
 import type { ClusterRecord } from "./record";
 import { getRecordStepId, recordCluster } from "./steps/record-cluster";
 import { getStopStepId, stopMeta } from "./steps/stop-meta";
+
+export interface JournalFacts {
+  /** The *origin*: the ensemble that the metas leave. */
+  readonly from: Ensemble;
+  /** The ensemble on which a meta last led. It is `unknown` if an interrupted repointing may have changed that. */
+  readonly newest: "origin" | "destination" | "unknown";
+  /** The id of the move that has stopped the metas, if they have not been repointed since. */
+  readonly fencedBy?: string;
+  /** The route of the last move, if it was unfenced and the metas have not been repointed since. */
+  readonly unfencedMove?: Route;
+  readonly record?: ClusterRecord;
+}
 
 export function readJournalFacts({ consumer, from, to, past }: ConsumerContext<PegasusArgs>): JournalFacts {
   const unfencedMove = findUnfencedMove(consumer, past);
@@ -16,46 +34,60 @@ export function readJournalFacts({ consumer, from, to, past }: ConsumerContext<P
     from,
     newest: locateNewestMetadata(placement, to.side),
     record: findLastClusterRecord(consumer, past),
+    // `past.fencedBy` names any move without forwarding, even a move that did not know this cluster and so stopped no meta.
     fencedBy: unfencedMove ? undefined : past.fencedBy,
     unfencedMove,
   };
 }
 
-function locateNewestMetadata(
-  { on, perhapsOn }: ConsumerPlacement,
-  destination: Route["to"],
-): JournalFacts["newest"] {
-  if (on !== destination) return "origin";
-  // An unfinished repointing may have taken the metas away from the destination.
-  if (perhapsOn !== undefined && perhapsOn !== destination) return "unknown";
-  return "destination";
-}
-
-/** Returns the last record of the cluster's tables and servers, which a move makes just before it stops the metas. */
-export function findLastClusterRecord(
-  { name }: PegasusArgs,
-  { findLastResult, fencedBy }: ConsumerHistory,
-): ClusterRecord | undefined {
-  const recordResult = findLastResult(getRecordStepId(name));
-  if (!recordResult) return undefined;
-  const recorded = recordCluster.parseResult(recordResult);
-  // `isDamaged` holds only while the metas are stopped (`fencedBy`). Once they have been started again, the metadata
-  // has been rebuilt. If it is still damaged, the next move has to find that out for itself.
-  const record = fencedBy === undefined ? { ...recorded, isDamaged: undefined } : recorded;
-  // If that move was undone, the restarted metas may have created tables since.
-  if (!recordResult.stands) return { ...record, older: true };
-  if (record.stoppedAt !== undefined) return record;
-  // The record was made before the metas stopped, so the time comes from the step that stopped the primary.
-  const stopResult = findLastResult(getStopStepId(name, record.primary));
-  const stoppedAt = stopResult?.stands ? stopMeta.parseResult(stopResult).stoppedAt : undefined;
-  return { ...record, stoppedAt };
-}
-
-/** Returns the route of the last move if it left the metas running, because they were forwarded or not yet declared. */
+/** `precedingMove` is the plan of the last finished move, unless a repointing has followed it. */
 function findUnfencedMove({ name }: PegasusArgs, { precedingMove }: ConsumerHistory): Route | undefined {
   if (!precedingMove) return undefined;
   const hasStoppedMetas = listSteps(precedingMove).some(
     ({ kind, params }) => kind === stopMeta.kind && params["consumer"] === name,
   );
   return hasStoppedMetas ? undefined : precedingMove.route;
+}
+
+function locateNewestMetadata(
+  placement: ConsumerPlacement,
+  destination: Route["to"],
+): JournalFacts["newest"] {
+  const { on: lastUsedSide, perhapsOn: sideOfUnfinishedRepointing } = placement;
+  if (lastUsedSide !== destination) return "origin";
+  const mayHaveLeftDestination =
+    sideOfUnfinishedRepointing !== undefined && sideOfUnfinishedRepointing !== destination;
+  return mayHaveLeftDestination ? "unknown" : "destination";
+}
+
+/** Returns the last record of the cluster, brought up to date with what the journal knows about the time since. */
+export function findLastClusterRecord(
+  { name }: PegasusArgs,
+  past: ConsumerHistory,
+): ClusterRecord | undefined {
+  const journalEntry = past.findLastResult(getRecordStepId(name));
+  if (!journalEntry) return undefined;
+  const record = forgetDamageOnceRepointed(recordCluster.parseResult(journalEntry), past);
+
+  // If the move that made the record was undone, the restarted metas may have created tables since. The field `older`
+  // tells the verification to accept such tables.
+  const wasUndone = !journalEntry.stands;
+  if (wasUndone) return { ...record, older: true };
+  return { ...record, stoppedAt: record.stoppedAt ?? findStopTime(name, record.primary, past) };
+}
+
+/**
+ * `isDamaged` says that neither ensemble has metadata on which a meta may be started. A finished repointing has rebuilt
+ * the metadata, so the mark no longer applies. If the metadata is damaged again, the next move finds that out for itself.
+ */
+function forgetDamageOnceRepointed(record: ClusterRecord, { fencedBy }: ConsumerHistory): ClusterRecord {
+  const isRepointed = fencedBy === undefined;
+  return isRepointed ? { ...record, isDamaged: undefined } : record;
+}
+
+/** A record is made before the metas stop, so the time comes from the later step that stopped the primary. */
+function findStopTime(consumer: string, primary: string, past: ConsumerHistory): string | undefined {
+  const journalEntry = past.findLastResult(getStopStepId(consumer, primary));
+  const isStopInEffect = journalEntry?.stands;
+  return isStopInEffect ? stopMeta.parseResult(journalEntry).stoppedAt : undefined;
 }

@@ -10,16 +10,7 @@ import { joinHostAndPort } from "../../host/host-and-port";
 import { defineScript } from "../../host/script";
 import { findListeners, listProcessConnections } from "../../host/sockets";
 import { isRecoveryEnabled, readZooKeeperSettings } from "./config";
-import { classifyHostsList } from "./user-config";
-
-/** A meta server, and the connect strings of the ensemble that it leaves (the origin) and of its destination. */
-export interface MetaEndpoints {
-  readonly port: number;
-  /** Path of config.ini. */
-  readonly path: string;
-  readonly destinationServers: string;
-  readonly originServers: string;
-}
+import { classifyHostsList, type Repointing } from "./repointing";
 
 export interface LoadedMetaConfig {
   /**
@@ -41,26 +32,27 @@ export interface LoadedMetaConfig {
  */
 export async function observeLoadedConfig(
   host: Host,
-  meta: MetaEndpoints,
+  port: number,
+  repointing: Repointing,
 ): Promise<LoadedMetaConfig | undefined> {
-  const pids = (await findListeners({ host, port: meta.port })).map(({ pid }) => pid);
+  const pids = (await findListeners({ host, port })).map(({ pid }) => pid);
   const [pid] = pids;
   if (pid === undefined) return undefined;
   // Read the file before checking its age, so that a modification in between is detected.
   const [config, connections] = await Promise.all([
-    host.readFile(meta.path),
+    host.readFile(repointing.path),
     listProcessConnections(host, pids),
   ]);
-  const age = await host.query(compareFileAge, { pid, path: meta.path });
+  const age = await host.query(compareFileAge, { pid, path: repointing.path });
   if (age === "ended") return undefined;
   const settings = config && readZooKeeperSettings(config);
   const hasLoadedThisFile = settings !== undefined && age === "older";
   const recover = hasLoadedThisFile ? isRecoveryEnabled(settings) : undefined;
 
   const peers = connections.map(({ peer }) => joinHostAndPort(peer.address, peer.port));
-  const connected = await classifyHostsList(host, peers.join(","), meta);
-  if (connected.isFrom) return { hostsList: meta.originServers, isCertain: true, recover };
-  if (connected.isTo) return { hostsList: meta.destinationServers, isCertain: true, recover };
+  const connected = await classifyHostsList(host, peers.join(","), repointing);
+  if (connected.isFrom) return { hostsList: repointing.originServers, isCertain: true, recover };
+  if (connected.isTo) return { hostsList: repointing.destinationServers, isCertain: true, recover };
   return { hostsList: settings?.hostsList ?? "unknown", isCertain: hasLoadedThisFile, recover };
 }
 

@@ -9,9 +9,10 @@ import { movesWholeEnsemble } from "../../engine/route";
 import { nameParam } from "../../zookeeper/steps/definition/define-step";
 import type { ConsumerStepContext } from "../define-step";
 import type { PegasusArgs } from "./args";
-import { findMetasUsingEnsemble, toDestinationEnsemble } from "./destination-ensemble";
 import type { PegasusMove } from "./facts";
+import { findMetasOnDestination } from "./locate-metas";
 import { isRolling } from "./method";
+import { toRepointing } from "./repointing";
 import type { MetaPort } from "./running-metas";
 
 /** The params of the steps that check for overwriting before a copy. */
@@ -41,10 +42,10 @@ export async function refuseOverwriting(
   const { runtime, consumer, from, to } = context;
   const { copiesOver, since } = context.params;
   if (!copiesOver) return;
-  const metasOnDestination = await findMetasUsingEnsemble(runtime, metas, {
-    ...toDestinationEnsemble(context),
+  const metasOnDestination = await findMetasOnDestination(runtime, metas, {
+    repointing: toRepointing(context),
     consumer: consumer.name,
-    since,
+    fencedBy: since,
   });
   if (metasOnDestination.length === 0) return;
   throw new Refusal([

@@ -1,78 +1,63 @@
 /**
- * Computes the pause that Pegasus's clients have seen. It does not begin at the fence, because replica servers keep
- * serving until their leases expire, and it does not end when a meta server leads again. Pure.
+ * Computes the pause that the report shows for a Pegasus cluster whose meta servers ("metas") a move has stopped. Pure.
+ *
+ * Clients read and write through the replica servers, which keep serving without a meta until their *leases* expire. So
+ * what the clients have seen depends on how soon a meta led again:
+ *
+ * | case                                                  | the pause begins                 | and ends                     |
+ * | ----------------------------------------------------- | -------------------------------- | ---------------------------- |
+ * | the time of the stop, or the leases, are not recorded | at a time that is not known here | when the tables are writable |
+ * | the metadata was rebuilt, which outlasts every lease  | when the first lease may expire  | when the tables are writable |
+ * | a meta led again in time, and no table was seen down  | when the cluster lost its leader | when that meta led           |
+ * | any other                                             | when the cluster lost its leader | when the tables are writable |
+ *
+ * In the third case the replica servers have kept serving, so the "pause" is only the time without a leader, and a
+ * summary says so. In the last case it is not known when service ended, so the earliest possible time is reported.
  */
 import type { ObservedPause } from "../../engine/timeline";
 import type { LeaseWindow } from "./leases";
 import type { ClusterRecord } from "./record";
 
 /** What a repointing has observed. Times are ISO 8601 timestamps by the operator's clock. */
-export interface Repointed {
-  /** Whether the method is `recover`. */
-  readonly recovers: boolean;
-  /** For how long the primary served in between, because its host had restarted it. @default 0 */
-  readonly servedSeconds?: number;
-  /** When the meta server that was started first knew a leader. Absent if it was already running. */
+export interface RepointingTimes {
+  /** Whether the metadata was rebuilt (`method: recover`). */
+  readonly isRecovery: boolean;
+  /**
+   * For how long the primary led again between the move and the repointing, because its host had restarted it.
+   * @default 0
+   */
+  readonly interimLeadSeconds?: number;
+  /** When the meta that was started first knew a leader. Absent if it was already running. */
   readonly ledAt?: string;
   /** When every table could be read and had enough replicas for a write. */
-  readonly servedAt: string;
+  readonly writableAt: string;
   /** Whether the verification saw a table out of service, as after the crash of a replica server. @default false */
   readonly sawOutage?: boolean;
 }
 
-/**
- * The lease window has two lengths, both counted from the metas' stop: `firstStopsAfter`, when the first replica server
- * may stop serving, and `servesFor`, within which a meta must lead again so that none stops.
- *
- * | case                                                 | the pause begins                       | and ends                   |
- * | ---------------------------------------------------- | -------------------------------------- | -------------------------- |
- * | the metas' stop, or the leases, were not recorded    | not known here                         | when the tables are served |
- * | a recovery, in which the leases always run out       | when the first replica server may stop | when the tables are served |
- * | a meta led again in time, and no table was seen down | when the metas stopped                 | when that meta led         |
- * | any other                                            | when the metas stopped                 | when the tables are served |
- */
 export function computeClientPause(
   { stoppedAt, leaseWindow }: ClusterRecord,
-  repointed: Repointed,
+  { isRecovery, interimLeadSeconds = 0, ledAt, writableAt, sawOutage }: RepointingTimes,
 ): ObservedPause {
-  const { recovers, servedAt: writableAt } = repointed;
   if (stoppedAt === undefined || !leaseWindow) return { writableAt };
-  if (recovers) {
-    const pausedAt = addSeconds(stoppedAt, leaseWindow.firstStopsAfter, { notAfter: writableAt });
-    return { pausedAt, writableAt };
+
+  if (isRecovery) {
+    const firstLeaseEndsAt = addSeconds(stoppedAt, leaseWindow.firstStopsAfter, { notAfter: writableAt });
+    return { pausedAt: firstLeaseEndsAt, writableAt };
   }
-  const pausedAt = computeLeaderlessStart(stoppedAt, repointed);
-  return findPauseWithinLeases(pausedAt, leaseWindow, repointed) ?? { pausedAt, writableAt };
-}
 
-/** Shifts the metas' stop by the time that the primary has led in between, so that this time does not count as paused. */
-function computeLeaderlessStart(
-  stoppedAt: string,
-  { servedSeconds: interimLeadSeconds = 0, ledAt, servedAt: writableAt }: Repointed,
-): string {
-  return addSeconds(stoppedAt, interimLeadSeconds, { notAfter: ledAt ?? writableAt });
-}
+  // The cluster lost its leader when the metas stopped. That time is moved forward by the interim in which the primary
+  // led again, so that the interim does not count as paused.
+  const leaderLostAt = addSeconds(stoppedAt, interimLeadSeconds, { notAfter: ledAt ?? writableAt });
+  const fullPause = { pausedAt: leaderLostAt, writableAt };
+  if (ledAt === undefined || sawOutage) return fullPause;
 
-/**
- * If a meta server led again before the leases expired, the replica servers kept serving, so only the time without a
- * leader is reported. The summary does not claim that every request succeeded, because a resumed run does not know what
- * an earlier verification saw.
- * @returns undefined if the replica servers may have stopped serving
- */
-function findPauseWithinLeases(
-  pausedAt: string,
-  leaseWindow: LeaseWindow,
-  { ledAt, sawOutage }: Repointed,
-): ObservedPause | undefined {
-  if (ledAt === undefined || sawOutage) return undefined;
-  const leaderlessSeconds = (Date.parse(ledAt) - Date.parse(pausedAt)) / 1000;
+  const leaderlessSeconds = (Date.parse(ledAt) - Date.parse(leaderLostAt)) / 1000;
   const mayLeasesHaveExpired = leaderlessSeconds > leaseWindow.servesFor;
-  if (mayLeasesHaveExpired) return undefined;
-  return {
-    pausedAt,
-    writableAt: ledAt,
-    pauseSummary: describeLeaderlessTime(`${leaderlessSeconds.toFixed(1)} s`, leaseWindow),
-  };
+  if (mayLeasesHaveExpired) return fullPause;
+
+  const pauseSummary = describeLeaderlessTime(`${leaderlessSeconds.toFixed(1)} s`, leaseWindow);
+  return { pausedAt: leaderLostAt, writableAt: ledAt, pauseSummary };
 }
 
 function addSeconds(time: string, seconds: number, { notAfter }: { readonly notAfter: string }): string {
@@ -80,17 +65,11 @@ function addSeconds(time: string, seconds: number, { notAfter }: { readonly notA
 }
 
 /**
- * Returns until when the replica servers are sure to serve after the last meta server has stopped. In a recovery no meta server
- * returns in time, so they need no time to find one.
+ * Words the summary for a cluster that was only without a leader. The summary does not claim that every request
+ * succeeded, because a resumed run does not know what an earlier verification saw.
+ * @param duration such as `2.3 s` or `at most 2.3 s`
  */
-export function computeServiceEnd(stoppedAt: string, record: ClusterRecord | undefined): string {
-  if (!record?.leaseWindow) return stoppedAt;
-  const seconds = record.recovers ? record.leaseWindow.firstStopsAfter : record.leaseWindow.servesFor;
-  return new Date(Date.parse(stoppedAt) + seconds * 1000).toISOString();
-}
-
-/** @param duration such as `2.3 s` or `at most 2.3 s` */
-export function describeLeaderlessTime(duration: string, leaseWindow: ClusterRecord["leaseWindow"]): string {
+export function describeLeaderlessTime(duration: string, leaseWindow: LeaseWindow | undefined): string {
   const finding = `no meta server led for ${duration}`;
   if (!leaseWindow) return finding;
   if (leaseWindow.servesFor === 0)

@@ -88,3 +88,13 @@ export function requireRecord({ record }: { readonly record?: ClusterRecord }): 
       "(source or target), and run pulumi up on the whole stack, so that ZkDataMigration runs first.",
   );
 }
+
+/**
+ * Returns until when the replica servers are sure to serve after the last meta has stopped. After a copy, they need some
+ * of their lease to find the restarted meta. In a recovery no meta returns in time, so they serve for the whole lease.
+ */
+export function computeServiceEnd(stoppedAt: string, record: ClusterRecord | undefined): string {
+  if (!record?.leaseWindow) return stoppedAt;
+  const seconds = record.recovers ? record.leaseWindow.firstStopsAfter : record.leaseWindow.servesFor;
+  return new Date(Date.parse(stoppedAt) + seconds * 1000).toISOString();
+}

@@ -7,6 +7,8 @@ import { HostUnreachable, ifDeclared, UnknownHost } from "../../engine/errors";
 import type { Host } from "../../host/contract";
 import { isAcceptingConnections } from "../../host/dial-with-deadline";
 import { splitHostAndPort } from "../../host/host-and-port";
+import { defineScript } from "../../host/script";
+import { findListeners } from "../../host/sockets";
 import { observePortFree } from "../../zookeeper/server/stop-server";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 
@@ -73,3 +75,14 @@ async function observeMetaState(runtime: RuntimeContext, { name, port }: MetaPor
     throw error;
   }
 }
+
+/** Returns for how many seconds the meta on this port has run, or 0 if it is stopped. */
+export async function observeUptime(host: Host, port: number): Promise<number> {
+  const [listener] = await findListeners({ host, port });
+  return listener?.pid === undefined ? 0 : host.query(readProcessAge, { pid: listener.pid });
+}
+
+export const readProcessAge = defineScript<{ pid: number }>(
+  __dirname,
+  "scripts/read-process-age.sh",
+).returning(({ stdout }) => Number(stdout));

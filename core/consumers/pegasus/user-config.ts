@@ -4,45 +4,39 @@
  * servers.
  */
 import { lookUpServers } from "../../host/addresses";
-import type { Host } from "../../host/contract";
-import { findSidesInServerList, readOriginal, type NamedSides } from "../../journal/originals";
+import type { EditedFile } from "../../journal/in-place";
+import { findSidesInServerList, readOriginal } from "../../journal/originals";
 import { readZooKeeperSettings } from "./config";
 import { parseHostsList } from "./hosts-list";
 
-/**
- * Returns the original that was saved before the first edit, or else the current file, provided that it leads to the source
- * and not to the target now. The original's DNS records may have been changed, and a meta that was added after the move has
- * a file that names the target.
- * @param options the connect strings of a rollback, whose destination is the source, and whose origin is the target
- */
-export async function readUserConfig(
-  host: Host,
-  migration: string,
-  options: { readonly path: string; readonly destinationServers: string; readonly originServers: string },
-): Promise<Buffer | undefined> {
-  const { path } = options;
-  const file = (await readOriginal({ host, migration, path })) ?? (await host.readFile(path));
-  if (!file) return undefined;
-  const addresses = await lookUpServers(host, parseHostsList(readZooKeeperSettings(file).hostsList));
-  const sides = await classifyHostsList(host, addresses.join(","), options);
-  const namesOnlySource = sides.isTo && !sides.isFrom;
-  return namesOnlySource ? file : undefined;
+/** The connect strings of the two ensembles. */
+interface Ensembles {
+  readonly sourceServers: string;
+  readonly targetServers: string;
 }
 
 /**
- * Determines whether a `hosts_list` names the destination, the ensemble being left (the origin), or both. Names are
- * resolved on the meta's host.
+ * Returns the original that was saved before the first edit or, if there is none, the current file.
+ *
+ * Returns undefined unless that file names the source and only the source. It may fail to do so for two reasons:
+ * - The DNS records of the names in the original were changed or deleted after the migration.
+ * - The meta server was added after the migration, so its file has always named the target.
  */
-export function classifyHostsList(
-  host: Host,
-  hostsList: string,
-  {
-    destinationServers,
-    originServers,
-  }: { readonly destinationServers: string; readonly originServers: string },
-): Promise<NamedSides> {
-  return findSidesInServerList(host, parseHostsList(hostsList), {
-    to: parseHostsList(destinationServers),
-    from: parseHostsList(originServers),
+export async function findConfigNamingSource(
+  file: EditedFile,
+  { sourceServers, targetServers }: Ensembles,
+): Promise<Buffer | undefined> {
+  const { host, path } = file;
+  const config = (await readOriginal(file)) ?? (await host.readFile(path));
+  if (!config) return undefined;
+
+  // `findSidesInServerList` would resolve the names to the addresses that were recorded for them earlier. A restarted
+  // meta server dials their current addresses, so those are looked up first.
+  const listedServers = parseHostsList(readZooKeeperSettings(config).hostsList);
+  const currentAddresses = await lookUpServers(host, listedServers);
+  const { isTo: namesSource, isFrom: namesTarget } = await findSidesInServerList(host, currentAddresses, {
+    to: parseHostsList(sourceServers),
+    from: parseHostsList(targetServers),
   });
+  return namesSource && !namesTarget ? config : undefined;
 }

@@ -36,7 +36,10 @@ export function listUserTables({ apps }: ClusterState): App[] {
   return apps.filter((app) => app.status !== "DROPPED");
 }
 
-export function toSuccess(cluster: ClusterState, envs: string): ClusterObservation {
+export function toSuccess(
+  cluster: ClusterState,
+  { envs }: Pick<ClusterVerification, "envs">,
+): ClusterObservation {
   const live = listUserTables(cluster);
   const verification = {
     hostsList: cluster.info.zookeeperHosts,

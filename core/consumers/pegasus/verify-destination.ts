@@ -4,16 +4,17 @@
  */
 import { requestEach } from "../../engine/concurrently";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { isHostsListOfEnsemble, type DestinationEnsemble } from "./destination-ensemble";
 import type { ClusterState } from "./facts";
 import { observeLoadedConfig } from "./loaded-config";
 import { observeCluster } from "./query-cluster";
 import type { ClusterRecord } from "./record";
+import { namesDestination, type Repointing } from "./repointing";
 import type { MetaPort } from "./running-metas";
 import type { ShellLocation } from "./shell";
 import { toFailure, toPermanentFailure, type ClusterObservation } from "./verification-result";
 
-export interface ExpectedCluster extends DestinationEnsemble {
+export interface ExpectedCluster {
+  readonly repointing: Repointing;
   readonly shell: ShellLocation;
   readonly metas: readonly MetaPort[];
   /** The cluster's state before its metas were stopped or restarted. */
@@ -44,9 +45,9 @@ export async function observeClusterOnDestination(
 async function observeMetaProcesses(runtime: RuntimeContext, expected: ExpectedCluster) {
   const processes = await requestEach(expected.metas, async ({ name, port }) => {
     const host = runtime.host(name);
-    const loaded = await observeLoadedConfig(host, { ...expected, port });
+    const loaded = await observeLoadedConfig(host, port, expected.repointing);
     if (!loaded) return undefined;
-    const usesDestination = await isHostsListOfEnsemble(loaded.hostsList, expected, { runtime, host });
+    const usesDestination = await namesDestination(loaded.hostsList, expected.repointing, { runtime, host });
     return { ...loaded, usesDestination };
   });
   const stopped: string[] = [];
@@ -70,7 +71,7 @@ async function compareReportedLocation(
   // differently.
   const matchesPerMeta = await Promise.all(
     expected.metas.map(({ name }) =>
-      isHostsListOfEnsemble(zookeeperHosts, expected, { runtime, host: runtime.host(name) }),
+      namesDestination(zookeeperHosts, expected.repointing, { runtime, host: runtime.host(name) }),
     ),
   );
   const root = expected.record?.root ?? zookeeperRoot;

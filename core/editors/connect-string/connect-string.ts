@@ -6,8 +6,9 @@ import { applyEdits, type Edit, type TextSpan } from "../edit";
 import { EditError, editNotVerifiedError } from "../errors";
 import { escapedValueError } from "./errors";
 import type { SettingLocation } from "./find-setting";
-import { findServerSetting, replaceServers, type ServerSetting } from "./server-setting";
-import { subtractRanges } from "./setting";
+import { findServerSetting } from "./server-setting";
+import { subtractRanges, type ServerSetting } from "./setting";
+import { replaceServers } from "./string-setting";
 
 export type { SettingLocation } from "./find-setting";
 

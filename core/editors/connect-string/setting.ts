@@ -1,4 +1,5 @@
 /** What the readers of all file formats report about a setting. `find-setting.ts` chooses the reader. */
+import type { Edit } from "../edit";
 import type { TextRange } from "../xml/tree";
 import type { YamlList } from "./yaml-list";
 
@@ -16,6 +17,17 @@ export interface Setting extends TextRange {
   readonly isShellWord?: boolean;
   /** Whether YAML would misread a new value unless quotes are added. Absent if none can be added. */
   needsQuotes?(value: string): boolean;
+}
+
+/** A {@link Setting} that has been interpreted as a list of ZooKeeper servers. */
+export interface ServerSetting {
+  readonly servers: string[];
+  /** The decoded string, with its chroot and parameters. Undefined for a list. */
+  readonly value?: string;
+  /** The parts of the file that hold no secret, and may be shown in a diff. */
+  readonly shown: readonly TextRange[];
+  /** Returns the edits that replace the servers. */
+  edit(servers: readonly string[]): Edit[];
 }
 
 /** Shrinks the range by the white space at both its ends. */

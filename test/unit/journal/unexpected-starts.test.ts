@@ -9,7 +9,7 @@ import {
 } from "../../../core/journal/unexpected-starts";
 import { FakeRuntime } from "../runtime";
 import { ensureMetaIsDown } from "../../../core/consumers/pegasus/steps/ensure-meta-is-down";
-import { readProcessAge } from "../../../core/consumers/pegasus/meta-service";
+import { readProcessAge } from "../../../core/consumers/pegasus/running-metas";
 import { launchRestart } from "../../../core/consumers/pegasus/restart-command";
 import { fakeMeta, fakeRunningMeta } from "../pegasus/fake-meta";
 import { createPegasusStepContext } from "../pegasus/step-context";

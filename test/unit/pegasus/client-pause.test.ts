@@ -63,11 +63,11 @@ const RECORD = {
 } as ClusterRecord;
 
 test.each([
-  ["a recovery begins when the first lease ends", { recovers: true, ledAt: at(30) }, [15, 60], false],
+  ["a recovery begins when the first lease ends", { isRecovery: true, ledAt: at(30) }, [15, 60], false],
   ["a copy within the leases is the time without a meta server", { ledAt: at(3) }, [0, 3], true],
   [
     "a killed copy omits the time for which the primary was back",
-    { ledAt: at(43), servedSeconds: 35 },
+    { ledAt: at(43), interimLeadSeconds: 35 },
     [35, 43],
     true,
   ],
@@ -79,7 +79,7 @@ test.each([
     false,
   ],
 ])("the pause of %s", (_, repointed, [from = 0, to = 0], hasContinued) => {
-  const pause = computeClientPause(RECORD, { recovers: false, servedAt: at(60), ...repointed });
+  const pause = computeClientPause(RECORD, { isRecovery: false, writableAt: at(60), ...repointed });
   expect(pause).toMatchObject({ pausedAt: at(from), writableAt: at(to) });
   expect(pause.pauseSummary !== undefined).toBe(hasContinued);
 });
@@ -121,7 +121,7 @@ test.each([
 test("a copy within the leases is reported as the time without a meta server, and not as a pause", () => {
   const fence = { phase: "fence", host: "m1", description: "stop", takes: 1 } as const;
   const move = buildSampleRun({ title: "move", operation: createMoveOperation("target") }, [fence], at(0));
-  const result = computeClientPause(RECORD, { recovers: false, ledAt: at(3), servedAt: at(5) });
+  const result = computeClientPause(RECORD, { isRecovery: false, ledAt: at(3), writableAt: at(5) });
   const repointing = buildSampleRun(
     { title: "repoint", operation: { kind: "repoint", consumer: "pegasus", to: "target" } },
     [{ phase: "repoint", host: "m1", description: "verify", takes: 4, result }],

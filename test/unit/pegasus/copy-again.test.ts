@@ -1,6 +1,6 @@
 /** Tests whether the copy is repeated, depending on which meta servers were started after the first copy. */
 import { recordUnexpectedStart } from "../../../core/journal/unexpected-starts";
-import { findMetasUsingEnsemble } from "../../../core/consumers/pegasus/destination-ensemble";
+import { findMetasOnDestination } from "../../../core/consumers/pegasus/locate-metas";
 import { DialFailed } from "../../../core/host/contract";
 import { FakeRuntime } from "../runtime";
 import { buildHostArgs } from "../zookeeper/samples";
@@ -57,15 +57,17 @@ test("two metas on two ensembles: nothing is copied, and both are named", async 
   expect(await handler.apply(accepting)).toEqual({ leftBehind: ["m1"] });
   // If the run is killed before the repointing finishes, a rollback must still know that a meta ran on the destination.
   const metas = ["m1", "m2"].map((name) => ({ name, port: 34601 }));
-  const toForbiddenEnsemble = (servers: string) =>
+  const toSearch = (servers: string) =>
     ({
       consumer: "pegasus",
-      since: "move-1",
-      destinationServers: servers,
-      originServers: "",
-      path: "/config.ini",
-      restoresOriginal: false,
+      fencedBy: "move-1",
+      repointing: {
+        destinationServers: servers,
+        originServers: "",
+        path: "/config.ini",
+        restoresOriginal: false,
+      },
     }) as const;
-  expect(await findMetasUsingEnsemble(runtime, metas, toForbiddenEnsemble(JOINED))).toEqual(["m2"]);
-  expect(await findMetasUsingEnsemble(runtime, metas, toForbiddenEnsemble(LEFT))).toEqual([]);
+  expect(await findMetasOnDestination(runtime, metas, toSearch(JOINED))).toEqual(["m2"]);
+  expect(await findMetasOnDestination(runtime, metas, toSearch(LEFT))).toEqual([]);
 });

@@ -1,6 +1,6 @@
 /** Fake hosts of meta servers. */
 import { compareFileAge } from "../../../core/consumers/pegasus/loaded-config";
-import { findMissingTools } from "../../../core/consumers/pegasus/meta-service";
+import { findMissingTools } from "../../../core/consumers/pegasus/observe-metas";
 import { readHostNames } from "../../../core/consumers/pegasus/server-names";
 import { signalRestart } from "../../../core/consumers/pegasus/restart-command";
 import { runShell } from "../../../core/consumers/pegasus/shell";

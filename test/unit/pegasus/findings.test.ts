@@ -118,7 +118,7 @@ test.each<[RecoveryOutcome, object]>([
     { kind: "result", code: "ERR_INVALID_DATA", hints: [] },
     { kind: "failed", code: "ERR_INVALID_DATA", hints: [] },
   ],
-  [{ kind: "no-reply" }, { kind: "unknown" }],
+  [{ kind: "no-reply" }, { kind: "no-reply" }],
 ])("classifies a recovery that ended with %j", (outcome, verdict) => {
   expect(classifyRecovery(outcome)).toEqual(verdict);
 });

@@ -11,8 +11,8 @@ import {
 } from "../../../core/consumers/pegasus/describe";
 import { pegasusSchema } from "../../../core/consumers/pegasus/args";
 import { readLeaseSettings, observeLeases, computeLeaseWindow } from "../../../core/consumers/pegasus/leases";
-import { buildOfflineFacts } from "../../../core/consumers/pegasus/observe";
-import type { PegasusFacts } from "../../../core/consumers/pegasus/facts";
+import { buildOfflineFacts } from "../../../core/consumers/pegasus/offline-facts";
+import type { FactsWithoutLeader, OfflineFacts, PegasusFacts } from "../../../core/consumers/pegasus/facts";
 import { planFence, planRepoint } from "../../../core/consumers/pegasus/plan";
 import { pegasus } from "../../../core/consumers/pegasus/driver";
 import { findLastEdits } from "../../../core/consumers/driver";
@@ -40,7 +40,7 @@ const CONFIG = Buffer.from(
 );
 
 /** The facts of a cluster in which m2 leads. */
-function buildFacts(method: "copy" | "recover", originHasNewest = true): PegasusFacts {
+function buildFacts(method: "copy" | "recover", originHasNewest = true): OfflineFacts {
   const offline = buildOfflineFacts(buildArgs(method));
   const record = {
     primary: "m2",
@@ -57,11 +57,18 @@ function buildFacts(method: "copy" | "recover", originHasNewest = true): Pegasus
   return { ...offline, metas, record, originHasNewest };
 }
 
+const LEADER_FACTS = { source: "leader", hasIntactTables: false, lostTableDeletions: [] } as const;
+const NO_LEADER_FACTS = { source: "no leader", whyNoCluster: "no answer", areMetasDown: false } as const;
+
 const TREE = { strategy: "tree", roots: ["/"] } as const;
 const BACK = { ...TREE, to: "source" } as const;
 const NONE = { ...TREE, strategy: "none", roots: undefined } as const;
 
-function buildMove(method: "copy" | "recover", facts = buildFacts(method), route: Partial<Route> = TREE) {
+function buildMove(
+  method: "copy" | "recover",
+  facts: PegasusFacts = buildFacts(method),
+  route: Partial<Route> = TREE,
+) {
   return { ...fakeConsumerMove(buildArgs(method), route), facts };
 }
 
@@ -287,9 +294,10 @@ test("a shell that does not return the envs is refused before the fence", () => 
   } as never;
   const metas = buildFacts("copy").metas.map((meta) => ({ ...meta, names: [meta.name] }));
   const findProblems = (whyEnvsUnread?: string) =>
-    checkPegasus(buildMove("copy", { ...buildFacts("copy"), metas, cluster, whyEnvsUnread }, {}), true).map(
-      (problem) => problem.message,
-    );
+    checkPegasus(
+      buildMove("copy", { ...buildFacts("copy"), ...LEADER_FACTS, metas, cluster, whyEnvsUnread }, {}),
+      true,
+    ).map((problem) => problem.message);
   expect(findProblems()).toEqual([]);
   expect(findProblems("get_app_envs: ERR_ACL_DENY")).toEqual([
     expect.stringContaining("get_app_envs: ERR_ACL_DENY"),
@@ -298,11 +306,14 @@ test("a shell that does not return the envs is refused before the fence", () => 
 
 describe("what a recovery would lose", () => {
   const lossy = {
-    recoveryLosses: ["1 bulk loads: 3"],
-    resurrectedTables: ["the deletion of the table gone"],
+    lostMetadata: ["1 bulk loads: 3"],
+    lostTableDeletions: ["the deletion of the table gone"],
   };
-  const findProblems = (facts: Partial<PegasusFacts>, allowIncompleteMetadata = false) => {
-    const all = { ...buildOfflineFacts(buildArgs("recover")), metas: [], ...facts };
+  const findProblems = (
+    facts: Partial<FactsWithoutLeader> & Pick<FactsWithoutLeader, "lostTableDeletions">,
+    allowIncompleteMetadata = false,
+  ) => {
+    const all = { ...buildOfflineFacts(buildArgs("recover")), ...NO_LEADER_FACTS, metas: [], ...facts };
     return checkPegasus(
       { ...fakeConsumerMove({ ...buildArgs("recover"), allowIncompleteMetadata }, NONE), facts: all },
       false,
@@ -317,23 +328,23 @@ describe("what a recovery would lose", () => {
     expect(findProblems(lossy, true)).toEqual([]);
     const lines = formatRecoveryImpact(
       { ...buildArgs("recover"), allowIncompleteMetadata: true },
-      { ...buildFacts("recover"), ...lossy },
+      { ...buildFacts("recover"), ...NO_LEADER_FACTS, ...lossy },
     );
     expect(lines).toContain("accepted with allowIncompleteMetadata: 1 bulk loads: 3");
   });
 
   test("is reported as unknown if the ensemble cannot be read, also after a failed copy", () => {
     const unknown = [expect.stringContaining("an unknown part of the metadata")];
-    expect(findProblems({ resurrectedTables: [] })).toEqual(unknown);
+    expect(findProblems({ lostTableDeletions: [] })).toEqual(unknown);
     expect(
-      findProblems({ resurrectedTables: [], fencedBy: "move-1", record: buildFacts("copy").record }),
+      findProblems({ lostTableDeletions: [], fencedBy: "move-1", record: buildFacts("copy").record }),
     ).toEqual(unknown);
   });
 
   test("does not block a rollback that recovers nothing, or a recovery that is under way", () => {
     expect(findProblems({ ...lossy, originHasNewest: false })).toEqual([]);
     expect(
-      findProblems({ resurrectedTables: [], fencedBy: "move-1", record: buildFacts("recover").record }),
+      findProblems({ lostTableDeletions: [], fencedBy: "move-1", record: buildFacts("recover").record }),
     ).toEqual([]);
   });
 });

@@ -4,7 +4,7 @@
  */
 import { HostUnreachable } from "../../../core/engine/errors";
 import { pegasusSchema } from "../../../core/consumers/pegasus/args";
-import { buildOfflineFacts } from "../../../core/consumers/pegasus/observe";
+import { buildOfflineFacts } from "../../../core/consumers/pegasus/offline-facts";
 import { CLUSTER_INFO } from "../../../core/consumers/pegasus/read/cluster-info";
 import {
   queryShell,

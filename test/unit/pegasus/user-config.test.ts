@@ -1,8 +1,8 @@
 /** Tests when a config.ini is accepted as the user's file for the source. */
 import { getMigrationDirectory } from "../../../core/journal/state-directory";
-import { isHostsListOfEnsemble } from "../../../core/consumers/pegasus/destination-ensemble";
+import { namesDestination } from "../../../core/consumers/pegasus/repointing";
 import { computeEditedConfig } from "../../../core/consumers/pegasus/edited-config";
-import { readUserConfig } from "../../../core/consumers/pegasus/user-config";
+import { findConfigNamingSource } from "../../../core/consumers/pegasus/user-config";
 import { FakeRuntime } from "../runtime";
 import { fakeNameResolution } from "../sockets";
 
@@ -44,21 +44,23 @@ test.each([
   ["by none", "", false],
 ])("classifies a list that names its ensemble %s", async (_, servers, isUserConfig) => {
   const { runtime, host } = fakeMetaHost(buildConfig(servers));
-  const userConfig = await readUserConfig(host, runtime.migration, ARGS);
+  const userConfig = await findConfigNamingSource(
+    { host, migration: runtime.migration, path: PATH },
+    { sourceServers: ARGS.destinationServers, targetServers: ARGS.originServers },
+  );
   expect(userConfig?.toString()).toBe(isUserConfig ? buildConfig(servers) : undefined);
-  expect(await isHostsListOfEnsemble(servers, ARGS, { runtime, host })).toBe(isUserConfig);
+  expect(await namesDestination(servers, ARGS, { runtime, host })).toBe(isUserConfig);
 });
 
 test("resolves ensembles that are themselves given by host names", async () => {
   const { runtime, host } = fakeMetaHost(buildConfig("10.0.0.1:2181"));
-  const args = { ...ARGS, destinationServers: "zk-old1:2181", originServers: "zk-new1:2181" };
-  expect(await readUserConfig(host, runtime.migration, args)).toBeDefined();
+  const file = { host, migration: runtime.migration, path: PATH };
+  const [oldNames, newNames] = ["zk-old1:2181", "zk-new1:2181"];
   expect(
-    await readUserConfig(host, runtime.migration, {
-      ...args,
-      destinationServers: args.originServers,
-      originServers: args.destinationServers,
-    }),
+    await findConfigNamingSource(file, { sourceServers: oldNames, targetServers: newNames }),
+  ).toBeDefined();
+  expect(
+    await findConfigNamingSource(file, { sourceServers: newNames, targetServers: oldNames }),
   ).toBeUndefined();
 });
 
@@ -76,7 +78,10 @@ test.each([
   const recordedAddresses = { zk1: ["10.0.0.1"], zk2: ["10.0.0.2"] };
   Object.assign(host, { recordedAddresses });
   fakeNameResolution(host, { ...recordedAddresses, ...changes });
-  const edited = await computeEditedConfig({ ...ARGS, host, migration }, current);
+  const edited = await computeEditedConfig(
+    { file: { host, migration, path: PATH }, repointing: ARGS, recoveryFlag: "keep" },
+    current,
+  );
   expect(edited.toString()).toBe(buildConfig(isRestored ? original : ARGS.destinationServers));
-  expect(await isHostsListOfEnsemble(original, ARGS, { runtime, host })).toBe(isRestored);
+  expect(await namesDestination(original, ARGS, { runtime, host })).toBe(isRestored);
 });

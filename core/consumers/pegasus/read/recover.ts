@@ -5,7 +5,7 @@
  * Always check the hints, even after ERR_OK: a partition with only two of three replicas is just a warning, but may
  * have lost writes. If the shell gave up waiting, the result is unknown and the meta may still be recovering.
  */
-import { shortenToLine, UnreadableAnswer } from "./answer";
+import { shortenToLine, UnreadableAnswer, type ShellFailure } from "./answer";
 
 export type RecoveryOutcome =
   | { readonly kind: "result"; readonly code: string; readonly hints: readonly RecoveryHint[] }
@@ -46,11 +46,11 @@ export type RecoveryVerdict =
   /** ERR_SERVICE_ALREADY_RUNNING: the metas are not waiting for a recovery, perhaps because one has already run. */
   | { readonly kind: "not-waiting" }
   /** The shell received no reply, so the state of the metas must be checked before continuing. */
-  | { readonly kind: "unknown" }
+  | { readonly kind: "no-reply" }
   | { readonly kind: "failed"; readonly code: string; readonly hints: readonly RecoveryHint[] };
 
 export function classifyRecovery(outcome: RecoveryOutcome): RecoveryVerdict {
-  if (outcome.kind === "no-reply") return { kind: "unknown" };
+  if (outcome.kind === "no-reply") return { kind: "no-reply" };
   const { code, hints } = outcome;
   switch (code) {
     case "ERR_OK":
@@ -62,6 +62,11 @@ export function classifyRecovery(outcome: RecoveryOutcome): RecoveryVerdict {
     default:
       return { kind: "failed", code, hints };
   }
+}
+
+/** Whether a query has failed because the meta is waiting for `recover`. */
+export function isAwaitingRecovery(failure: ShellFailure): boolean {
+  return failure.kind === "server-error" && failure.code === "ERR_UNDER_RECOVERY";
 }
 
 /** The position before an `ERROR: ` or `WARNING: ` that directly follows other text. */

@@ -7,7 +7,9 @@ import type { Step } from "../../../engine/step";
 import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import type { PegasusMove } from "../facts";
 import { overwritingParams, refuseOverwriting, toOverwritingParams } from "../overwriting";
-import { clusterParams, definePegasusStep, listDeclaredMetas, toClusterParams } from "./define";
+import { listDeclaredMetas } from "./context";
+import { definePegasusStep } from "./define";
+import { clusterParams, toClusterParams } from "./params";
 
 /** Returns no steps if nothing is overwritten, or if the user accepts the loss. */
 export function checkNoMetaOnDestinationSteps(pegasus: PegasusMove): Step[] {

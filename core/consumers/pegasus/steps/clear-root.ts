@@ -1,7 +1,10 @@
 /**
- * A step of `method: recover`: empties the znode on the destination in which Pegasus will rebuild its metadata,
- * because a meta server that finds tables there does not wait for a recovery. The old contents are backed up as a
- * dump, and the root then gets the {@link RECOVERY_MARKER}.
+ * A step of `method: recover`: empties the znode on the destination in which Pegasus will rebuild its metadata (the
+ * cluster's *root*), because a meta server that finds tables there does not wait for a recovery. The old contents are
+ * backed up as a dump.
+ *
+ * The root then gets one child, the {@link RECOVERY_MARKER}, which Pegasus ignores. The marker tells later steps and runs
+ * that the rebuilt tables do not have the user's settings yet. `restore-settings.ts` deletes it once they do.
  */
 import { MigrationError, Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
@@ -16,13 +19,9 @@ import type { PegasusMove } from "../facts";
 import { parseChroot } from "../hosts-list";
 import { RECOVERY_MARKER, withEnsembleClient } from "../metadata";
 import { getClusterRoot } from "../znodes";
-import {
-  definePegasusStep,
-  getMetadataRoot,
-  recordedParams,
-  toParamsWithClusterRecord,
-  type Context,
-} from "./define";
+import { getMetadataRoot, type Context } from "./context";
+import { definePegasusStep } from "./define";
+import { recordedParams, toParamsWithClusterRecord } from "./params";
 
 /** How long to wait for ephemeral znodes to disappear. A killed meta's lock node remains until its session expires. */
 const SESSION_EXPIRY_TIMEOUT_MS = 120_000;
@@ -31,85 +30,51 @@ type ClearRootContext = Context<typeof recordedParams>;
 
 export function clearRootStep(pegasus: PegasusMove): Step {
   const { consumer, facts } = pegasus;
-  return clearRoot.step(
-    { ...pegasus, shown: getClusterRoot(consumer, facts) },
-    {
-      id: `empty root of ${consumer.name}`,
-      // Run on a meta's host, because those hosts must be reachable while a ZooKeeper host need not be.
-      host: facts.metas[0]?.name,
-      params: toParamsWithClusterRecord(pegasus),
-    },
-  );
+  // `shown` is passed to `describe`, for the text of the plan, and is not stored.
+  const subject = { ...pegasus, shown: getClusterRoot(consumer, facts) };
+  return clearRoot.step(subject, {
+    id: `empty root of ${consumer.name}`,
+    // Run on a meta's host, because those hosts must be reachable while a ZooKeeper host need not be.
+    host: facts.metas[0]?.name,
+    params: toParamsWithClusterRecord(pegasus),
+  });
 }
 
 export const clearRoot = definePegasusStep({
   kind: "pg.clearRoot",
   role: "copy",
   params: recordedParams,
-  describe: ({ consumer, shown = consumer.clusterRoot ?? "the cluster's root" }) => ({
-    action: `back up what ${shown} holds there as a dump beside the journal, and empty it`,
-  }),
+  describe({ consumer, shown: observedRoot }) {
+    const root = observedRoot ?? consumer.clusterRoot ?? "the cluster's root";
+    return { action: `back up what ${root} holds there as a dump beside the journal, and empty it` };
+  },
   async observe(context) {
-    const { namespace, roots } = await resolveRootsToClear(context);
-    const { znodes } = await surveyTree(namespace, roots);
-    const isMarked = await withEnsembleClient(context.to, (client) =>
-      client.exists(getRecoveryMarkerPath(context)),
-    );
-    // An emptied root has two znodes: the root itself and the marker.
-    const done = isMarked !== undefined && znodes === 2;
-    return { done, found: `${done ? "nothing" : `${znodes} znodes`} below ${roots.join(", ")}` };
+    const { namespace, roots } = await locateSubtrees(context);
+    const { znodes: znodeCount } = await surveyTree(namespace, roots);
+    const hasMarker = await hasRecoveryMarker(context);
+    // Only the root and its marker remain. A lock path outside the root is removed altogether.
+    const isEmptied = hasMarker && znodeCount === 2;
+    const contents = isEmptied ? "nothing" : `${znodeCount} znodes`;
+    return { done: isEmptied, found: `${contents} below ${roots.join(", ")}` };
   },
   async apply(context) {
-    const { consumer, host, runtime, run, log } = context;
-    const { namespace, roots } = await resolveRootsToClear(context);
-    const znodeCount = await waitUntilUnused(namespace, roots);
-    if (znodeCount === 0) return createRecoveryMarker(context);
-    const name = `${consumer.name}-root-${run}`;
-    const { path, bytes, sha256 } = await saveDump(runtime, { host, name }, dumpTree(namespace, roots));
-    const removed = await removeTree(namespace, roots);
+    const subtrees = await locateSubtrees(context);
+    const znodeCount = await waitUntilUnused(subtrees);
+    const backup = znodeCount > 0 ? await backUpAndRemove(context, subtrees) : undefined;
     await createRecoveryMarker(context);
-    log(`${removed} znodes backed up in ${path} and removed`);
-    return { dump: path, sha256, bytes, removed };
+    if (backup) context.log(`${backup.removed} znodes backed up in ${backup.dump} and removed`);
+    return backup;
   },
 });
 
-/**
- * Waits until no session has an ephemeral znode below the roots.
- * @returns how many znodes the roots have
- */
-async function waitUntilUnused(namespace: Namespace, roots: string[]): Promise<number> {
-  const observeUnused = async () => {
-    const { ephemerals, znodes } = await surveyTree(namespace, roots);
-    return {
-      znodes,
-      done: ephemerals === 0,
-      found: `${ephemerals} ephemeral znodes below ${roots.join(", ")}`,
-    };
-  };
-  const observation = await waitFor(observeUnused, { timeoutMs: SESSION_EXPIRY_TIMEOUT_MS, everyMs: 500 });
-  if (!observation.done) throw rootInUseError(namespace.name, observation.found);
-  return observation.znodes;
+/** What is cleared: the cluster's root, and the path of the meta servers' lock if that is outside the root. */
+interface Subtrees {
+  /** The destination, as seen through the chroot in config.ini. */
+  readonly namespace: Namespace;
+  readonly roots: string[];
 }
 
-function getRecoveryMarkerPath(context: ClearRootContext): string {
-  return `${getMetadataRoot(context)}/${RECOVERY_MARKER}`;
-}
-
-/** Creates the recovery marker and any missing parents, with the same open ACL that a meta would use. */
-function createRecoveryMarker(context: ClearRootContext): Promise<void> {
-  return withEnsembleClient(context.to, async (client) => {
-    let path = "";
-    for (const name of getRecoveryMarkerPath(context).split("/").slice(1)) {
-      path += `/${name}`;
-      if (!(await client.exists(path))) await client.create(path, Buffer.alloc(0));
-    }
-  });
-}
-
-/** Returns the subtrees to clear: the cluster's root, and the lock path if it is outside the root. */
-async function resolveRootsToClear(
-  context: ClearRootContext,
-): Promise<{ namespace: Namespace; roots: string[] }> {
+async function locateSubtrees(context: ClearRootContext): Promise<Subtrees> {
   const { consumer, host, runtime, to } = context;
   const config = await host.readFile(consumer.configPath);
   if (!config)
@@ -126,6 +91,57 @@ async function resolveRootsToClear(
     digest: createDigestCredentialsReader(runtime),
   });
   return { namespace, roots: isAtOrBelow(lock, root) ? [root] : [root, lock] };
+}
+
+/**
+ * Waits until no session has an ephemeral znode below the roots.
+ * @returns how many znodes the roots have
+ */
+async function waitUntilUnused({ namespace, roots }: Subtrees): Promise<number> {
+  const observeUnused = async () => {
+    const { ephemerals, znodes } = await surveyTree(namespace, roots);
+    return {
+      znodes,
+      done: ephemerals === 0,
+      found: `${ephemerals} ephemeral znodes below ${roots.join(", ")}`,
+    };
+  };
+  const observation = await waitFor(observeUnused, { timeoutMs: SESSION_EXPIRY_TIMEOUT_MS, everyMs: 500 });
+  if (!observation.done) throw rootInUseError(namespace.name, observation.found);
+  return observation.znodes;
+}
+
+async function backUpAndRemove(
+  { consumer, host, runtime, run }: ClearRootContext,
+  { namespace, roots }: Subtrees,
+) {
+  const name = `${consumer.name}-root-${run}`;
+  const { path, bytes, sha256 } = await saveDump(runtime, { host, name }, dumpTree(namespace, roots));
+  const removed = await removeTree(namespace, roots);
+  return { dump: path, sha256, bytes, removed };
+}
+
+async function hasRecoveryMarker(context: ClearRootContext): Promise<boolean> {
+  const stat = await withEnsembleClient(context.to, (client) =>
+    client.exists(getRecoveryMarkerPath(context)),
+  );
+  return stat !== undefined;
+}
+
+/** Creates the recovery marker and any missing parents, with the same open ACL that a meta would use. */
+function createRecoveryMarker(context: ClearRootContext): Promise<void> {
+  return withEnsembleClient(context.to, async (client) => {
+    let path = "";
+    for (const name of getRecoveryMarkerPath(context).split("/").slice(1)) {
+      path += `/${name}`;
+      if (!(await client.exists(path))) await client.create(path, Buffer.alloc(0));
+    }
+  });
+}
+
+/** The path needs no chroot, because the preflight refuses a recovery if config.ini has one (`../check-method.ts`). */
+function getRecoveryMarkerPath(context: ClearRootContext): string {
+  return `${getMetadataRoot(context)}/${RECOVERY_MARKER}`;
 }
 
 function rootInUseError(where: string, found: string): Refusal {

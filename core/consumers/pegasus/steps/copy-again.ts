@@ -1,7 +1,16 @@
 /**
- * A step of repointing Pegasus with `method: copy`: repeats the copy of the metadata if a meta server has run since
- * the move stopped them all, for example after a host reboot. That server may have accepted writes that the first copy
- * lacks. The preceding step, `ensure-meta-is-down.ts`, has recorded where each one ran.
+ * A step of repointing Pegasus with `method: copy`: repeats the copy of the metadata if a meta server ("meta") has had an
+ * *unexpected start*, which is any start since the move stopped them all, for example after a host reboot. That meta may
+ * have accepted writes that the first copy lacks. The preceding step, `ensure-meta-is-down.ts`, has stopped it again, and
+ * has recorded on its host which ensembles it ran on.
+ *
+ * | metas have run                    | the step                                                                      |
+ * | --------------------------------- | ----------------------------------------------------------------------------- |
+ * | nowhere, or on the destination    | does nothing, because the destination lacks no write                          |
+ * | elsewhere                         | copies again                                                                  |
+ * | elsewhere, and on the destination | fails or, with `allowIncompleteMetadata`, gives up what was written elsewhere |
+ *
+ * Once the writes of a start have been copied or given up, the start is marked as *settled*, and later runs ignore it.
  */
 import { z } from "zod";
 import { listHostNames } from "../../../arguments/hosts";
@@ -13,7 +22,8 @@ import { buildTreeCopySpec } from "../../../zookeeper/steps/tree/tree-args";
 import { copyAndVerify } from "../../../zookeeper/steps/tree/verify-copy";
 import type { PegasusMove } from "../facts";
 import { hasSameServers } from "../hosts-list";
-import { definePegasusStep, type Context } from "./define";
+import type { Context } from "./context";
+import { definePegasusStep } from "./define";
 import { ensureMetaIsDown, getMetaDownStepId } from "./ensure-meta-is-down";
 
 const znode = z.string().startsWith("/");
@@ -25,6 +35,7 @@ const params = z.object({
   /** Id of the move that stopped the metas. */
   since: nameParam.optional(),
 });
+type CopyContext = Context<typeof params>;
 
 export function copyAgainStep(
   pegasus: PegasusMove,
@@ -45,48 +56,76 @@ export const copyAgain = definePegasusStep({
   describe: () => ({ action: "copy again, if a meta was started since and wrote there" }),
   async observe(context) {
     if (context.applied) return { done: true, found: "copied again" };
-    const { elsewhere } = findRestartedMetas(context);
-    return elsewhere.length === 0
-      ? { done: true, found: "no meta was started since the copy" }
-      : { done: false, found: `${elsewhere.join(", ")} was started since the copy` };
+    const { elsewhere } = findUnsettledStarts(context);
+    if (elsewhere.length > 0)
+      return { done: false, found: `${elsewhere.join(", ")} was started since the copy` };
+    // This text is also shown if a meta has run on the destination only.
+    return { done: true, found: "no meta was started since the copy" };
   },
   async apply(context) {
-    const restarted = findRestartedMetas(context);
+    const starts = findUnsettledStarts(context);
     // Repeat the check from `observe`. A resumed run that has to begin again at its first step calls `apply` directly.
-    if (restarted.elsewhere.length === 0) return {};
-    if (restarted.onDestination.length === 0) return copyLaterWrites(context, restarted);
+    if (starts.elsewhere.length === 0) return {};
+    if (starts.onDestination.length === 0) return copyWrites(context, starts);
     // Both ensembles may have new metadata, and a copy would overwrite the destination's.
-    if (context.consumer.allowIncompleteMetadata) return discardLaterWrites(context, restarted);
-    throw twoClustersError(context, restarted);
+    if (context.consumer.allowIncompleteMetadata) return giveUpWrites(context, starts);
+    throw twoClustersError(context, starts);
   },
 });
 
-/** The names of the metas that have run since the move stopped them. */
-interface RestartedMetas {
+/** The names of the metas with an unexpected start that is not settled, by where they ran. */
+interface UnsettledStarts {
   readonly onDestination: readonly string[];
-  /** On the ensemble that is being left, or on another or unknown one. */
+  /** On the ensemble that is being left, or on another or unknown ensemble. */
   readonly elsewhere: readonly string[];
 }
 
-async function copyLaterWrites(context: Context<typeof params>, { elsewhere }: RestartedMetas) {
+function findUnsettledStarts({ consumer, to, result }: CopyContext): UnsettledStarts {
+  const onDestination: string[] = [];
+  const elsewhere: string[] = [];
+  for (const name of listHostNames(consumer.metas)) {
+    const { ranOn: usedHostsLists = [], settled } = result(ensureMetaIsDown, getMetaDownStepId(name));
+    if (settled === true) continue;
+    for (const hostsList of usedHostsLists) {
+      if (hasSameServers(hostsList, to.connectString)) onDestination.push(name);
+      else elsewhere.push(name);
+    }
+  }
+  return { onDestination, elsewhere };
+}
+
+async function copyWrites(context: CopyContext, { elsewhere }: UnsettledStarts) {
   const { from, to, runtime, log } = context;
   const { root, queue } = context.params;
   log(`${elsewhere.join(", ")} was started since the copy: copying what it may have written`);
   const spec = buildTreeCopySpec(runtime, { from, to, roots: [root], excluded: [queue] });
   const copied = await copyAndVerify(spec, log);
-  await markRestartsSettled(context);
+  await settleStartsElsewhere(context);
   return copied;
 }
 
-async function discardLaterWrites(context: Context<typeof params>, { elsewhere }: RestartedMetas) {
+async function giveUpWrites(context: CopyContext, { elsewhere }: UnsettledStarts) {
   context.log(`left behind, as accepted: what ${elsewhere.join(", ")} may have written elsewhere`);
-  await markRestartsSettled(context);
+  await settleStartsElsewhere(context);
   return { leftBehind: elsewhere };
 }
 
+/**
+ * Marks, on each meta's host, the starts on any ensemble but the destination as settled.
+ *
+ * A start on the destination stays unsettled. If this run is killed and the operator rolls back, that start tells the
+ * rollback that the destination may have newer metadata. The host's record becomes obsolete once the cluster is repointed.
+ */
+async function settleStartsElsewhere({ consumer, to, runtime, params }: CopyContext): Promise<void> {
+  const isElsewhere = (hostsList: string) => !hasSameServers(hostsList, to.connectString);
+  const settleOnHost = (host: string) =>
+    settleUnexpectedStarts(runtime, { host, consumer: consumer.name, since: params.since }, isElsewhere);
+  await Promise.all(listHostNames(consumer.metas).map(settleOnHost));
+}
+
 function twoClustersError(
-  { consumer, from, to }: Context<typeof params>,
-  { elsewhere, onDestination }: RestartedMetas,
+  { consumer, from, to }: CopyContext,
+  { elsewhere, onDestination }: UnsettledStarts,
 ): DecisionRequiredError {
   return new DecisionRequiredError(
     "pegasus-two-clusters",
@@ -95,39 +134,5 @@ function twoClustersError(
       `the tables of both. To keep the tables on ${to.connectString} and discard the others, set allowIncompleteMetadata: true ` +
       `on the consumer ${consumer.name} and run pulumi up. Leave ` +
       "active as it is: with allowIncompleteMetadata, a move to the other side copies over its tables.",
-  );
-}
-
-function findRestartedMetas({ consumer, to, result }: Context<typeof params>): RestartedMetas {
-  const onDestination: string[] = [];
-  const elsewhere: string[] = [];
-  for (const name of listHostNames(consumer.metas)) {
-    const { ranOn = [], settled } = result(ensureMetaIsDown, getMetaDownStepId(name));
-    // The writes of a settled start have been copied or deliberately discarded.
-    if (settled === true) continue;
-    for (const hostsList of ranOn) {
-      if (hasSameServers(hostsList, to.connectString)) onDestination.push(name);
-      else elsewhere.push(name);
-    }
-  }
-  return { onDestination, elsewhere };
-}
-
-/**
- * Notes on each meta's host that the writes of its unexpected starts have been dealt with, so that they are not copied
- * again. A start on the destination is not marked until the meta is repointed, because a rollback has to know that the
- * destination may have newer metadata.
- */
-async function markRestartsSettled({
-  consumer,
-  to,
-  runtime,
-  params: { since },
-}: Context<typeof params>): Promise<void> {
-  const isSettled = (hostsList: string) => !hasSameServers(hostsList, to.connectString);
-  await Promise.all(
-    listHostNames(consumer.metas).map((host) =>
-      settleUnexpectedStarts(runtime, { host, consumer: consumer.name, since }, isSettled),
-    ),
   );
 }

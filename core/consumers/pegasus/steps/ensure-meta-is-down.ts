@@ -1,7 +1,11 @@
 /**
- * The first step of repointing a Pegasus cluster whose meta servers ("metas") a move has stopped: ensures that one
- * meta is still stopped. Its host may have started it since, after a reboot or by auto-restart. The step records which
- * ensemble the meta used before stopping it, so that `copy-again.ts` can copy its writes.
+ * The first step of repointing a Pegasus cluster whose meta servers ("metas") a move has stopped: ensures that one meta
+ * is still stopped. If the meta has been started since, the step records which ensemble it has used, so that
+ * `copy-again.ts` can copy its writes, and then stops it again.
+ *
+ * Such a start has two usual causes. The host may have rebooted. Or the host has *auto-restarted* the meta, which it does
+ * for the primary of a copy if this program falls silent (`../meta-service.ts`). Either way the meta has loaded the
+ * config.ini of that moment, which names the destination if an interrupted repointing had already edited it.
  */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
@@ -12,45 +16,42 @@ import {
 } from "../../../journal/unexpected-starts";
 import { nameParam } from "../../../zookeeper/steps/definition/define-step";
 import { readZooKeeperSettings } from "../config";
-import { isHostsListOfEnsemble, toDestinationEnsemble } from "../destination-ensemble";
 import type { MetaFacts, PegasusMove } from "../facts";
 import { observeLoadedConfig } from "../loaded-config";
-import {
-  AUTO_RESTART_NOTE,
-  observeStoppedAndBlockRestart,
-  observeUptime,
-  readAutoRestartHostsList,
-  stopService,
-} from "../meta-service";
-import { definePegasusStep, getStepMetaServer, metaParams, toClusterParams, type Context } from "./define";
+import { observeStoppedAndBlockRestart, readAutoRestartHostsList, stopService } from "../meta-service";
+import { namesDestination, toRepointing } from "../repointing";
+import { observeUptime } from "../running-metas";
+import { getStepMetaServer, type Context } from "./context";
+import { definePegasusStep } from "./define";
+import { formatAutoRestartNote, metaParams, toMetaParams } from "./params";
 
-/** `since` is the id of the move that stopped the meta. */
-const params = metaParams.extend({ since: nameParam.optional() });
+const params = metaParams.extend({
+  /** The id of the move that stopped the meta. */
+  since: nameParam.optional(),
+});
+type DownContext = Context<typeof params>;
 
-/** Empty if the meta was not started since the fence. */
+/** Empty if the meta was not started since the move stopped it. */
 const result = z.object({
-  /** The `hosts_list` of each ensemble that the meta has used. */
+  /** The `hosts_list` (Pegasus's connect string) of each ensemble that the meta has used. */
   ranOn: z.array(z.string()).optional(),
   /** Whether the meta's writes on those ensembles have been copied or deliberately discarded. */
   settled: z.boolean().optional(),
-  /** How long the automatically restarted primary had been running when this step stopped it. It does not count as paused. */
+  /** For how long an auto-restarted primary had run. The report subtracts this from the clients' pause (`../pause.ts`). */
   servedSeconds: z.number().optional(),
 });
 
-/**
- * @param options `until`: the id of the step before which the meta must not run; `comesBack`: whether its host
- * restarts the meta if this process dies
- */
+/** @param options `staysDownUntil`: the id of the step before which the meta must not run */
 export function ensureMetaIsDownStep(
   pegasus: PegasusMove,
   meta: MetaFacts,
-  { until, comesBack }: { readonly until: string; readonly comesBack: boolean },
+  { staysDownUntil, autoRestarts }: { readonly staysDownUntil: string; readonly autoRestarts: boolean },
 ): Step {
   return ensureMetaIsDown.step(pegasus, {
     id: getMetaDownStepId(meta.name),
     host: meta.name,
-    params: { ...toClusterParams(pegasus), comesBack, since: pegasus.facts.fencedBy },
-    holdsUntil: until,
+    params: { ...toMetaParams(pegasus, { autoRestarts }), since: pegasus.facts.fencedBy },
+    holdsUntil: staysDownUntil,
   });
 }
 
@@ -63,68 +64,68 @@ export const ensureMetaIsDown = definePegasusStep({
   role: "fence",
   params,
   result,
-  describe: ({ consumer, params: { comesBack } }) => ({
-    action: `make sure that it is stopped: ${consumer.stop}${comesBack ? `; ${AUTO_RESTART_NOTE}` : ""}`,
+  describe: ({ consumer, params }) => ({
+    action: `make sure that it is stopped: ${consumer.stop}${formatAutoRestartNote(params)}`,
   }),
   async observe(context) {
-    const down = await observeStoppedAndBlockRestart(getStepMetaServer(context));
-    if (!down.done) return down;
-    const autoRestartList = await readAutoRestartHostsList(getStepMetaServer(context));
-    // The meta is down now, but its host has restarted it in between. `apply` must still record where it ran.
-    if (autoRestartList !== undefined)
-      return { done: false, found: `it has run with hosts_list ${autoRestartList}` };
-    return { ...down, result: await readUnexpectedStartResult(context) };
+    const meta = getStepMetaServer(context);
+    // A pending auto-restart is blocked, because it could otherwise start the meta just after this observation.
+    const stopped = await observeStoppedAndBlockRestart(meta);
+    if (!stopped.done) return stopped;
+    // The meta may have been auto-restarted, and have exited again. `apply` must then still record where it ran.
+    const hostsListAtAutoRestart = await readAutoRestartHostsList(meta);
+    if (hostsListAtAutoRestart !== undefined)
+      return { done: false, found: `it has run with hosts_list ${hostsListAtAutoRestart}` };
+    return { ...stopped, result: await readRecordedStarts(context) };
   },
   async apply(context) {
-    for (const hostsList of await findUsedEnsembles(context))
-      await recordUnexpectedStart(context.runtime, toStoppedServer(context), hostsList);
     const meta = getStepMetaServer(context);
-    const servedSeconds = meta.args.comesBack ? await observeUptime(meta) : undefined;
+    for (const hostsList of await findUsedHostsLists(context))
+      await recordUnexpectedStart(context.runtime, toStoppedServer(context), hostsList);
+    const servedSeconds = meta.args.autoRestarts ? await observeUptime(meta.host, meta.args.port) : undefined;
     await stopService(meta);
-    return { ...(await readUnexpectedStartResult(context)), servedSeconds };
+    return { ...(await readRecordedStarts(context)), servedSeconds };
   },
 });
 
 /**
- * Returns each `hosts_list` that the meta may have used. Any list that names the destination is normalized to the
- * destination's connect string.
+ * Returns each `hosts_list` that the meta may have used. A list that names the destination is replaced with the
+ * destination's connect string. Duplicates do no harm, because the record on the host keeps each list once.
  */
-async function findUsedEnsembles(context: Context<typeof params>): Promise<string[]> {
-  const { host } = context;
-  const args = { ...getStepMetaServer(context).args, ...toDestinationEnsemble(context) };
-  const [loaded, autoRestartList] = await Promise.all([
-    observeLoadedConfig(host, args),
-    readAutoRestartHostsList(getStepMetaServer(context)),
+async function findUsedHostsLists(context: DownContext): Promise<string[]> {
+  const meta = getStepMetaServer(context);
+  const repointing = toRepointing(context);
+  const [loaded, hostsListAtAutoRestart] = await Promise.all([
+    observeLoadedConfig(meta.host, meta.args.port, repointing),
+    readAutoRestartHostsList(meta),
   ]);
-  // The best evidence of the meta's last start is its process, then the record of an automatic restart, and then its file.
-  const latestList = loaded?.hostsList ?? autoRestartList ?? (await readHostsListFromFile(context));
-  const lists = [latestList];
-  // An automatic restart counts in any case, because it may have preceded the start of the process that runs now.
-  if (autoRestartList !== undefined) lists.push(autoRestartList);
-  // If the loaded list is uncertain, also count the ensemble being left: the meta may have started before the edit.
-  if (loaded?.isCertain === false) lists.push(args.originServers);
-  return Promise.all(
-    lists.map(async (list) =>
-      (await isHostsListOfEnsemble(list, args, context)) ? args.destinationServers : list,
-    ),
-  );
+
+  // The best evidence of the meta's last start is its process, then the record of an auto-restart, and then its file.
+  const hostsLists = [loaded?.hostsList ?? hostsListAtAutoRestart ?? (await readHostsListFromFile(context))];
+  // An auto-restart counts in any case, because it may have preceded the start of the process that runs now.
+  if (hostsListAtAutoRestart !== undefined) hostsLists.push(hostsListAtAutoRestart);
+  // If the process has no connection and its file was edited after its start, it may have loaded the old ensemble.
+  if (loaded && !loaded.isCertain) hostsLists.push(repointing.originServers);
+
+  const normalize = async (hostsList: string) => {
+    const isDestination = await namesDestination(hostsList, repointing, context);
+    return isDestination ? repointing.destinationServers : hostsList;
+  };
+  return Promise.all(hostsLists.map(normalize));
 }
 
 /** Reads `hosts_list` from config.ini, as a fallback for a meta that has exited and can no longer be inspected. */
-async function readHostsListFromFile({ host, consumer }: Context<typeof params>): Promise<string> {
+async function readHostsListFromFile({ host, consumer }: DownContext): Promise<string> {
   const config = await host.readFile(consumer.configPath);
   return config ? readZooKeeperSettings(config).hostsList : "unknown";
 }
 
-async function readUnexpectedStartResult(context: Context<typeof params>): Promise<z.output<typeof result>> {
+/** The result comes from the record on the host, so that it includes the starts that interrupted runs have found. */
+async function readRecordedStarts(context: DownContext): Promise<z.output<typeof result>> {
   const starts = await readUnexpectedStarts(context.runtime, toStoppedServer(context));
   return starts ? { ranOn: starts.on, settled: starts.settled } : {};
 }
 
-function toStoppedServer({
-  host,
-  consumer,
-  params: { since },
-}: Context<typeof params>): StoppedConsumerServer {
-  return { host: host.name, consumer: consumer.name, since };
+function toStoppedServer({ host, consumer, params }: DownContext): StoppedConsumerServer {
+  return { host: host.name, consumer: consumer.name, since: params.since };
 }

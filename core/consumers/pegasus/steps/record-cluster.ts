@@ -3,50 +3,66 @@
  * verification and for restoring the meta level. The record is the step's result in the journal, and is also saved in
  * a file on a meta's host (`record-file.ts`).
  *
- * If a meta leads, `record-running-cluster.ts` makes a new record. Otherwise an earlier record is reused, as when an
- * interrupted move has already stopped the metas, or a rollback rescues a broken cluster.
+ * A new record needs a leading meta (`record-running-cluster.ts`). There may be none, as when an interrupted move has
+ * already stopped the metas, or a rollback rescues a broken cluster. An earlier record is then reused
+ * (`earlier-records.ts`), unless the cluster has to be healthy, as at the start of a migration:
  *
- * The step refuses the move, and records nothing, if a copy would overwrite a meta's writes since the last move.
+ * | situation                                   | if it has to be healthy | otherwise  |
+ * | ------------------------------------------- | ----------------------- | ---------- |
+ * | every meta is stopped                       | reuse                   | reuse      |
+ * | a meta runs, but no leader answers          | refuse                  | reuse      |
+ * | the answer names no declared meta as leader | refuse                  | reuse      |
+ * | a declared meta leads                       | new record              | new record |
  */
+import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
-import type { PegasusMove } from "../facts";
-import { isSameHostsList } from "../hosts-list";
-import { readLeaseSettings } from "../leases";
-import { refuseOverwriting, toOverwritingParams } from "../overwriting";
+import { isFenced, type PegasusMove } from "../facts";
+import { leaseSchema, readLeaseSettings } from "../leases";
+import { overwritingParams, refuseOverwriting, toOverwritingParams } from "../overwriting";
 import { observeCluster, type ClusterReport } from "../query-cluster";
 import { findMissingNodes } from "../read/findings";
 import { listAliveAddresses } from "../read/nodes";
 import { recordSchema, type ClusterRecord } from "../record";
 import { areAllMetasDown } from "../running-metas";
 import { findAnyConfig } from "../znodes";
-import { definePegasusStep, getShellLocation, listDeclaredMetas, toClusterParams } from "./define";
+import { getShellLocation, listDeclaredMetas, type Context } from "./context";
+import { definePegasusStep } from "./define";
+import { reuseWhileMetasDown, reuseWithoutLeader, type EarlierRecords } from "./earlier-records";
+import { clusterParams, toClusterParams } from "./params";
 import { locateRecordFile, readSavedRecord, writeRecordFile } from "./record-file";
-import {
-  markSavedSettingsOutdated,
-  recordParams,
-  recordRunningCluster,
-  type RecordContext,
-} from "./record-running-cluster";
+import { recordRunningCluster } from "./record-running-cluster";
 
 /**
  * How long to wait for replica servers to report as ALIVE to a restarted meta. That normally takes one 3 s heartbeat.
  */
 const BEACON_TIMEOUT_MS = 30_000;
 
-/** @param options `strict`: whether a cluster that is to be migrated must be healthy; true by default */
-export function recordClusterStep(pegasus: PegasusMove, { strict = true } = {}): Step {
+const params = clusterParams.extend({
+  // These include `since`, the id of an earlier move that has stopped the metas and is still unfinished.
+  ...overwritingParams.shape,
+  /** Whether the cluster has to be healthy and fully readable. */
+  strict: z.boolean(),
+  /** The record that was known when the step was planned. */
+  earlier: recordSchema.optional(),
+  /** The lease settings to assume for a replica server that does not report its own. */
+  lease: leaseSchema,
+});
+type RecordContext = Context<typeof params>;
+
+export function recordClusterStep(pegasus: PegasusMove, { toleratesIllHealth = false } = {}): Step {
   const { consumer, facts, to } = pegasus;
+  // Neither a rollback nor a cluster whose metas an earlier move has stopped can be expected to be healthy.
+  const isStartOfMigration = to.side === "target" && !isFenced(facts);
   return recordCluster.step(pegasus, {
     id: getRecordStepId(consumer.name),
     host: facts.shell.on,
     params: {
       ...toClusterParams(pegasus),
       ...toOverwritingParams(pegasus),
-      // Neither a rollback nor a cluster whose metas an earlier move has stopped can be expected to be healthy.
-      strict: strict && to.side === "target" && facts.fencedBy === undefined,
+      strict: isStartOfMigration && !toleratesIllHealth,
       earlier: facts.record,
       lease: readLeaseSettings(findAnyConfig(facts)),
     },
@@ -60,7 +76,7 @@ export function getRecordStepId(consumer: string): string {
 export const recordCluster = definePegasusStep({
   kind: "pg.record",
   role: "prepare",
-  params: recordParams,
+  params,
   result: recordSchema,
   describe: () => ({
     action: "back up cluster_info, nodes -d and ls -a -d into the journal, and the envs beside it",
@@ -69,110 +85,76 @@ export const recordCluster = definePegasusStep({
   apply: recordOrReuse,
 });
 
-/** The records that exist before this step. */
-interface ExistingRecords {
-  /** The last record in the journal, or one that was made from the argument `replicaServers` (`isDeclared`). */
-  readonly earlier?: ClusterRecord;
-  /** The record in the file on a meta's host. */
-  readonly inFile?: ClusterRecord;
-  /** Equal to `inFile` if an interrupted attempt of this same run has written that. */
-  readonly ofThisRun?: ClusterRecord;
-}
-
-/**
- * | the metas           | strict                              | not strict     |
- * | ------------------- | ----------------------------------- | -------------- |
- * | are all down        | reuse a record                      | reuse a record |
- * | give no report      | refuse                              | reuse a record |
- * | no declared primary | `recordRunningCluster` then refuses | reuse a record |
- * | one leads           | make a new record                   | make a new one |
- */
 async function recordOrReuse(context: RecordContext): Promise<ClusterRecord> {
-  const { earlier, strict } = context.params;
+  const { strict: mustBeHealthy, lease: assumedLease } = context.params;
   const metas = listDeclaredMetas(context);
-  const file = locateRecordFile(context);
-  const saved = await readSavedRecord(file);
-  const ofThisRun = saved?.run === context.run ? saved.record : undefined;
-  const existing: ExistingRecords = { earlier, inFile: saved?.record, ofThisRun };
+  const earlier = await readEarlierRecords(context);
+  // Record nothing if the move's copy would overwrite what a meta has written to the destination.
   await refuseOverwriting(context, metas);
 
-  if (await areAllMetasDown(context.runtime, metas)) return reuseWhileMetasDown(context, existing);
+  if (await areAllMetasDown(context.runtime, metas)) {
+    const reused = await reuseWhileMetasDown(context, earlier);
+    if (!reused) throw noMetaRunsError();
+    return reused;
+  }
 
-  const report = await waitForNodeReports(context);
-  if (!report.ok && strict) throw noMetaLeadsError(report.reason);
-  if (!report.ok) return reuseWithoutLeader(context, existing, report.reason);
-  if (report.cluster.primary === undefined && !strict)
-    return reuseWithoutLeader(context, existing, "no meta server leads");
+  const report = await observeClusterOnceNodesReport(context);
+  if (!report.ok) {
+    if (mustBeHealthy) throw noMetaLeadsError(report.reason);
+    return reuseOrRefuse(context, earlier, report.reason);
+  }
+  // If the cluster has to be healthy, `recordRunningCluster` refuses this case, and says exactly what is wrong.
+  const hasDeclaredLeader = report.cluster.primary !== undefined;
+  if (!hasDeclaredLeader && !mustBeHealthy) return reuseOrRefuse(context, earlier, "no meta server leads");
 
-  const record = await recordRunningCluster(context, report.cluster, ofThisRun);
-  await writeRecordFile(file, record, context);
+  const record = await recordRunningCluster(context, report.cluster, {
+    earlier,
+    mustBeHealthy,
+    assumedLease,
+  });
+  await writeRecordFile(locateRecordFile(context), record, context);
   return record;
 }
 
-/**
- * Normally the file takes precedence over the journal. If `earlier` was made from the arguments, however, only a file that
- * this run has written takes precedence over it.
- */
-function reuseWhileMetasDown(context: RecordContext, existing: ExistingRecords): Promise<ClusterRecord> {
-  const { earlier, inFile, ofThisRun } = existing;
-  const record = earlier?.isDeclared ? (ofThisRun ?? earlier) : (inFile ?? earlier);
-  if (!record) throw noMetaRunsError();
-  return reuseRecord(context, record, existing);
-}
-
-/** @param reason why no new record can be made, for the error if there is none to reuse */
-function reuseWithoutLeader(
-  context: RecordContext,
-  existing: ExistingRecords,
-  reason: string,
-): Promise<ClusterRecord> {
-  const record = existing.ofThisRun ?? existing.earlier;
-  if (!record) throw noMetaLeadsError(reason);
-  return reuseRecord(context, record, existing);
-}
-
-async function reuseRecord(
-  context: RecordContext,
-  record: ClusterRecord,
-  { ofThisRun }: ExistingRecords,
-): Promise<ClusterRecord> {
-  // The tables' settings were saved together with the record, so they are current only if this run has made it.
-  if (!ofThisRun) await markSavedSettingsOutdated(context);
-  return adaptReusedRecord(record, context);
+async function readEarlierRecords(context: RecordContext): Promise<EarlierRecords> {
+  const { earlier: atPlanning, since: unfinishedMoveId } = context.params;
+  const saved = await readSavedRecord(locateRecordFile(context));
+  return {
+    atPlanning,
+    ofUnfinishedMove: unfinishedMoveId === undefined ? undefined : atPlanning,
+    inFile: saved?.record,
+    ofThisRun: saved?.run === context.run ? saved.record : undefined,
+  };
 }
 
 /**
- * Observes the cluster once every replica server that was ALIVE is ALIVE again, because servers take time to report to
- * a restarted meta.
+ * Asks the leader for the cluster's state, normally once. Before a recovery, it asks until every replica server that was
+ * ALIVE is ALIVE again. The metadata is rebuilt from only those servers, and they take time to report to a restarted meta.
  */
-async function waitForNodeReports(context: RecordContext): Promise<ClusterReport> {
+async function observeClusterOnceNodesReport(context: RecordContext): Promise<ClusterReport> {
   const { runtime, consumer } = context;
-  const { earlier } = context.params;
   const shell = getShellLocation(context);
   const metas = listDeclaredMetas(context);
-  // Wait only before a recovery, because it rebuilds the metadata from the replica servers that are recorded as ALIVE.
-  const expectedNodes = consumer.method === "recover" ? listAliveAddresses(earlier?.nodes ?? []) : [];
-  const { report } = await waitFor(
-    async () => {
-      const report = await observeCluster(runtime, shell, metas);
-      const missing = report.ok ? findMissingNodes(expectedNodes, report.cluster.nodes) : [];
-      return { done: missing.length === 0, found: missing.join("; "), report };
-    },
-    { timeoutMs: BEACON_TIMEOUT_MS, everyMs: 1000 },
-  );
+  const earlierNodes = context.params.earlier?.nodes ?? [];
+  const expectedNodes = consumer.method === "recover" ? listAliveAddresses(earlierNodes) : [];
+  const observeNodes = async () => {
+    const report = await observeCluster(runtime, shell, metas);
+    const missing = report.ok ? findMissingNodes(expectedNodes, report.cluster.nodes) : [];
+    return { done: missing.length === 0, found: missing.join("; "), report };
+  };
+  const { report } = await waitFor(observeNodes, { timeoutMs: BEACON_TIMEOUT_MS, everyMs: 1000 });
   return report;
 }
 
-/**
- * Adapts an earlier record to this move. If the record was made on the other ensemble, the metas have run on `from`
- * since, and may have created tables. The record is then marked `older`, so that the verification accepts new tables.
- */
-function adaptReusedRecord(reused: ClusterRecord, { from, consumer, params }: RecordContext): ClusterRecord {
-  const recovers = consumer.method === "recover";
-  const wasMadeOnFrom = isSameHostsList(reused.hostsList, from.connectString);
-  // The pause continues from the earlier stop only if the move that stopped the metas (`since`) is still unfinished.
-  const stoppedAt = params.since === undefined ? undefined : params.earlier?.stoppedAt;
-  return { ...reused, recovers, stoppedAt, older: reused.older === true || !wasMadeOnFrom };
+/** @param reason why no new record can be made, for the error if there is none to reuse */
+async function reuseOrRefuse(
+  context: Context,
+  earlier: EarlierRecords,
+  reason: string,
+): Promise<ClusterRecord> {
+  const reused = await reuseWithoutLeader(context, earlier);
+  if (!reused) throw noMetaLeadsError(reason);
+  return reused;
 }
 
 function noMetaRunsError(): MigrationError {

@@ -6,7 +6,7 @@
 import type { Host } from "../../../host/contract";
 import { createMigrationDirectory, getMigrationDirectory } from "../../../journal/state-directory";
 import type { ClusterRecord } from "../record";
-import { listDeclaredMetas, type Context } from "./define";
+import { listDeclaredMetas, type Context } from "./context";
 
 interface RecordFile {
   readonly host: Host;

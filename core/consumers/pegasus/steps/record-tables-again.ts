@@ -13,15 +13,10 @@ import { readTables, toTableSettings, withEnsembleClient, type TableZnode } from
 import { tableLayoutSchema, type TableLayout } from "../read/apps";
 import { saveSettings } from "../table-settings";
 import { getClusterZnodes } from "../znodes";
-import {
-  clusterParams,
-  definePegasusStep,
-  getSettingsLocation,
-  listDeclaredMetas,
-  toClusterParams,
-  type Context,
-} from "./define";
+import { getSettingsLocation, listDeclaredMetas, type Context } from "./context";
+import { definePegasusStep } from "./define";
 import { ensureMetaIsDown, getMetaDownStepId } from "./ensure-meta-is-down";
+import { clusterParams, toClusterParams } from "./params";
 
 export function recordTablesAgainStep(pegasus: PegasusMove): Step {
   const { consumer, facts } = pegasus;

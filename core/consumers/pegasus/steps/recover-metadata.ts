@@ -2,8 +2,12 @@
  * The central step of `method: recover`: tells a Pegasus meta server, which was started on an empty root and waits for
  * this, to rebuild the metadata from the replica servers' data. `recover-command.ts` sends the command, and
  * `recovery-losses.ts` judges what was lost. This file turns the outcome into the step's result or error.
+ *
+ * The step is the point of no return, after which the engine undoes nothing. The exception is a failure before Pegasus has
+ * written a table, because the old metadata is then still valid. The step reports that by throwing
+ * {@link StepHadNoEffect}, which lets the engine undo the run.
  */
-import { ask, isConfirmed } from "../../../engine/ask";
+import { ask } from "../../../engine/ask";
 import { HostUnreachable, MigrationError } from "../../../engine/errors";
 import { StepHadNoEffect } from "../../../engine/execute";
 import type { Step } from "../../../engine/step";
@@ -14,18 +18,13 @@ import { stopService } from "../meta-service";
 import { readTables, withEnsembleClient } from "../metadata";
 import type { RecoveryHint, RecoveryVerdict } from "../read/recover";
 import { requireRecord } from "../record";
-import { definePegasusStep, getMetadataRoot, getStepMetaServer, toParamsWithClusterRecord } from "./define";
-import {
-  formatRecoverFlags,
-  listRecoveryNodes,
-  MetaEnded,
-  RECOVER_WAIT_SECONDS,
-  recoveryParams,
-  resolveRecoveryNodes,
-  sendRecoverCommand,
-  type RecoveryContext,
-} from "./recover-command";
+import { getMetadataRoot, getStepMetaServer, type RecoveryContext } from "./context";
+import { definePegasusStep } from "./define";
+import { recoveryParams, toParamsWithClusterRecord } from "./params";
+import { formatRecoverFlags, RECOVER_WAIT_SECONDS, sendRecoverCommand } from "./recover-command";
 import { formatHint, requireLossesAccepted } from "./recovery-losses";
+import { listRecoveryNodes, resolveRecoveryAddresses } from "./recovery-nodes";
+import { MetaEnded } from "./watch-recovering-meta";
 
 /** The step runs on the host of the waiting meta, whose log shows the outcome. */
 export function recoverMetadataStep(pegasus: PegasusMove, meta: MetaFacts): Step {
@@ -48,14 +47,8 @@ export const recoverMetadata = definePegasusStep({
   }),
   observe: createAlwaysApplyObserver("recovered", "not asked by this process"),
   async apply(context) {
-    const nodes = await resolveRecoveryNodes(context);
-    const sent = await ask(sendRecoverCommand(context, nodes));
-    if (sent.state === "unknown") {
-      const { error } = sent;
-      const finding = error instanceof MetaEnded ? error.finding : error.text;
-      throw await toUndoableIfNothingWritten(context, error, finding);
-    }
-    const verdict = sent.value;
+    const nodes = await resolveRecoveryAddresses(context);
+    const verdict = await sendOrGiveUp(context, nodes);
     switch (verdict.kind) {
       case "complete":
         return { nodes, warnings: await requireLossesAccepted(context, []) };
@@ -64,55 +57,77 @@ export const recoverMetadata = definePegasusStep({
       case "not-waiting":
         await stopService(getStepMetaServer(context));
         throw recoveredAlreadyError(context);
-      default:
-        throw await toRecoveryError(context, verdict);
+      case "no-reply":
+      case "failed":
+      case "may-be-tried-again":
+        return stopMetaAndThrow(context, await toFailure(context, verdict));
     }
   },
 });
 
-async function toRecoveryError(context: RecoveryContext, verdict: FailureVerdict): Promise<MigrationError> {
-  const { cause, advice } = await explainFailure(context, verdict);
-  const finding = `recover: ${cause}`;
-  const error = new MigrationError("pegasus-recovery-failed", `${finding} ${advice}`);
-  return toUndoableIfNothingWritten(context, error, finding);
+async function sendOrGiveUp(context: RecoveryContext, nodes: readonly string[]): Promise<RecoveryVerdict> {
+  try {
+    return await sendRecoverCommand(context, nodes);
+  } catch (error) {
+    if (!(error instanceof MigrationError)) throw error;
+    const finding = error instanceof MetaEnded ? error.finding : error.text;
+    return stopMetaAndThrow(context, { error, finding });
+  }
+}
+
+interface RecoveryFailure {
+  readonly error: MigrationError;
+  /** What the operator is shown instead of the error if the run is undone, because the error's advice no longer applies then. */
+  readonly finding: string;
+}
+
+/** Ends a failed recovery, and tells the engine whether the run can still be undone. */
+async function stopMetaAndThrow(
+  context: RecoveryContext,
+  { error, finding }: RecoveryFailure,
+): Promise<never> {
+  // Nothing can be stopped or checked on a lost host. The run is resumed, and this step repeated, once the host is back.
+  if (error instanceof HostUnreachable) throw error;
+  // If the old metadata is damaged, there is nothing to go back to. The meta is left waiting for `recover`, so that the
+  // next attempt need not wait for the replica servers' leases to expire again.
+  if (requireRecord(context.params).isDamaged) throw error;
+
+  // If the stop or the read fails, a table may have been written, so the run must not be undone.
+  const tableCount = await ask(stopMetaAndCountTables(context));
+  const isNothingWritten = tableCount.state === "known" && tableCount.value === 0;
+  throw isNothingWritten ? new StepHadNoEffect(error, finding) : error;
 }
 
 /**
- * Wraps the error in {@link StepHadNoEffect} if the move can still be undone. `finding` is the error without its advice.
- *
  * Pegasus stores the rebuilt tables before it sends anything to a replica server (`server_state::on_start_recovery`),
  * so the old metadata is still valid if the root has no table. The meta is stopped first, because an unanswered `recover`
  * may still arrive.
  */
-async function toUndoableIfNothingWritten(
-  context: RecoveryContext,
-  error: MigrationError,
-  finding: string,
-): Promise<MigrationError> {
-  // Nothing can be checked on a lost host. The run is resumed, and this step repeated, once the host is back.
-  if (error instanceof HostUnreachable) return error;
-  // If the old metadata is damaged, there is nothing to go back to. The meta is left waiting for `recover`, so that the
-  // next attempt need not wait for the replica servers' leases to expire again.
-  if (requireRecord(context.params).isDamaged) return error;
-  const stopAndListTables = async () => {
-    await stopService(getStepMetaServer(context));
-    return withEnsembleClient(context.to, (client) => readTables(client, getMetadataRoot(context)));
-  };
-  const isEmpty = isConfirmed(await ask(stopAndListTables()), (tables) => tables.length === 0);
-  return isEmpty ? new StepHadNoEffect(error, finding) : error;
+async function stopMetaAndCountTables(context: RecoveryContext): Promise<number> {
+  await stopService(getStepMetaServer(context));
+  const tables = await withEnsembleClient(context.to, (client) =>
+    readTables(client, getMetadataRoot(context)),
+  );
+  return tables.length;
 }
 
 type FailureVerdict = Extract<
   RecoveryVerdict,
-  { readonly kind: "may-be-tried-again" | "unknown" | "failed" }
+  { readonly kind: "may-be-tried-again" | "no-reply" | "failed" }
 >;
+
+async function toFailure(context: RecoveryContext, verdict: FailureVerdict): Promise<RecoveryFailure> {
+  const { cause, advice } = await explainFailure(context, verdict);
+  const finding = `recover: ${cause}`;
+  return { error: new MigrationError("pegasus-recovery-failed", `${finding} ${advice}`), finding };
+}
 
 async function explainFailure(
   context: RecoveryContext,
   verdict: FailureVerdict,
 ): Promise<{ cause: string; advice: string }> {
   switch (verdict.kind) {
-    case "unknown":
+    case "no-reply":
       return {
         cause: `no answer within ${RECOVER_WAIT_SECONDS} s.`,
         advice: "Check the meta server's log, then run the same command again.",

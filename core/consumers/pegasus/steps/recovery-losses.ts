@@ -9,8 +9,8 @@ import { stopService } from "../meta-service";
 import { isDropped, readTables, withEnsembleClient } from "../metadata";
 import type { RecoveryHint } from "../read/recover";
 import { requireRecord } from "../record";
-import { getMetadataRoot, getStepMetaServer } from "./define";
-import { listRecoveryNodes, type RecoveryContext } from "./recover-command";
+import { getMetadataRoot, getStepMetaServer, type RecoveryContext } from "./context";
+import { listRecoveryNodes } from "./recovery-nodes";
 
 /**
  * Requires that the user has accepted every loss. The consumer's flags, such as `skipBadNodes`, accept skipped servers

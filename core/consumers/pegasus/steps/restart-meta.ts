@@ -21,14 +21,11 @@ import { CLUSTER_INFO } from "../read/cluster-info";
 import type { MetaLevel } from "../read/meta-level";
 import { areAllMetasDown } from "../running-metas";
 import { queryShell } from "../shell";
-import {
-  definePegasusStep,
-  getShellLocation,
-  listDeclaredMetas,
-  toClusterParams,
-  type Context,
-} from "./define";
-import { observeProcessState, observeReady, startAndWaitUntilReady, startParams } from "./start-meta";
+import { getShellLocation, listDeclaredMetas, type Context } from "./context";
+import { definePegasusStep } from "./define";
+import { observeProcessState, observeReady, startParams } from "./meta-readiness";
+import { toClusterParams } from "./params";
+import { startAndWaitUntilReady } from "./start-and-wait";
 
 export function restartMetaStep(pegasus: PegasusMove, meta: MetaFacts): Step {
   return restartMeta.step(pegasus, {
@@ -60,7 +57,7 @@ export const restartMeta = definePegasusStep({
     // This file remains if a run was interrupted after it had stopped the leader, and before it had restored the level.
     if (await context.host.readFile(getLevelPath(context)))
       return { done: false, found: "the meta level has not been restored" };
-    return observeReady(context, { wasStartedByRun: context.applied });
+    return observeReady(context, { toleratesNewerFile: context.applied });
   },
   async apply(context) {
     const state = await observeProcessState(context);

@@ -6,7 +6,9 @@ import type { Step } from "../../../engine/step";
 import type { PegasusMove } from "../facts";
 import { observeMetaLevel, restoreMetaLevel } from "../level";
 import { requireRecord } from "../record";
-import { definePegasusStep, getShellLocation, recordedParams, toParamsWithClusterRecord } from "./define";
+import { getShellLocation } from "./context";
+import { definePegasusStep } from "./define";
+import { recordedParams, toParamsWithClusterRecord } from "./params";
 
 export function restoreLevelStep(pegasus: PegasusMove): Step {
   const { consumer, facts } = pegasus;

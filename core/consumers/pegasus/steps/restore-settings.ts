@@ -1,29 +1,26 @@
 /**
- * A step of `method: recover`: writes the settings that `save-settings.ts` has saved, such as names and envs, into the
- * znodes of Pegasus's rebuilt tables. No meta server is running, and none can become leader while every file has
- * `recover_from_replica_server = true`. The next leader loads the settings and distributes them to the replica
- * servers.
+ * A step of `method: recover`: writes the settings that `save-settings.ts` has saved into the znodes of Pegasus's rebuilt
+ * tables. These are the tables' names and their per-table options ("envs"), of which the replica servers had only stale
+ * values. Pegasus's word for a table is `app`.
  *
- * _Envs_ are Pegasus's per-table settings, and `app` is its word for a table. The step deletes the znode `RECOVERY_MARKER`
- * last, so it is done once that znode is gone.
+ * No meta server is running, and none can become leader, because each config.ini still has
+ * `recover_from_replica_server = true`. The next leader loads the settings and distributes them to the replica servers.
+ *
+ * `clear-root.ts` has created the znode {@link RECOVERY_MARKER}, which means "the settings are not restored yet". This step
+ * deletes that znode last, so the step is done once the znode is gone.
  */
 import { DecisionRequiredError } from "../../../engine/advice";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
+import type { ZooKeeperClient } from "../../../zookeeper/protocol/client";
 import type { PegasusMove } from "../facts";
 import { isDropped, readTables, RECOVERY_MARKER, withEnsembleClient, type TableZnode } from "../metadata";
 import { CLUSTER_INFO } from "../read/cluster-info";
 import { queryShell } from "../shell";
 import { getSettingsPath, loadSettings, type SavedSettings, type TableSettings } from "../table-settings";
-import {
-  definePegasusStep,
-  getMetadataRoot,
-  getSettingsLocation,
-  getShellLocation,
-  recordedParams,
-  toParamsWithClusterRecord,
-  type Context,
-} from "./define";
+import { getMetadataRoot, getSettingsLocation, getShellLocation, type Context } from "./context";
+import { definePegasusStep } from "./define";
+import { recordedParams, toParamsWithClusterRecord } from "./params";
 
 export function restoreTableSettingsStep(pegasus: PegasusMove): Step {
   const id = `restore settings of ${pegasus.consumer.name}`;
@@ -43,26 +40,23 @@ export const restoreTableSettings = definePegasusStep({
     const hasRecoveryMarker = await withEnsembleClient(context.to, (client) =>
       client.exists(`${getMetadataRoot(context)}/${RECOVERY_MARKER}`),
     );
-    return {
-      done: !hasRecoveryMarker,
-      found: hasRecoveryMarker ? "the settings of the replicas' records" : "restored",
-    };
+    if (!hasRecoveryMarker) return { done: true, found: "restored" };
+    // The tables still have the settings that each replica had recorded for itself.
+    return { done: false, found: "the settings of the replicas' records" };
   },
   async apply(context) {
     await requireNoLeader(context);
     const saved = await requireSavedSettings(context);
     const root = getMetadataRoot(context);
     return withEnsembleClient(context.to, async (client) => {
-      const { changed, unsaved } = computeRestoredTables(await readTables(client, root), saved.tables);
-      if (unsaved.length > 0) requireMissingEnvsAccepted(context, unsaved);
-      await Promise.all(
-        changed.map(({ path, app, version }) =>
-          client.setData(path, Buffer.from(JSON.stringify(app)), version),
-        ),
-      );
+      const rebuiltTables = selectLiveTables(await readTables(client, root));
+      const unsavedTables = describeUnsavedTables(rebuiltTables, saved.tables);
+      if (unsavedTables.length > 0) requireMissingEnvsAccepted(context, unsavedTables);
+      const restoredCount = await writeSettings(client, rebuiltTables, saved.tables);
       const marker = `${root}/${RECOVERY_MARKER}`;
       if (await client.exists(marker)) await client.delete(marker);
-      return { restored: changed.length, unknown: unsaved };
+      // `unknown` lists the tables whose envs are not known, because they were not saved.
+      return { restored: restoredCount, unknown: unsavedTables };
     });
   },
 });
@@ -88,55 +82,87 @@ async function requireSavedSettings(context: Context): Promise<SavedSettings> {
   );
 }
 
+type RebuiltTable = Required<TableZnode>;
+
+/**
+ * Returns the tables that are live after the recovery. They include tables that the user had dropped, because a recovery
+ * brings those back.
+ */
+function selectLiveTables(znodes: readonly TableZnode[]): RebuiltTable[] {
+  return znodes.map(requireReadable).filter(({ app }) => !isDropped(app));
+}
+
+function requireReadable({ app, ...znode }: TableZnode): RebuiltTable {
+  if (app) return { ...znode, app };
+  throw new MigrationError(
+    "pegasus-table-unreadable",
+    `${znode.path}: this znode should describe a table that Pegasus's recover command has written, but has other data. To go back, switch active (source or target) to its previous value and run pulumi up.`,
+  );
+}
+
+function describeUnsavedTables(tables: readonly RebuiltTable[], saved: readonly TableSettings[]): string[] {
+  const savedIds = new Set(saved.map(({ id }) => id));
+  return tables.filter(({ id }) => !savedIds.has(id)).map(({ id, app }) => `table ${app.app_name} (${id})`);
+}
+
 function requireMissingEnvsAccepted({ consumer, log }: Context, tables: readonly string[]): void {
-  const finding = `no saved envs of ${tables.join(", ")}`;
+  const names = tables.join(", ");
   if (!consumer.allowIncompleteMetadata)
     throw new DecisionRequiredError(
       "pegasus-envs-not-restorable",
-      `found ${finding}; ${MISSING_ENVS_ADVICE}`,
+      `found no saved envs of ${names}; expected those of every table. The envs (Pegasus's per-table settings) of these tables cannot be restored. ` +
+        "To continue with the envs with which their replicas were created, set allowIncompleteMetadata: true on the Pegasus consumer and run pulumi up.",
     );
-  log(`${finding}: they keep those with which their replicas were created`);
+  log(`no saved envs of ${names}: they keep those with which their replicas were created`);
 }
 
-const MISSING_ENVS_ADVICE =
-  "expected those of every table. The envs (Pegasus's per-table settings) of these tables cannot be restored. " +
-  "To continue with the envs with which their replicas were created, set allowIncompleteMetadata: true on the Pegasus consumer and run pulumi up.";
+/** @returns how many tables had to be changed */
+async function writeSettings(
+  client: ZooKeeperClient,
+  tables: readonly RebuiltTable[],
+  saved: readonly TableSettings[],
+): Promise<number> {
+  const savedById = new Map(saved.map((settings) => [settings.id, settings]));
+  const namesOfLiveTables = new Set(saved.filter((settings) => !settings.isDropped).map(({ name }) => name));
+  const writes: Promise<unknown>[] = [];
+  for (const table of tables) {
+    const restored = JSON.stringify(applySettings(table, savedById.get(table.id), namesOfLiveTables));
+    if (restored !== JSON.stringify(table.app))
+      writes.push(client.setData(table.path, Buffer.from(restored), table.version));
+  }
+  await Promise.all(writes);
+  return writes.length;
+}
+
+/** The saved names of the tables that were live before the recovery. */
+type TakenNames = ReadonlySet<string | undefined>;
+
+function applySettings(
+  table: RebuiltTable,
+  settings: TableSettings | undefined,
+  takenNames: TakenNames,
+): RebuiltTable["app"] {
+  const restored = {
+    ...table.app,
+    app_name: chooseTableName(table, settings, takenNames),
+    envs: settings?.envs ?? table.app.envs,
+  };
+  if (settings?.atomicIdempotent !== undefined)
+    restored.atomic_idempotent = Number(settings.atomicIdempotent);
+  return restored;
+}
 
 /**
- * Applies the saved settings to the rebuilt tables. If two tables share a name, a recovery prefers the newer table even
- * if it was dropped. This function returns the name to the live table, and renames the other to `NAME__ID` as Pegasus
- * would. Pure.
- * @returns the znodes that must change, and the tables whose settings were not saved
+ * If a live table and a dropped table had the same name, a recovery gives the name to the newer table, even if that is the
+ * dropped one. So a table that was live gets its saved name back. Any other table keeps its rebuilt name, unless that is
+ * taken; it is then renamed to `NAME__ID`, as Pegasus would.
  */
-function computeRestoredTables(rebuilt: readonly TableZnode[], saved: readonly TableSettings[]) {
-  const savedById = new Map(saved.map((table) => [table.id, table]));
-  const liveNames = new Set(saved.filter((table) => !table.isDropped).map(({ name }) => name));
-  const chooseTableName = (id: TableZnode["id"], rebuiltName: string) => {
-    const settings = savedById.get(id);
-    if (settings?.isDropped === false && settings.name !== undefined) return settings.name;
-    // The table was dropped, or its name was not saved. It keeps its rebuilt name, unless a live table needs that.
-    return liveNames.has(rebuiltName) ? `${rebuiltName}__${id}` : rebuiltName;
-  };
-  const changed: TableZnode[] = [];
-  const unsaved: string[] = [];
-  for (const znode of rebuilt) {
-    const { id, app } = znode;
-    if (!app)
-      throw new MigrationError(
-        "pegasus-table-unreadable",
-        `${znode.path}: this znode should describe a table that Pegasus's recover command has written, but has other data. To go back, switch active (source or target) to its previous value and run pulumi up.`,
-      );
-    if (isDropped(app)) continue;
-    const settings = savedById.get(id);
-    if (!settings) unsaved.push(`table ${app.app_name} (${id})`);
-    const restored = {
-      ...app,
-      app_name: chooseTableName(id, app.app_name),
-      envs: settings?.envs ?? app.envs,
-    };
-    if (settings?.atomicIdempotent !== undefined)
-      restored.atomic_idempotent = Number(settings.atomicIdempotent);
-    if (JSON.stringify(restored) !== JSON.stringify(app)) changed.push({ ...znode, app: restored });
-  }
-  return { changed, unsaved };
+function chooseTableName(
+  { id, app }: RebuiltTable,
+  settings: TableSettings | undefined,
+  takenNames: TakenNames,
+): string {
+  const wasLiveBefore = settings !== undefined && !settings.isDropped;
+  if (wasLiveBefore && settings.name !== undefined) return settings.name;
+  return takenNames.has(app.app_name) ? `${app.app_name}__${id}` : app.app_name;
 }

@@ -9,13 +9,9 @@ import type { PegasusMove } from "../facts";
 import { observeMetaLevel, restoreMetaLevel, setMetaLevel } from "../level";
 import { overwritingParams, refuseOverwriting, toOverwritingParams } from "../overwriting";
 import { areAllMetasDown } from "../running-metas";
-import {
-  clusterParams,
-  definePegasusStep,
-  getShellLocation,
-  listDeclaredMetas,
-  toClusterParams,
-} from "./define";
+import { getShellLocation, listDeclaredMetas } from "./context";
+import { definePegasusStep } from "./define";
+import { clusterParams, toClusterParams } from "./params";
 import { getRecordStepId, recordCluster } from "./record-cluster";
 
 export function setBlindStep(pegasus: PegasusMove): Step {

@@ -9,21 +9,23 @@ import type { Step } from "../../../engine/step";
 import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import type { MetaFacts, PegasusMove } from "../facts";
 import { observeStoppedAndBlockRestart, readAutoRestartHostsList } from "../meta-service";
-import { definePegasusStep, getStepMetaServer, metaParams, toClusterParams } from "./define";
+import { getStepMetaServer } from "./context";
+import { definePegasusStep } from "./define";
+import { metaParams, toMetaParams } from "./params";
 
 /**
- * @param options `edited`: whether the meta's file was edited before this step; `comesBack`: whether its host restarts the
- * meta if this process dies
+ * @param options `isFileEdited`: whether the meta's file was edited before this step; `autoRestarts`: whether its host
+ * restarts the meta if this program dies
  */
 export function stayedDownStep(
   pegasus: PegasusMove,
   meta: MetaFacts,
-  { edited, comesBack }: { readonly edited: boolean; readonly comesBack: boolean },
+  { isFileEdited, autoRestarts }: { readonly isFileEdited: boolean; readonly autoRestarts: boolean },
 ): Step {
   return stayedDown.step(pegasus, {
-    id: `meta ${meta.name} stayed down ${edited ? "during" : "until"} its edit`,
+    id: `meta ${meta.name} stayed down ${isFileEdited ? "during" : "until"} its edit`,
     host: meta.name,
-    params: { ...toClusterParams(pegasus), comesBack, edited },
+    params: { ...toMetaParams(pegasus, { autoRestarts }), edited: isFileEdited },
   });
 }
 

@@ -9,7 +9,9 @@ import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/d
 import type { PegasusMove } from "../facts";
 import { observeCluster } from "../query-cluster";
 import { chooseTableReads, runTableReads } from "../table-reads";
-import { clusterParams, definePegasusStep, getShellLocation, toClusterParams } from "./define";
+import { getShellLocation } from "./context";
+import { definePegasusStep } from "./define";
+import { clusterParams, toClusterParams } from "./params";
 
 export function tryReadsStep(pegasus: PegasusMove): Step {
   return tryReads.step(pegasus, {

@@ -15,7 +15,9 @@ import { observePortFree } from "../../../zookeeper/server/stop-server";
 import { createAlwaysApplyObserver, nameParam } from "../../../zookeeper/steps/definition/define-step";
 import type { MetaFacts, PegasusMove } from "../facts";
 import { getClusterZnodes } from "../znodes";
-import { clusterParams, definePegasusStep, listDeclaredMetas, toClusterParams, type Context } from "./define";
+import { listDeclaredMetas, type Context } from "./context";
+import { definePegasusStep } from "./define";
+import { clusterParams, toClusterParams } from "./params";
 
 const params = clusterParams.extend({
   /** The znode of the queue, with the chroot. Absent if it is not known. */

@@ -9,23 +9,16 @@
 import type { Step } from "../../../engine/step";
 import type { ObservedPause } from "../../../engine/timeline";
 import { createAlwaysApplyObserver, nameParam } from "../../../zookeeper/steps/definition/define-step";
-import { toDestinationEnsemble } from "../destination-ensemble";
 import type { ClusterState, MetaFacts, PegasusMove } from "../facts";
-import { computeClientPause, describeLeaderlessTime, type Repointed } from "../pause";
+import { computeClientPause, describeLeaderlessTime, type RepointingTimes } from "../pause";
 import { findUnbalancedPrimaries } from "../read/findings";
 import { requireRecord, type ClusterRecord } from "../record";
+import { toRepointing } from "../repointing";
 import { verifyCluster, verifyServingCluster, type ExpectedClusterState } from "../verify";
-import {
-  clusterParams,
-  definePegasusStep,
-  getShellLocation,
-  listDeclaredMetas,
-  recordedParams,
-  toClusterParams,
-  toParamsWithClusterRecord,
-  type Context,
-} from "./define";
+import { getShellLocation, listDeclaredMetas, type Context } from "./context";
+import { definePegasusStep } from "./define";
 import { ensureMetaIsDown, getMetaDownStepId } from "./ensure-meta-is-down";
+import { clusterParams, recordedParams, toClusterParams, toParamsWithClusterRecord } from "./params";
 import { getRecordStepId, recordCluster } from "./record-cluster";
 import { getRecordTablesAgainStepId, hasMetaRunSinceFence, recordTablesAgain } from "./record-tables-again";
 import { getRestartStepId, restartMeta } from "./restart-meta";
@@ -58,19 +51,15 @@ export const verifyHealthy = definePegasusStep({
   }),
   observe: createAlwaysApplyObserver("healthy", "not verified yet"),
   async apply(context) {
-    const { consumer, runtime, resultIfAny } = context;
+    const { consumer, runtime } = context;
     const expected = toExpectedState(context);
-    const changesSinceRecord = {
-      workedSince: hasMetaRunSinceFence(context),
-      recordedAgain: resultIfAny(recordTablesAgain, getRecordTablesAgainStepId(consumer.name))?.tables,
-    };
-    const { verification, cluster, servedAt, sawOutage, warnings } = await waitUntilVerified(context, {
-      observe: () => verifyCluster(runtime, expected, changesSinceRecord),
+    const { verification, cluster, writableAt, sawOutage, warnings } = await waitUntilVerified(context, {
+      observe: () => verifyCluster(runtime, expected),
       record: expected.record,
       changedTablesAdvice: formatChangedTablesAdvice(expected),
     });
     const imbalance = consumer.method === "recover" ? describeImbalance(cluster) : [];
-    const pause = measurePause(context, { servedAt, sawOutage });
+    const pause = measurePause(context, { writableAt, sawOutage });
     return { ...verification, ...pause, warnings: [...warnings, ...imbalance] };
   },
 });
@@ -81,13 +70,15 @@ function toExpectedState(context: VerifyContext): ExpectedClusterState {
   const { record } = context.params;
   const isRecovery = method === "recover";
   return {
-    ...toDestinationEnsemble(context),
+    repointing: toRepointing(context),
     consumer: name,
     shell: getShellLocation(context),
     metas: listDeclaredMetas(context),
     record,
     isRecovery,
     allowIncompleteMetadata,
+    hasMetaRunSinceRecord: hasMetaRunSinceFence(context),
+    tablesRecordedAgain: context.resultIfAny(recordTablesAgain, getRecordTablesAgainStepId(name))?.tables,
     // `skipBadNodes` accepts missing servers. A declared list cannot be compared, because the operator may have written
     // an address differently than Pegasus prints it.
     mayLackNodes: isRecovery && (skipBadNodes || record?.isDeclared),
@@ -96,15 +87,15 @@ function toExpectedState(context: VerifyContext): ExpectedClusterState {
 
 function measurePause(
   context: VerifyContext,
-  { servedAt, sawOutage }: Pick<Repointed, "servedAt" | "sawOutage">,
+  { writableAt, sawOutage }: Pick<RepointingTimes, "writableAt" | "sawOutage">,
 ): ObservedPause {
   const { consumer, resultIfAny } = context;
   const { primary } = context.params;
   return computeClientPause(requireRecord(context.params), {
-    recovers: consumer.method === "recover",
-    servedSeconds: resultIfAny(ensureMetaIsDown, getMetaDownStepId(primary))?.servedSeconds,
+    isRecovery: consumer.method === "recover",
+    interimLeadSeconds: resultIfAny(ensureMetaIsDown, getMetaDownStepId(primary))?.servedSeconds,
     ledAt: resultIfAny(startMeta, getStartStepId(primary))?.readyAt,
-    servedAt,
+    writableAt,
     sawOutage,
   });
 }
@@ -143,7 +134,7 @@ export const verifyServing = definePegasusStep({
   async apply(context) {
     const record = context.resultIfAny(recordCluster, getRecordStepId(context.consumer.name));
     const expected = {
-      ...toDestinationEnsemble(context),
+      repointing: toRepointing(context),
       shell: getShellLocation(context),
       metas: listDeclaredMetas(context),
       record,

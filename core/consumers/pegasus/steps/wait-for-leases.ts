@@ -15,7 +15,9 @@ import type { PegasusMove } from "../facts";
 import { observeOtherMetas } from "../metadata";
 import type { MetaPort } from "../running-metas";
 import { getClusterZnodes } from "../znodes";
-import { clusterParams, definePegasusStep, listDeclaredMetas, toClusterParams, type Context } from "./define";
+import { listDeclaredMetas, type Context } from "./context";
+import { definePegasusStep } from "./define";
+import { clusterParams, toClusterParams } from "./params";
 
 const POLL_INTERVAL_MS = 1000;
 

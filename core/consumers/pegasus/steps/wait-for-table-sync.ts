@@ -18,7 +18,9 @@ import { queryConfigOption } from "../query-config";
 import type { App } from "../read/apps";
 import { listAliveEndpoints, type ReplicaServer } from "../read/nodes";
 import { findAnyConfig } from "../znodes";
-import { clusterParams, definePegasusStep, getShellLocation, toClusterParams, type Context } from "./define";
+import { getShellLocation, type Context } from "./context";
+import { definePegasusStep } from "./define";
+import { clusterParams, toClusterParams } from "./params";
 
 const POLL_INTERVAL_MS = 5000;
 /** Allows for the reply to a config sync, and for writing it to each replica's directory. */

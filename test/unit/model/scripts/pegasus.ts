@@ -1,7 +1,7 @@
 /** Models of the scripts that run on the hosts of Pegasus's meta servers. The shell's answers are edited recordings. */
 import { DEFAULT_META_PORT } from "../../../../core/consumers/pegasus/config";
 import { compareFileAge } from "../../../../core/consumers/pegasus/loaded-config";
-import { findMissingTools } from "../../../../core/consumers/pegasus/meta-service";
+import { findMissingTools } from "../../../../core/consumers/pegasus/observe-metas";
 import { readHostNames } from "../../../../core/consumers/pegasus/server-names";
 import { launchRestart, signalRestart } from "../../../../core/consumers/pegasus/restart-command";
 import { runShell } from "../../../../core/consumers/pegasus/shell";

@@ -1,0 +1,71 @@
+/**
+ * Describes the change of `hosts_list`, the ZooKeeper connect string in the config.ini of a Pegasus meta server, and
+ * tells which ensemble a given list names. Comparing the text is not enough: the migration writes addresses, while users
+ * may write host names or list only some of the servers.
+ */
+import type { Host } from "../../host/contract";
+import { findSidesInServerList, type NamedSides } from "../../journal/originals";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import { isRollback, type ConsumerEndpoints } from "../driver";
+import type { PegasusArgs } from "./args";
+import { readZooKeeperSettings } from "./config";
+import { hasSameServers, isSameHostsList, parseHostsList } from "./hosts-list";
+import { findConfigNamingSource } from "./user-config";
+
+/** In which file the meta servers are repointed, from which ensemble, and to which. */
+export interface Repointing {
+  /** Path of config.ini. */
+  readonly path: string;
+  /** The destination's connect string, such as `10.0.0.1:2181,10.0.0.2:2181`. */
+  readonly destinationServers: string;
+  /** The connect string of the *origin*, the ensemble that the meta servers leave. */
+  readonly originServers: string;
+  /**
+   * True in a rollback, which gives each meta server the `hosts_list` of its original file back. That list may name the
+   * destination differently than `destinationServers` does.
+   */
+  readonly restoresOriginal: boolean;
+}
+
+export function toRepointing({ consumer, from, to }: ConsumerEndpoints<PegasusArgs>): Repointing {
+  return {
+    path: consumer.configPath,
+    destinationServers: to.connectString,
+    originServers: from.connectString,
+    restoresOriginal: isRollback({ to }),
+  };
+}
+
+/**
+ * Whether a `hosts_list` names the destination, either by its connect string or, in a rollback, as the user wrote it.
+ * @param on the host of the meta server that uses the list
+ */
+export async function namesDestination(
+  hostsList: string,
+  { path, destinationServers, originServers, restoresOriginal }: Repointing,
+  on: { readonly runtime: RuntimeContext; readonly host: Host },
+): Promise<boolean> {
+  if (hasSameServers(hostsList, destinationServers)) return true;
+  if (!restoresOriginal) return false;
+  // The destination of a rollback is the source.
+  const userConfig = await findConfigNamingSource(
+    { host: on.host, migration: on.runtime.migration, path },
+    { sourceServers: destinationServers, targetServers: originServers },
+  );
+  return userConfig !== undefined && isSameHostsList(hostsList, readZooKeeperSettings(userConfig).hostsList);
+}
+
+/**
+ * Finds out whether a `hosts_list` has a server of the destination (`isTo`), and whether it has a server of the origin
+ * (`isFrom`). Names are resolved on the meta server's host.
+ */
+export function classifyHostsList(
+  host: Host,
+  hostsList: string,
+  { destinationServers, originServers }: Repointing,
+): Promise<NamedSides> {
+  return findSidesInServerList(host, parseHostsList(hostsList), {
+    to: parseHostsList(destinationServers),
+    from: parseHostsList(originServers),
+  });
+}

@@ -1,0 +1,187 @@
+/**
+ * The step that restarts a *service* on one host, after its files have been edited. A service is a consumer that is
+ * controlled only with the user's commands, and observed only through its host's connections to ZooKeeper.
+ *
+ * 1. Make sure that the consumer's other hosts can serve in this host's place.
+ * 2. If this host has the active role, hand that role over.
+ * 3. Reload or restart the program, and wait until it has a new connection to the destination (`to`) and none to the
+ *    other ensemble.
+ * 4. Close the ZooKeeper sessions that the old process has left open.
+ *
+ * A connection on the host may belong to another program. So even if the connections already look right, a restart that
+ * has never been attempted is not skipped: the connections only confirm its effect afterwards.
+ */
+import { z } from "zod";
+import { CommandFailed, MigrationError } from "../../engine/errors";
+import type { Observation } from "../../engine/step";
+import { observeToleratingErrors, waitFor } from "../../engine/wait";
+import type { ConsumerSession } from "../../zookeeper/steps/cutover/connected-sessions";
+import { isAboutToApply, nameParam, NOT_APPLIED_YET } from "../../zookeeper/steps/definition/define-step";
+import { createConsumerStepDefiner, type ConsumerStepContext } from "../define-step";
+import type { ConsumerSchema } from "../driver";
+import { isActiveHost, observeServiceConnections, runServiceCommand, type ServiceArgs } from "../service";
+import { closeOldSessions, oldSessionsParam } from "./old-sessions";
+import { awaitHealthyPeers, requireStandIns, type Health } from "./service-health";
+
+const RELOAD_TIMEOUT_MS = 10_000;
+const RECONNECT_TIMEOUT_MS = 10_000;
+/** How long the old process may outlive its restart command. */
+const EXIT_TIMEOUT_MS = 10_000;
+
+export interface RestartOptions {
+  /** Whether `reload` is tried first. @default false */
+  readonly mayReload?: boolean;
+  /**
+   * The ZooKeeper sessions that the cutover has kept, of all consumers and hosts. A restarted process may leave its
+   * session open, so each step closes those of its own host (see `old-sessions.ts`). @default none
+   */
+  readonly oldSessions?: readonly ConsumerSession[];
+  /** Whether a working host is restarted only if all other hosts are healthy. @default false */
+  readonly awaitsPeers?: boolean;
+  /** The hosts that were down at planning time. The preview has warned of the outage that this causes. @default none */
+  readonly omittedHosts?: readonly string[];
+  /** Whether an active host first hands over its role. @default false */
+  readonly stepsDown?: boolean;
+}
+
+/** The {@link RestartOptions} for one host, as the plan stores them. Optional ones are left out unless they have an effect. */
+const restartParamsSchema = z.object({
+  mayReload: z.boolean(),
+  oldSessions: oldSessionsParam.optional(),
+  awaitsPeers: z.literal(true).optional(),
+  omittedHosts: z.array(nameParam).readonly().optional(),
+  stepsDown: z.literal(true).optional(),
+});
+
+type RestartParams = z.output<typeof restartParamsSchema>;
+type RestartContext = ConsumerStepContext<ServiceArgs, RestartParams>;
+
+export function toRestartParams(consumer: string, host: string, options: RestartOptions): RestartParams {
+  const { mayReload = false, oldSessions = [], awaitsPeers, omittedHosts = [], stepsDown } = options;
+  const hostSessions = oldSessions
+    .filter((old) => old.host === host && old.consumer === consumer)
+    .map(({ session, pid }) => ({ session, pid }));
+
+  const params: RestartParams = { mayReload };
+  if (hostSessions.length > 0) params.oldSessions = hostSessions;
+  if (awaitsPeers) params.awaitsPeers = true;
+  if (omittedHosts.length > 0) params.omittedHosts = omittedHosts;
+  if (stepsDown) params.stepsDown = true;
+  return params;
+}
+
+export function defineRestartStep<Args extends ServiceArgs>(
+  schema: ConsumerSchema<Args>,
+  health: Health<Args>,
+) {
+  return createConsumerStepDefiner(schema)({
+    kind: `${schema.shape.kind.value}.restart`,
+    role: "restart",
+    params: restartParamsSchema,
+    describe({ consumer: { restart, reload, stepDown }, to, params }) {
+      const handover = params.stepsDown ? `step down if it is active (${stepDown}), then ` : "";
+      const reloadFirst = params.mayReload && reload ? `reload (${reload}), or else ` : "";
+      const brief = `${reloadFirst}restart (${restart})`;
+      return { action: `${handover}${brief}, connected to the ${to.side} only`, brief };
+    },
+    async observe(context) {
+      if (isAboutToApply(context)) return NOT_APPLIED_YET;
+      // The observation is done if the program is connected to `to` only.
+      // Right after the restart (`applied`), allow time to reconnect, because a program may close its first session and
+      // open another, as Kafka does to create its chroot. A resumed run looks only once.
+      return waitFor(() => observeServiceConnections(context), {
+        timeoutMs: context.applied ? RECONNECT_TIMEOUT_MS : 0,
+      });
+    },
+    async apply(context) {
+      const { awaitsPeers, omittedHosts: hostsDownAtPlanning, stepsDown } = context.params;
+      if (awaitsPeers) await awaitHealthyPeers(context, health);
+      // The *stand-ins* are the hosts that serve while this host restarts. If they are down, the restart is refused,
+      // unless the preview has warned of that outage and no write can be lost.
+      const reliesOnStandIns = awaitsPeers === true || hostsDownAtPlanning !== undefined;
+      if (reliesOnStandIns) await requireStandIns(context, health, hostsDownAtPlanning ?? []);
+      if (stepsDown) await handOverActiveRole(context);
+      await reloadOrRestart(context);
+    },
+  });
+}
+
+/** Repeats `stepDown` while the host is active. A host without a ZooKeeper connection has no role to hand over. */
+async function handOverActiveRole(context: RestartContext): Promise<void> {
+  const { host, consumer } = context;
+  const { stepDown, healthTimeoutSeconds } = consumer;
+  const { isFrom, isTo } = await observeServiceConnections(context);
+  const isConnected = isFrom || isTo;
+  if (stepDown === undefined || !isConnected) return;
+  const stepDownOnce = async () => {
+    if (!(await isActiveHost(context))) return { done: true, found: "not active" };
+    await runServiceCommand(host, stepDown);
+    return { done: !(await isActiveHost(context)), found: "still active" };
+  };
+  const { done, found } = await waitFor(() => observeToleratingErrors(stepDownOnce, CommandFailed), {
+    timeoutMs: healthTimeoutSeconds * 1000,
+    everyMs: 1_000,
+  });
+  if (!done)
+    throw new MigrationError(
+      "service-did-not-step-down",
+      `"${stepDown}" did not hand over the active role within ${healthTimeoutSeconds} s, so ${host.name} was not restarted. ` +
+        `Check that another host can take over. The last try: ${found}`,
+    );
+}
+
+/** Makes the program connect to `to`, by a reload if that is allowed and works, and closes the sessions that it leaves behind. */
+async function reloadOrRestart(context: RestartContext): Promise<void> {
+  const { consumer, params, log } = context;
+  const { reload, restart, healthTimeoutSeconds } = consumer;
+
+  if (params.mayReload && reload !== undefined) {
+    const reloaded = await observeToleratingErrors(
+      () => runAndAwaitReconnect(context, reload, RELOAD_TIMEOUT_MS),
+      CommandFailed,
+    );
+    // A reload need not end the old process, so do not wait for it to exit.
+    if (reloaded.done) return closeSessions(context, { exitTimeoutMs: 0 });
+    log(`after the reload: ${reloaded.found}; it is restarted`);
+  }
+
+  const restarted = await runAndAwaitReconnect(context, restart, healthTimeoutSeconds * 1000);
+  await closeSessions(context, { exitTimeoutMs: EXIT_TIMEOUT_MS });
+  if (!restarted.done) throw notReconnectedError(context, restarted.found);
+}
+
+/** Runs the command, and waits for a connection to `to` that was not there before. A new connection has a new local port. */
+async function runAndAwaitReconnect(
+  context: RestartContext,
+  command: string,
+  timeoutMs: number,
+): Promise<Observation<never>> {
+  const { ports: localPortsBefore } = await observeServiceConnections(context);
+  await runServiceCommand(context.host, command);
+  const observeNewConnection = async () => {
+    const { done: isOnDestinationOnly, found, ports: localPorts } = await observeServiceConnections(context);
+    if (!isOnDestinationOnly) return { done: false, found };
+    const hasNewConnection = localPorts.some((port) => !localPortsBefore.includes(port));
+    return hasNewConnection ? { done: true, found } : { done: false, found: `${found}, as before` };
+  };
+  return waitFor(observeNewConnection, { timeoutMs });
+}
+
+function closeSessions(
+  { runtime, host, params, to, log }: RestartContext,
+  { exitTimeoutMs }: { readonly exitTimeoutMs: number },
+): Promise<void> {
+  const ensemble = runtime.ensemble(to.side);
+  return closeOldSessions(params.oldSessions ?? [], { host, ensemble, exitTimeoutMs, log });
+}
+
+function notReconnectedError({ consumer, to }: RestartContext, found: string): MigrationError {
+  const { restart, healthTimeoutSeconds } = consumer;
+  return new MigrationError(
+    "service-not-reconnected",
+    `the program is ${found}, ${healthTimeoutSeconds} s after "${restart}". It must have a new connection to the ${to.side} ` +
+      "only. Look at its log, and check that it reads the edited files. " +
+      "If another program on this host uses ZooKeeper, its connections may have been counted: identify this one in the " +
+      "consumer's arguments with process (its program), unit (its systemd unit) or runAs (its Unix user). Then run the same command again.",
+  );
+}
