@@ -200,6 +200,6 @@ test.each([
     const outcome = await probeHandshakes(server).then(() => "accepted", String);
 
     expect(outcome).toContain(canServe ? "accepted" : "[old-handshake-unsupported]");
-    expect(hasReleaseTrait(version, "oldHandshake")).toBe(canServe);
+    expect(hasReleaseTrait(version, "answersOldHandshake")).toBe(canServe);
   },
 );

@@ -38,9 +38,9 @@ test("refuses the tail if the seed's log is purged, and copies every write after
   const copySeed = () => mergeAndDistribute(from.servers[0]!, { to, params, log: () => undefined });
   const copyTail = ({ lastZxid, last }: Seeded) =>
     copyLogTail(
-      { from: host, directories, last, atLeast: undefined },
+      { donorHost: host, directories, seedEnd: last, minZxid: undefined },
       { hosts: [host], dataLogDir: brought, limits },
-      { after: lastZxid, sessions: [], unknown: new Set(), now: Date.now() },
+      { after: lastZxid, sessions: [], unsupportedTxnTypes: new Set(), now: Date.now() },
     );
   await host.run(["mkdir", "-p", `${brought}/version-2`]);
   const client = await connectZooKeeper({ host: createLoopbackDialler(), port: origin.port });

@@ -428,8 +428,8 @@ const DATA_LOSS_MUTANTS: readonly Mutant[] = [
   {
     name: "an undo enables its destination",
     file: "core/zookeeper/steps/undo/back-up-data.ts",
-    text: "    }\n    await server.disable();",
-    instead: '    }\n    await (await import("../../server/closed")).enableForStart(server);',
+    text: "  }\n  await server.disable();",
+    instead: '  }\n  await (await import("../../server/closed")).enableForStart(server);',
     caughtBy: "test/unit/model/explorer/past-bugs.test.ts",
     title: "an undo enabled the target beside a replica without a network",
   },
@@ -451,8 +451,8 @@ const DATA_LOSS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "an undo restarts a server that has lost its data",
-    file: "core/zookeeper/steps/service/stop.ts",
-    text: "await isEmptied(server, context.params)",
+    file: "core/zookeeper/steps/service/emptied-server.ts",
+    text: "await isEmptied(server, receivedSeedZxid)",
     instead: "false",
     caughtBy: "test/unit/model/older-data.test.ts",
     title: "never restarts a target",
@@ -952,8 +952,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a stopped member restarts with a longer list of members",
     file: "core/zookeeper/steps/install/transitions.ts",
-    text: " && !mustStartMembersFirst(situation, next))",
-    instead: ")",
+    text: " || mustStartMembersFirst(situation, next);",
+    instead: ";",
     caughtBy: "test/unit/model/explorer/past-bugs.test.ts",
     title: "a member could not be added while another was stopped",
   },
@@ -1429,9 +1429,9 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "the tail continues a log that was cut back since the seed",
-    file: "core/zookeeper/steps/tail/copy-log-tail.ts",
-    text: "if (firstZxid !== this.lastZxid) throw",
-    instead: "if (firstZxid === undefined) throw",
+    file: "core/zookeeper/steps/tail/continuity-check.ts",
+    text: "if (firstZxid !== this.seedEnd.zxid) throw",
+    instead: "if (false) throw",
     caughtBy: "test/unit/zookeeper/steps/copy-log-tail.test.ts",
   },
   {

@@ -61,12 +61,13 @@ export async function checkFreezeUnderLoad(move: Move): Promise<void> {
   const freezeAndCopy = async () => {
     const acknowledged = workload.lastZxid;
     const drain = await freezeServers(from, donor);
-    const readLater = async (donorZxid: bigint) => {
-      const { transactions } = await drain(donorZxid);
+    const drainVoters = async (donorZxid: bigint) => {
+      const voters = await drain(donorZxid);
+      const { transactions } = voters;
       log(`frozen under load; the followers have ${transactions.length} transactions more than the leader`);
-      return transactions;
+      return voters;
     };
-    return copyTail({ atLeast: acknowledged, readLater });
+    return copyTail({ minZxid: acknowledged, drainVoters });
   };
   const lastZxid = await workload.interrupt(TXNS_BEFORE_FREEZE, () =>
     freezeAndCopy().finally(() => from.servers.forEach(({ process }) => process?.kill("SIGCONT"))),
@@ -108,7 +109,7 @@ async function freezeServers({ servers }: Ensemble, donor: Server) {
     frozen: servers.map(({ server }) => server.name),
     epochs: new Map(servers.map((member) => [member.server.name, readEpoch(member)])),
     hasOneHistory: true,
-    isEnough: (names) => names.length === servers.length,
+    blocksEveryQuorum: (names) => names.length === servers.length,
   });
 }
 
@@ -125,12 +126,18 @@ async function seedForSnapshotMove(move: Move) {
   const copyTail = async (source: Partial<TailSource> = {}) => {
     const limits = getLimits(move.to);
     const tail = await copyLogTail(
-      { from: host, directories: seeded.donor.ensemble, last: seeded.last, atLeast: undefined, ...source },
+      {
+        donorHost: host,
+        directories: seeded.donor.ensemble,
+        seedEnd: seeded.last,
+        minZxid: undefined,
+        ...source,
+      },
       { hosts: [host], dataLogDir, limits },
       {
         after: seeded.lastZxid,
         sessions: await readSessionIds(snapshot.file, await snapshot.open()),
-        unknown: listUnsupportedTxnTypes(limits),
+        unsupportedTxnTypes: listUnsupportedTxnTypes(limits),
         now: Date.now(),
       },
     );

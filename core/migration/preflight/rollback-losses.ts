@@ -22,7 +22,7 @@ import { listServerNames } from "../../zookeeper/server/ensemble";
 import { describeKeptWrites, findLastKeptWrite } from "../../zookeeper/server/kept-writes";
 import { findEmptyMajority, mayHoldData, offerEmptyMajority } from "../../zookeeper/server/member-data";
 import { checkNoUnfencedQuorum } from "../../zookeeper/steps/fence/unfenced-quorum";
-import { stageOlderData } from "../../zookeeper/steps/older-data/steps";
+import { stageOlderData } from "../../zookeeper/steps/older-data/stage";
 import { tail } from "../../zookeeper/steps/tail/tail";
 import { listSeenNames, type ObservedRollback } from "./facts";
 import { findLastCopiedZxid } from "./split-brain/abandoned-writes";

@@ -6,7 +6,7 @@ import type { Run } from "../../engine/journal";
 import { listSteps, type Step } from "../../engine/step";
 import { listServerNames, type Ensemble, type Member } from "../../zookeeper/server/ensemble";
 import { arm } from "../../zookeeper/steps/fence/arm";
-import { activateOlderData } from "../../zookeeper/steps/older-data/steps";
+import { exchangeOlderData } from "../../zookeeper/steps/older-data/exchange";
 import { start, startStep } from "../../zookeeper/steps/service/start";
 import { stop } from "../../zookeeper/steps/service/stop";
 import { getRejoinStepId, rejoinStep } from "../../zookeeper/steps/undo/rejoin";
@@ -87,7 +87,7 @@ function hasUndoMissedHost(run: Run, { id, kind }: Step): boolean {
  * because it starts only what its own move has stopped.
  */
 function wasStoppedForOlderData(run: Run, { kind }: Step): boolean {
-  return kind === activateOlderData.kind && run.plan.operation.kind === "maintenance";
+  return kind === exchangeOlderData.kind && run.plan.operation.kind === "maintenance";
 }
 
 /**

@@ -16,9 +16,10 @@ import { observeEnsemble, type EnsembleFacts } from "../../zookeeper/observation
 import { listServerNames } from "../../zookeeper/server/ensemble";
 import { hasEmptiedFiles, type DataBaseline } from "../../zookeeper/server/lineage";
 import { hasTransactions, toMemberData } from "../../zookeeper/server/member-data";
-import { activateOlderData, olderDataSteps } from "../../zookeeper/steps/older-data/steps";
+import { exchangeOlderData } from "../../zookeeper/steps/older-data/exchange";
+import { olderDataSteps } from "../../zookeeper/steps/older-data/steps";
 import { reviewSurvivors } from "../../zookeeper/steps/older-data/survivors";
-import { stopStep } from "../../zookeeper/steps/service/stop";
+import { abandonStep } from "../../zookeeper/steps/service/stop";
 import { buildConsumerContext } from "../declared-consumers";
 import { getRecordedEnsemble } from "../inputs/sides";
 import { planHold } from "../plan/consumer-fence";
@@ -104,7 +105,7 @@ export async function planOlderDataForUndo(
     ...planConsumerHolds(context, consumers, side),
     ...buildStages(
       "copy",
-      reachable.servers.map((server) => stopStep(ensemble, server, { disable: true })),
+      reachable.servers.map((server) => abandonStep(ensemble, server)),
       ...olderDataSteps(reachable, data),
     ),
   ];
@@ -117,9 +118,9 @@ export async function planOlderDataForUndo(
 /** Whether an earlier exchange for the undo of this move has begun to replace the servers' files, and has not ended. */
 function isExchangeInterrupted({ runs }: History, move: Run): boolean {
   const laterRuns = runs.slice(runs.findIndex(({ id }) => id === move.id) + 1);
-  const exchange = laterRuns.findLast(({ plan }) => activateOlderData.isIn(plan));
+  const exchange = laterRuns.findLast(({ plan }) => exchangeOlderData.isIn(plan));
   if (!exchange || exchange.outcome) return false;
-  return exchange.begunSteps.some(({ kind }) => kind === activateOlderData.kind);
+  return exchange.begunSteps.some(({ kind }) => kind === exchangeOlderData.kind);
 }
 
 /** Names the servers that have transactions. Those whose files were emptied count only if there are no others. */

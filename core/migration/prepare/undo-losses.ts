@@ -18,7 +18,7 @@ import { listServerNames, type Ensemble } from "../../zookeeper/server/ensemble"
 import { readLastLoggedZxid } from "../../zookeeper/server/last-logged";
 import { findEmptyMajority } from "../../zookeeper/server/member-data";
 import { seed } from "../../zookeeper/steps/seed/seed";
-import { hasStoppedEmptiedServer } from "../../zookeeper/steps/service/stop";
+import { hasStoppedEmptiedServer } from "../../zookeeper/steps/service/emptied-server";
 import { predictOriginLoss } from "../../zookeeper/steps/undo/back-up-data";
 import { predictGuardedLoss } from "../../zookeeper/steps/undo/data-guard";
 import { predictDestinationLoss } from "../../zookeeper/steps/undo/undo-guard";

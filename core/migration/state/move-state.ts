@@ -6,7 +6,7 @@ import { listPhaseSteps, type Step } from "../../engine/step";
 import { commit } from "../../zookeeper/steps/cutover/commit";
 import { arm } from "../../zookeeper/steps/fence/arm";
 import { closePort } from "../../zookeeper/steps/fence/close-port";
-import { activateOlderData } from "../../zookeeper/steps/older-data/steps";
+import { exchangeOlderData } from "../../zookeeper/steps/older-data/exchange";
 import { isRehearsalUnfinished } from "../../zookeeper/steps/rehearsal/restart-follower";
 import { start, startsOnOwnFiles } from "../../zookeeper/steps/service/start";
 import { stop } from "../../zookeeper/steps/service/stop";
@@ -69,5 +69,5 @@ function fencesServer({ kind }: Step): boolean {
 
 /** Whether the step only prepares a destination host, which no client uses yet. */
 function preparesDestination({ kind }: Step): boolean {
-  return [backUpData, activateOlderData, start, closePort].some((step) => step.kind === kind);
+  return [backUpData, exchangeOlderData, start, closePort].some((step) => step.kind === kind);
 }

@@ -32,7 +32,9 @@ import { retire } from "../../zookeeper/steps/install/member-steps";
 import type { ServerState } from "../../zookeeper/steps/install/observe";
 import { isMajorityLost, selectAuthoritative, type Roster } from "../../zookeeper/steps/install/roster";
 import type { Round } from "../../zookeeper/steps/install/rounds";
-import { activateOlderData, stageOlderData, type OlderData } from "../../zookeeper/steps/older-data/steps";
+import { exchangeOlderData } from "../../zookeeper/steps/older-data/exchange";
+import type { OlderData } from "../../zookeeper/steps/older-data/older-data";
+import { stageOlderData } from "../../zookeeper/steps/older-data/stage";
 import type { KnownInstallation } from "./lost-data";
 
 export interface EnsembleObservation {
@@ -130,7 +132,7 @@ export async function findInterruptedRestart(
   const attempts = (await readUnfinishedRuns(runtime)).filter(({ plan }) => stageOlderData.isIn(plan));
   const data = listRestarts(attempts).at(-1);
   if (!data || (await hasQuorumInEpoch(runtime, data))) return undefined;
-  const changingKinds = [retire.kind, configure.kind, activateOlderData.kind];
+  const changingKinds = [retire.kind, configure.kind, exchangeOlderData.kind];
   const begunSteps = attempts.flatMap((attempt) => attempt.begunSteps);
   return { data, mustFinish: begunSteps.some(({ kind }) => changingKinds.includes(kind)) };
 }
@@ -177,7 +179,7 @@ async function hasRunRestored(
   const restart = stageOlderData.findParams(plan);
   if (restart?.restores !== restoreId) return false;
   // Unless this run has begun to put the backup in place, a quorum in its epoch is the work of a later restart.
-  if (!begunSteps.some(({ kind }) => kind === activateOlderData.kind)) return false;
+  if (!begunSteps.some(({ kind }) => kind === exchangeOlderData.kind)) return false;
   return outcome === "done" || hasQuorumInEpoch(runtime, restart);
 }
 

@@ -9,7 +9,7 @@ import { formatZxid } from "../../zookeeper/protocol/files/file-name";
 import { maxZxid } from "../../zookeeper/protocol/files/zxid-order";
 import { formatServers } from "../../zookeeper/server/ensemble";
 import { hasTransactions } from "../../zookeeper/server/member-data";
-import { chooseRestartEpoch } from "../../zookeeper/steps/older-data/steps";
+import { chooseRestartEpoch } from "../../zookeeper/steps/older-data/older-data";
 import type { ReviewedOlderData } from "../../zookeeper/steps/older-data/survivors";
 import { checkTreeLoadable, getServerLimits } from "../../zookeeper/steps/seed/server-limits";
 import type { EnsembleObservation } from "./older-data";

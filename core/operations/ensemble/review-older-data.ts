@@ -29,7 +29,8 @@ import { unfencedQuorumProblem } from "../../zookeeper/steps/fence/unfenced-quor
 import type { Voter } from "../../zookeeper/steps/install/installation";
 import type { ServerState } from "../../zookeeper/steps/install/observe";
 import { selectMembers, type Roster } from "../../zookeeper/steps/install/roster";
-import { stageOlderData, type OlderData } from "../../zookeeper/steps/older-data/steps";
+import type { OlderData } from "../../zookeeper/steps/older-data/older-data";
+import { stageOlderData } from "../../zookeeper/steps/older-data/stage";
 import { reviewSurvivors, type ReviewedOlderData } from "../../zookeeper/steps/older-data/survivors";
 import { hasMovedDataTo } from "./lost-data";
 import {

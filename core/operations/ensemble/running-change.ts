@@ -19,7 +19,7 @@ import {
 import type { EnsembleArgs } from "../../zookeeper/config/args";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { stageOlderData } from "../../zookeeper/steps/older-data/steps";
+import { stageOlderData } from "../../zookeeper/steps/older-data/stage";
 import { listRunsSinceRebuild } from "./hold-consumers";
 import { hasMovedDataTo } from "./lost-data";
 import { withQuickEnsembleRuntime } from "./members";

@@ -48,7 +48,7 @@ const TRAITS = {
   /** `ssl.*.passwordPath` is read. */
   passwordFiles: ">=3.8.0",
   /** A handshake without the `readOnly` byte gets an answer without it (`ProtocolManager.serializeConnectResponse`). */
-  oldHandshake: "<3.9.0-0 || >=3.9.3",
+  answersOldHandshake: "<3.9.0-0 || >=3.9.3",
   fipsByDefault: ">=3.9.0",
   /** Servers and Java clients default to TLS 1.3. Older ones speak only TLS 1.2 (`X509Util.DEFAULT_PROTOCOL`). */
   tls13ByDefault: ">=3.9.2-0",
@@ -134,7 +134,8 @@ export function pinCloseSessionTxn(settings: Settings, version: string | undefin
 
 /** Explains which clients of the release `from` cannot connect to `to`, or returns undefined if all can. */
 export function findHandshakeObstacle(from: string, to: string): string | undefined {
-  if (hasReleaseTrait(to, "oldHandshake") || !hasReleaseTrait(from, "oldHandshake")) return undefined;
+  if (hasReleaseTrait(to, "answersOldHandshake") || !hasReleaseTrait(from, "answersOldHandshake"))
+    return undefined;
   return `${to} locks out clients that use the old form of the handshake, such as ClickHouse 23.7 and older`;
 }
 

@@ -1,34 +1,28 @@
 /**
  * Does the work of a tree copy, whose steps `copy.ts` lists. The walk (`frontier.ts`) calls two methods by turns:
- * - `visit` makes a batch of znodes on the target equal to those on the source.
+ * - `visit` makes a batch of znodes on the target equal to those on the source. `copy-job.ts` plans the writes.
  * - `list` finds the children of directories (znodes with children), and handles those that only the target has.
  *
- * Two things are left until a directory's last child is done, and are then queued in `sequence-counters.ts`:
- * - Its *sequence counter*, the number of children ever created, is raised to the source's by creating and deleting a
- *   temporary child. Each such create and delete is a *pair*.
- * - Its ACL is set, if that ACL would have kept us from creating the children. Such an ACL is called *deferred*.
+ * A znode is _finished_ after its last child, which `copy-directory.ts` keeps track of. Two things are left until then,
+ * and are queued in `sequence-counters.ts`:
+ * - Its sequence counter, the number of children ever created, is raised to the source's.
+ * - Its ACL is set, if that was _deferred_ because it would have kept us from creating the children.
  *
  * A directory that this run created is empty on the target, so a first copy reads nothing there.
  */
 import type { Acl, MultiOp } from "../protocol/client";
-import { buildTemporaryAcl, canManageChildren, hasMaskedDigest, isRestricted, isSameAcl } from "./acl";
+import { hasMaskedDigest, isRestricted } from "./acl";
 import { NO_COUNTS, type CopyCounts } from "./copy-counts";
-import { Frontier, type Child, type Directory, type TreeVisitor } from "./frontier";
+import { CopyDirectory, getSequenceCounters, type SequenceCounters } from "./copy-directory";
+import { estimateJobBytes, planAcl, planDataWrite, type CopyJob } from "./copy-job";
+import { Frontier, type Child, type TreeVisitor } from "./frontier";
 import { isReservedPath, joinChildPath, type Identity } from "./namespace";
 import { WALK_OPTIONS, type CopyOptions } from "./options";
 import { ProgressMeter } from "./progress";
-import {
-  countChildrenEverCreated,
-  isEphemeral,
-  isPersistent,
-  isSameData,
-  type ChildListing,
-  type TreeReader,
-  type ZnodeMetadata,
-} from "./read";
+import { isEphemeral, isPersistent, type ChildListing, type TreeReader, type ZnodeMetadata } from "./read";
 import { removeSubtrees } from "./remove";
 import { checkTemporaryNameIsFree, CounterAdvancer } from "./sequence-counters";
-import { BATCH_LIMITS, splitIntoBatches, ZNODE_OVERHEAD_BYTES, type TreeWriter } from "./write";
+import { BATCH_LIMITS, splitIntoBatches, type TreeWriter } from "./write";
 import {
   ephemeralConflictError,
   maskedAclError,
@@ -36,33 +30,11 @@ import {
   restrictedAclError,
 } from "./znode-errors";
 
-export interface CopyDirectory extends Directory {
-  /** Whether this run created the znode, in which case it has no children on the target yet. */
-  readonly isNew: boolean;
-  /** The ACL to set once the children have been created. */
-  readonly deferredAcl?: readonly Acl[];
-  /** The number of children that are not processed yet. */
-  pendingChildren: number;
-  /** Set when the directory is listed. Undefined for the parent of a root, because that parent is not copied. */
-  counters?: SequenceCounters;
-}
-
-/** The number of children ever created below a znode, on each side. The next sequential child gets that number. */
-interface SequenceCounters {
-  readonly source: number;
-  target: number;
-}
-
 interface VisitedZnode extends Child<CopyDirectory> {
   /** The znode on the source. Absent if it was deleted after its parent was listed. */
   readonly source?: ZnodeMetadata;
   /** The znode on the target, if it exists there. */
   readonly target?: ZnodeMetadata;
-}
-
-/** A znode that is to be created or updated on the target. */
-interface CopyJob extends VisitedZnode {
-  readonly source: ZnodeMetadata;
 }
 
 interface CopyAccess {
@@ -79,7 +51,7 @@ const MAX_LISTED_AHEAD_PATHS = 100;
 
 export class TreeCopy implements TreeVisitor<CopyDirectory> {
   readonly frontier = new Frontier<CopyDirectory>(WALK_OPTIONS);
-  readonly counts: CopyCounts = { ...NO_COUNTS, ahead: [] };
+  readonly statistics: CopyCounts = { ...NO_COUNTS, ahead: [] };
   readonly meter: ProgressMeter;
   readonly counterAdvancer: CounterAdvancer;
 
@@ -113,9 +85,9 @@ export class TreeCopy implements TreeVisitor<CopyDirectory> {
 
     const jobs: CopyJob[] = [];
     for (const znode of znodes) {
-      const job = this.planZnodeCopy(znode);
-      if (job) jobs.push(job);
-      else this.markChildDone(znode.directory);
+      const { source } = znode;
+      if (source && !isEphemeral(source)) jobs.push(this.createJob(znode, source));
+      else this.skipZnode(znode);
     }
     if (!this.options.allowsRestricted) await this.requireAllRights(jobs);
     for (const batch of splitIntoBatches(jobs, BATCH_LIMITS, estimateJobBytes)) await this.copyBatch(batch);
@@ -132,28 +104,13 @@ export class TreeCopy implements TreeVisitor<CopyDirectory> {
       const source = sourceListings.get(directory.path);
       const target = targetListings.get(directory.path);
       if (target) await this.handleExtraZnodes(directory.path, source?.children ?? [], target.children);
-      this.queueChildren(directory, source, target);
+      // A directory that was deleted on the source meanwhile is not finished: it has no counter or ACL left to copy.
+      if (source) this.queueChildren(directory, source, target);
     }
   }
 
   runDeferredBatch(options: { readonly onlyIfFull: boolean }): Promise<void> | undefined {
     return this.counterAdvancer.runNextBatch(options);
-  }
-
-  /** A listing is undefined if that side lacks the directory, or this run has only just created it. */
-  private queueChildren(
-    directory: CopyDirectory,
-    source: ChildListing | undefined,
-    target: ChildListing | undefined,
-  ): void {
-    const names = this.sourceReader.selectVisited(directory.path, source?.children ?? [], this.options);
-    if (source) {
-      directory.counters = getSequenceCounters(source, target);
-      checkTemporaryNameIsFree(directory.path, names);
-    }
-    directory.pendingChildren = names.length;
-    if (names.length === 0) this.completeDirectory(directory);
-    this.frontier.addChildren(directory, names);
   }
 
   private async readBothSides(children: readonly Child<CopyDirectory>[]): Promise<VisitedZnode[]> {
@@ -172,18 +129,19 @@ export class TreeCopy implements TreeVisitor<CopyDirectory> {
     }));
   }
 
-  /** Returns the job that copies a znode, or undefined if the znode is skipped. */
-  private planZnodeCopy({ path, directory, source, target }: VisitedZnode): CopyJob | undefined {
-    if (!source) return undefined;
-    if (isEphemeral(source)) {
-      this.counts.ephemerals++;
-      return undefined;
-    }
+  /** @throws TreeStoppedError if the znode cannot be copied */
+  private createJob({ path, directory, target }: VisitedZnode, source: ZnodeMetadata): CopyJob {
     if (hasMaskedDigest(source.acl)) throw maskedAclError(this.sourceReader.namespace, path);
     if (isReservedPath(this.targetReader.namespace, path))
       throw reservedPathError(this.targetReader.namespace, path);
     if (isEphemeral(target)) throw ephemeralConflictError(this.targetReader.namespace, path);
-    return { path, directory, source, target };
+    return { path, directory, source, target, aclPlan: planAcl(source, target, this.identities) };
+  }
+
+  /** For a znode that is ephemeral on the source, or has been deleted there. */
+  private skipZnode({ directory, source }: VisitedZnode): void {
+    if (isEphemeral(source)) this.statistics.ephemerals++;
+    this.markDone(directory);
   }
 
   /** Stops at an ACL that would keep a later copy, or a rollback, from changing the znode (`rights.ts`). */
@@ -203,102 +161,87 @@ export class TreeCopy implements TreeVisitor<CopyDirectory> {
       this.targetReader.readDataByPath(sameSize.map(({ path }) => path)),
     ]);
 
+    // A znode has no entry if it has been deleted on the source since its metadata was read.
     const operations: MultiOp[] = [];
     const aclWrites: Promise<void>[] = [];
     for (const job of jobs) {
-      const data = sourceData.get(job.path);
-      // The znode has been deleted on the source since its metadata was read. Null, in contrast, is a znode without
-      // data.
+      const { path } = job;
+      const data = sourceData.get(path);
       if (data === undefined) continue;
-      const operation = this.planDataWrite(job, data, targetData.get(job.path));
+      const operation = planDataWrite(job, { source: data, target: targetData.get(path) }, this.identities);
       if (operation) operations.push(operation);
-      if (job.target && lacksSourceAcl(job)) {
-        this.counts.aclsChanged++;
-        if (!this.defersAcl(job)) aclWrites.push(this.writer.setAcl(job.path, job.source.acl));
-      }
+      if (job.aclPlan === "setNow") aclWrites.push(this.writer.setAcl(path, job.source.acl));
     }
     await Promise.all([this.writer.apply(operations), ...aclWrites]);
 
+    this.statistics.changed += operations.filter(({ kind }) => kind === "setData").length;
     for (const job of jobs) {
-      const wasDeletedOnSource = sourceData.get(job.path) === undefined;
-      if (!wasDeletedOnSource) this.countAndDescend(job);
-      this.markChildDone(job.directory);
+      const wasCopied = sourceData.get(job.path) !== undefined;
+      if (wasCopied) {
+        this.recordStatistics(job);
+        if (!job.target) job.directory.markChildCreated();
+        this.descend(job);
+      }
+      this.markDone(job.directory);
     }
   }
 
-  /** Returns the create or setData that gives the target's znode this data, or undefined if it has the data already. */
-  private planDataWrite(
-    job: CopyJob,
-    data: Buffer | null,
-    targetData: Buffer | null | undefined,
-  ): MultiOp | undefined {
-    const { path, source, target } = job;
-    if (!target) {
-      const acl = this.defersAcl(job) ? buildTemporaryAcl(source.acl, this.identities) : source.acl;
-      return { kind: "create", path, data, acl };
-    }
-    if (isSameData(targetData, data)) return undefined;
-    this.counts.changed++;
-    return { kind: "setData", path, data };
-  }
-
-  /** Whether the znode's ACL is set last, because it would keep us from creating or deleting the children. */
-  private defersAcl({ source, target }: CopyJob): boolean {
-    const hasOrHadChildren = countChildrenEverCreated(source.stat) > 0 || (target?.stat.numChildren ?? 0) > 0;
-    return hasOrHadChildren && !canManageChildren(source.acl, this.identities);
-  }
-
-  /** Counts a znode that has been written. Then queues it for listing if it has children, and otherwise queues its counter. */
-  private countAndDescend(job: CopyJob): void {
-    const { path, directory, source, target } = job;
-    this.counts.znodes++;
+  private recordStatistics({ source, target, aclPlan }: CopyJob): void {
+    this.statistics.znodes++;
+    this.statistics.bytes += source.stat.dataLength;
+    if (!target) this.statistics.created++;
+    else if (aclPlan !== "keep") this.statistics.aclsChanged++;
     this.meter.znodes++;
-    this.counts.bytes += source.stat.dataLength;
     this.meter.bytes += source.stat.dataLength;
-    if (!target) {
-      this.counts.created++;
-      // Creating the znode has advanced its parent's counter on the target.
-      if (directory.counters) directory.counters.target++;
-    }
-    const deferredAcl = this.defersAcl(job) && lacksSourceAcl(job) ? source.acl : undefined;
+  }
+
+  /** Queues a copied znode for listing. A znode without children on either side is finished at once. */
+  private descend(job: CopyJob): void {
+    const { path, source, target } = job;
+    const deferredAcl = job.aclPlan === "deferred" ? source.acl : undefined;
     const hasChildren = source.stat.numChildren > 0 || (target?.stat.numChildren ?? 0) > 0;
-    if (hasChildren) {
-      this.frontier.addDirectory({
-        path,
-        size: source.stat.numChildren,
-        isNew: !target,
-        deferredAcl,
-        pendingChildren: 0,
-      });
-    } else {
-      this.queueCounterAdjustment(path, getSequenceCounters(source, target), deferredAcl);
-    }
+    if (!hasChildren) return this.finishZnode(path, getSequenceCounters(source, target), deferredAcl);
+
+    const onComplete = (sequence: SequenceCounters) => this.finishZnode(path, sequence, deferredAcl);
+    const size = source.stat.numChildren;
+    this.frontier.addDirectory(new CopyDirectory({ path, size, isNew: !target, onComplete }));
   }
 
-  private markChildDone(directory: CopyDirectory): void {
+  /** Reports that one child of the directory has been copied or skipped. */
+  private markDone(parent: CopyDirectory): void {
     this.meter.tick();
-    directory.pendingChildren--;
-    if (directory.pendingChildren === 0) this.completeDirectory(directory);
+    parent.markChildDone();
   }
 
-  private completeDirectory({ path, counters, deferredAcl }: CopyDirectory): void {
-    if (counters) this.queueCounterAdjustment(path, counters, deferredAcl);
-  }
-
-  private queueCounterAdjustment(
+  /** Queues the raising of the znode's sequence counter, followed by its deferred ACL. */
+  private finishZnode(
     path: string,
-    counters: SequenceCounters,
-    acl: readonly Acl[] | undefined,
+    sequence: SequenceCounters,
+    deferredAcl: readonly Acl[] | undefined,
   ): void {
-    const isTargetAhead = counters.target > counters.source;
-    if (isTargetAhead && this.counts.ahead.length < MAX_LISTED_AHEAD_PATHS) this.counts.ahead.push(path);
-    const pairs = Math.max(0, counters.source - counters.target);
-    this.counterAdvancer.add({ path, pairs, acl });
+    // A counter cannot be lowered, so a target that is ahead is only reported.
+    const { ahead } = this.statistics;
+    if (sequence.target > sequence.source && ahead.length < MAX_LISTED_AHEAD_PATHS) ahead.push(path);
+    // Each pair of a create and a delete raises the counter by one.
+    const pairs = Math.max(0, sequence.source - sequence.target);
+    this.counterAdvancer.add({ path, pairs, acl: deferredAcl });
+  }
+
+  /** @param target undefined if this run has only just created the directory, or if the target no longer has it */
+  private queueChildren(
+    directory: CopyDirectory,
+    source: ChildListing,
+    target: ChildListing | undefined,
+  ): void {
+    const names = this.sourceReader.selectVisited(directory.path, source.children, this.options);
+    checkTemporaryNameIsFree(directory.path, names);
+    directory.markListed(names.length, getSequenceCounters(source, target));
+    this.frontier.addChildren(directory, names);
   }
 
   private async removeExtras(paths: readonly string[]): Promise<void> {
     const removed = await removeSubtrees({ reader: this.targetReader, writer: this.writer }, paths);
-    this.counts.removed += removed;
+    this.statistics.removed += removed;
   }
 
   /** Removes or counts the children that only the target has. */
@@ -315,24 +258,6 @@ export class TreeCopy implements TreeVisitor<CopyDirectory> {
     if (extras.length === 0) return;
     if (this.options.removeExtras) return this.removeExtras(extras);
     const znodes = await this.targetReader.readMetadata(extras);
-    this.counts.extras += [...znodes.values()].filter(isPersistent).length;
+    this.statistics.extras += [...znodes.values()].filter(isPersistent).length;
   }
-}
-
-function getSequenceCounters(
-  source: Pick<ZnodeMetadata, "stat">,
-  target: Pick<ZnodeMetadata, "stat"> | undefined,
-): SequenceCounters {
-  return {
-    source: countChildrenEverCreated(source.stat),
-    target: target ? countChildrenEverCreated(target.stat) : 0,
-  };
-}
-
-function lacksSourceAcl({ source, target }: CopyJob): boolean {
-  return !target || !isSameAcl(target.acl, source.acl);
-}
-
-function estimateJobBytes({ path, source, target }: CopyJob): number {
-  return ZNODE_OVERHEAD_BYTES + path.length + Math.max(source.stat.dataLength, target?.stat.dataLength ?? 0);
 }

@@ -14,6 +14,7 @@
  */
 import { Refusal, type Problem } from "../../engine/errors";
 import type { CopyCounts } from "./copy-counts";
+import { createRootParent } from "./copy-directory";
 import { TreeCopy } from "./copy-visitor";
 import {
   addRootsToFrontier,
@@ -68,11 +69,14 @@ async function runCopy(
   let enforcing: Promise<string[]> | undefined;
   const listEnforcing = () => (enforcing ??= listEnforcingSides([source, target].map(toAclSubject)));
   const copy = new TreeCopy({ ...sessions, identities, listEnforcing }, options);
-  // The parent of a root is not copied itself.
-  addRootsToFrontier(copy.frontier, roots, (path) => ({ path, size: 1, isNew: false, pendingChildren: 1 }));
+  addRootsToFrontier(copy.frontier, roots, createRootParent);
   await copy.frontier.walk(copy);
   copy.meter.report();
-  return { ...copy.counts, sequencePairs: copy.counterAdvancer.pairsApplied, seconds: copy.meter.seconds };
+  return {
+    ...copy.statistics,
+    sequencePairs: copy.counterAdvancer.pairsApplied,
+    seconds: copy.meter.seconds,
+  };
 }
 
 async function checkRootsExist(reader: TreeReader, roots: readonly string[]): Promise<void> {

@@ -23,7 +23,7 @@ import {
   removeKeptInvalidLogs,
   restoreVersionDirs,
 } from "../../../core/zookeeper/server/data/backup";
-import { activateOlderData, activateOlderDataStep } from "../../../core/zookeeper/steps/older-data/steps";
+import { exchangeOlderData, exchangeOlderDataStep } from "../../../core/zookeeper/steps/older-data/exchange";
 import { createTestContext, fakeEnsemble, FakeRuntime } from "../../unit/runtime";
 import { fakeIdleHost } from "../../unit/sockets";
 import { createShellHost } from "../../unit/shell";
@@ -145,15 +145,15 @@ describe.each(["data", "data/", "logs"])("with the logs in %s", (logs) => {
     const ensemble = fakeEnsemble("source", ["zk1"], { dataDir, dataLogDir });
     const runtime = new FakeRuntime([]).withArguments({ ensemble: () => ensemble });
     runtime.hosts.set("zk1", serverHost);
-    const step = activateOlderDataStep(ensemble.server("zk1"));
+    const step = exchangeOlderDataStep(ensemble.server("zk1"));
     const context = {
       ...createTestContext(step, runtime),
       run: "r",
       has: () => true,
       result: () => ({ zxid: "9" }),
     };
-    await activateOlderData.handler.apply(context);
-    await activateOlderData.handler.apply(context);
+    await exchangeOlderData.handler.apply(context);
+    await exchangeOlderData.handler.apply(context);
 
     expect(listFileNames().filter((path) => !path.includes("log.7fff"))).toEqual([
       "version-2.aside-r/log.1",

@@ -27,9 +27,14 @@ test("keeps a server disabled and removes an earlier attempt's tail if the new t
     const from = new FakeDiskHost("zk-new1", { "log.1": encodeLog(1n, 2n, 3n) });
     from.down = "connection lost";
     const copying = copyLogTail(
-      { from, directories: { dataDir: "/data", dataLogDir: "/logs" }, last: undefined, atLeast: 3n },
+      {
+        donorHost: from,
+        directories: { dataDir: "/data", dataLogDir: "/logs" },
+        seedEnd: undefined,
+        minZxid: 3n,
+      },
       { hosts: [host], dataLogDir: dataDir, limits },
-      { after: 1n, sessions: [], unknown: new Set(), now: 0 },
+      { after: 1n, sessions: [], unsupportedTxnTypes: new Set(), now: 0 },
     );
     await expect(copying).rejects.toThrow(/connection lost/);
     expect(await isDisabled(host, server)).toBe(true);

@@ -209,7 +209,7 @@ describe("a log directory that another ZooKeeper uses", () => {
       dataDir,
       dataLogDir,
       logDir,
-      fencePattern: "none",
+      disablingFilesPattern: "none",
     };
     const { obstacles } = await createShellHost("zk1", SCRIPTS).query(inspectHostScript, params);
     return obstacles.includes(`sharedLogs ${logDir}`);

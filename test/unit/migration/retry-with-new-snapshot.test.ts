@@ -48,13 +48,13 @@ function failWithMissingLog() {
   const limits = { juteMaxBuffer: 1 << 20, extendedTypes: false, containers: true, makesPersistent: false };
   return copyLogTail(
     {
-      from: new FakeDiskHost("origin"),
+      donorHost: new FakeDiskHost("origin"),
       directories,
-      last: { log: "log.1", offset: 16 },
-      atLeast: undefined,
+      seedEnd: { log: "log.1", offset: 16 },
+      minZxid: undefined,
     },
     { hosts: [], dataLogDir: "/logs", limits },
-    { after: 1n, sessions: [], unknown: new Set(), now: 0 },
+    { after: 1n, sessions: [], unsupportedTxnTypes: new Set(), now: 0 },
   );
 }
 

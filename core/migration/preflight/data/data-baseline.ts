@@ -12,10 +12,11 @@ import type { ActiveSide } from "../../../engine/operation";
 import { advise, appendAlternative, setting, type Advice } from "../../../engine/remedy";
 import { areWritesMissing, describeMissingWrites } from "../../../zookeeper/observation/data-intact";
 import type { DataBaseline } from "../../../zookeeper/server/lineage";
-import { stageOlderData } from "../../../zookeeper/steps/older-data/steps";
+import { toResultReader } from "../../../zookeeper/steps/definition/result-reader";
+import { stageOlderData } from "../../../zookeeper/steps/older-data/stage";
 import { seed } from "../../../zookeeper/steps/seed/seed";
 import { tail } from "../../../zookeeper/steps/tail/tail";
-import { findFenceZxid } from "../../../zookeeper/steps/undo/data-guard";
+import { findAcknowledgedZxid } from "../../../zookeeper/steps/undo/data-guard";
 import type { MigrationContext } from "../../state/context";
 import type { History } from "../../state/history";
 
@@ -61,7 +62,7 @@ export function readCopiedBaseline(move: Run): DataBaseline {
 function findLastFenceZxid(runs: readonly Run[], side: ActiveSide): bigint | undefined {
   const movesAway = runs.filter((run) => isMoveAwayFrom(run, side));
   for (const move of movesAway.toReversed()) {
-    const fenceZxid = findFenceZxid(move);
+    const fenceZxid = findAcknowledgedZxid(toResultReader(move));
     if (fenceZxid !== undefined) return fenceZxid;
   }
   return undefined;

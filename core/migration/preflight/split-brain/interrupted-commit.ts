@@ -23,8 +23,10 @@ import {
 } from "../../../zookeeper/server/ensemble";
 import { describeDiscardedWrites, type Writes } from "../../../zookeeper/server/writes-since";
 import { commit } from "../../../zookeeper/steps/cutover/commit";
+import { toResultReader } from "../../../zookeeper/steps/definition/result-reader";
 import { tail } from "../../../zookeeper/steps/tail/tail";
-import { findFenceZxid, listServersLackingData } from "../../../zookeeper/steps/undo/data-guard";
+import { findAcknowledgedZxid } from "../../../zookeeper/steps/undo/data-guard";
+import { describeLackingVoters } from "../../../zookeeper/steps/undo/quorum-data-loss";
 import { getRecordedEnsemble } from "../../inputs/sides";
 import type { MigrationContext } from "../../state/context";
 import { readCopiedBaseline } from "../data/data-baseline";
@@ -109,9 +111,9 @@ function resumeUnlessRefused(problems: readonly Problem[]): CommitDecision {
 
 /** Whether `from` can still restart with all its writes, because no quorum can form from servers that lack some. */
 async function canRestartWithAllWrites(from: Ensemble, run: Run): Promise<boolean> {
-  const fenceZxid = findFenceZxid(run);
+  const fenceZxid = findAcknowledgedZxid(toResultReader(run));
   if (fenceZxid === undefined) return true;
-  const lacking = await listServersLackingData(from, fenceZxid);
+  const lacking = await describeLackingVoters(from, fenceZxid);
   return lacking.length < from.quorum;
 }
 

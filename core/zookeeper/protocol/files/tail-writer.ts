@@ -20,7 +20,7 @@ export interface TailOptions {
   /** The sessions that are open in the snapshot. */
   readonly sessions: Iterable<bigint>;
   /** Types of transactions that the servers do not know. We convert them to older types. */
-  readonly unknown: ReadonlySet<number>;
+  readonly unsupportedTxnTypes: ReadonlySet<number>;
   /** The timestamp of the closeSession transactions, in milliseconds since 1970. */
   readonly now: number;
 }
@@ -79,7 +79,7 @@ export class TailWriter {
     if (txn.type === OpCode.createSession) this.openSessions.add(txn.clientId);
     if (txn.type === OpCode.closeSession) this.openSessions.delete(txn.clientId);
     this.recordStatistics(txn, payload.length);
-    this.write(txn.zxid, downgradeTxn(this.file, payload, this.options.unknown));
+    this.write(txn.zxid, downgradeTxn(this.file, payload, this.options.unsupportedTxnTypes));
     this.originZxid = txn.zxid;
     this.records++;
   }

@@ -21,7 +21,7 @@ const OBSTACLE_MESSAGES: Readonly<Record<string, (path: string) => readonly [fou
   ],
 };
 
-/** @param obstacles `KIND` or `KIND PATH`, as printed by scripts/inspect-host.sh */
+/** @param obstacles `KIND` or `KIND PATH`, as printed by scripts/install-obstacles.sh */
 export function toObstacleProblems(where: string, obstacles: readonly string[]): Problem[] {
   return [...new Set(obstacles)].map(splitFirstWord).map(([kind, path]) => {
     const [what = kind, fix = ""] = OBSTACLE_MESSAGES[kind]?.(path) ?? [];

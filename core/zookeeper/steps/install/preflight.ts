@@ -72,7 +72,7 @@ export const inspectHostScript = defineScript<{
   dataDir: string;
   dataLogDir: string;
   logDir: string;
-  fencePattern: string;
+  disablingFilesPattern: string;
 }>(__dirname, "scripts/inspect-host.sh").returning(parseInspection);
 
 const checkSharedDataScript = defineScript<{ dataDir: string; dataLogDir: string; args: readonly string[] }>(
@@ -144,7 +144,15 @@ function classifyReleases(
 function runInspectionScript(host: Host, args: EnsembleArgs) {
   const { runAs: user, installDir, dataDir, dataLogDir, logDir } = args;
   const home = getReleaseDirectory(args);
-  const params = { home, user, installDir, dataDir, dataLogDir, logDir, fencePattern: NO_LOG_PATTERN };
+  const params = {
+    home,
+    user,
+    installDir,
+    dataDir,
+    dataLogDir,
+    logDir,
+    disablingFilesPattern: NO_LOG_PATTERN,
+  };
   return readOnce(JSON.stringify(["host", host.name, host.address, params]), host, async () => {
     const askedAt = new Date().getTime();
     const { clockMs, ...seen } = await host.query(inspectHostScript, params, { timeoutMs: 60_000 });

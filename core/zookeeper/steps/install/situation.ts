@@ -1,6 +1,8 @@
 /**
  * Reads from the observed servers where a change of members stands: which list of members each server has in its zoo.cfg,
  * and from which list `rounds.ts` continues. The lists differ if an earlier run was interrupted. Pure.
+ *
+ * A _leaver_ is a host that is not among the wanted members.
  */
 import { listHostNames } from "../../../arguments/hosts";
 import { getHostAddress } from "../../config/args";
@@ -9,55 +11,121 @@ import { hasMajority, isSameSet, MIN_ROLLING_MEMBERS, subtract } from "./member-
 import { isDead, listNames, type ServerState } from "./observe";
 import { selectAuthoritative, type Roster } from "./roster";
 
+/** A list of members for each server, by the server's name. */
+type MemberLists = ReadonlyMap<string, readonly string[]>;
+
 /** The ensemble before the change. */
 export interface Situation {
+  /** The servers of all reachable hosts. */
   readonly servers: readonly ServerState[];
-  /** The names of all hosts in the roster, whether they stay, join or leave. */
+  /** The names of all hosts, whether they stay, join or leave. */
   readonly hosts: readonly string[];
   /** The members after the change. */
   readonly wanted: readonly string[];
-  /** Each server's list of members, by its name. */
-  readonly lists: ReadonlyMap<string, readonly string[]>;
+  /** The lists that count. {@link readMemberLists} and {@link dropHandEditedLists} say which servers have no entry. */
+  readonly lists: MemberLists;
   /** The list from which the change continues. */
   readonly current: readonly string[];
   readonly leader?: string;
   readonly unreachable: readonly string[];
-  /** The servers that may be started although they leave. See `Fallback.startsLeavers` in rounds.ts. */
-  readonly startable: readonly string[];
-  /** The only field that changes: it is updated as each round is planned. */
-  readonly running: Set<string>;
+  /** The leavers that the plan may start for the sake of their votes. Empty unless `startsLeavers` is set. */
+  readonly startableLeavers: readonly string[];
+  /** The servers that run. To plan a later round, `rounds.ts` makes a copy with the servers that will run by then. */
+  readonly running: ReadonlySet<string>;
 }
 
+/**
+ * @param options.startsLeavers whether a stopped leaver may be started again. It normally counts as dead, but an interrupted
+ *   run may have stopped it, and the change may be impossible without its vote
+ */
 export function readSituation(
   roster: Roster,
   servers: readonly ServerState[],
   { startsLeavers }: { readonly startsLeavers?: true },
 ): Situation {
-  const { closestList, lists } = readMemberLists(roster, servers);
+  const { wanted } = roster;
+  const allLists = readMemberLists(roster, servers);
+  const closestList = findClosestList(allLists, wanted);
+  const lists = dropHandEditedLists(allLists, closestList);
   const hosts = listHostNames(roster.args.hosts);
   const leader = servers.find(({ mode }) => mode === "leader")?.name;
-  // The change continues from the list that is closest to the wanted one, unless it is stuck. An interrupted round may
-  // have given that list to only some servers, and they can join only if a majority of it follows the leader. If too few
-  // do, the change first goes back to the leader's list.
-  const leaderList = lists.get(leader ?? "");
-  const joinedNames = listNames(servers.filter(isJoined));
-  const isStuck = leaderList !== undefined && !hasMajority(closestList, joinedNames);
+  const leaderList = leader === undefined ? undefined : lists.get(leader);
+  const enabledServers = listNames(servers.filter(({ isDisabled }) => !isDisabled));
   return {
     servers,
     hosts,
-    wanted: roster.wanted,
+    wanted,
     lists,
-    current: isStuck ? leaderList : closestList,
+    current: chooseStartingList(servers, closestList, leaderList),
     leader,
     unreachable: subtract(hosts, listNames(servers)),
-    startable: startsLeavers ? listNames(servers.filter(({ isDisabled }) => !isDisabled)) : [],
+    startableLeavers: startsLeavers ? subtract(enabledServers, wanted) : [],
     running: new Set(listNames(servers.filter((state) => !isDead(state)))),
   };
 }
 
-/** Whether the member runs, or is started in the next round. */
-export function isLive({ wanted, running, startable }: Situation, name: string): boolean {
-  return wanted.includes(name) || running.has(name) || startable.includes(name);
+/**
+ * Reads each server's list from its zoo.cfg. `selectAuthoritative` leaves out the servers whose lists may be long outdated:
+ * a server that no other server lists, and a stopped server, unless all servers are stopped.
+ */
+function readMemberLists({ args }: Roster, servers: readonly ServerState[]): MemberLists {
+  const namesByAddress = new Map(
+    listHostNames(args.hosts).map((name) => [getHostAddress(args.hosts, name), name]),
+  );
+  const toNames = (voters: readonly Voter[]) =>
+    voters.map(({ address }) => namesByAddress.get(address)).filter((name) => name !== undefined);
+  const configurations = servers.map(({ name, voters = [], mode }) => ({
+    name,
+    address: getHostAddress(args.hosts, name),
+    voters,
+    isRunning: mode !== "down",
+  }));
+  return new Map(selectAuthoritative(configurations).map(({ name, voters }) => [name, toNames(voters)]));
+}
+
+/**
+ * Finds the list that differs least from the wanted members. After an interrupted round, that is the newer of two lists.
+ * If no server has a list yet, the result is the wanted list itself.
+ */
+function findClosestList(lists: MemberLists, wanted: readonly string[]): readonly string[] {
+  const countDifferences = (list: readonly string[]) =>
+    subtract(list, wanted).length + subtract(wanted, list).length;
+  const closestFirst = [...lists.values()].sort((a, b) => countDifferences(a) - countDifferences(b));
+  return closestFirst[0] ?? wanted;
+}
+
+/**
+ * No round writes a list with too few members for a rolling restart. Such a list was therefore edited by hand, and is
+ * ignored unless it is the closest list.
+ */
+function dropHandEditedLists(lists: MemberLists, closestList: readonly string[]): MemberLists {
+  const isPlausible = (list: readonly string[]) =>
+    list.length >= MIN_ROLLING_MEMBERS || isSameSet(list, closestList);
+  return new Map([...lists].filter(([, list]) => isPlausible(list)));
+}
+
+/**
+ * The change normally continues from the closest list. But a server joins the leader only if a majority of its own list
+ * follows that leader. If the closest list lacks such a majority, the change first goes back to the leader's list.
+ *
+ * For example, a round from [a, b, c] to [a, b, c, d] was interrupted after it had restarted c, and d is down. Now a leads
+ * and b follows. These two are no majority of [a, b, c, d], so c is stuck until it gets [a, b, c] back.
+ *
+ * @param leaderList undefined if there is no leader, or if its list does not count
+ */
+function chooseStartingList(
+  servers: readonly ServerState[],
+  closestList: readonly string[],
+  leaderList: readonly string[] | undefined,
+): readonly string[] {
+  if (leaderList === undefined) return closestList;
+  const joinedServers = listNames(servers.filter(isJoined));
+  return hasMajority(closestList, joinedServers) ? closestList : leaderList;
+}
+
+/** Whether the member can vote in the next round. A wanted member always can, because a round starts it if it is stopped. */
+export function isLive({ wanted, running, startableLeavers }: Situation, name: string): boolean {
+  return wanted.includes(name) || running.has(name) || startableLeavers.includes(name);
 }
 
 /** Whether any server still has the host in its list of members. */
@@ -73,39 +141,9 @@ export function isJoined({ mode }: ServerState): boolean {
   return mode === "leader" || mode === "follower";
 }
 
-/** Whether a removed member needs no more work. */
+/** Whether a removed member needs no more work: its process has ended, it cannot start, and its systemd unit is gone. */
 export function isRetired({ mode, isDisabled, isFenced, hasUnit }: ServerState): boolean {
-  return mode === "down" && isDisabled === true && !isFenced && !hasUnit;
-}
-
-/**
- * @returns each server's list of members by name, and the list that is closest to the wanted one. If a round was
- *   interrupted, that is the newer list.
- */
-function readMemberLists({ args, wanted }: Roster, servers: readonly ServerState[]) {
-  const namesByAddress = new Map(
-    listHostNames(args.hosts).map((name) => [getHostAddress(args.hosts, name), name]),
-  );
-  const toNames = (voters: readonly Voter[]) =>
-    voters.map(({ address }) => namesByAddress.get(address)).filter((name) => name !== undefined);
-  const configuredVoters = servers.map(({ name, voters = [], mode }) => ({
-    name,
-    address: getHostAddress(args.hosts, name),
-    voters,
-    isRunning: mode !== "down",
-  }));
-  const lists = new Map(
-    selectAuthoritative(configuredVoters).map(({ name, voters }) => [name, toNames(voters)]),
-  );
-
-  const countDifferences = (list: readonly string[]) =>
-    subtract(list, wanted).length + subtract(wanted, list).length;
-  const [closestList = wanted] = [...lists.values()].sort(
-    (a, b) => countDifferences(a) - countDifferences(b),
-  );
-  // No round writes a list with too few members for a rolling restart. Unless the change continues from such a list, it
-  // was edited by hand, and is ignored.
-  const isPlausible = (list: readonly string[]) =>
-    list.length >= MIN_ROLLING_MEMBERS || isSameSet(list, closestList);
-  return { closestList, lists: new Map([...lists].filter(([, list]) => isPlausible(list))) };
+  // A server that a cutover has fenced appears to be down, but its process is only suspended.
+  const hasEnded = mode === "down" && !isFenced;
+  return hasEnded && isDisabled === true && !hasUnit;
 }

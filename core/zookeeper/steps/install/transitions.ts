@@ -12,18 +12,18 @@ import { isLive, isRetired, type Situation } from "./situation";
 
 /** What a round has to achieve. `planRound` in rounds.ts decides how. */
 export interface Transition {
-  /** The list of members after the round. */
-  readonly members: readonly string[];
-  readonly added: readonly string[];
-  readonly removed: readonly string[];
-  /** The list that the leader has when the round begins. */
-  readonly before: readonly string[];
   /** Set if the round introduces no new list, and only brings every server to the current one ({@link findCatchUp}). */
   readonly catchesUp?: true;
-  /** Whether a follower has to restart while there is a leader. */
-  readonly restartsFollowers: boolean;
-  /** Whether any server, the leader included, has to restart while there is a leader. */
-  readonly restartsAny: boolean;
+  /** The list that the leader has when the round begins. */
+  readonly before: readonly string[];
+  /** The list of members after the round. */
+  readonly members: readonly string[];
+  /** The members that join. In a catch-up, the members that some server does not list yet. */
+  readonly added: readonly string[];
+  /** The members that leave. In a catch-up, the former members whose removal is unfinished. */
+  readonly removed: readonly string[];
+  /** Which servers must restart to get the list while there is a leader. `followers` may include the leader. */
+  readonly restarts: "none" | "leaderOnly" | "followers";
 }
 
 /** Divides the change into transitions, each of which begins with the list that the previous one has left. */
@@ -34,7 +34,7 @@ export function listMemberChanges(situation: Situation): Transition[] {
     const members = [...subtract(before, exchange.removed), ...exchange.added];
     const added = subtract(members, before);
     const removed = subtract(before, members);
-    transitions.push({ members, before, added, removed, restartsFollowers: true, restartsAny: true });
+    transitions.push({ members, before, added, removed, restarts: "followers" });
   }
   return transitions;
 }
@@ -50,70 +50,93 @@ type Exchange = Pick<Transition, "added" | "removed">;
  */
 function listExchanges(situation: Situation): Exchange[] {
   const { current, wanted, leader } = situation;
+  // Members join at the end of the list, and leave from there too, so that shrinking retraces the steps of growing.
   const leaving = subtract(current, wanted).reverse();
   const joining = subtract(wanted, current);
-  const first = chooseFirstExchange(situation, leaving, joining);
-  const laterLeavers = subtract(leaving, first.removed);
-  const dead = laterLeavers.filter((name) => !isLive(situation, name));
-  const live = subtract(laterLeavers, dead);
+  const dead = leaving.filter((name) => !isLive(situation, name));
+  const live = subtract(leaving, dead);
 
   const toRemoval = (name: string): Exchange => ({ removed: [name], added: [] });
   const toAddition = (name: string): Exchange => ({ removed: [], added: [name] });
-  const laterExchanges = [
-    ...dead.map(toRemoval),
-    ...subtract(joining, first.added).map(toAddition),
+  const liveRemovals = [
     ...live.filter((name) => name !== leader).map(toRemoval),
     ...live.filter((name) => name === leader).map(toRemoval),
   ];
-  return first.removed.length > 0 ? [first, ...laterExchanges] : laterExchanges;
-}
+  if (dead.length === 0) return [...joining.map(toAddition), ...liveRemovals];
 
-/** Chooses the dead members that leave in the first round, and the new members that must take their place in that same round. */
-function chooseFirstExchange(
-  situation: Situation,
-  leaving: readonly string[],
-  joining: readonly string[],
-): Exchange {
-  const { current, unreachable } = situation;
-  const dead = leaving.filter((name) => !isLive(situation, name));
-  // Unreachable members leave in one round. If one stayed listed, it could form a quorum of its outdated member list with the
-  // other unreachable members and a survivor, and become a second leader.
-  const unreachableLeavers = leaving.filter((name) => unreachable.includes(name));
-  const removed = unreachableLeavers.length > 1 ? unreachableLeavers : dead.slice(0, 1);
-  // Usually nobody is added in this round. But if the live members are a bare majority, none of them can restart
-  // without losing the quorum, so a new member comes in at once. More are added until the old and new majorities
-  // overlap.
-  const isBareMajority = dead.length > 0 && current.length - dead.length === getMajoritySize(current.length);
-  const needsAnother = (addedCount: number) => {
-    if (addedCount === 0 && isBareMajority) return true;
-    return !doQuorumsOverlap(current.length, current.length - removed.length + addedCount);
-  };
-  // A new member's position in `joining` is the number of members that are added before it.
-  return { removed, added: joining.filter((_name, position) => needsAnother(position)) };
+  const first = chooseFirstExchange(situation, dead, joining);
+  return [
+    first,
+    ...subtract(dead, first.removed).map(toRemoval),
+    ...subtract(joining, first.added).map(toAddition),
+    ...liveRemovals,
+  ];
 }
 
 /**
- * Returns the transition that brings every server to the current list. It is needed before the `next` transition if an
- * earlier round was interrupted, or if stopped members must rejoin first. If the members do not change at all, there is
- * no `next`, and this transition becomes the only round, which applies the changes of settings or release.
+ * Chooses the dead leavers that go in the first round, and the new members that must come in that same round. Usually one
+ * member goes and none comes.
+ *
+ * For example, d and e of [a, b, c, d, e] are unreachable, and go together. With the list [a, b, c], the quorum {a, b} would
+ * not overlap with the old quorum {c, d, e}. So f comes in: a quorum of [a, b, c, f] needs three votes, and f has none yet.
+ */
+function chooseFirstExchange(
+  situation: Situation,
+  dead: readonly string[],
+  joining: readonly string[],
+): Exchange {
+  const size = situation.current.length;
+  const removed = chooseFirstLeavers(situation, dead);
+  // If the live members are a bare majority, none of them can restart without losing the quorum, so one must be added.
+  const isBareMajority = size - dead.length === getMajoritySize(size);
+  let addedCount = isBareMajority ? 1 : 0;
+  while (addedCount < joining.length && !doQuorumsOverlap(size, size - removed.length + addedCount))
+    addedCount++;
+  return { removed, added: joining.slice(0, addedCount) };
+}
+
+function chooseFirstLeavers({ unreachable }: Situation, dead: readonly string[]): string[] {
+  // Unreachable servers may still run with the old list. If they left one by one, they could together with one survivor
+  // form a quorum of that list, and elect a second leader. So they all leave at once.
+  const unreachableLeavers = dead.filter((name) => unreachable.includes(name));
+  if (unreachableLeavers.length > 1) return unreachableLeavers;
+  return dead.slice(0, 1);
+}
+
+/**
+ * Returns the _catch-up_, the transition that brings every server to the current list, if one is needed:
+ * - The members do not change, so there is no `next`. The catch-up is then the only round, and applies new settings.
+ * - An earlier round was interrupted.
+ * - Stopped members must rejoin before the `next` transition.
  */
 export function findCatchUp(situation: Situation, next: Transition | undefined): Transition | undefined {
   const { lists, current, leader } = situation;
-  // `lists` has each server's own member list. These are the members whose list is not the current one, each with its list.
-  const behind = [...lists].filter(([name, list]) => current.includes(name) && !isSameSet(list, current));
+  const lagging = listLaggingMembers(situation);
   const leftovers = listLeftovers(situation);
-  const wasInterrupted = behind.length > 0 || leftovers.length > 0;
-  if (next && !wasInterrupted && !mustStartMembersFirst(situation, next)) return undefined;
-  const leadersList = leader === undefined ? undefined : lists.get(leader);
+  const wasInterrupted = lagging.length > 0 || leftovers.length > 0;
+  const isNeeded = next === undefined || wasInterrupted || mustStartMembersFirst(situation, next);
+  if (!isNeeded) return undefined;
+
+  const leaderList = leader === undefined ? undefined : lists.get(leader);
   return {
-    members: current,
-    before: leadersList ?? current,
-    added: [...new Set(behind.flatMap(([, list]) => subtract(current, list)))],
-    removed: leftovers,
     catchesUp: true,
-    restartsFollowers: leader !== undefined && behind.some(([name]) => name !== leader),
-    restartsAny: leader !== undefined && behind.length > 0,
+    before: leaderList ?? current,
+    members: current,
+    added: [...new Set(lagging.flatMap(({ list }) => subtract(current, list)))],
+    removed: leftovers,
+    restarts: classifyRestarts(lagging, leader),
   };
+}
+
+/** A member whose own list is not the current one. */
+interface LaggingMember {
+  readonly name: string;
+  readonly list: readonly string[];
+}
+
+function listLaggingMembers({ lists, current }: Situation): LaggingMember[] {
+  const servers = [...lists].map(([name, list]) => ({ name, list }));
+  return servers.filter(({ name, list }) => current.includes(name) && !isSameSet(list, current));
 }
 
 /** Lists the hosts whose removal is unfinished: a member still lists them, or they are not retired yet. */
@@ -124,24 +147,43 @@ function listLeftovers({ servers, hosts, wanted, lists, current }: Situation): s
   });
 }
 
-/** Whether the stopped members have to rejoin with the current list before the next change. */
-function mustStartMembersFirst(situation: Situation, { members, removed }: Transition): boolean {
-  const { servers, wanted, current, leader, startable, running } = situation;
+function classifyRestarts(
+  lagging: readonly LaggingMember[],
+  leader: string | undefined,
+): Transition["restarts"] {
+  if (leader === undefined || lagging.length === 0) return "none";
+  return lagging.some(({ name }) => name !== leader) ? "followers" : "leaderOnly";
+}
+
+/** Whether the stopped members have to rejoin with the current list before the next transition. */
+function mustStartMembersFirst(situation: Situation, next: Transition): boolean {
+  const { current, leader, running } = situation;
   const stopped = subtract(current, [...running]);
   if (leader === undefined || stopped.length === 0) return false;
+  return hasOutdatedLeaver(situation, stopped) || needsVotesOfStoppedMembers(next, running);
+}
 
-  // A stopped leaver is normally started with the zoo.cfg that it has. If members were added since it stopped, it would
-  // ignore a leader that is one of them, so it needs the current list first.
-  const startableLeavers = subtract(stopped, wanted).filter((name) => startable.includes(name));
-  const hasOutdatedLeaver = servers.some(
-    ({ name, voters = [] }) => startableLeavers.includes(name) && voters.length < current.length,
+/**
+ * A stopped leaver is normally started with the zoo.cfg that it has. If members were added since it stopped, its list is
+ * shorter than the current one. It would ignore a leader that is not on its list, so it needs the current list first.
+ */
+function hasOutdatedLeaver(
+  { servers, current, startableLeavers }: Situation,
+  stopped: readonly string[],
+): boolean {
+  const leaversToStart = servers.filter(
+    ({ name }) => stopped.includes(name) && startableLeavers.includes(name),
   );
-  if (hasOutdatedLeaver) return true;
+  return leaversToStart.some(({ voters = [] }) => voters.length < current.length);
+}
 
-  // Removing a stopped member takes no vote away, so that need not wait.
-  if (removed.some((name) => !running.has(name))) return false;
-  // Adding a member may raise the size of a majority, so the stopped members rejoin first.
-  if (removed.length === 0) return true;
-  // A running member is removed. The others that run must be a majority of the next list.
+function needsVotesOfStoppedMembers({ members, removed }: Transition, running: ReadonlySet<string>): boolean {
+  // Adding a member may raise the size of a majority.
+  const onlyAdds = removed.length === 0;
+  if (onlyAdds) return true;
+  // Removing a stopped member takes no vote away.
+  const removesStoppedMember = removed.some((name) => !running.has(name));
+  if (removesStoppedMember) return false;
+  // A running member is removed, so the other running members must be a majority of the next list.
   return !hasMajority(members, subtract([...running], removed));
 }

@@ -7,7 +7,7 @@ import type { Bytes } from "../../protocol/files/jute-stream";
 import { listVersionDirs } from "../../server/data/data-directory";
 import { listServerNames, type Ensemble } from "../../server/ensemble";
 import { findLastKeptWrite } from "../../server/kept-writes";
-import { chooseRestartEpoch, type OlderData } from "./steps";
+import { chooseRestartEpoch, type OlderData } from "./older-data";
 
 export interface ReviewedOlderData {
   readonly data: OlderData;

@@ -1,28 +1,36 @@
 /**
- * Produces the seed, which is the one snapshot that a move gives the destination. It reads the transaction logs of the
- * donor (the server whose files are copied), and applies them to the donor's newest snapshot on the way to the servers.
- * Every seed is made this way: no ZooKeeper server ever replays those logs for us.
+ * Produces the seed, which is the one snapshot that a move gives the destination. Every seed is made this way, and no
+ * ZooKeeper server ever replays the donor's logs for us:
  *
- * If that snapshot does not yield the exact tree, the next older one is tried, and after the last one the donor is
- * refused.
+ * 1. Take the donor's newest complete snapshot as the base.
+ * 2. Read the changes that the transaction logs make to it (`read-donor-logs.ts`).
+ * 3. Stream the snapshot with those changes applied (`merged-snapshot.ts`) to a consumer, which writes it to the
+ *    destination servers, or discards it in a trial.
+ *
+ * If that does not yield the exact tree, the next older snapshot becomes the base. After the last, the donor is refused.
  */
-import { defineProblem, Refusal } from "../../../engine/errors";
+import { defineProblem, Refusal, requireNoProblems } from "../../../engine/errors";
 import { runTrial } from "../../../engine/observation";
 import { BrokenFileError } from "../../protocol/files/broken-file";
-import { checkLogsReachSnapshotZxid } from "../../protocol/files/choose-file-set";
 import { drainGenerator } from "../../protocol/files/drain";
 import { parseFileZxid } from "../../protocol/files/file-name";
-import { CannotMergeError, type LogChanges } from "../../protocol/files/log-changes";
-import { repeatMergeIfNeeded, walkMergedSnapshot } from "../../protocol/files/merge-snapshot";
-import { rewriteTree, type SnapshotRewrite } from "../../protocol/files/rewrite-snapshot";
-import type { SnapshotVisitor } from "../../protocol/files/snapshot";
-import type { RewriteOptions, RewriteResult } from "../../protocol/files/snapshot-rewriter";
-import { getZxidCounter } from "../../protocol/files/zxid-order";
-import { getVersionDir, listServerFiles, type NamedFile } from "../../server/data/data-directory";
-import { listCompleteSnapshots, streamSnapshot } from "../../server/donor-files";
+import { CannotMergeError } from "../../protocol/files/log-changes";
+import { repeatMergeIfNeeded } from "../../protocol/files/merge-snapshot";
+import type { SnapshotRewrite } from "../../protocol/files/rewrite-snapshot";
+import type { RewriteOptions } from "../../protocol/files/snapshot-rewriter";
+import { getVersionDir, listServerFiles } from "../../server/data/data-directory";
+import { listCompleteSnapshots } from "../../server/donor-files";
 import type { Server } from "../../server/ensemble";
 import { distributeSnapshot, type Distributed, type Distribution } from "./distribute";
-import { BrokenLogsRefusal, readLogChanges, type MergeOptions } from "./read-donor-logs";
+import { streamMergedSnapshot, type Merge } from "./merged-snapshot";
+import {
+  BrokenLogsRefusal,
+  NO_SNAPSHOT,
+  readLogChanges,
+  type BaseSnapshot,
+  type MergeOptions,
+  type RecordPosition,
+} from "./read-donor-logs";
 import { checkTreeLoadable, listKindsMadePersistent } from "./server-limits";
 
 export type Seeded = Distributed & DonorPosition;
@@ -30,24 +38,23 @@ export type Seeded = Distributed & DonorPosition;
 interface DonorPosition {
   /** The donor's last transaction in the distributed snapshot. */
   readonly lastZxid: bigint;
-  /** The log with that transaction, and its offset. Undefined if no log follows the donor's snapshot. */
-  readonly last: { readonly log: string; readonly offset: number } | undefined;
+  /** Where that transaction is in the donor's logs. Undefined if no log follows the donor's snapshot. */
+  readonly last: RecordPosition | undefined;
 }
 
 type Destination = Pick<Distribution["params"], "servers" | "limits">;
 
-/** Produces the merged snapshot. */
-type Rewrite = (adaptations: RewriteOptions) => SnapshotRewrite;
-
-interface MergeOutput<Written> extends MergeOptions, Pick<Distribution, "log"> {
-  /** Consumes the merged snapshot, which `rewrite` produces. @param zxid its last transaction */
-  write(zxid: bigint, rewrite: Rewrite): Promise<Written>;
+interface MergeRequest {
+  readonly donor: Server;
+  readonly options: MergeOptions;
+  readonly log: (line: string) => void;
 }
 
-/** Stands in for a snapshot file: the empty tree with which a 3.4 server begins. */
-const EMPTY_TREE = undefined;
-/** What the logs are applied to. */
-type BaseSnapshot = NamedFile | typeof EMPTY_TREE;
+/** Starts to stream the merged snapshot, adapted to the servers that will load it. */
+type OpenSnapshot = (adaptations: RewriteOptions) => SnapshotRewrite;
+
+/** Opens the merged snapshot and reads it to its end. @param lastZxid the snapshot's last transaction */
+type Consumer<Result> = (open: OpenSnapshot, lastZxid: bigint) => Promise<Result>;
 
 const MAX_NAMED_ORPHANS = 5;
 
@@ -60,12 +67,9 @@ export function mergeAndDistribute(
   distribution: Distribution,
   options: MergeOptions = {},
 ): Promise<Seeded> {
-  const { log } = distribution;
-  return mergeOntoFirstUsableSnapshot(donor, {
-    ...options,
-    log,
-    write: (zxid, rewrite) => distributeSnapshot(distribution, zxid, rewrite),
-  });
+  const distribute: Consumer<Distributed> = (open, lastZxid) =>
+    distributeSnapshot(distribution, lastZxid, open);
+  return mergeOntoFirstUsableBase({ donor, options, log: distribution.log }, distribute);
 }
 
 /**
@@ -74,118 +78,100 @@ export function mergeAndDistribute(
  * @throws Refusal if the files do not yield the exact tree, or if those servers could not load it
  */
 export async function tryMerge(donor: Server, destination?: Destination): Promise<void> {
-  const write: MergeOutput<unknown>["write"] = (_zxid, rewrite) =>
-    destination ? requireLoadable(rewrite, destination) : discardSnapshot(rewrite);
-  await runTrial(() => mergeOntoFirstUsableSnapshot(donor, { log: () => undefined, write }));
+  const discard: Consumer<unknown> = (open) =>
+    destination ? requireLoadable(open, destination) : discardSnapshot(open);
+  await runTrial(() => mergeOntoFirstUsableBase({ donor, options: {}, log: () => undefined }, discard));
 }
 
-async function discardSnapshot(rewrite: Rewrite): Promise<void> {
-  await drainGenerator(rewrite({ asPersistent: undefined }).bytes);
+async function discardSnapshot(open: OpenSnapshot): Promise<void> {
+  await drainGenerator(open({ asPersistent: undefined }).bytes);
 }
 
 /** Adapts the snapshot to the destination, and discards it. @throws Refusal if those servers could not load its tree */
-async function requireLoadable(rewrite: Rewrite, { servers, limits }: Destination): Promise<void> {
-  const snapshot = rewrite({ asPersistent: listKindsMadePersistent(limits) });
+async function requireLoadable(open: OpenSnapshot, { servers, limits }: Destination): Promise<void> {
+  const snapshot = open({ asPersistent: listKindsMadePersistent(limits) });
   await drainGenerator(snapshot.bytes);
-  const problems = checkTreeLoadable(servers.join(","), limits, snapshot.result().written);
-  if (problems.length > 0) throw new Refusal(problems);
+  requireNoProblems(checkTreeLoadable(servers.join(","), limits, snapshot.result().written));
 }
 
-async function mergeOntoFirstUsableSnapshot<Written>(
-  donor: Server,
-  options: MergeOutput<Written>,
-): Promise<Written & DonorPosition> {
-  const reasons: string[] = [];
-  for await (const snapshot of listBaseSnapshots(donor, options.log)) {
+async function mergeOntoFirstUsableBase<Result>(
+  request: MergeRequest,
+  consume: Consumer<Result>,
+): Promise<Result & DonorPosition> {
+  const failures: string[] = [];
+  for await (const base of listBases(request)) {
     try {
-      return await mergeLogsOntoSnapshot(donor, snapshot, options);
+      return await mergeOntoBase(request, base, consume);
     } catch (error) {
       // An older snapshot often lacks its logs, because they were purged. That is normal, so stop here, and report
       // instead why the newer snapshots have failed.
-      if (error instanceof BrokenLogsRefusal && reasons.length > 0) break;
+      if (error instanceof BrokenLogsRefusal && failures.length > 0) break;
       if (!(error instanceof CannotMergeError || error instanceof BrokenFileError)) throw error;
-      const reason = error instanceof BrokenFileError ? error.damage : error.message;
-      reasons.push(`${snapshot?.name ?? "without a snapshot"}: ${reason}`);
-      options.log(`skipped ${reasons.at(-1)}`);
+      const failure = describeFailure(base, error);
+      failures.push(failure);
+      request.log(`skipped ${failure}`);
     }
   }
-  throw new Refusal([inexactFilesProblem(donor, reasons)]);
+  throw new Refusal([inexactFilesProblem(request.donor, failures)]);
 }
 
-/** Yields the snapshots to try, and then the empty tree if the logs may hold the whole history. */
-async function* listBaseSnapshots(donor: Server, log: Distribution["log"]): AsyncGenerator<BaseSnapshot> {
+/** Yields the donor's snapshots from the newest on. Finally, the logs are tried alone if they may hold the whole history. */
+async function* listBases({ donor, log }: MergeRequest): AsyncGenerator<BaseSnapshot> {
   yield* listCompleteSnapshots(donor, log);
-  // Replaying the logs onto the empty tree is wrong if a snapshot precedes the first log. A migrated or restored server
-  // has such a snapshot, even if its first log begins the first epoch and so looks like the whole history.
-  const { snapshots, logs } = await listServerFiles(donor.host, donor.ensemble);
-  const firstZxid = parseFileZxid(logs[0]?.name ?? "");
-  const zxids = snapshots.map(({ name }) => parseFileZxid(name));
-  const hasDataBeforeLogs = zxids.some((zxid) => zxid > 0n && zxid < firstZxid);
-  if (!hasDataBeforeLogs) yield EMPTY_TREE;
+  if (!(await hasDataBeforeLogs(donor))) yield NO_SNAPSHOT;
 }
 
-async function mergeLogsOntoSnapshot<Written>(
-  donor: Server,
-  snapshot: BaseSnapshot,
-  { log, write, ...options }: MergeOutput<Written>,
-): Promise<Written & DonorPosition> {
-  const { changes, last, notes } = await readLogChanges(donor, snapshot, options);
+/**
+ * Whether a snapshot precedes the first log. A migrated or restored server has such a snapshot, even if its first log
+ * begins the first epoch and so looks like the whole history.
+ */
+async function hasDataBeforeLogs({ host, ensemble }: Server): Promise<boolean> {
+  const { snapshots, logs } = await listServerFiles(host, ensemble);
+  const [firstLog] = logs;
+  if (!firstLog) return false;
+  const snapshotZxids = snapshots.map(({ name }) => parseFileZxid(name));
+  return snapshotZxids.some((zxid) => zxid > 0n && zxid < parseFileZxid(firstLog.name));
+}
+
+async function mergeOntoBase<Result>(
+  { donor, options, log }: MergeRequest,
+  base: BaseSnapshot,
+  consume: Consumer<Result>,
+): Promise<Result & DonorPosition> {
+  const { changes, last, notes } = await readLogChanges(donor, base, options);
   try {
-    for (const note of notes) log(note);
-    if (changes.overflowedParent !== undefined)
-      log(`${changes.overflowedParent} has had 2^31 children, so no digest in the logs can confirm the copy`);
-    if (!changes.inMemory)
-      log(`the logs of ${donor.name} are long, so they are merged through a temporary file`);
-    // The merged tree is streamed and never stored: `walk` produces its znodes, `rewriteTree` turns them into the bytes
-    // of a snapshot and calls `check` at their end, and `write` consumes those bytes.
-    const walk = (visitor: SnapshotVisitor) => {
-      const input = snapshot && { file: snapshot.name, bytes: streamSnapshot(donor, snapshot, log) };
-      return walkMergedSnapshot(input, changes, visitor);
-    };
-    const check = (tree: RewriteResult) => {
-      if (snapshot) requireLogsCoverSnapshot(donor, { ...snapshot, maxZxid: tree.written.maxZxid }, changes);
-      requireDonorsDigest(tree, changes);
-    };
-    const mergeAndWrite = () =>
-      write(changes.lastZxid, (adaptations) => rewriteTree(donor.name, walk, { ...adaptations, check }));
-    const written = await repeatMergeIfNeeded(mergeAndWrite, log);
-    const orphans = [...changes.orphans.values()].slice(0, MAX_NAMED_ORPHANS);
-    if (orphans.length > 0)
-      log(`ephemerals without a session, such as ${orphans.join(", ")}, will expire after the move`);
-    return { ...written, lastZxid: changes.lastZxid, last };
+    const merge = { donor, base, changes, log };
+    logNotesOnLogs(merge, notes);
+    const open: OpenSnapshot = (adaptations) => streamMergedSnapshot(merge, adaptations);
+    // An ephemeral late in the stream can reveal that something earlier was wrong, such as the table of sessions. The
+    // correction is then recorded in `changes`, and the same base is streamed a second time.
+    const result = await repeatMergeIfNeeded(() => consume(open, changes.lastZxid), log);
+    logOrphanedEphemerals(merge);
+    return { ...result, lastZxid: changes.lastZxid, last };
   } finally {
     changes.close();
   }
 }
 
-/**
- * Refuses logs that end before a transaction that the snapshot reflects. Trying an older snapshot would not help: it would
- * leave out the same transactions, and they are committed.
- */
-function requireLogsCoverSnapshot(
-  { name: where }: Server,
-  snapshot: { readonly name: string; readonly maxZxid: bigint },
-  { lastZxid }: LogChanges,
-): void {
-  // A new leader stamps /zookeeper/config with the beginning of its epoch, which is no transaction.
-  if (getZxidCounter(snapshot.maxZxid) === 0n) return;
-  const problems = checkLogsReachSnapshotZxid(where, snapshot, lastZxid);
-  if (problems.length > 0) throw new Refusal(problems);
+function logNotesOnLogs({ donor, changes, log }: Merge, notes: readonly string[]): void {
+  for (const note of notes) log(note);
+  // Once a znode's `cversion` has overflowed, a leader logs digests that match no real tree.
+  if (changes.overflowedParent !== undefined)
+    log(`${changes.overflowedParent} has had 2^31 children, so no digest in the logs can confirm the copy`);
+  if (!changes.inMemory)
+    log(`the logs of ${donor.name} are long, so they are merged through a temporary file`);
 }
 
-/** Compares the merged tree with the tree in the donor's memory, whose digest 3.6 and later log with each transaction. */
-function requireDonorsDigest(
-  { input: { digest, asciiDigest } }: RewriteResult,
-  { treeDigest }: LogChanges,
-): void {
-  if (treeDigest === undefined || [digest, asciiDigest].includes(treeDigest)) return;
-  const charsetAdvice =
-    digest === asciiDigest
-      ? ""
-      : ". If the servers' charset is neither UTF-8 nor ASCII, give them -Dfile.encoding=UTF-8";
-  throw new CannotMergeError(
-    `the merged tree has the digest ${digest}, and the log has ${treeDigest}${charsetAdvice}`,
-  );
+function logOrphanedEphemerals({ changes, log }: Merge): void {
+  const orphans = [...changes.orphans.values()].slice(0, MAX_NAMED_ORPHANS);
+  if (orphans.length > 0)
+    log(`ephemerals without a session, such as ${orphans.join(", ")}, will expire after the move`);
+}
+
+function describeFailure(base: BaseSnapshot, error: CannotMergeError | BrokenFileError): string {
+  const baseName = base === NO_SNAPSHOT ? "without a snapshot" : base.name;
+  const reason = error instanceof BrokenFileError ? error.damage : error.message;
+  return `${baseName}: ${reason}`;
 }
 
 const inexactFilesProblem = defineProblem(

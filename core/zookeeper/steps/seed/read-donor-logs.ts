@@ -1,16 +1,18 @@
 /**
- * Reads the transactions that follow one snapshot of the donor, the server whose files a move copies. `merge-files.ts`
- * then applies them to that snapshot.
+ * Reads the transactions that follow one snapshot of the donor, the server whose files a move copies, and proves that none
+ * is missing. The result is the changes that they make to the snapshot, which `merge-files.ts` then applies.
  */
 import { Refusal } from "../../../engine/errors";
-import { chooseFileSet } from "../../protocol/files/choose-file-set";
+import type { LogFacts } from "../../protocol/files/chain-logs";
+import { chooseFileSet, type FileSet, type SnapshotFacts } from "../../protocol/files/choose-file-set";
+import type { ChildCounter } from "../../protocol/files/data-tree";
 import { drainGenerator } from "../../protocol/files/drain";
 import { parseFileZxid } from "../../protocol/files/file-name";
 import { LogChanges } from "../../protocol/files/log-changes";
 import { readSessionIds } from "../../protocol/files/snapshot";
 import { listServerFiles, selectLogsToReplay, type NamedFile } from "../../server/data/data-directory";
 import { seekLog } from "../../server/data/seek-log";
-import { streamLogs } from "../../server/data/walk-logs";
+import { streamLogs, type LogPosition } from "../../server/data/walk-logs";
 import {
   applySnapshotTxn,
   awaitLogsReachReportedZxid,
@@ -20,98 +22,100 @@ import {
 import type { Server } from "../../server/ensemble";
 import { requireEpochsComplete } from "../../server/epoch-ends";
 
+/** The logs are applied to an empty tree. A young 3.4 server has no snapshot, and its logs hold its whole history. */
+export const NO_SNAPSHOT = "no snapshot";
+
+/** What the logs are applied to. */
+export type BaseSnapshot = NamedFile | typeof NO_SNAPSHOT;
+
 export interface MergeOptions {
-  /** Whether the donor has an empty tree and no snapshot, so that its logs may begin in any epoch. @default false */
+  /** Whether the donor was seen to have an empty tree. Logs without a snapshot may then begin in any epoch. @default false */
   readonly isEmptyTree?: boolean;
   /** How much memory the changed znodes may take before they are moved to a temporary file. @default 32 MiB */
   readonly maxMemoryBytes?: number;
 }
 
-/** Broken logs are read again, because the end of a log that is being written can look damaged for a moment. */
-const MAX_LOG_READS = 3;
+export interface RecordPosition {
+  readonly log: string;
+  readonly offset: number;
+}
+
+interface ReadLogs {
+  /** What the logs change in the base. The caller must `close` this, because it may hold a temporary file. */
+  readonly changes: LogChanges;
+  /** The last record that was read. Undefined if the logs have none. */
+  readonly last: RecordPosition | undefined;
+  /** Remarks on the files, for the operator. */
+  readonly notes: readonly string[];
+}
+
+/** What is known before the logs are read, and stays the same in every attempt. */
+interface Reading {
+  readonly donor: Server;
+  readonly base: BaseSnapshot;
+  readonly baseZxid: bigint;
+  /** The ids of the sessions that are open in the base. */
+  readonly sessions: Iterable<bigint>;
+  /** The zxid that the logs must reach. Undefined if the donor does not serve. */
+  readonly reportedZxid: bigint | undefined;
+  /** How the donor's release treats a `cversion` that overflows, which the merge must imitate. Undefined if unknown. */
+  readonly childCounter: ChildCounter | undefined;
+  readonly options: MergeOptions;
+}
 
 /** The logs after a snapshot have a gap or are damaged. */
 export class BrokenLogsRefusal extends Refusal {}
 
+/** Broken logs are read again, because the end of a log that is being written can look damaged for a moment. */
+const MAX_LOG_READS = 3;
+
 /**
- * Reads the logs after the snapshot. They must reach the zxid that the donor reports now that the snapshot is complete,
- * because the snapshot may reflect any transaction up to that zxid.
- *
- * @param snapshot undefined if the logs begin with the empty tree
- * @returns the `changes` that the logs make to the snapshot, the position of the `last` record, and notes on the files
+ * Reads the logs after the base. A snapshot is written while transactions go on, and may reflect any of them until it is
+ * complete. The logs must therefore reach the zxid that the donor reports now.
  */
-export async function readLogChanges(donor: Server, snapshot: NamedFile | undefined, options: MergeOptions) {
+export async function readLogChanges(
+  donor: Server,
+  base: BaseSnapshot,
+  options: MergeOptions,
+): Promise<ReadLogs> {
   const [reportedZxid, childCounter] = await Promise.all([
     awaitLogsReachReportedZxid(donor),
     readChildCounter(donor),
   ]);
-  const ignoreProgress = () => {};
-  const sessions =
-    snapshot && (await readSessionIds(snapshot.name, streamSnapshot(donor, snapshot, ignoreProgress)));
-  const base = { snapshot, reportedZxid, childCounter, sessions };
+  const sessions = await readBaseSessions(donor, base);
+  const baseZxid = base === NO_SNAPSHOT ? 0n : parseFileZxid(base.name);
+  const reading = { donor, base, baseZxid, sessions, reportedZxid, childCounter, options };
   for (let attempt = 1; ; attempt++) {
     try {
-      // To save time, the first attempt searches the log for the snapshot's zxid. Data inside a znode can look like a
-      // record and mislead that search, so later attempts read from the beginning.
-      return await readLogsOnce(donor, base, { ...options, seeks: attempt === 1 });
+      // To save time, the first attempt searches the first log for the base's zxid. Data inside a znode can look like a
+      // record and mislead that search, so later attempts read the whole log.
+      return await readLogsOnce(reading, { seeks: attempt === 1 });
     } catch (error) {
       if (!(error instanceof BrokenLogsRefusal) || attempt === MAX_LOG_READS) throw error;
     }
   }
 }
 
-/** What is known about the donor before its logs are read. */
-interface LogBase {
-  /** Undefined if the logs begin with the empty tree. */
-  readonly snapshot: NamedFile | undefined;
-  /** The ids of the sessions in that snapshot. */
-  readonly sessions: Iterable<bigint> | undefined;
-  /** The zxid that the logs must reach. Undefined if the donor does not serve. */
-  readonly reportedZxid: bigint | undefined;
-  readonly childCounter: Awaited<ReturnType<typeof readChildCounter>>;
+async function readBaseSessions(donor: Server, base: BaseSnapshot): Promise<Iterable<bigint>> {
+  if (base === NO_SNAPSHOT) return [];
+  const ignoreProgress = () => {};
+  return readSessionIds(base.name, streamSnapshot(donor, base, ignoreProgress));
 }
 
-/** @param options.seeks whether to search the first log for the snapshot's zxid, rather than read it from its beginning */
-async function readLogsOnce(
-  donor: Server,
-  { snapshot, sessions, reportedZxid, childCounter }: LogBase,
-  { seeks, ...options }: MergeOptions & { readonly seeks: boolean },
-) {
-  const { host, ensemble } = donor;
-  const { dataLogDir } = ensemble;
-  const snapshotZxid = snapshot ? parseFileZxid(snapshot.name) : 0n;
-  const files = await listServerFiles(host, ensemble);
-  const namesToReplay = selectLogsToReplay(files.logs, snapshotZxid);
-  const firstLog = files.logs.find(({ name }) => name === namesToReplay[0]);
-  const start = seeks ? await seekInFirstLog(donor, firstLog, snapshotZxid) : undefined;
-  const changes = new LogChanges(snapshotZxid, {
-    ...options,
-    childCounter,
-    snapshotSessions: new Set(sessions),
-  });
+async function readLogsOnce(reading: Reading, { seeks }: { readonly seeks: boolean }): Promise<ReadLogs> {
+  const { donor, baseZxid, sessions, childCounter, options } = reading;
+  const files = await listServerFiles(donor.host, donor.ensemble);
+  const names = selectLogsToReplay(files.logs, baseZxid);
+  const firstLog = files.logs.find(({ name }) => name === names[0]);
+  const start = seeks ? await seekPastBase(reading, firstLog) : undefined;
+
+  const changes = new LogChanges(baseZxid, { ...options, childCounter, snapshotSessions: new Set(sessions) });
   try {
-    if (snapshot) await applySnapshotTxn(donor, snapshot, changes);
-    const scannedLogs = await drainGenerator(
-      streamLogs(host, { dataLogDir, names: namesToReplay, start }, (payload, file) =>
-        changes.add(file, payload),
-      ),
-    );
-    const listing = {
-      where: `${host.name}:${ensemble.dataDir}`,
-      // The snapshot is validated later, as it is merged.
-      snapshots: snapshot ? [{ name: snapshot.name, whole: true as const, maxZxid: snapshotZxid }] : [],
-      isEmptyTree: options.isEmptyTree,
-      listedSnapshotNames: files.snapshots.map(({ name }) => name),
-      logs: scannedLogs,
-    };
-    const choice = chooseFileSet(listing, reportedZxid);
-    if (!choice.ok) throw new BrokenLogsRefusal(choice.problems);
-    await requireEpochsComplete(donor, choice.set.epochEnds);
-    const lastLog = scannedLogs.find(({ name }) => name === choice.set.logs.at(-1)?.name);
-    const offset = lastLog?.verdict.lastOffset;
-    // The position of the last record that was read, if the logs have any.
-    const last = lastLog && offset !== undefined ? { log: lastLog.name, offset } : undefined;
-    return { changes, last, notes: choice.set.notes };
+    const scannedLogs = await scanLogsInto(changes, reading, { names, start });
+    const fileSet = requireUnbrokenLogs(reading, scannedLogs, files.snapshots);
+    // A log that is missing at the end of an epoch leaves no gap in the zxids, so the other voters are asked about those.
+    await requireEpochsComplete(donor, fileSet.epochEnds);
+    return { changes, last: findLastRecord(fileSet, scannedLogs), notes: fileSet.notes };
   } catch (error) {
     changes.close();
     throw error;
@@ -119,14 +123,57 @@ async function readLogsOnce(
 }
 
 /**
- * The first log usually begins before the snapshot's zxid, with transactions that the snapshot already has.
- * @returns the position from which to read it, or undefined to read all of it
+ * The first log usually begins with transactions that the base already has.
+ * @returns the position from which to read that log, or undefined to read all of it
  */
-async function seekInFirstLog(
-  { host, ensemble: { dataLogDir } }: Server,
-  log: NamedFile | undefined,
-  snapshotZxid: bigint,
-) {
-  if (!log || parseFileZxid(log.name) >= snapshotZxid) return undefined;
-  return seekLog(host, { ...log, dataLogDir }, snapshotZxid);
+async function seekPastBase(
+  { donor: { host, ensemble }, baseZxid }: Reading,
+  firstLog: NamedFile | undefined,
+): Promise<LogPosition | undefined> {
+  if (!firstLog || parseFileZxid(firstLog.name) >= baseZxid) return undefined;
+  return seekLog(host, { ...firstLog, dataLogDir: ensemble.dataLogDir }, baseZxid);
+}
+
+/** Adds the transactions in the logs to `changes`. @returns what was found in each log, including any damage */
+async function scanLogsInto(
+  changes: LogChanges,
+  { donor, base }: Reading,
+  { names, start }: { readonly names: readonly string[]; readonly start: LogPosition | undefined },
+): Promise<LogFacts[]> {
+  // The transaction whose zxid names the snapshot is added first. If it is a multi, the snapshot of a 3.4 server may hold
+  // only a part of it (ZOOKEEPER-3127).
+  if (base !== NO_SNAPSHOT) await applySnapshotTxn(donor, base, changes);
+  const logFiles = { dataLogDir: donor.ensemble.dataLogDir, names, start };
+  return drainGenerator(streamLogs(donor.host, logFiles, (payload, file) => changes.add(file, payload)));
+}
+
+/**
+ * `chooseFileSet` picks a snapshot and validates the logs after it. It is offered only the base here, so it just validates.
+ * @throws BrokenLogsRefusal unless the logs lead from the base to the reported zxid without a gap
+ */
+function requireUnbrokenLogs(
+  { donor, base, baseZxid, reportedZxid, options }: Reading,
+  logs: readonly LogFacts[],
+  allSnapshots: readonly NamedFile[],
+): FileSet {
+  // The base counts as intact for now, because it is validated later, while it is merged.
+  const snapshots: SnapshotFacts[] =
+    base === NO_SNAPSHOT ? [] : [{ name: base.name, whole: true, maxZxid: baseZxid }];
+  const listing = {
+    where: `${donor.host.name}:${donor.ensemble.dataDir}`,
+    snapshots,
+    isEmptyTree: options.isEmptyTree,
+    listedSnapshotNames: allSnapshots.map(({ name }) => name),
+    logs,
+  };
+  const choice = chooseFileSet(listing, reportedZxid);
+  if (!choice.ok) throw new BrokenLogsRefusal(choice.problems);
+  return choice.set;
+}
+
+function findLastRecord(fileSet: FileSet, scannedLogs: readonly LogFacts[]): RecordPosition | undefined {
+  const lastLogName = fileSet.logs.at(-1)?.name;
+  const lastLog = scannedLogs.find(({ name }) => name === lastLogName);
+  if (lastLog?.verdict.lastOffset === undefined) return undefined;
+  return { log: lastLog.name, offset: lastLog.verdict.lastOffset };
 }

@@ -1,12 +1,15 @@
 /**
- * In a move by snapshot, the log of one old server, the donor, is copied while the old servers are frozen (suspended).
- * This file adds the transactions that only the other frozen voters have. A server is drained once the copy covers its
- * log.
+ * In a move by snapshot, the donor's log is copied while the servers of `from` are frozen. This file adds the transactions
+ * that only the other frozen voters have, and proves that the copy then holds every acknowledged write.
  *
  * A leader proposes a transaction before it logs it, and does not need its own log for a quorum. So under load a
- * follower is often ahead of its leader, and what two followers have may be acknowledged. As in a live cutover, the
- * copy therefore ends with the longest frozen log of the epoch. Keeping a transaction that was never acknowledged is
- * safe.
+ * follower is often ahead of its leader, and what two followers have may be acknowledged. Keeping a transaction that was
+ * never acknowledged is safe, so the copy ends with the longest frozen log of the epoch, as in a live cutover:
+ *
+ * 1. Find the end of each other frozen server's log, while the donor's log is being copied.
+ * 2. Read the later transactions from the voters that are ahead of the donor.
+ * 3. A server is _drained_ if the copy now covers its log. If every possible quorum includes a drained server, then no
+ *    acknowledged write is missing. Otherwise the copy is refused.
  */
 import { runUntilEnough } from "../../../engine/enough";
 import { defineProblem, Refusal } from "../../../engine/errors";
@@ -22,7 +25,7 @@ export interface FrozenEnsemble {
   readonly donor: string;
   /** All servers, the donor included. */
   readonly servers: readonly Server[];
-  /** The names of those that are frozen. */
+  /** The names of the servers that are frozen. */
   readonly frozen: readonly string[];
   /** The epoch of each frozen server that has one, by name. */
   readonly epochs: ReadonlyMap<string, bigint>;
@@ -31,36 +34,22 @@ export interface FrozenEnsemble {
    * Otherwise, a server that has lost its files may have logged other transactions under the same zxids.
    */
   readonly hasOneHistory: boolean;
-  /** Whether the ensemble can commit nothing without these servers. See `EnsembleFence.isEnough`. */
-  readonly isEnough: (names: readonly string[]) => boolean;
+  /** Whether every possible quorum includes at least one of these servers. */
+  readonly blocksEveryQuorum: (names: readonly string[]) => boolean;
 }
 
 export interface DrainedVoters {
   /** The transactions after the donor's last one. */
   readonly transactions: readonly Buffer[];
-  /** The servers whose logs hold nothing beyond these. Only they may be pinned. */
+  /** The names of the drained servers, the donor included. Only these servers may be pinned. */
   readonly drained: readonly string[];
 }
 
-/** How long the remaining servers may take once enough have answered. Writes are paused during this time. */
-const STRAGGLER_TIMEOUT_MS = 500;
-
 /**
- * Begins to look for the end of the other frozen servers' logs, while the caller copies the donor's.
- * @returns a function that takes the donor's last zxid. It throws a Refusal if an acknowledged write may be missing.
+ * Reads what the other voters have logged after the donor's last transaction.
+ * @throws Refusal if an acknowledged write may be missing
  */
-export function startDrainingVoters(ensemble: FrozenEnsemble): (donorZxid: bigint) => Promise<DrainedVoters> {
-  const { donor, servers, frozen } = ensemble;
-  const peers = servers.filter(({ name }) => name !== donor && frozen.includes(name));
-  const reading = runUntilEnough(peers, readLastLoggedZxid, {
-    isEnough: (answered) => isEnoughWithDonor(ensemble, answered),
-    graceMs: STRAGGLER_TIMEOUT_MS,
-  });
-  // A failure is reported when the caller awaits the result, and must not count as unhandled until then.
-  reading.catch(() => undefined);
-  return async (donorZxid) =>
-    drainVoters(ensemble, listLogEnds((await reading).results, donorZxid), donorZxid);
-}
+export type DrainVoters = (donorZxid: bigint) => Promise<DrainedVoters>;
 
 /** The last transaction in a server's log. */
 interface LogEnd {
@@ -68,8 +57,38 @@ interface LogEnd {
   readonly zxid: bigint;
 }
 
-/** Leaves out the unreadable logs. A voter's empty log counts as unreadable, because that server may have lost its files. */
-function listLogEnds(lastZxids: ReadonlyMap<Server, bigint | undefined>, donorZxid: bigint): LogEnd[] {
+/** How long the remaining servers may take once enough have answered. Writes are paused during this time. */
+const STRAGGLER_TIMEOUT_MS = 500;
+
+/** Begins step 1 in the background. @returns the function for steps 2 and 3, to be called at the end of the donor's log */
+export function startDrainingVoters(ensemble: FrozenEnsemble): DrainVoters {
+  const { donor, servers, frozen } = ensemble;
+  const peers = servers.filter(({ name }) => name !== donor && frozen.includes(name));
+  const readingEnds = runUntilEnough(peers, readLastLoggedZxid, {
+    isEnough: (answered) => blocksEveryQuorumWithDonor(ensemble, answered),
+    graceMs: STRAGGLER_TIMEOUT_MS,
+  });
+  // A failure is reported when the result is awaited below, and must not count as unhandled until then.
+  readingEnds.catch(() => undefined);
+
+  return async (donorZxid) => {
+    const { results: lastZxids } = await readingEnds;
+    const ends = listUsableLogEnds(lastZxids, donorZxid);
+    const transactions = await readLaterTransactions(ensemble, ends, donorZxid);
+    const copyEndZxid = maxZxid([donorZxid, ...transactions.slice(-1).map(readTxnZxid)]);
+    return { transactions, drained: requireEnoughDrained(ensemble, ends, copyEndZxid) };
+  };
+}
+
+function blocksEveryQuorumWithDonor(ensemble: FrozenEnsemble, peers: readonly Server[]): boolean {
+  return ensemble.blocksEveryQuorum([ensemble.donor, ...listNames(peers)]);
+}
+
+/**
+ * Leaves out the logs that prove nothing: a corrupt log, for which the zxid is undefined, and the empty log of a voter,
+ * which may have lost its files.
+ */
+function listUsableLogEnds(lastZxids: ReadonlyMap<Server, bigint | undefined>, donorZxid: bigint): LogEnd[] {
   const ends: LogEnd[] = [];
   for (const [server, zxid] of lastZxids) {
     const mayHaveLostFiles = zxid === 0n && donorZxid > 0n && !server.observer;
@@ -79,70 +98,76 @@ function listLogEnds(lastZxids: ReadonlyMap<Server, bigint | undefined>, donorZx
 }
 
 /**
- * Extends the copy with what the servers ahead of the donor have logged, and then compares all logs with its new end.
- * The copy is complete if the ensemble could commit nothing without the servers whose logs it covers. Otherwise it is
- * refused: because some voter is still ahead, or else because too few logs were readable.
+ * Reads the transactions after the donor's last one from the voters that are ahead of it. A voter whose log cannot be
+ * read, or does not continue the donor's, contributes nothing.
  */
-async function drainVoters(
+async function readLaterTransactions(
   ensemble: FrozenEnsemble,
   ends: readonly LogEnd[],
   donorZxid: bigint,
-): Promise<DrainedVoters> {
-  const { donor, servers } = ensemble;
-  const atDonorEnd = compareLogEnds(ends, donorZxid);
-  const transactions = await readLaterTransactions(ensemble, {
-    servers: atDonorEnd.ahead.map(({ server }) => server),
-    after: donorZxid,
-    isEnough: (read) => isEnoughWithDonor(ensemble, [...atDonorEnd.covered, ...read]),
-  });
+): Promise<Buffer[]> {
+  if (!ensemble.hasOneHistory) return [];
+  // If the donor's log ends in an earlier epoch than the donor is in, the rest of that epoch could be missing unnoticed.
+  const epoch = ensemble.epochs.get(ensemble.donor);
+  if (epoch !== getEpoch(donorZxid)) return [];
 
-  const lastZxid = maxZxid([donorZxid, ...transactions.slice(-1).map(readTxnZxid)]);
-  const { ahead, covered } = compareLogEnds(ends, lastZxid);
+  const { ahead, covered } = compareLogEnds(ends, donorZxid);
+  const { results: continuations } = await runUntilEnough(
+    ahead.map(({ server }) => server),
+    (server) => readContinuation(ensemble, server, donorZxid),
+    {
+      isEnough: (read) => blocksEveryQuorumWithDonor(ensemble, [...covered, ...read]),
+      graceMs: STRAGGLER_TIMEOUT_MS,
+    },
+  );
+  return mergeLogTails(continuations.values(), epoch, donorZxid);
+}
+
+/**
+ * Reads the transactions that one server has logged after the donor's last one, in the same epoch.
+ * @throws MigrationError if the server is in another epoch, or if its transactions do not follow the donor's without a gap
+ */
+async function readContinuation(
+  { epochs }: FrozenEnsemble,
+  server: Server,
+  donorZxid: bigint,
+): Promise<Buffer[]> {
+  const donorEpoch = getEpoch(donorZxid);
+  const { logs } = await listServerFiles(server.host, server.ensemble);
+  const logTail = await LogTail.seek(server, logs, donorZxid);
+  const frozenFiles = { epoch: epochs.get(server.name), logs: listNames(logs) };
+  // `drain` reads to the end of the logs, after checking that the server was frozen in the donor's epoch.
+  const records = await logTail.drain(frozenFiles, donorEpoch);
+  // Merging this log alone checks it for gaps, so that a gap disqualifies only this server and not the final merge.
+  return mergeLogTails([records], donorEpoch, donorZxid);
+}
+
+/**
+ * @returns the names of the drained servers
+ * @throws Refusal if they are too few, because a voter is still ahead of the copy, or else because logs were unreadable
+ */
+function requireEnoughDrained(
+  ensemble: FrozenEnsemble,
+  ends: readonly LogEnd[],
+  copyEndZxid: bigint,
+): string[] {
+  const { donor, servers } = ensemble;
+  const { ahead, covered } = compareLogEnds(ends, copyEndZxid);
   const drained = [donor, ...listNames(covered)];
-  if (isEnoughWithDonor(ensemble, covered)) return { transactions, drained };
-  if (ahead.length > 0) throw new Refusal([donorBehindProblem(donor, lastZxid, ahead)]);
+  if (ensemble.blocksEveryQuorum(drained)) return drained;
+  if (ahead.length > 0) throw new Refusal([donorBehindProblem(donor, copyEndZxid, ahead)]);
   const unread = servers.filter(({ name, observer }) => !observer && !drained.includes(name));
   throw new Refusal([logsUnreadableProblem(listNames(unread), donor)]);
 }
 
-/** Separates the voters that have logged beyond `last` from the servers that a copy up to `last` covers. */
-function compareLogEnds(ends: readonly LogEnd[], last: bigint): { ahead: LogEnd[]; covered: Server[] } {
-  const ahead = ends.filter(({ server, zxid }) => zxid > last && !server.observer);
-  return { ahead, covered: ends.filter((end) => !ahead.includes(end)).map(({ server }) => server) };
-}
-
-function isEnoughWithDonor({ donor, isEnough }: FrozenEnsemble, peers: readonly Server[]): boolean {
-  return isEnough([donor, ...listNames(peers)]);
-}
-
-interface LaterLogsRequest {
-  /** The servers that are ahead of the donor. */
-  readonly servers: readonly Server[];
-  /** The donor's last zxid. */
-  readonly after: bigint;
-  /** Whether the logs of these servers make it unnecessary to wait for the others. */
-  readonly isEnough: (read: readonly Server[]) => boolean;
-}
-
 /**
- * Reads the transactions after the donor's last one from the servers that are ahead of it. A server whose log cannot be
- * read, or does not continue the donor's, is left out, and then does not count as drained.
+ * Separates the voters that have logged beyond `last` from the servers that a copy up to `last` covers. An observer always
+ * counts as covered: it logs only what a quorum of voters has logged before, so the voters' logs decide alone.
  */
-async function readLaterTransactions(
-  { donor, epochs, hasOneHistory }: FrozenEnsemble,
-  { servers, after, isEnough }: LaterLogsRequest,
-): Promise<Buffer[]> {
-  const epoch = epochs.get(donor);
-  // If the donor's log ends in an earlier epoch, the rest of that epoch could be missing without a visible gap.
-  if (!hasOneHistory || epoch !== getEpoch(after)) return [];
-  const drainServer = async (server: Server) => {
-    const { logs } = await listServerFiles(server.host, server.ensemble);
-    const tail = await LogTail.seek(server, logs, after);
-    const files = { epoch: epochs.get(server.name), logs: listNames(logs) };
-    return mergeLogTails([await tail.drain(files, epoch)], epoch, after);
-  };
-  const { results } = await runUntilEnough(servers, drainServer, { isEnough, graceMs: STRAGGLER_TIMEOUT_MS });
-  return mergeLogTails(results.values(), epoch, after);
+function compareLogEnds(ends: readonly LogEnd[], last: bigint): { ahead: LogEnd[]; covered: Server[] } {
+  const isAhead = ({ server, zxid }: LogEnd) => zxid > last && !server.observer;
+  const covered = ends.filter((end) => !isAhead(end)).map(({ server }) => server);
+  return { ahead: ends.filter(isAhead), covered };
 }
 
 function listNames(items: readonly { readonly name: string }[]): string[] {

@@ -10,9 +10,9 @@ import { buildStages, type Stage } from "../../../engine/step";
 import { backUpVersionDirs, formatBackupState, observeBackup } from "../../server/data/backup";
 import type { Ensemble, Server } from "../../server/ensemble";
 import { defineServerStep, type StepContextFor } from "../definition/define-step";
+import { requireServerStopped } from "../service/require-stopped";
 import { startStep } from "../service/start";
-import { DATA_REPLACED_NOTE, stopStep } from "../service/stop";
-import { requireServerStopped } from "../undo/back-up-data";
+import { stopStep } from "../service/stop";
 
 export interface StoppedTarget {
   /** Names of the servers whose data is outdated. */
@@ -23,7 +23,7 @@ export function planTargetStart(target: Ensemble, { outdated }: StoppedTarget): 
   const { servers } = target.selectServers(outdated);
   return buildStages(
     "prepare",
-    servers.map((server) => stopStep(target, server, { note: DATA_REPLACED_NOTE })),
+    servers.map((server) => stopStep(target, server, "replace")),
     servers.map((server) => retireData.step({ server }, { id: `retire data ${server.name}`, params: {} })),
     target.servers.map((server) => startStep(target, server, { servesOthers: true })),
   );

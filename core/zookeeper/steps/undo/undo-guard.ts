@@ -95,6 +95,11 @@ export const undoGuard = defineEnsembleStep({
   },
 });
 
+/** Whether the run has started its destination open to clients, which it does in the same stage as this guard. */
+export function hasDestinationOpened({ has }: Pick<Context, "has">): boolean {
+  return has(String(undoGuard.id));
+}
+
 /** Returns the loss for which the guard would refuse to undo the run, if there is one. Stops no server. */
 export async function predictDestinationLoss(run: Run, destination: Ensemble): Promise<Loss | undefined> {
   const guardParams = undoGuard.findParams(run.plan);

@@ -21,7 +21,7 @@ function setUpServerWithFiles(files: Readonly<Record<string, Buffer>>) {
 
 /** A log whose only transaction, with zxid 1, stores `data` in a znode. */
 function buildLogWithData(data: Buffer): Buffer {
-  const writer = new TailWriter("log.1", { after: 0n, sessions: [], unknown: new Set(), now: 0 });
+  const writer = new TailWriter("log.1", { after: 0n, sessions: [], unsupportedTxnTypes: new Set(), now: 0 });
   const header = new JuteWriter().long(1n).int(1).long(1n).long(0n).int(OpCode.setData);
   writer.add(toUnframedBytes(header.string("/large").buffer(data).int(0)));
   return Buffer.concat(writer.takeOutput());

@@ -42,7 +42,7 @@ function setUpStoppedServers(files: readonly Files[], { hasBackup = false } = {}
 }
 
 function buildRelayedLog(zxid: bigint): Buffer {
-  const writer = new TailWriter("log", { after: 0n, sessions: [], unknown: new Set(), now: 0 });
+  const writer = new TailWriter("log", { after: 0n, sessions: [], unsupportedTxnTypes: new Set(), now: 0 });
   writer.add(
     toUnframedBytes(
       new JuteWriter()

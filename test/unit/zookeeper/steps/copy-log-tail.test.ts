@@ -16,7 +16,7 @@ const older = readRecordedFile("3.7.1", "log.1");
 const newer = readRecordedFile("3.7.1", "log.3a");
 
 /** Returns the position of the last staged transaction, which is the last in the older log. */
-async function findLastStagedTxnPosition(): Promise<NonNullable<TailSource["last"]>> {
+async function findLastStagedTxnPosition(): Promise<NonNullable<TailSource["seedEnd"]>> {
   return { log: "log.1", offset: (await validateLog("log.1", streamInChunks(older))).lastOffset ?? 0 };
 }
 
@@ -29,14 +29,14 @@ async function copyTail(
   const directories = { dataDir: "/data", dataLogDir: "/logs" };
   const tail = await copyLogTail(
     {
-      from: new FakeDiskHost("zk-old2", files),
+      donorHost: new FakeDiskHost("zk-old2", files),
       directories,
-      last: await findLastStagedTxnPosition(),
-      atLeast: undefined,
+      seedEnd: await findLastStagedTxnPosition(),
+      minZxid: undefined,
       ...source,
     },
     { hosts: targets, dataLogDir: "/logs", limits },
-    { after: AFTER, sessions, unknown: new Set(), now: 0 },
+    { after: AFTER, sessions, unsupportedTxnTypes: new Set(), now: 0 },
   );
   return {
     tail,
@@ -48,7 +48,7 @@ async function copyTail(
 }
 
 test("copies every transaction after the last staged one to every server, as one consecutive log", async () => {
-  const { tail, written, targets } = await copyTail({ "log.1": older, "log.3a": newer }, { atLeast: 0x51n });
+  const { tail, written, targets } = await copyTail({ "log.1": older, "log.3a": newer }, { minZxid: 0x51n });
   expect(written).toEqual([["log.3a"], ["log.3a"]]);
   expect(tail).toMatchObject({ log: "log.3a", records: 24, originZxid: 0x51n });
   const verdicts = await Promise.all(
@@ -77,7 +77,7 @@ test("writes a log that closes the open sessions even if there are no new transa
 });
 
 test("reads the logs from their start and skips known transactions if no log was staged", async () => {
-  const { tail } = await copyTail({ "log.1": older, "log.3a": newer }, { last: undefined });
+  const { tail } = await copyTail({ "log.1": older, "log.3a": newer }, { seedEnd: undefined });
   expect(tail).toMatchObject({ log: "log.3a", records: 24 });
 });
 
@@ -106,7 +106,7 @@ test("refuses a gap between logs, and logs that end before the server's last zxi
     /0x3b as the next transaction after 0x39/,
   );
   await expectRefusal(
-    copyTail({ "log.1": older }, { atLeast: 0x40n }),
+    copyTail({ "log.1": older }, { minZxid: 0x40n }),
     /logs end at 0x39, although the server has reached 0x40/,
   );
 });
@@ -115,9 +115,14 @@ test("refuses znodes that the destination would delete at start, and leaves no f
   const target = new FakeDiskHost("zk-old1");
   const from = new FakeDiskHost("zk-new2", { "log.1": older });
   const copying = copyLogTail(
-    { from, directories: { dataDir: "/data", dataLogDir: "/logs" }, last: undefined, atLeast: undefined },
+    {
+      donorHost: from,
+      directories: { dataDir: "/data", dataLogDir: "/logs" },
+      seedEnd: undefined,
+      minZxid: undefined,
+    },
     { hosts: [target], dataLogDir: "/logs", limits: { ...limits, containers: false } },
-    { after: 0n, sessions: [], unknown: new Set(), now: 0 },
+    { after: 0n, sessions: [], unsupportedTxnTypes: new Set(), now: 0 },
   );
   await expectRefusal(copying, /zk-old1: the data has 1 container znode/);
   expect([...target.files.keys()]).toEqual([]);

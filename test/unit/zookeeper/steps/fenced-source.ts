@@ -44,7 +44,7 @@ export interface OldServer {
 
 /** Builds a log that ends at `lastZxid`. Odd zxids open a session with that id, and even zxids delete a znode. */
 export function buildLogUpToZxid(lastZxid: number): Buffer {
-  const writer = new TailWriter("log.1", { after: 0n, sessions: [], unknown: new Set(), now: 0 });
+  const writer = new TailWriter("log.1", { after: 0n, sessions: [], unsupportedTxnTypes: new Set(), now: 0 });
   for (let zxid = 1; zxid <= lastZxid; zxid++) {
     const opensSession = zxid % 2 === 1;
     const header = new JuteWriter()

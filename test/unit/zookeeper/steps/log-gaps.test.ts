@@ -117,9 +117,9 @@ async function readLastZxidViaRelay(host: FakeDiskHost): Promise<bigint> {
 
 async function readLastZxidViaTailCopy(host: FakeDiskHost): Promise<bigint> {
   const { originZxid } = await copyLogTail(
-    { from: host, directories: FOLDERS, last: undefined, atLeast: undefined },
+    { donorHost: host, directories: FOLDERS, seedEnd: undefined, minZxid: undefined },
     { hosts: [new FakeDiskHost("zk2")], dataLogDir: "/logs", limits: LIMITS },
-    { after: AFTER, sessions: [], unknown: new Set(), now: 0 },
+    { after: AFTER, sessions: [], unsupportedTxnTypes: new Set(), now: 0 },
   );
   return originZxid;
 }

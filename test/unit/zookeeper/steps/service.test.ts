@@ -9,7 +9,7 @@ import { awaitStopScript, stopScript } from "../../../../core/zookeeper/server/s
 import { awaitQuorum, awaitQuorumStep } from "../../../../core/zookeeper/steps/service/await-quorum";
 import { sessionIds, sessionIdsSteps } from "../../../../core/zookeeper/steps/service/session-ids";
 import { start, startStep } from "../../../../core/zookeeper/steps/service/start";
-import { stop, stopStep } from "../../../../core/zookeeper/steps/service/stop";
+import { abandonStep, stop, stopStep } from "../../../../core/zookeeper/steps/service/stop";
 import { toDataFiles } from "../../data-files";
 import { fakeSockets } from "../../sockets";
 import { createTestContext, fakeEnsemble, FakeRuntime } from "../../runtime";
@@ -169,13 +169,13 @@ function canStayStopped(runtime: FakeRuntime): Promise<boolean> {
   return stop.handler.canSkipUndo!(createTestContext(buildStopStep(runtime), runtime), new Error("no route"));
 }
 
-function buildStopStep(runtime: FakeRuntime, options: Parameters<typeof stopStep>[2] = {}): Step {
-  return stopStep(runtime.ensemble("source"), { name: "zk1" }, options);
+function buildStopStep(runtime: FakeRuntime): Step {
+  return stopStep(runtime.ensemble("source"), { name: "zk1" }, "plain");
 }
 
 describe("the stop step of an abandoned server", () => {
   const buildFenceContext = (runtime: FakeRuntime) =>
-    createTestContext(buildStopStep(runtime, { disable: true }), runtime);
+    createTestContext(abandonStep(runtime.ensemble("source"), { name: "zk1" }), runtime);
 
   /** @param isDisabled whether the server is prevented from starting */
   function observeFence(isDisabled: boolean, applied: boolean) {

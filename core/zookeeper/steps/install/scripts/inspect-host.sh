@@ -1,112 +1,91 @@
 #!/bin/sh
-# Prints `key=value` lines about a host that ZooKeeper is to be installed on. The directories need not exist yet.
+# Prints `key=value` lines about a host that ZooKeeper is to be installed on. The calls at the end follow this table.
 #
-#   clock=MS  uid=UID  memory=KIB  myid=ID   the host's time, the login's uid, its memory, and the id in $data_dir
-#   missing=TOOL                             a tool that the installation needs
-#   unpacked=yes  systemd=yes  data=yes      the release is in $home; systemd runs; there is a version-2
-#   unit=PATH                                a service named zookeeper that belongs to another installation
-#   foreign=OWNER PATH                       data that does not belong to $user
-#   free=KIB DIRECTORY                       the free space for each directory
-#   obstacle=KIND [PATH]                     see obstacles.ts. Checked only until the release is unpacked
+#   clock=MS  uid=UID  memory=KIB   the host's time, the login's uid, and the host's memory
+#   missing=TOOL                    a tool that the installation needs is absent
+#   missing=working TOOL            a tool is absent or does not behave as a move needs it to
+#   myid=ID                         the id in $data_dir
+#   unpacked=yes  systemd=yes       the release is in $home; systemd runs
+#   unit=PATH                       a service named zookeeper belongs to another installation
+#   data=yes                        a data directory has a version-2
+#   foreign=OWNER PATH              some of that data does not belong to $user
+#   free=KIB DIRECTORY              the free space for each of the four directories
+#   obstacle=KIND [PATH]            a setting that would keep the server from running, see install-obstacles.sh
+#
+# Parameters: $user will run the server, and $home is the release's directory below $install_dir. Neither the user nor any
+# directory needs to exist yet. $disabling_files_pattern matches the invalid logs with which this tool disables a server.
 . ../../../../host/print-field.sh
 . ../../../../host/print-file.sh
 . ../../../../host/try-tools.sh
 . ../../../server/data/data-directory.sh
-: "${home?}" "${user?}" "${install_dir?}" "${data_dir?}" "${data_log_dir?}" "${log_dir?}" "${fence_pattern?}"
-
-# Sets `existing` to the directory, or to its nearest ancestor that exists.
-find_existing() {
-  existing=$1
-  while [ ! -d "$existing" ]; do existing=$(dirname "$existing"); done
-}
+. ./install-obstacles.sh
+: "${home?}" "${user?}" "${install_dir?}" "${data_dir?}" "${data_log_dir?}" "${log_dir?}" "${disabling_files_pattern?}"
 
 is_unpacked() { [ -x "$home/bin/zkServer.sh" ]; }
-user_exists() { id -u "$user" >/dev/null 2>&1; }
 
-# Whether the user may enter a directory. A user that is yet to be created has the rights of everybody.
-may_enter() {
-  if user_exists; then
-    runuser -u "$user" -- test -x "$1"
-  else
-    [ -n "$(find -H "$1" -maxdepth 0 -perm -001)" ]
-  fi
+print_basics() {
+  # Milliseconds are printed as nanoseconds without their last six digits, because the `date` of uutils ignores `%3N`.
+  date +%s%N | sed 's/\(.*\)....../clock=\1/'
+  id -u | sed 's/^/uid=/'
+  sed -n 's/^MemTotal: *\([0-9]*\).*/memory=\1/p' /proc/meminfo
 }
 
-# Prints `obstacle=KIND [PATH]` for each setting of the host that would keep a server from running in these directories.
-print_obstacles() {
-  for dir in "$@"; do
-    find_existing "$dir"
-    # The options of the last mount at the directory's mount point, as `,rw,noexec,`.
-    options=,$(awk -v point="$(stat -L -c %m "$existing")" '$2 == point { last = $4 } END { print last }' /proc/mounts),
-    case $options in
-      *,ro,*) echo "obstacle=readOnly $dir" ;;
-      *,noexec,*) [ "$dir" != "$install_dir" ] || echo "obstacle=noexec $dir" ;;
-    esac
-    # $2 is the number of inodes, which is 0 if the file system has no limit, and $4 is the number of free ones.
-    df -Pi "$existing" | awk -v dir="$dir" 'NR == 2 && $2 + 0 > 0 && $4 < 1000 { print "obstacle=inodes " dir }'
-    # The other directories will be given to the user, so only their ancestors matter.
-    if [ "$dir" != "$install_dir" ] && [ "$existing" = "$dir" ]; then existing=$(dirname "$existing"); fi
-    while [ "$existing" != / ]; do
-      may_enter "$existing" || echo "obstacle=closed $existing"
-      existing=$(dirname "$existing")
-    done
+print_missing_tools() {
+  for tool in sha512sum tar gzip runuser sync; do
+    command -v $tool >/dev/null || echo "missing=$tool"
   done
-  # A limit on the size of files (ulimit -f), and an -Xmx in _JAVA_OPTIONS, which would override the configured heap.
-  grep -q '^Max file size  *unlimited' /proc/self/limits || echo obstacle=fileSize
-  { echo "_JAVA_OPTIONS=$_JAVA_OPTIONS"; systemctl show-environment; } 2>/dev/null | grep -q '^_JAVA_OPTIONS=.*-Xmx' && echo obstacle=heap
+  if ! is_unpacked; then list_broken_tools | sed 's/^/missing=working /'; fi
 }
 
-# Prints an obstacle if another ZooKeeper logs to the log directory. Packages use the same default, and a source whose
-# directory was given to another user could not start in a rollback.
-print_shared_logs() {
-  if [ -n "$(find -H "$log_dir" -mindepth 1 -maxdepth 1 -name 'zookeeper*' 2>/dev/null)" ] && [ "$(stat -L -c %U "$log_dir")" != "$user" ]; then
-    echo "obstacle=sharedLogs $log_dir"
-  fi
-  # Look for a running server of another installation that logs to this very directory, and not to one in a container.
-  grep -lsxzF -e "-Dzookeeper.log.dir=$log_dir" /proc/[0-9]*/cmdline | while read -r cmdline; do
-    [ "${cmdline%/cmdline}/root$log_dir" -ef "$log_dir" ] || continue
-    grep -qsF org.apache.zookeeper.server "$cmdline" || continue
-    grep -qsF "$install_dir/apache-zookeeper-" "$cmdline" || echo "obstacle=sharedLogs $log_dir"
-  done
+print_myid() {
+  [ -r "$data_dir/myid" ] || return 0
+  # print_file changes the directory and may exit, hence the subshell. It prints at most 100 bytes.
+  (print_file "$data_dir/myid" 100) | awk 'NR == 1 { print "myid=" $0 }'
 }
-
-# Milliseconds are printed as nanoseconds without their last six digits, because the `date` of uutils ignores `%3N`.
-date +%s%N | sed 's/\(.*\)....../clock=\1/'
-id -u | sed 's/^/uid=/'
-sed -n 's/^MemTotal: *\([0-9]*\).*/memory=\1/p' /proc/meminfo
-for tool in sha512sum tar gzip runuser sync; do command -v $tool >/dev/null || echo "missing=$tool"; done
-is_unpacked || list_broken_tools | sed 's/^/missing=working /'
-[ -r "$data_dir/myid" ] && (print_file "$data_dir/myid" 100) | awk 'NR == 1 { print "myid=" $0 }'
-is_unpacked && echo unpacked=yes
-[ -d /run/systemd/system ] && echo systemd=yes
 
 # Only the first unit or init script that exists matters. It is ours if it starts a release in $install_dir.
-for unit in /etc/systemd/system/zookeeper.service /run/systemd/system/zookeeper.service /usr/lib/systemd/system/zookeeper.service /lib/systemd/system/zookeeper.service /etc/init.d/zookeeper; do
-  [ -e "$unit" ] || continue
-  grep -qF "$install_dir/apache-zookeeper-" "$unit" || echo "unit=$unit"
-  break
-done
+print_foreign_unit() {
+  for unit in /etc/systemd/system/zookeeper.service /run/systemd/system/zookeeper.service \
+    /usr/lib/systemd/system/zookeeper.service /lib/systemd/system/zookeeper.service /etc/init.d/zookeeper; do
+    [ -e "$unit" ] || continue
+    grep -qF "$install_dir/apache-zookeeper-" "$unit" || echo "unit=$unit"
+    return
+  done
+}
 
-for dir in "$data_dir" "$data_log_dir"; do
-  [ -d "$dir/$VERSION_DIR" ] || continue
+# print_existing_data VERSION_DIRECTORY
+print_existing_data() {
+  [ -d "$1" ] || return 0
   echo data=yes
-  # If the user does not exist yet, all the data belongs to somebody else.
-  foreign=$dir/$VERSION_DIR
-  # The files that disable a server are skipped: this tool wrote them as root, and removes them before the server
-  # starts.
-  if user_exists; then
-    foreign=$(find -H "$dir/$VERSION_DIR" -name "$fence_pattern" -prune -o ! -user "$user" -print | head -n 1)
-  fi
-  [ -z "$foreign" ] || print_field foreign "$(stat -L -c %U "$foreign") $foreign"
-done
+  foreign_path=$(find_foreign_path "$1")
+  if [ -n "$foreign_path" ]; then print_field foreign "$(stat -L -c %U "$foreign_path") $foreign_path"; fi
+}
 
-set -- "$install_dir" "$data_dir" "$data_log_dir" "$log_dir"
-for dir in "$@"; do
-  find_existing "$dir"
-  df -Pk "$existing" | awk -v dir="$dir" 'NR==2 {print "free=" $4 " " dir}'
-done
-if ! is_unpacked; then
-  print_obstacles "$@"
-  print_shared_logs
-fi
+# find_foreign_path VERSION_DIRECTORY
+# Prints the first path that does not belong to $user. If that user does not exist yet, this is the directory itself.
+find_foreign_path() {
+  if user_exists "$user"; then
+    # The files that disable a server are skipped: this tool wrote them as root, and removes them before the server starts.
+    find -H "$1" -name "$disabling_files_pattern" -prune -o ! -user "$user" -print | head -n 1
+  else
+    printf '%s\n' "$1"
+  fi
+}
+
+# print_free_space DIRECTORY
+print_free_space() {
+  df -Pk "$(find_nearest_existing "$1")" | awk -v dir="$1" 'NR==2 {print "free=" $4 " " dir}'
+}
+
+print_basics
+print_missing_tools
+print_myid
+if is_unpacked; then echo unpacked=yes; fi
+if [ -d /run/systemd/system ]; then echo systemd=yes; fi
+print_foreign_unit
+print_existing_data "$data_dir/$VERSION_DIR"
+print_existing_data "$data_log_dir/$VERSION_DIR"
+for dir in "$install_dir" "$data_dir" "$data_log_dir" "$log_dir"; do print_free_space "$dir"; done
+# Obstacles are checked only before the first installation of the release.
+if ! is_unpacked; then print_obstacles; fi
 true

@@ -1,45 +1,85 @@
 #!/bin/sh
-# Prints Java's version line, `refused=MESSAGE` if it rejects the JVM flags in the arguments, and `failed=MESSAGE` if it
-# does not start at all. `profileHome` is printed if only a login shell finds that Java, and `unwritable` for each of the
-# space-separated $log_directories that the user cannot write to. Prints nothing if there is no Java.
+# Finds the Java that a server would use, and tries it as the server's $user, with the JVM flags in the arguments.
+# $service and $java_home decide which Java that is (server-java.sh). If the host has no Java, nothing is printed.
 #
-# Java runs as the servers' user. If that is root, the script prints only the risks of that Java and of $install_dir, if any.
+#   failed=MESSAGE         the Java is missing from its home, the user may not run it, or it does not start
+#   profileHome=DIRECTORY  only a login shell finds this Java
+#   unwritable=DIRECTORY   the user cannot write to this one of the space-separated $log_directories
+#   risk=KIND PATH         the user is root, and somebody else could modify that Java or $install_dir. Java is then not run
+#   refused=MESSAGE        Java fails with the flags
+#   … version "17.0.2" …   Java's own version line
 . ./server-java.sh
 : "${service?}" "${java_home?}" "${user?}" "${install_dir?}" "${log_directories?}"
 
-# `print_error KEY` prints the first line of Java's $output as KEY=LINE. Java announces JAVA_TOOL_OPTIONS with "Picked up".
-print_error() { echo "$output" | grep -v '^Picked up ' | sed -n "/./{s/^/$1=/p;q}"; }
-server_user=$(get_server_user "$user")
+# The functions use $server_user and $java, which the main part at the end sets.
 test_as_user() { run_as "$server_user" env test "$@"; }
 run_java() { run_as "$server_user" "$java" "$@" </dev/null 2>&1; }
 
-# A relative path would depend on where the server is started.
-is_usable_log_directory() { [ "${1#/}" != "$1" ] && [ -d "$1" ] && test_as_user -w "$1"; }
+# Ends the script if there is no Java that the user could run.
+exit_unless_java_is_runnable() {
+  if ! command -v "$java" >/dev/null; then
+    # The bare name `java` means that no home was selected, so the host simply has no Java.
+    if [ "$java" != java ]; then echo "failed=there is no $java"; fi
+    exit 0
+  fi
+  # A home from the arguments or from a login profile may lie in somebody's private directory.
+  if [ -n "$java_home" ] || [ -n "$profile_home" ]; then
+    if ! test_as_user -x "$java"; then
+      echo "failed=$user may not run $java"
+      exit 0
+    fi
+  fi
+}
 
-select_java "$service" "$java_home"
-if ! command -v "$java" >/dev/null; then
-  [ "$java" = java ] || echo "failed=there is no $java"
-  exit 0
-fi
-if [ -n "$java_home$profile_home" ] && ! test_as_user -x "$java"; then
-  echo "failed=$user may not run $java"
-  exit 0
-fi
-[ -z "$profile_home" ] || echo "profileHome=$profile_home"
+print_unwritable_log_directories() {
+  # The list is split at spaces, and must not be expanded as a pattern.
+  set -f
+  for directory in $log_directories; do
+    is_usable_log_directory "$directory" || echo "unwritable=$directory"
+  done
+}
 
-# The list is split at spaces, and must not be expanded as a pattern.
-set -f
-for directory in $log_directories; do
-  is_usable_log_directory "$directory" || echo "unwritable=$directory"
-done
-java=$(command -v "$java")
-if [ "$(id -u "$server_user")" = 0 ]; then
+is_usable_log_directory() {
+  case $1 in
+    /*) [ -d "$1" ] && test_as_user -w "$1" ;;
+    # A relative path would depend on where the server is started.
+    *) return 1 ;;
+  esac
+}
+
+# Ends the script if root would run code that another user could modify.
+exit_if_unsafe_for_root() {
+  [ "$(id -u "$server_user")" = 0 ] || return 0
   risks=$(print_java_risks root "$java"; print_path_risks root "$install_dir")
-  [ -z "$risks" ] || { printf '%s\n' "$risks"; exit 0; }
-fi
+  [ -n "$risks" ] || return 0
+  printf '%s\n' "$risks"
+  exit 0
+}
+
+# try_java FLAG…
 # If Java fails with the flags, a second run without them tells rejected flags from a Java that does not start at all.
-if ! output=$(run_java "$@" -version); then
-  print_error refused
-  output=$(run_java -version) || print_error failed
-fi
-echo "$output" | grep ' version "' || true
+try_java() {
+  if ! output=$(run_java "$@" -version); then
+    print_error refused "$output"
+    output=$(run_java -version) || print_error failed "$output"
+  fi
+  echo "$output" | grep ' version "' || true
+}
+
+# print_error KEY JAVA_OUTPUT
+# Prints the first line of the output as KEY=LINE. A line "Picked up …" only announces JAVA_TOOL_OPTIONS, and is skipped.
+print_error() {
+  echo "$2" | grep -v '^Picked up ' | keep_first_nonempty_line | sed "s/^/$1=/"
+}
+
+keep_first_nonempty_line() { sed -n '/./{p;q}'; }
+
+server_user=$(get_server_user "$user")
+# This sets $java, and sets $profile_home if only a login shell finds that Java.
+select_java "$service" "$java_home"
+exit_unless_java_is_runnable
+if [ -n "$profile_home" ]; then echo "profileHome=$profile_home"; fi
+print_unwritable_log_directories
+java=$(command -v "$java")
+exit_if_unsafe_for_root
+try_java "$@"

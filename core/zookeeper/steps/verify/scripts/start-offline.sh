@@ -1,15 +1,19 @@
 #!/bin/sh
-# Starts a standalone server on a copy of a snapshot, in the background. It writes offline.pid and offline.log, and
-# offline.ended appears when it has exited. The server demands no login, so it is killed as soon as it has written its
-# snapshot, even if the operator is gone.
+# Starts a standalone server on a copy of the file $snapshot, in the background, and returns at once. The server comes from
+# the release in $home, and listens on $port. $max_heap, $jute_max_buffer and $extended_types are its settings.
+#
+# The server demands no login. So a second background process kills it as soon as it has loaded the copy and written a
+# snapshot of its own, even if the operator is gone. Other scripts follow the progress through these files in $folder:
+#
+#   offline.pid     the server's pid
+#   offline.log     its output
+#   offline.ended   appears when it has exited
 . ../../../server/data/data-directory.sh
 . ../../../server/log-to-console.sh
 : "${folder?}" "${home?}" "${max_heap?}" "${jute_max_buffer?}" "${extended_types?}" "${port?}" "${snapshot?}"
-set -e
-umask 077
-mkdir -p "$folder/$VERSION_DIR"
-cd "$folder"
-cat > "$folder/offline.cfg" <<EOF
+
+write_server_config() {
+  cat > "$folder/offline.cfg" <<EOF
 tickTime=3000
 clientPort=$port
 clientPortAddress=127.90.0.1
@@ -17,33 +21,58 @@ dataDir=$folder
 admin.enableServer=false
 extendedTypesEnabled=$extended_types
 EOF
-log_to_console "$folder"
-# Chooses the server's own Java, as zkEnv.sh does.
-# shellcheck source=/dev/null
-java=$([ ! -r "$home/conf/java.env" ] || . "$home/conf/java.env"; echo "${JAVA_HOME:+$JAVA_HOME/bin/java}")
-[ -x "$java" ] || java=java
+}
 
-# An inner shell records its pid, copies the snapshot, and then becomes the JVM. The subshell around it kills that JVM.
-#
-# With the C1 compiler alone, such a short run takes a third less time. The shell sorts the jars by name; with
-# `-cp "lib/*"`, their order would depend on the file system.
-#
-# An oom_score_adj of 1000 makes the kernel kill this JVM first if memory runs out. $! is the JVM's pid.
-(
-  sh -c 'home=$0 folder=$1 max_heap=$2 jute_max_buffer=$3 snapshot=$4 java=$5 version_dir=$6
-    echo $$ > "$folder/offline.pid"
-    echo 1000 > /proc/$$/oom_score_adj
-    cp "$snapshot" "$version_dir" || exit
-    jars=$(printf %s: "$home"/lib/*.jar)
-    exec "$java" -Xmx"$max_heap" -XX:+UseParallelGC -XX:TieredStopAtLevel=1 -Xshare:auto \
-      -Djute.maxbuffer="$jute_max_buffer" -Dzookeeper.jmx.log4j.disable=true \
-      -Dlog4j.configuration="file:$folder/log4j.properties" -Dlogback.configurationFile="$folder/logback.xml" \
-      -cp "${jars%:}" org.apache.zookeeper.server.ZooKeeperServerMain "$folder/offline.cfg"' \
-    "$home" "$folder" "$max_heap" "$jute_max_buffer" "$snapshot" "$java" "$VERSION_DIR" \
-    > "$folder/offline.log" 2>&1 < /dev/null &
-  while kill -0 $!; do
-    if grep -q "Snapshot taken in" "$folder/offline.log"; then kill -9 $! || true; fi
+# Prints the Java in the JAVA_HOME that the installed server uses, if there is one. As in zkEnv.sh, java.env may set that.
+find_server_java() {
+  # shellcheck source=/dev/null
+  if [ -r "$home/conf/java.env" ]; then . "$home/conf/java.env"; fi
+  if [ -n "$JAVA_HOME" ]; then echo "$JAVA_HOME/bin/java"; fi
+}
+
+# run_and_watch_server JAVA
+run_and_watch_server() {
+  (become_server "$1") > "$folder/offline.log" 2>&1 < /dev/null &
+  kill_when_snapshot_taken $!
+  : > "$folder/offline.ended"
+}
+
+# become_server JAVA
+# Copies the snapshot, and then replaces the calling subshell with the JVM. The pid thus covers both the copy and the server.
+become_server() {
+  # In a subshell, $$ is still the pid of the main shell. The first field of /proc/self/stat is the subshell's own.
+  read -r own_pid _ < /proc/self/stat
+  echo "$own_pid" > "$folder/offline.pid" || true
+  # If memory runs out, the kernel is to kill this process first.
+  echo 1000 > /proc/self/oom_score_adj || true
+  cp "$snapshot" "$VERSION_DIR" || exit
+
+  # The shell sorts the jars by name. With `-cp "lib/*"`, their order would depend on the file system.
+  jars=$(printf %s: "$home"/lib/*.jar)
+  # TieredStopAtLevel=1 leaves only the C1 compiler, with which such a short run takes a third less time.
+  exec "$1" -Xmx"$max_heap" -XX:+UseParallelGC -XX:TieredStopAtLevel=1 -Xshare:auto \
+    -Djute.maxbuffer="$jute_max_buffer" -Dzookeeper.jmx.log4j.disable=true \
+    -Dlog4j.configuration="file:$folder/log4j.properties" -Dlogback.configurationFile="$folder/logback.xml" \
+    -cp "${jars%:}" org.apache.zookeeper.server.ZooKeeperServerMain "$folder/offline.cfg"
+}
+
+# kill_when_snapshot_taken PID
+# Returns once the process has ended, whether it was killed or has failed.
+kill_when_snapshot_taken() {
+  while kill -0 "$1"; do
+    if grep -q "Snapshot taken in" "$folder/offline.log"; then kill -9 "$1" || true; fi
     sleep 0.05
   done
-  : > "$folder/offline.ended"
-) > /dev/null 2>&1 < /dev/null &
+}
+
+set -e
+umask 077
+mkdir -p "$folder/$VERSION_DIR"
+cd "$folder"
+write_server_config
+# This writes log4j.properties and logback.xml, which make the server log to its standard output.
+log_to_console "$folder"
+java=$(find_server_java)
+[ -x "$java" ] || java=java
+# Without the parentheses, the shell would keep a copy of the script's output open, and the caller would wait for its end.
+(run_and_watch_server "$java") > /dev/null 2>&1 < /dev/null &

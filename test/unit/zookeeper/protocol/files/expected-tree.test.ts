@@ -38,7 +38,7 @@ async function buildLogTail(
   const writer = new TailWriter(log, {
     after: BigInt(`0x${snapshot.split(".")[1]}`),
     sessions: await readSessionIds(snapshot, streamRecordedSnapshot(version, snapshot)),
-    unknown,
+    unsupportedTxnTypes: unknown,
     now: 1_700_000_000_000,
   });
   for await (const _ of walkLog(

@@ -414,7 +414,12 @@ describe.each<[string, LogChangesOptions]>([
           const changes = new LogChanges(0n, options);
           for (const payload of server.log.slice(0, zxid)) changes.add("log", payload);
           const seed = await mergeToBytes(server.writeSnapshot(0), changes);
-          const tail = new TailWriter("log", { after: 0n, sessions: [], unknown: new Set(), now: 0 });
+          const tail = new TailWriter("log", {
+            after: 0n,
+            sessions: [],
+            unsupportedTxnTypes: new Set(),
+            now: 0,
+          });
           for (const payload of server.log.slice(zxid)) tail.add(payload);
           const toFile = (bytes: Buffer) => ({ file: "file", open: async () => streamInChunks(bytes) });
           const summarize = async (bytes: Buffer) =>
