@@ -10,11 +10,9 @@ import { getErrorText } from "../core/engine/errors";
 import type { MigrationArgs } from "../core/migration/inputs/args";
 import { addProgressLog } from "../core/migration/report/progress-log";
 import type { Caller } from "../core/migration/session/progress";
-import {
-  awaitSuccessor,
-  BACKGROUND_RECOVERY_MINUTES,
-  parseArguments,
-} from "../core/migration/session/recovery-process";
+import { parseArguments } from "../core/migration/session/recovery-arguments";
+import { awaitSuccessor } from "../core/migration/session/recovery-pid-file";
+import { BACKGROUND_RECOVERY_MINUTES } from "../core/migration/session/recovery-process";
 import { recoverUnattended } from "../core/operations/migration/unattended-recovery";
 
 async function main(): Promise<void> {

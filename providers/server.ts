@@ -58,13 +58,13 @@ process.stderr.on("error", () => undefined);
 
 /** Handles the first Ctrl-C. The engine also cancels its providers at the end of every command, when they are idle. */
 function cancelOperations(): void {
-  const { isBusy, cancellation } = getProcessState();
-  if (isBusy && !cancellation.signal.aborted) display.showNotice(CANCEL_NOTICE);
+  const { sessions, cancellation } = getProcessState();
+  if (sessions.isBusy && !cancellation.signal.aborted) display.showNotice(CANCEL_NOTICE);
   cancellation.abort();
 }
 
 /** The engine sends SIGINT when it is done, and after a second Ctrl-C. */
 function exitOnRequest(): void {
-  display.releaseHeldLines({ isInterrupted: getProcessState().isBusy });
+  display.releaseHeldLines({ isInterrupted: getProcessState().sessions.isBusy });
   void logToEngineAndExit(display.log, INTERRUPT_EXIT_CODE);
 }

@@ -5,13 +5,13 @@
 import { requiresDecision } from "../../core/engine/advice";
 import { MigrationError } from "../../core/engine/errors";
 import { JournalUnavailable } from "../../core/journal/remote-journal";
-import { formatStatus } from "../../core/migration/session/last-line";
+import { formatLastLines } from "../../core/migration/session/last-line";
 import { toCaller, toResourceOutputs, type Properties } from "./lifecycle";
 
 /** Appends to the error whether writes are paused. The suggested commands are omitted if the error suggests its own. */
 export function appendWritePauseStatus(error: unknown): unknown {
   if (!(error instanceof MigrationError)) return error;
-  const status = formatStatus({ omitsCommands: requiresDecision(error) });
+  const status = formatLastLines({ omitsCommands: requiresDecision(error) });
   if (status === undefined) return error;
   error.message += `\n${status}`;
   return error;

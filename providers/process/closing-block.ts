@@ -13,7 +13,7 @@ export class ClosingBlock {
 
   /** A transient line, or one that belongs to no resource, is written at once. */
   show(line: ProgressLine): void {
-    if (line.passing || line.urn === undefined) this.write(line);
+    if (line.isTransient || line.urn === undefined) this.write(line);
     else this.heldLines.push(line);
   }
 

@@ -107,9 +107,9 @@ export class Display {
     return this.reviews.collectDuring(getSelfUrn(properties), method);
   }
 
-  private showLine({ isPaused, ...line }: ProgressLine): void {
-    // A `passing` line is transient: it shows only in the resource's row, and belongs to no block.
-    const placed = line.passing
+  private showLine({ isPausedFromNowOn: isPaused, ...line }: ProgressLine): void {
+    // A transient line shows only in the resource's row, and belongs to no block.
+    const placed = line.isTransient
       ? line
       : this.reviews.place({ ...line, text: this.wrapToTerminal(line.text) });
     if (this.statusLine) this.closing.show(placed);

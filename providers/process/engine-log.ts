@@ -42,7 +42,7 @@ export function createEngineLog(address: string | undefined): EngineLog {
   };
 }
 
-function toLogRequest({ text, urn, passing = false }: ProgressLine): LogRequestMessage {
+function toLogRequest({ text, urn, isTransient = false }: ProgressLine): LogRequestMessage {
   const { LogRequest, LogSeverity } = require("@pulumi/pulumi/proto/engine_pb") as {
     LogRequest: new () => LogRequestMessage;
     LogSeverity: { INFO: number };
@@ -51,7 +51,7 @@ function toLogRequest({ text, urn, passing = false }: ProgressLine): LogRequestM
   request.setSeverity(LogSeverity.INFO);
   request.setMessage(toPrintable(text));
   // An ephemeral line stays in the resource's row until the next line, and does not appear among the diagnostics.
-  request.setEphemeral(passing);
+  request.setEphemeral(isTransient);
   if (urn !== undefined) request.setUrn(urn);
   return request;
 }
@@ -60,5 +60,5 @@ interface LogRequestMessage {
   setSeverity(severity: number): void;
   setMessage(message: string): void;
   setUrn(urn: string): void;
-  setEphemeral(passing: boolean): void;
+  setEphemeral(isTransient: boolean): void;
 }

@@ -8,7 +8,7 @@
 import { appendFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { toPrintable } from "../../core/engine/printable";
-import { formatStatus, WRITES_NOT_PAUSED } from "../../core/migration/session/last-line";
+import { formatLastLines, WRITES_NOT_PAUSED } from "../../core/migration/session/last-line";
 import { getProcessState } from "../../core/migration/session/process-state";
 import { describeBackgroundRecovery } from "../../core/migration/session/recovery-process";
 import type { EngineLog } from "./engine-log";
@@ -44,13 +44,15 @@ export async function logToTerminalAndExit(code: number): Promise<never> {
  */
 async function waitForCommit(): Promise<void> {
   const deadline = performance.now() + COMMIT_TIMEOUT_MS;
-  while (getProcessState().isInPinWindow && performance.now() < deadline) await sleep(COMMIT_POLL_MS);
+  while (getProcessState().sessions.isInPinWindow && performance.now() < deadline)
+    await sleep(COMMIT_POLL_MS);
 }
 
 /** @returns undefined if all work has ended, and writes are not paused */
 function formatExitMessage(): string | undefined {
-  const { isBusy, waitingRecoveries } = getProcessState();
-  const status = formatStatus();
+  const { sessions, waitingRecoveries } = getProcessState();
+  const { isBusy } = sessions;
+  const status = formatLastLines();
   const hasWorkedOnMigration = status !== undefined;
   const stopped = "Stopped before the end.";
 

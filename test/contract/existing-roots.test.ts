@@ -40,6 +40,8 @@ jest.mock("../../core/zookeeper/steps/tree/save-dump", () => ({
 
 jest.mock("../../core/migration/session/open", () => ({
   withMigrationRuntime: (_: unknown, use: (opened: FakeRuntime) => unknown) => use(runtime),
+}));
+jest.mock("../../core/migration/session/read-journal", () => ({
   readMigrationHistory: async () => readContext().history,
 }));
 jest.mock("../../core/migration/prepare/repoint", () => ({ planRepoint: jest.fn() }));

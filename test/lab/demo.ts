@@ -8,8 +8,8 @@
 import { appendFileSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import { MigrationError } from "../../core/engine/errors";
-import { PHASE_DESCRIPTIONS } from "../../core/migration/session/progress";
 import { quote } from "../../core/host/quote";
+import { PHASE_DESCRIPTIONS } from "../../core/migration/session/event-lines";
 import { METRIKA_XML, queryConnectedZooKeeper } from "./clickhouse";
 import { collectNewCrashes, countClickHouseStarts } from "./clickhouse-log";
 import { formatResultTable, type Move } from "./demo-result";

@@ -1047,7 +1047,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "retired hosts keep their votes for the journal",
-    file: "core/migration/session/open.ts",
+    file: "core/migration/session/read-journal.ts",
     text: "if (retiredHosts.length === 0) return",
     instead: "if (retiredHosts.length >= 0) return",
     caughtBy: STACK_TESTS,
@@ -1586,7 +1586,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a command and a background recovery leave the paused consumers to each other",
-    file: "core/migration/session/last-line.ts",
+    file: "core/migration/session/journal-cache.ts",
     text: "journal.hasForeignPlan = false;",
     instead: "void journal;",
     caughtBy: "test/unit/migration/resumable-consumers.test.ts",

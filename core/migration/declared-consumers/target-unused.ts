@@ -1,5 +1,5 @@
 /**
- * Asks the hosts the one question that `state/next.ts` cannot answer from the journal: whether a rollback may simply undo a
+ * Asks the hosts the one question that `state/move-method.ts` cannot answer from the journal: whether a rollback may simply undo a
  * partial move, instead of copying the data back.
  */
 import { filterConcurrently } from "../../engine/concurrently";

@@ -21,8 +21,8 @@ import { completeMigration, getLostMembers, type MigrationArgs, type WrittenMigr
 import { getMigrationId } from "../inputs/migration-id";
 import { tryHostPrerequisites } from "../preflight/hosts/try-hosts";
 import { journalLacksMoveProblem } from "../prepare/missing-journal";
-import { readMigrationEntries } from "../session/open";
 import type { Discovery } from "../session/process-state";
+import { readMigrationEntries } from "../session/read-journal";
 import { shortenConnectTimeouts, withRuntime } from "../session/runtime";
 import { readHistory, type History } from "../state/history";
 import { getEnsembleHosts, observeHosts } from "./ensemble-hosts";
@@ -141,7 +141,7 @@ async function tryReadHistory(
  * Whether the source is active, no move is unfinished, and no consumer still waits to be repointed back to the source.
  */
 function isBackOnSource(history: History): boolean {
-  return history.isSettledOn("source") && history.unreleasedConsumers.length === 0;
+  return history.isSettledOn("source") && history.consumersLeftOnTarget.length === 0;
 }
 
 /**

@@ -30,7 +30,8 @@ import { acceptsConnectionFromAny } from "../../zookeeper/server/probe-without-l
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { isHalfOfSourceRetired, type MigrationArgs } from "../inputs/args";
 import { toGoal } from "../prepare/goal";
-import { readMigrationHistory, withMigrationRuntime } from "../session/open";
+import { withMigrationRuntime } from "../session/open";
+import { readMigrationHistory } from "../session/read-journal";
 import { shortenConnectTimeouts } from "../session/runtime";
 import { checkOperation } from "../state/allowed-operations";
 import { listUnsettledConsumers } from "../state/context";

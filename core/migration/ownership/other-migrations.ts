@@ -63,7 +63,7 @@ export function listRemainingConsumers(
   ensemble: EnsembleArgs,
   { history }: FoundMigration,
 ): readonly string[] {
-  return isAbandonedByRollback(ensemble, history) ? history.unreleasedConsumers : [];
+  return isAbandonedByRollback(ensemble, history) ? history.consumersLeftOnTarget : [];
 }
 
 /** Whether the members still have the data that the migration gave them before it was rolled back. */

@@ -38,7 +38,7 @@ export function planPreflightChecks(
 }
 
 /**
- * Plans each consumer's built-in check and the user's verify commands. `prepare/maintenance.ts` runs them after it has
+ * Plans each consumer's built-in check and the user's verify commands. `prepare/ttl-restart.ts` runs them after it has
  * restarted a ZooKeeper server, which disconnects the consumers once more after their repointing.
  */
 export function planHealthChecks(args: MigrationArgs, route: Route): Stage[] {

@@ -19,7 +19,13 @@ import { getRequestedRoute } from "../inputs/route";
 import { checkConsumersAvoidTarget } from "../preflight/clients/target-addresses";
 import { selectServingTarget } from "../preflight/data/target-roots";
 import type { MigrationContext } from "../state/context";
-import { findOverdueCustody, findWriteBound, readCustody, type Custody } from "../state/custody";
+import {
+  findOverdueCustody,
+  findWriteBound,
+  readCustody,
+  type BorrowedServers,
+  type Custody,
+} from "../state/custody";
 
 /**
  * For the deferred work after a move was undone.
@@ -69,37 +75,60 @@ async function planHandBack(context: MigrationContext, custody: Custody): Promis
 }
 
 /** Ends the forwarding, restores the servers' own data if a migration has replaced it, and opens them to clients. */
-function planServerReturn(
-  target: Ensemble,
-  { takeOverRun, wereFilled }: NonNullable<Custody["servers"]>,
-): Stage[] {
+function planServerReturn(target: Ensemble, { takeOverRun, wereFilled }: BorrowedServers): Stage[] {
+  // `opens` removes the firewall rule that has kept clients out. `servesOthers` says that the owner's clients use the server
+  // from now on, so that no undo may stop it again.
+  const startForOwner = (server: Server) => startStep(target, server, { opens: true, servesOthers: true });
   return buildStages(
     "clean up",
     target.mayForward ? target.servers.map(removeForwardingStep) : [],
     wereFilled ? [restoreOwnDataStep(target, takeOverRun)] : [],
-    target.servers.map((server) => startStep(target, server, { opens: true, servesOthers: true })),
+    target.servers.map(startForOwner),
     [awaitQuorumStep(target, target.servers[0] as Server)],
   );
 }
 
 /**
- * Plans the deletion of what the migration has written below its roots. The journal is not trusted to say what may be
- * deleted, so a claimed root is left alone unless the arguments name it too.
+ * Plans the step that empties the borrowed roots. It also deletes the roots and their ancestors that did not exist before the
+ * move. It leaves a root alone if another application may have written there since the migration's last write.
  */
 async function planRootReturn(context: MigrationContext, { claim, claimRuns }: Custody): Promise<Stage[]> {
   if (claim.roots.length === 0) return [];
-  const declaredRoots = [
-    ...(getRequestedRoute(context.args, "target").roots ?? []),
-    ...listRebuiltRoots(await observeConsumers(context, "source")),
-  ];
-  const roots = [...new Set(claim.roots)].filter((root) =>
-    declaredRoots.some((declared) => isAtOrBelow(root, declared)),
-  );
+  // The claim comes from the journal, which is not trusted to say what may be deleted. So the arguments must cover a root too.
+  const declaredRoots = await listDeclaredRoots(context);
+  const roots = [...new Set(claim.roots)].filter((root) => isWithinAny(root, declaredRoots));
   if (roots.length === 0) return [];
-  const absent = claim.absent.filter((path) => roots.some((root) => isAtOrBelow(root, path)));
-  const serving = await selectServingTarget(context);
-  const bound = findWriteBound(context.history);
-  return buildStages("clean up", [returnRootsStep(serving, { roots, absent, claimRuns, bound })]);
+
+  const pathsAbsentBeforeMove = claim.absent.filter((path) => isRootOrAncestor(path, roots));
+  const servingTarget = await selectServingTarget(context);
+  const lastOwnWrite = findWriteBound(context.history);
+  const step = returnRootsStep(servingTarget, {
+    roots,
+    absent: pathsAbsentBeforeMove,
+    claimRuns,
+    bound: lastOwnWrite,
+  });
+  return buildStages("clean up", [step]);
+}
+
+/**
+ * Lists the subtrees that the arguments let the migration write on the target: those that the move copies, and those that
+ * consumers rebuild there by themselves after a move that copies nothing.
+ */
+async function listDeclaredRoots(context: MigrationContext): Promise<string[]> {
+  const copiedRoots = getRequestedRoute(context.args, "target").roots ?? [];
+  // Only a consumer's driver knows its subtrees. The consumers are observed as for a rollback, because the source is active.
+  const consumers = await observeConsumers(context, "source");
+  return [...copiedRoots, ...listRebuiltRoots(consumers)];
+}
+
+function isWithinAny(path: string, subtrees: readonly string[]): boolean {
+  return subtrees.some((subtree) => isAtOrBelow(path, subtree));
+}
+
+/** For the root `/apps/ck`, this is true of `/apps/ck` and `/apps`. */
+function isRootOrAncestor(path: string, roots: readonly string[]): boolean {
+  return roots.some((root) => isAtOrBelow(root, path));
 }
 
 /**

@@ -1,6 +1,10 @@
 /**
- * Says for a review who is connected to the ensemble that a move leaves, and what will happen to each client that is not a
- * declared consumer. Pure.
+ * Says for a review who is connected to the ensemble that a move leaves, and what will happen to them. Pure.
+ *
+ * - A *consumer* is declared in the arguments, and the migration repoints it. Only its hosts are named.
+ * - Every *other client* gets a line with its fate. `ClassifiedClients` has their connections in `foreign`.
+ * - A server may have *unlisted* connections, whose clients we could not identify. They count as other clients, and get one
+ *   line for each such server.
  */
 import { movesWholeEnsemble, type Route } from "../../engine/route";
 import { countConnectionsByClient } from "../../zookeeper/observation/clients";
@@ -16,59 +20,33 @@ export interface ClientsBrief {
   readonly otherClients: readonly string[];
 }
 
-/** Describes the clients of the target, whose writes a rollback pauses. */
-export function reviewRollbackClients(
-  clients: ClassifiedClients,
-  args: MigrationArgs,
-  route: Route,
-): ClientsBrief {
-  const { named, direct, ofConsumers, consumerHosts } = clients;
-  const hasForwarded = named.some(
-    (client) => !direct.includes(client) && !ofConsumers.some(({ peer }) => peer === client.peer),
-  );
-  const forwarded = hasForwarded ? ["those that use the old addresses: reconnect there"] : [];
-  return { consumerHosts, otherClients: [...formatOtherClients({ clients }, args, route), ...forwarded] };
-}
-
-/** Returns a line for each connected host of a consumer, and for each other client. */
+/**
+ * Returns a line for each connected host of a consumer, and for each other client.
+ *
+ * A consumer's single connections are not listed. Its writer jobs connect and disconnect all the time, and the review must
+ * not change before `up` runs it.
+ */
 export function formatClients(facts: MigrationFacts, args: MigrationArgs, route: Route): string[] {
-  // The review must not change before `up` runs it. A consumer's writer jobs connect and disconnect all the time, so
-  // they are left out.
   const consumerHosts = facts.clients.consumerHosts.map((host) => `${host}: consumer`);
   return [...consumerHosts, ...formatOtherClients(facts, args, route)];
 }
 
 /** The checks have passed by now, so this says what will happen to each client, and never whether that is allowed. */
 export function formatOtherClients(
-  facts: Pick<MigrationFacts, "clients">,
+  { clients }: Pick<MigrationFacts, "clients">,
   args: MigrationArgs,
   route: Route,
 ): string[] {
   const fate = describeFate(args, route);
-  const cutsOff = movesWholeEnsemble(route) && !route.forwards;
-  const fateIfUncounted = cutsOff
+  const cutsClientsOff = movesWholeEnsemble(route) && !route.forwards;
+  const fateOfUnlisted = cutsClientsOff
     ? "unknown, because they could not be listed; any there will be cut off"
     : fate;
-  // Hosts that could not be checked come first, because the terminal shows only the first entries.
+  // Unlisted clients come first, because the terminal shows only the first lines.
   return [
-    ...listUncountedClients(facts).map((clients) => `${clients}: ${fateIfUncounted}`),
-    ...listForeignClients(facts).map((client) => `${client}: ${fate}`),
+    ...nameUnlistedClients(clients).map((name) => `${name}: ${fateOfUnlisted}`),
+    ...nameOtherClients(clients).map((name) => `${name}: ${fate}`),
   ];
-}
-
-/** Lists what the operator has to do after a move of the whole ensemble, because no step does it. */
-export function listManualTasks(facts: PlannedMigration): string[] {
-  const { route, target } = facts;
-  if (!movesWholeEnsemble(route)) return [];
-  const clients = [...listUncountedClients(facts), ...listForeignClients(facts)].join(", ");
-  const deadline = route.forwards
-    ? "after the move and before you finalize"
-    : "after the move, which cuts them off";
-  const tasks: string[] = [];
-  if (clients !== "")
-    tasks.push(`give the addresses ${target.connectString} to the other clients ${deadline}: ${clients}`);
-  tasks.push("finalize once you no longer need the rollback, and only then switch off the old hosts");
-  return tasks;
 }
 
 function describeFate({ acceptForeignClients }: MigrationArgs, route: Route): string {
@@ -80,13 +58,53 @@ function describeFate({ acceptForeignClients }: MigrationArgs, route: Route): st
   return `NOT a consumer: will be cut off${consent}${exception}`;
 }
 
-/** Stands in for the clients of each server whose connections could not all be listed. */
-function listUncountedClients({ clients }: Pick<MigrationFacts, "clients">): string[] {
-  return [...clients.unnamed]
-    .filter(([, more]) => more.state !== "absent")
-    .map(([server]) => `whoever else uses ${server}`);
+/** Returns one placeholder for each server that has unlisted connections, or may have. */
+function nameUnlistedClients({ unnamed: unlistedCountByServer }: ClassifiedClients): string[] {
+  const placeholders: string[] = [];
+  for (const [server, unlistedCount] of unlistedCountByServer) {
+    // The count is a number, unknown, or absent if every connection of the server was listed.
+    if (unlistedCount.state !== "absent") placeholders.push(`whoever else uses ${server}`);
+  }
+  return placeholders;
 }
 
-function listForeignClients({ clients }: Pick<MigrationFacts, "clients">): string[] {
-  return [...countConnectionsByClient(clients.foreign).keys()].sort();
+function nameOtherClients({ foreign }: ClassifiedClients): string[] {
+  return [...countConnectionsByClient(foreign).keys()].sort();
+}
+
+/** Describes the clients of the target, whose writes a rollback pauses. */
+export function reviewRollbackClients(
+  clients: ClassifiedClients,
+  args: MigrationArgs,
+  route: Route,
+): ClientsBrief {
+  const otherClients = formatOtherClients({ clients }, args, route);
+  // Clients that the old hosts forward still have the source's addresses, at which the source will serve them again.
+  if (hasForwardedOtherClients(clients))
+    otherClients.push("those that use the old addresses: reconnect there");
+  return { consumerHosts: clients.consumerHosts, otherClients };
+}
+
+/** Whether a client that is no consumer reaches the target through the forwarding on the old hosts. */
+function hasForwardedOtherClients(clients: ClassifiedClients): boolean {
+  const { named: allConnections, direct: directConnections, ofConsumers: consumerConnections } = clients;
+  const forwardedConnections = allConnections.filter((connection) => !directConnections.includes(connection));
+  // `consumerConnections` has copies of the connections, so they are recognized by their peer.
+  const consumerPeers = consumerConnections.map(({ peer }) => peer);
+  return forwardedConnections.some(({ peer }) => !consumerPeers.includes(peer));
+}
+
+/** Lists what the operator has to do after a move of the whole ensemble, because no step does it. */
+export function listManualTasks(facts: PlannedMigration): string[] {
+  const { route, target } = facts;
+  if (!movesWholeEnsemble(route)) return [];
+  const clients = [...nameUnlistedClients(facts.clients), ...nameOtherClients(facts.clients)].join(", ");
+  const deadline = route.forwards
+    ? "after the move and before you finalize"
+    : "after the move, which cuts them off";
+  const tasks: string[] = [];
+  if (clients !== "")
+    tasks.push(`give the addresses ${target.connectString} to the other clients ${deadline}: ${clients}`);
+  tasks.push("finalize once you no longer need the rollback, and only then switch off the old hosts");
+  return tasks;
 }

@@ -21,7 +21,7 @@ import type { ExpectedPause } from "../estimates/estimate-pause";
 import type { EitherEnsemble, MigrationArgs } from "../inputs/args";
 import type { MigrationFacts } from "../preflight/facts";
 import type { PlannedMigration } from "../preflight/warnings";
-import type { Inspection } from "../prepare/migration";
+import type { Inspection } from "../prepare/inspect-migration";
 import { formatClients, formatOtherClients, listManualTasks, type ClientsBrief } from "./review-clients";
 import type { RollbackTime } from "./rollback-time";
 

@@ -1,16 +1,67 @@
 /**
- * Arranges the rows of a move's summary (`summary.ts`) for the plan page, which begins with the most important rows,
- * and for the terminal, which ends with them. Rows are recognised by their labels. Also finds the steps that the page
- * marks as the write pause. Pure.
+ * Arranges the rows of a move's summary (`summary.ts`) for its two displays. A row is a label and a text, and is recognized by
+ * its label. The row about a consumer has the consumer's name as its label. Pure.
+ *
+ * - The plan page opens with a short overview, and shows all other rows below it, as details.
+ * - The terminal has little room, so it leaves some rows out, and refers to the page.
  */
-import { numberRows, type PlanRow } from "../../engine/plan-text";
 import type { Row } from "../../report/model";
-import type { PlanReview } from "../../report/page/plan-page";
 import type { MigrationArgs } from "../inputs/args";
 import type { SummaryInput } from "./summary";
 
-/** The rows of a move's summary that only the plan page and `pulumi-zookeeper plan` show. */
-const DETAIL_LABELS = [
+/** The rows of the page's overview, in their order. Labels on the same line are alternatives, so there are at most ten rows. */
+const PAGE_OVERVIEW_ORDER = [
+  ["By hand"],
+  ["Warning"],
+  ["Move", "Roll back", "Plan"], // The title, which says what this plan does.
+  ["Data"],
+  ["WRITES PAUSE"],
+  ["Clients"],
+  ["Consumers"],
+  ["Forwarding"],
+  ["Edits"],
+  ["Rollback", "Move again"], // The command that reverses this plan later.
+].flat();
+
+/**
+ * Splits a move's summary into the overview and the details of the plan page.
+ * @param ensembleWarnings those of the installation, which the terminal shows with the ensemble's own resource
+ */
+export function splitSummary(
+  summary: readonly Row[],
+  { args, brief }: Pick<SummaryInput, "args" | "brief">,
+  ensembleWarnings: readonly string[],
+): { readonly overview: Row[]; readonly details: Row[] } {
+  const consumerNames = args.consumers.map(({ name }) => name);
+  const rows: Row[] = [
+    ...(brief?.byHand ?? []).map((task): Row => ["By hand", task]),
+    ...summary.map((row) => relabelForPage(row, consumerNames)),
+    ...ensembleWarnings.map((warning): Row => ["Warning", warning]),
+  ];
+  return {
+    overview: PAGE_OVERVIEW_ORDER.flatMap((label) => mergeRows(rows, label)),
+    details: rows.filter(([label]) => !PAGE_OVERVIEW_ORDER.includes(label)),
+  };
+}
+
+/** Some rows become a line of another row in the overview. This gives them that row's label. */
+function relabelForPage([label, text]: Row, consumerNames: readonly string[]): Row {
+  if (label === "Disconnects") return ["Clients", `the move disconnects ${text}`];
+  // The row `Duration` says how long a rollback would take.
+  if (label === "Duration") return ["Rollback", text];
+  if (consumerNames.includes(label)) return ["Consumers", `${label}: ${text}`];
+  return [label, text];
+}
+
+/** Returns at most one row with this label. Several become a bulleted list. */
+function mergeRows(rows: readonly Row[], label: string): Row[] {
+  const matching = rows.filter(([rowLabel]) => rowLabel === label);
+  if (matching.length <= 1) return matching;
+  return [[label, matching.map(([, text]) => `- ${text}`).join("\n")]];
+}
+
+/** The rows that the terminal leaves to the plan page and to `pulumi-zookeeper plan`. */
+const HIDDEN_IN_TERMINAL = [
   "Servers",
   "Inherited",
   "Not inherited",
@@ -24,112 +75,36 @@ const DETAIL_LABELS = [
   "Checked later",
 ];
 
-/** The rows with which the plan page opens, in their order. Each consumer's row is a line of `Consumers`. */
-const OVERVIEW_LABELS = [
-  "By hand",
-  "Warning",
-  "Move",
-  "Roll back",
-  "Plan",
-  "Data",
-  "WRITES PAUSE",
-  "Clients",
-  "Consumers",
-  "Forwarding",
-  "Edits",
-  "Rollback",
-  "Move again",
-];
-
 /**
- * Splits a move's summary for the plan page, whose overview has at most ten rows however many consumers and warnings there
- * are.
- * @param ensembleWarnings those of the installation, which the terminal shows with the ensemble's own resource
- */
-export function splitSummary(
-  summary: readonly Row[],
-  { args, brief }: Pick<SummaryInput, "args" | "brief">,
-  ensembleWarnings: readonly string[],
-): { readonly overview: Row[]; readonly details: Row[] } {
-  const names = args.consumers.map(({ name }) => name);
-  const rows: Row[] = [
-    ...(brief?.byHand ?? []).map((task): Row => ["By hand", task]),
-    ...summary.map((row) => relabelForPage(row, names)),
-    ...ensembleWarnings.map((warning): Row => ["Warning", warning]),
-  ];
-  return {
-    overview: OVERVIEW_LABELS.flatMap((label) => mergeRows(rows, label)),
-    details: rows.filter(([label]) => !OVERVIEW_LABELS.includes(label)),
-  };
-}
-
-/** Files a row under the label of the overview's row to which it contributes. */
-function relabelForPage([label, text]: Row, consumerNames: readonly string[]): Row {
-  if (label === "Disconnects") return ["Clients", `the move disconnects ${text}`];
-  if (label === "Duration") return ["Rollback", text];
-  if (consumerNames.includes(label)) return ["Consumers", `${label}: ${text}`];
-  return [label, text];
-}
-
-/** Returns at most one row with this label. Several become a bulleted list. */
-function mergeRows(rows: readonly Row[], label: string): Row[] {
-  const matching = rows.filter(([rowLabel]) => rowLabel === label);
-  if (matching.length <= 1) return matching;
-  return [[label, matching.map(([, text]) => `- ${text}`).join("\n")]];
-}
-
-/**
- * Returns the rows of the preview in the terminal, for `endWithConfirmation`. The consumers' rows come last, so that they
- * are the first to appear on a taller screen.
- * @param page the plan page's path. Without a page, the details are shown too
+ * Returns the rows of the preview in the terminal.
+ * @param page the plan page's path. If no page was written, the terminal shows every row
  */
 export function formatPreviewRows(
   summary: readonly Row[],
   { consumers }: Pick<MigrationArgs, "consumers">,
   page: string | undefined,
 ): Row[] {
-  const names = consumers.map(({ name }) => name);
   const rows: Row[] = [["PREVIEW", "checks passed; no changes were made"]];
   if (page === undefined) {
     rows.push(...summary);
   } else {
-    rows.push(...summary.filter(([label]) => !DETAIL_LABELS.includes(label)));
+    rows.push(...summary.filter(([label]) => !HIDDEN_IN_TERMINAL.includes(label)));
     rows.push(["Page", `${page}\nor as text: pulumi-zookeeper plan`]);
   }
-  // A consumer's row has its name as the label. All other rows have the position -1, and keep their order.
-  return rows.toSorted(([first], [second]) => names.indexOf(first) - names.indexOf(second));
-}
-
-/**
- * A titled group of steps. Together, the chapters list every step in order, from the start of the move to the last
- * consumer's release.
- */
-export interface Chapter {
-  readonly title: string;
-  readonly rows: readonly PlanRow[];
-  /** Set for the repointing of a consumer that keeps writing meanwhile. @default false */
-  readonly isAfterPause?: boolean;
-}
-
-/**
- * Returns the numbers of the steps that begin and end the write pause. A consumer's pause ends at its release step, or
- * else at its last step before the clean-up.
- */
-export function findPauseStepRange(chapters: readonly Chapter[]): PlanReview["pause"] {
-  const rows = chapters.flatMap((chapter) => chapter.rows);
-  const firstIndex = rows.findIndex(({ blocksWrites }) => blocksWrites);
-  if (firstIndex === -1) return undefined;
-  const lastRows = chapters
-    .filter(({ isAfterPause }) => !isAfterPause)
-    .map(findLastRowOfPause)
-    .filter((row) => row !== undefined);
-  const lastIndex = Math.max(...lastRows.map((row) => rows.indexOf(row)));
-  const numbers = numberRows(rows);
-  return { from: numbers[firstIndex] ?? 0, to: numbers[lastIndex] ?? 0 };
-}
-
-function findLastRowOfPause({ rows }: Chapter): PlanRow | undefined {
-  return (
-    rows.findLast(({ phase }) => phase === "release") ?? rows.findLast(({ phase }) => phase !== "clean up")
+  return moveConsumerRowsToEnd(
+    rows,
+    consumers.map(({ name }) => name),
   );
+}
+
+/**
+ * When Pulumi asks for the confirmation, the first rows have scrolled off the screen. So the more important a row is, the later
+ * it must come. `providers/process/confirmation.ts` later moves the most important rows behind even the consumers' rows.
+ */
+function moveConsumerRowsToEnd(rows: readonly Row[], consumerNames: readonly string[]): Row[] {
+  const otherRows = rows.filter(([label]) => !consumerNames.includes(label));
+  const consumerRows = [...new Set(consumerNames)].flatMap((name) =>
+    rows.filter(([label]) => label === name),
+  );
+  return [...otherRows, ...consumerRows];
 }

@@ -26,9 +26,10 @@ import { getMigrationId } from "../inputs/migration-id";
 import { planRepointStages } from "../plan/consumer-stages";
 import { collectEnsembleWarnings } from "../preflight/settings/ensemble-warnings";
 import type { EnsembleReview } from "../preview/ensemble-review";
+import { findPauseStepRange, type Chapter } from "../preview/pause-range";
 import type { Review } from "../preview/review";
 import { buildSummary, type SummaryInput } from "../preview/summary";
-import { findPauseStepRange, splitSummary, type Chapter } from "../preview/summary-layout";
+import { splitSummary } from "../preview/summary-layout";
 import { collectMigrationSecrets } from "../session/secrets";
 import {
   describeRollback,

@@ -10,7 +10,7 @@ import type { Host } from "../../host/contract";
 import { outranks, readLockScript, type LockHolder, type LockState } from "../../journal/lock";
 import { STATE_DIRECTORY } from "../../journal/state-directory";
 import type { MigrationContext } from "../state/context";
-import { listJournalHosts } from "./open";
+import { listJournalHosts } from "./read-journal";
 
 /**
  * A Pulumi command holds the lock for only part of its time. These options let a caller find such a command in between

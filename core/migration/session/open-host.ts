@@ -1,6 +1,15 @@
 /**
- * Opens one declared host for `runtime.ts`. A host's name or address may move to another machine during a migration, so this
- * dials the address that the migration has recorded (`host/address-record.ts`), and refuses a login that now leads elsewhere.
+ * Opens one declared host for `runtime.ts`.
+ *
+ * During a migration, operators may point a host's DNS name at another machine, or move its IP address there. A later run must
+ * still reach the original machine. So the migration keeps an *address record* (`host/address-record.ts`), of which this file
+ * uses three parts:
+ *
+ * | part     | key                                     | value                                                      |
+ * | -------- | --------------------------------------- | ---------------------------------------------------------- |
+ * | `ssh`    | the name that SSH is configured to dial | the IP address that SSH reached under that name            |
+ * | `tables` | the address at which a server is known  | how the servers' names resolved on that server's host      |
+ * | `taken`  | (a list)                                | the IP addresses that have moved from one host to another  |
  */
 import { isIP } from "node:net";
 import { mapValues } from "../../engine/json";
@@ -29,43 +38,57 @@ interface HostSurroundings {
 export async function openDeclaredHost(
   name: string,
   args: HostArgs,
+  surroundings: HostSurroundings,
+): Promise<Host> {
+  const { record } = surroundings;
+  const impostor = findHostThatTookLogin(name, record);
+  if (impostor !== undefined) return createRefusingHost(name, args, impostor);
+
+  const opened = await openAtRecordedAddress(name, args, surroundings);
+  // The checks of one phase share what they read from a machine. The cache's key has the address that is actually dialed.
+  const dialedConnection = { ...args.connection, host: getSshAddress(args, record) };
+  const caching = shareReads(opened, { ...args, connection: dialedConnection });
+  // Connections from this host to the servers use the recorded addresses too.
+  const host = record ? pinAddresses(caching, record) : caching;
+  return { ...host, unrecordedName: findUnrecordedName(args, host, record) };
+}
+
+/**
+ * If this host's IP address has moved to another host that has the same host key, a login would succeed on the wrong machine.
+ * @returns the name of that other host
+ */
+function findHostThatTookLogin(name: string, record: AddressRecord | undefined): string | undefined {
+  const movedAddress = record?.taken?.find(({ owner, takesLogin }) => takesLogin && owner === name);
+  return movedAddress?.holder;
+}
+
+/** Returns a host that fails every request, with an error that names the machine at which the login would arrive. */
+function createRefusingHost(name: string, { address, connection }: HostArgs, impostor: string): Host {
+  const error = createHostIsAnotherError(connection, { name, where: `hosts.${name}.connection` }, impostor);
+  return createLostHost(name, address ?? connection.host, error);
+}
+
+function openAtRecordedAddress(
+  name: string,
+  args: HostArgs,
   { hosts, record, deferrable }: HostSurroundings,
 ): Promise<Host> {
-  const { connection } = args;
-  // This host's IP address may have moved to another machine that has the same host key. A login would then succeed on
-  // the wrong machine, so the host is replaced by one that fails every request.
-  const taken = record?.taken?.find(({ owner, takesLogin }) => takesLogin && owner === name);
-  if (taken) {
-    const error = createHostIsAnotherError(
-      connection,
-      { name, where: `hosts.${name}.connection` },
-      taken.holder,
-    );
-    return createLostHost(name, args.address ?? connection.host, error);
-  }
-
   const otherHosts = Object.fromEntries(Object.entries(hosts).filter(([otherName]) => otherName !== name));
-  const address = record?.ssh[connection.host];
-  const hasUniqueKey = address !== undefined && hasUniqueHostKey(args, Object.values(otherHosts), record);
-  const opened = await openHost(name, args, {
-    recorded: address === undefined ? undefined : { address, hasUniqueKey },
+  const recordedSshAddress = record?.ssh[args.connection.host];
+  const recorded =
+    recordedSshAddress === undefined
+      ? undefined
+      : {
+          address: recordedSshAddress,
+          hasUniqueKey: hasUniqueHostKey(args, Object.values(otherHosts), record),
+        };
+  return openHost(name, args, {
+    recorded,
     otherHostKeys: mapValues(otherHosts, (host) => host.connection.hostKey),
     // The ensembles' hosts are listed first, so a recovery does not wait for the logins to a whole fleet.
     queuePosition: Object.keys(hosts).indexOf(name),
     reconnectAttempts: deferrable?.includes(name) ? DEFERRABLE_RECONNECT_ATTEMPTS : undefined,
   });
-
-  const host = shareReads(opened, {
-    ...args,
-    connection: { ...connection, host: getSshAddress(args, record) },
-  });
-  // The host is declared by a DNS name, and the record does not say where that name led. It may be another machine by
-  // now.
-  const isUnrecordedName = isIP(connection.host) === 0 && !record?.tables[host.address];
-  return {
-    ...(record ? pinAddresses(host, record) : host),
-    unrecordedName: isUnrecordedName ? connection.host : undefined,
-  };
 }
 
 /**
@@ -86,4 +109,18 @@ function hasUniqueHostKey(
 
 function getSshAddress({ connection }: HostArgs, record: AddressRecord | undefined): string {
   return record?.ssh[connection.host] ?? connection.host;
+}
+
+/**
+ * Returns the DNS name that SSH dials, if the record does not cover this host. Such a name may lead to another machine by now,
+ * which the advice mentions if the host cannot be reached.
+ */
+function findUnrecordedName(
+  { connection }: HostArgs,
+  host: Host,
+  record: AddressRecord | undefined,
+): string | undefined {
+  const isDnsName = isIP(connection.host) === 0;
+  const isHostRecorded = record?.tables[host.address] !== undefined;
+  return isDnsName && !isHostRecorded ? connection.host : undefined;
 }

@@ -1,35 +1,25 @@
 /**
- * Opens what an operation on a migration needs. {@link withMigrationRuntime} only connects to the hosts, which is enough to read
- * the journal. {@link withMigrationSession} also takes the lock, which every change needs.
+ * Opens what an operation on a migration needs, from the migration's arguments. There are two levels:
+ * - {@link withMigrationRuntime} only connects to the hosts, which is enough to read the journal (`read-journal.ts`).
+ * - {@link withMigrationSession} also takes the lock, which every change needs, and checks that no other migration has one
+ *   of the ensembles (`claim-guard.ts`).
  */
-import { listHostNames } from "../../arguments/hosts";
-import { Refusal, type Problem } from "../../engine/errors";
-import { reconstructRuns, type Entry } from "../../engine/journal";
 import type { Host } from "../../host/contract";
-import { listMissingFromQuorum } from "../../journal/quorum";
-import { RemoteJournal } from "../../journal/remote-journal";
-import { getHostAddress, listMemberNames } from "../../zookeeper/config/args";
+import { getHostAddress } from "../../zookeeper/config/args";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { DIGESTS_SECRET } from "../../zookeeper/steps/tree/tree-args";
-import {
-  formatDigestLogins,
-  getLostMembers,
-  type MigrationArgs,
-  type WrittenMigration,
-} from "../inputs/args";
+import { formatDigestLogins, getLostMembers, type MigrationArgs } from "../inputs/args";
 import { listHostMaps } from "../inputs/host-maps";
 import { getMigrationId } from "../inputs/migration-id";
 import { toStepArguments } from "../inputs/step-arguments";
-import { findClaimingMove } from "../ownership/claims";
-import { readHostJournals } from "../ownership/found-migrations";
-import { observeClaims } from "../ownership/observe-claims";
 import type { MigrationContext } from "../state/context";
 import { listDeferrableHosts } from "../state/deferred-hosts";
-import { readHistory, type History } from "../state/history";
 import { checkResume, checkUndo, createStepDescriber, isTrustedEntry } from "./check-run";
-import { trackJournal } from "./last-line";
-import { readJournal } from "./locked-journal";
+import { ClaimGuard } from "./claim-guard";
+import { trackJournal } from "./journal-cache";
+import { getProcessState } from "./process-state";
 import type { Caller } from "./progress";
+import { listJournalHosts, listSourceJournalHosts } from "./read-journal";
 import { withRuntime, type RuntimeOptions } from "./runtime";
 import { collectMigrationSecrets } from "./secrets";
 import { withSession, type Session, type SessionOptions } from "./session";
@@ -47,17 +37,6 @@ export function withMigrationRuntime<T>(
   act: (runtime: RuntimeContext) => Promise<T>,
 ): Promise<T> {
   return withRuntime(toRuntimeOptions(args), act);
-}
-
-/** Another migration has one of the two ensembles. */
-export class EnsembleClaimed extends Refusal {
-  /** @param hasClaim whether the calling resource still owns a move, which its deletion would have to roll back */
-  constructor(
-    problems: readonly Problem[],
-    readonly hasClaim: boolean,
-  ) {
-    super(problems);
-  }
 }
 
 /**
@@ -79,55 +58,15 @@ export function withSessionOnHosts<T>(
   { opened, args, caller }: Pick<SessionOptions, "opened" | "caller"> & { readonly args: MigrationArgs },
   act: (session: MigrationSession) => Promise<T>,
 ): Promise<T> {
-  // The session needs its hook before it opens, but the unchecked hosts are known only once it has read the journal. No
-  // host is changed in between.
-  let uncheckedHosts: UncheckedHosts | undefined;
-  const beforeChange = async (host: Host) => uncheckedHosts?.requireUnclaimed(host);
-  return withSession({ ...toSessionOptions(args), opened, caller, beforeChange }, async (locked) => {
-    const session = toMigrationSession(locked, args);
-    // A migration claims its ensembles through its journal, so the other journals on the hosts are read now. That uses
-    // `opened` and not the session's runtime, whose reads would wait for an earlier run's command, which may hang.
-    const context = { runtime: opened, args, history: await session.readHistory() };
-    const claims = await observeClaims(context);
-    if (claims.conflicts.length > 0) {
-      const isOwner = (await session.findOtherOwner("migration")) === undefined;
-      const hasClaim = isOwner && findClaimingMove(context.history) !== undefined;
-      throw new EnsembleClaimed(claims.conflicts, hasClaim);
-    }
-    if (claims.problems.length > 0) throw new Refusal(claims.problems);
-    uncheckedHosts = new UncheckedHosts(context, claims.unread);
-    return act(session);
+  const guard = new ClaimGuard();
+  const beforeChange = (host: Host) => guard.checkBeforeChange(host);
+  return withSession({ ...toSessionOptions(args), opened, caller, beforeChange }, async (session) => {
+    const history = await session.readHistory();
+    // The guard reads through the connections in `opened`, which take no host lock. The session's own runtime would wait
+    // for the command of an earlier run, which may hang.
+    await guard.checkAtStart(session, { runtime: opened, args, history });
+    return act(toMigrationSession(session, args));
   });
-}
-
-/**
- * The hosts whose journals could not be read when the session began. Such a host may belong to another migration, and may return
- * in the middle of the session, so the check of ownership is repeated before it is changed.
- */
-class UncheckedHosts {
-  constructor(
-    private readonly context: MigrationContext,
-    private names: readonly string[],
-  ) {}
-
-  /**
-   * Repeats the check of ownership until it has covered this host. `observeClaims` passes over a host that it cannot
-   * read, and the host may fail again just after it has answered, so one round may not be enough.
-   * @throws Refusal if another migration has claimed an ensemble, or the host's own error if it is still unreadable
-   */
-  async requireUnclaimed(host: Host): Promise<void> {
-    while (this.names.includes(host.name)) {
-      await requireJournalsReadable(host);
-      const claims = await observeClaims(this.context);
-      if (claims.conflicts.length > 0) throw new Refusal(claims.conflicts);
-      this.names = this.names.filter((name) => claims.unread.includes(name));
-    }
-  }
-}
-
-/** @throws the host's own error, which says why it cannot be read */
-async function requireJournalsReadable(host: Host): Promise<void> {
-  await readHostJournals(host);
 }
 
 export function toMigrationSession(session: Session, args: MigrationArgs): MigrationSession {
@@ -140,7 +79,8 @@ export function toMigrationSession(session: Session, args: MigrationArgs): Migra
 }
 
 function toRuntimeOptions(args: MigrationArgs): RuntimeOptions {
-  const secrets = { [DIGESTS_SECRET]: formatDigestLogins(args) };
+  // Retired hosts are old hosts that the operator has switched off for good. Like the members that are declared lost, they
+  // are never dialed, and only their addresses are kept.
   const { source, retiredHosts = [] } = args;
   const remainingHosts = Object.fromEntries(
     Object.entries(source.hosts).filter(([name]) => !retiredHosts.includes(name)),
@@ -155,7 +95,9 @@ function toRuntimeOptions(args: MigrationArgs): RuntimeOptions {
     deferrable: listDeferrableHosts(args),
     addressRecord: args.target.addressRecord,
     args: toStepArguments(args),
-    secrets,
+    // Steps look these values up by name, so that they stay out of the journal.
+    secrets: { [DIGESTS_SECRET]: formatDigestLogins(args) },
+    // These values are masked in messages.
     concealed: collectMigrationSecrets(args),
   };
 }
@@ -167,6 +109,7 @@ function toSessionOptions(args: MigrationArgs): Omit<SessionOptions, "opened" | 
     journalHosts: listJournalHosts(args),
     sourceHosts: listSourceJournalHosts(args).length,
     concealed: collectMigrationSecrets(args),
+    // Any host can write to the journal, so its entries and runs are checked against the arguments.
     trust: {
       describe: createStepDescriber(args),
       isTrusted: (entry, begins) => isTrustedEntry(entry, begins, args),
@@ -175,59 +118,10 @@ function toSessionOptions(args: MigrationArgs): Omit<SessionOptions, "opened" | 
     },
     watch: (journal) =>
       trackJournal(journal, {
+        journals: getProcessState().journals,
         migration: getMigrationId(args),
-        consumers,
-        abandonedConsumers,
-        active,
+        requested: { consumers, abandonedConsumers, active },
         describe: createStepDescriber(args),
       }),
   };
-}
-
-/**
- * The servers of both ensembles hold the journal and the lock. The source's come first: see `journal/quorum.ts`. Lost
- * members are included, so that quorums from before and after such a declaration overlap.
- */
-export function listJournalHosts(args: WrittenMigration): string[] {
-  return [...new Set([...listSourceJournalHosts(args), ...listHostNames(args.target.hosts)])];
-}
-
-/** Once some old hosts are retired, they and the lost members no longer count (`discovery/retired-source.ts`). */
-function listSourceJournalHosts({
-  source,
-  retiredHosts = [],
-}: WrittenMigration & Pick<MigrationArgs, "retiredHosts">): string[] {
-  if (retiredHosts.length === 0) return listMemberNames(source);
-  return listHostNames(source.hosts).filter((name) => !retiredHosts.includes(name));
-}
-
-/** Reads the migration's journal without the lock. */
-export function readMigrationEntries(
-  runtime: RuntimeContext,
-  args: WrittenMigration,
-): Promise<readonly Entry[]> {
-  return readJournal(runtime, listJournalHosts(args), listSourceJournalHosts(args).length);
-}
-
-/**
- * Lists the target's hosts that are unreachable or lack entries of the journal. Returns none if the others are a quorum,
- * which can tell the migration's state without the old hosts.
- */
-export async function listStaleTargetHosts(runtime: RuntimeContext, args: MigrationArgs): Promise<string[]> {
-  const hosts = listJournalHosts(args).map((name) => runtime.host(name));
-  const journal = new RemoteJournal(runtime.migration, hosts, listSourceJournalHosts(args).length);
-  const { missed: missingLinesByHost } = await journal.readWithMissingLines((entry, begins) =>
-    isTrustedEntry(entry, begins, args),
-  );
-  const isUpToDate = (name: string) => missingLinesByHost.get(name)?.length === 0;
-  return listMissingFromQuorum(listHostNames(args.target.hosts), isUpToDate);
-}
-
-/** Reads the migration's history without taking the lock, for read-only operations such as previews. */
-export async function readMigrationHistory(runtime: RuntimeContext, args: MigrationArgs): Promise<History> {
-  return toHistory(await readMigrationEntries(runtime, args), args);
-}
-
-export function toHistory(entries: readonly Entry[], args: MigrationArgs): History {
-  return readHistory(reconstructRuns(entries, createStepDescriber(args)));
 }

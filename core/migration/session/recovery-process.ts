@@ -1,54 +1,54 @@
 /**
- * Keeps a detached child process beside every move. The child runs `recover` if this process dies during the write
- * pause, or has to exit before the pause is over. Nothing on the hosts would end that pause: a frozen server thaws by
- * itself when its lease expires, but the cutover then pins it, and a pinned server stays blocked.
+ * Keeps a detached *child* process beside every move. The child runs `recover` if this process, the *parent*, dies during the
+ * write pause. Nothing on the hosts would end that pause: a frozen server thaws by itself when its lease expires, but the
+ * cutover then pins it, and a pinned server stays blocked.
  *
- * The child goes through three states:
- * 1. Started: this happens with the move's first phase, so that the child has loaded its code in time.
- * 2. Waiting: shortly before the pause, it gets the arguments on its standard input. They contain secrets, and are
- *    never written to a file.
- * 3. At work: it begins to recover when that pipe closes, which happens when this process exits.
+ * This file is the parent's side, and `providers/recovery-main.ts` is the child's.
+ * 1. The parent *starts* the child with the move's first phase, so that the child has loaded its code in time.
+ * 2. Shortly before the pause, the parent *arms* the child, by writing the arguments to its standard input. They contain
+ *    secrets, and are never written to a file.
+ * 3. An armed child begins to recover when that pipe closes, which happens when the parent exits. So the parent kills the
+ *    child once the pause is over.
  *
- * Only one child should be at work for a migration: the latest, because it has the latest arguments and all of its time
- * left. Each child writes its pid to a file beside the reports, and ends when it finds another pid there. The
- * migration's lock could not serve this purpose, because a recovery holds it only during an attempt, and not at all
- * while the hosts are unreachable.
+ * A consumer's pause outlasts the operation that has begun it, and so does the armed child. The parent therefore keeps that
+ * child in `ProcessState.waitingRecoveries`, which has at most one for each migration.
  */
 import { spawn, type ChildProcess } from "node:child_process";
-import { mkdir, readFile, writeFile } from "node:fs/promises";
-import { dirname, join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
-import { isMap } from "../../arguments/schema-lookup";
 import type { PhaseEvent } from "../../engine/progress";
-import { resolveLocalPath } from "../../host/local-path";
 import type { MigrationArgs } from "../inputs/args";
 import { getMigrationId } from "../inputs/migration-id";
 import { getProcessState } from "./process-state";
 import type { Caller } from "./progress";
-
-/** Marks the result of a function in the serialized arguments. No schema accepts such a key in a connection. */
-const FUNCTION_KEY = "()";
+import { serializeArguments } from "./recovery-arguments";
+import { registerRecoveryProcess } from "./recovery-pid-file";
 
 /** A move that stops in one of these phases, or before its next clean-up, may leave writes paused. */
 const PAUSING_PHASES: readonly PhaseEvent["phase"][] = ["fence", "copy", "cutover", "undo"];
 
-/** How long the detached process keeps trying. */
+/** How long a child keeps trying. */
 export const BACKGROUND_RECOVERY_MINUTES = 60;
 
 /**
- * How often a child looks for a successor. It must end well within the three seconds that the successor waits for the
- * lock.
+ * What an operation has to do with a write pause:
+ * - `none`: nothing so far.
+ * - `inherited`: an earlier run has left consumers paused, and this operation has not begun a move.
+ * - `own`: this operation's move may have paused writes, or has taken over an inherited pause.
  */
-const PID_FILE_POLL_MS = 500;
+type PauseState = "none" | "inherited" | "own";
 
-/** One operation's handle on its child process. */
+/**
+ * One operation's handle on its child. `runOperation` uses it in this order:
+ * 1. {@link inheritPause}, if consumers are already paused.
+ * 2. The operation runs, and reports its phases to {@link caller}, which starts and arms the child.
+ * 3. After a failure: {@link noteMovePlanned}, and {@link takeOverPidFile} before the parent tries to recover by itself.
+ * 4. {@link handOver}, if the parent has to leave work unfinished.
+ * 5. {@link stop}, unless consumers still wait for their repointing.
+ */
 export class RecoveryProcess {
-  /** The operation must report its progress here, because its phases tell when the process is needed. */
+  /** The operation must report its progress here, because its phases tell when the child is needed. */
   readonly caller: Caller;
-  /** Whether the operation has reached a phase of a move in which writes may be paused. */
-  mayHavePaused = false;
-  /** Whether consumers were already paused when the operation began. */
-  private hasInheritedPause = false;
+  private pause: PauseState = "none";
+  /** Absent until the child is started. It may or may not be armed. */
   private child?: ChildProcess;
 
   constructor(
@@ -64,121 +64,91 @@ export class RecoveryProcess {
     };
   }
 
+  /** Whether this operation has to end a pause if it fails. */
+  get mayHavePaused(): boolean {
+    return this.pause === "own";
+  }
+
   /**
-   * Call this if the operation finds consumers that an earlier run has left paused. The earlier run's child gives up as
-   * soon as this operation journals a plan, so a child of this process must be waiting from the start.
+   * Call this if an earlier run has left consumers paused. If that run had another parent, its child gives up as soon as this
+   * operation journals a plan. So this parent needs an armed child from the start.
    */
   inheritPause(): void {
-    this.hasInheritedPause = true;
-    if (!getProcessState().waitingRecoveries.has(getMigrationId(this.args))) this.sendArguments();
-  }
-
-  /** Once a move is planned, an inherited pause is this operation's to end, even if it fails before its first phase. */
-  noteMovePlanned(): void {
-    if (this.hasInheritedPause) this.mayHavePaused = true;
+    if (this.pause === "none") this.pause = "inherited";
+    if (!this.findArmedChild()) this.armChild();
   }
 
   /**
-   * Ends the background process of an earlier command, which would compete with this operation's own recovery. This
-   * operation's process is prepared first, and goes on if the operation is killed.
+   * Call this if the operation has journaled the plan of a move, and has failed. An inherited pause is then its own, even if
+   * the move has not reached its first phase.
    */
-  async replaceEarlierProcess(): Promise<void> {
-    this.sendArguments();
+  noteMovePlanned(): void {
+    if (this.pause === "inherited") this.pause = "own";
+  }
+
+  /**
+   * Ends the child that an earlier command may have left working, which would compete with the parent's own recovery. That
+   * child ends when the pid file names another (`recovery-pid-file.ts`). This operation's child is armed first, so that it
+   * goes on if the parent is killed.
+   */
+  async takeOverPidFile(): Promise<void> {
+    this.armChild();
     if (this.child?.pid !== undefined) await registerRecoveryProcess(this.args, this.child.pid);
   }
 
   /**
-   * Kills this operation's child, because no recovery is needed any more. Also kills the child of an earlier move in
-   * this process, which was kept waiting until the consumers were repointed.
-   */
-  stop(): void {
-    killProcess(this.child);
-    this.replaceWaitingProcess(undefined);
-  }
-
-  /**
-   * Starts a process that recovers at once, and outlives this one.
-   * @returns the text of {@link describeBackgroundRecovery}
+   * Starts a second child, which recovers at once and outlives the parent. The first child is not used, because it may have
+   * died, and is left for {@link stop} to kill.
+   * @returns a message for the operator
    */
   async handOver(): Promise<string> {
     const { recoveryProgram } = getProcessState();
     if (recoveryProgram === undefined) return describeBackgroundRecovery(undefined);
-    // A new child is started, because the waiting one may have died. Its exit is expected, and so gets no warning.
-    const child = startProcess(recoveryProgram, this.caller).removeAllListeners("exit");
+    const child = startChild(recoveryProgram, this.caller);
+    suppressExitWarning(child);
     await new Promise<void>((resolve) => child.stdin?.end(serializeArguments(this.args), resolve));
     child.unref();
     return describeBackgroundRecovery(child.pid);
   }
 
-  /**
-   * Starts the child with a move's first phase, and sends it the arguments with the first phase that may pause writes.
-   */
-  private followPhase({ operation, phase }: PhaseEvent): void {
-    if (operation.kind !== "move") return;
-    this.ensureProcess();
-    if (this.mayHavePaused) return;
-    if (!this.hasInheritedPause && !PAUSING_PHASES.includes(phase)) return;
-    this.mayHavePaused = true;
-    this.sendArguments();
+  /** Kills this operation's child, and also the armed child that an earlier operation of this parent may have left. */
+  stop(): void {
+    killChild(this.child);
+    killChild(this.findArmedChild());
+    getProcessState().waitingRecoveries.delete(getMigrationId(this.args));
   }
 
-  private ensureProcess(): ChildProcess | undefined {
+  /** Starts the child with a move's first phase, and arms it with the first phase in which writes may be paused. */
+  private followPhase({ operation, phase }: PhaseEvent): void {
+    if (operation.kind !== "move") return;
+    this.ensureChildStarted();
+    if (this.pause === "own") return;
+    if (this.pause === "inherited" || PAUSING_PHASES.includes(phase)) {
+      this.pause = "own";
+      this.armChild();
+    }
+  }
+
+  /** @returns undefined outside the provider, where there is no program to start */
+  private ensureChildStarted(): ChildProcess | undefined {
     const { recoveryProgram } = getProcessState();
-    if (recoveryProgram !== undefined) this.child ??= startProcess(recoveryProgram, this.caller);
+    if (recoveryProgram !== undefined) this.child ??= startChild(recoveryProgram, this.caller);
     return this.child;
   }
 
-  /** From now on, the process recovers when this one exits. */
-  private sendArguments(): void {
-    const child = this.ensureProcess();
-    if (!child || child === getProcessState().waitingRecoveries.get(getMigrationId(this.args))) return;
+  /** Makes this operation's child the migration's armed child, in place of any child of an earlier operation. */
+  private armChild(): void {
+    const child = this.ensureChildStarted();
+    const previouslyArmed = this.findArmedChild();
+    if (!child || child === previouslyArmed) return;
     child.stdin?.write(serializeArguments(this.args));
-    this.replaceWaitingProcess(child);
+    killChild(previouslyArmed);
+    getProcessState().waitingRecoveries.set(getMigrationId(this.args), child);
   }
 
-  private replaceWaitingProcess(child: ChildProcess | undefined): void {
-    const { waitingRecoveries } = getProcessState();
-    const migration = getMigrationId(this.args);
-    killProcess(waitingRecoveries.get(migration));
-    if (child) waitingRecoveries.set(migration, child);
-    else waitingRecoveries.delete(migration);
+  private findArmedChild(): ChildProcess | undefined {
+    return getProcessState().waitingRecoveries.get(getMigrationId(this.args));
   }
-}
-
-/**
- * Names the migration's one background process, which makes any other end.
- * @returns false if the file cannot be written. That must not stop a recovery, which is safe beside another.
- */
-export async function registerRecoveryProcess(args: MigrationArgs, pid: number): Promise<boolean> {
-  const path = getPidFilePath(args);
-  try {
-    await mkdir(dirname(path), { recursive: true });
-    await writeFile(path, String(pid), { mode: 0o600 });
-    return true;
-  } catch {
-    return false;
-  }
-}
-
-/** Registers this process, and resolves with the pid of its successor, if one ever registers. */
-export async function awaitSuccessor(args: MigrationArgs): Promise<number> {
-  // If the file cannot be written, it may still name a predecessor, so this never resolves.
-  if (!(await registerRecoveryProcess(args, process.pid))) return new Promise(() => undefined);
-  for (;;) {
-    await sleep(PID_FILE_POLL_MS);
-    const pid = await readRegisteredPid(args);
-    if (pid !== undefined && pid !== process.pid) return pid;
-  }
-}
-
-/** @returns undefined if the file is missing, unreadable, or being written */
-async function readRegisteredPid(args: MigrationArgs): Promise<number | undefined> {
-  const content = await readFile(getPidFilePath(args), "utf8").catch(() => "");
-  return /^\d+$/.test(content) ? Number(content) : undefined;
-}
-
-export function getPidFilePath(args: MigrationArgs): string {
-  return join(resolveLocalPath(args.reports), `.recovery-${getMigrationId(args)}.pid`);
 }
 
 /** Says who ends the cutover from now on. @param pid undefined if no process could be started */
@@ -190,35 +160,25 @@ export function describeBackgroundRecovery(pid: number | undefined): string {
   );
 }
 
-/** Kills the child without the warning that {@link startProcess} logs when a child exits. */
-function killProcess(child: ChildProcess | undefined): void {
-  child?.removeAllListeners("exit").kill("SIGKILL");
-}
-
-/**
- * Serializes the arguments for the pipe. A connection wraps the settings that only this operator may choose in functions, so that
- * stored JSON cannot supply them. The pipe is trusted, so each function's result is sent, and {@link parseArguments} wraps it again.
- */
-export function serializeArguments(args: MigrationArgs): string {
-  return JSON.stringify(args, (_key, value: unknown) =>
-    typeof value === "function" ? { [FUNCTION_KEY]: (value as () => unknown)() } : value,
-  );
-}
-
-export function parseArguments(text: string): MigrationArgs {
-  return JSON.parse(text, (_key, value: unknown) =>
-    isMap(value) && FUNCTION_KEY in value ? () => value[FUNCTION_KEY] : value,
-  ) as MigrationArgs;
-}
-
-function startProcess(path: string, caller: Caller): ChildProcess {
+/** Starts a child, and warns the operator if it ever exits. */
+function startChild(path: string, caller: Caller): ChildProcess {
   const child = spawn(process.execPath, [path], { detached: true, stdio: ["pipe", "ignore", "ignore"] });
   const warn = () =>
     caller.log(
       "warning: the recovery process is not running. If this command dies, run pulumi-zookeeper recover",
     );
   child.on("error", warn).on("exit", warn);
-  // Writing to a child that has died fails, which must not crash this process. `warn` has reported the death.
+  // Writing to a child that has died fails, which must not crash the parent. `warn` has reported the death.
   child.stdin.on("error", () => undefined);
   return child;
+}
+
+function killChild(child: ChildProcess | undefined): void {
+  if (!child) return;
+  suppressExitWarning(child);
+  child.kill("SIGKILL");
+}
+
+function suppressExitWarning(child: ChildProcess): void {
+  child.removeAllListeners("exit");
 }

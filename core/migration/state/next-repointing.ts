@@ -7,7 +7,8 @@ import { sortForRepointing } from "../../consumers/order";
 import type { Run } from "../../engine/journal";
 import type { Repointing } from "../../engine/operation";
 import { listHostsDeferredBy } from "./consumer-state";
-import type { History, OperationRun } from "./history";
+import type { History } from "./history";
+import type { OperationRun } from "./operation-run";
 import { CONSUMER_STATES, isRepointed } from "./state-table";
 
 /** What a consumer's resource does once the data has moved. */

@@ -2,7 +2,7 @@
  * Sums a migration's history up as one of six states of its stack. `allowed-operations.ts` says what may be done in each.
  * Pure.
  */
-import { formatOperation, type ActiveSide } from "../../engine/operation";
+import { formatOperation, type ActiveSide, type Move } from "../../engine/operation";
 import { markFinalized } from "../../zookeeper/steps/finalize/mark-finalized";
 import { findStandbyRun, type History } from "./history";
 import { isRepointed } from "./state-table";
@@ -38,16 +38,12 @@ export const FINALIZED: Situation = {
 /** @param consumers the declared consumers, if the operation must wait for their repointing */
 export function readSituation(history: History, consumers: readonly string[] = []): Situation {
   if (history.finalized || mayBeMarkedFinalized(history)) return FINALIZED;
-  const { active, pendingMove } = history;
+  const { active } = history;
   const toSituation = (state: StackState, description: string) => ({ state, active, description });
 
-  // A standby that was interrupted in its rehearsal or its undo is a `pendingMove` too, but still counts as a standby.
-  // A run that is only tidying up after its undo leaves the stack settled, and counts as neither.
-  const isSettled = history.isSettledOn(active);
-  const standby = isSettled ? history.standby : findStandbyRun(history);
-  const isHalfDone = pendingMove !== undefined && !isSettled && standby === undefined;
-  if (isHalfDone)
-    return toSituation("moving", `a ${formatOperation(pendingMove.plan.operation)} is half done`);
+  const move = classifyUnfinishedMove(history);
+  if (move.kind === "half done")
+    return toSituation("moving", `a ${formatOperation(move.operation)} is half done`);
 
   const notRepointed = consumers.filter((name) => !isRepointed(history.getConsumerState(name)));
   if (notRepointed.length > 0) {
@@ -55,7 +51,7 @@ export function readSituation(history: History, consumers: readonly string[] = [
     return toSituation("moving", `${notRepointed.join(", ")} ${verb} not repointed yet`);
   }
 
-  if (standby) return toSituation("standby", `the ${standby.plan.operation.to} is a standby`);
+  if (move.kind === "standby") return toSituation("standby", `the ${move.operation.to} is a standby`);
   if (active === "target") return toSituation("migrated", "the data is on the target and can be rolled back");
   const state = history.findLastMoveTo("source") ? "rolled back" : "installed";
   return toSituation(state, "the data is still on the source");
@@ -68,4 +64,18 @@ export function readSituation(history: History, consumers: readonly string[] = [
 function mayBeMarkedFinalized({ active, runs }: History): boolean {
   if (active !== "target") return false;
   return runs.some(({ begunSteps }) => begunSteps.some(({ kind }) => kind === markFinalized.kind));
+}
+
+type UnfinishedMoveClass =
+  { readonly kind: "none" } | { readonly kind: "standby" | "half done"; readonly operation: Move };
+
+function classifyUnfinishedMove(history: History): UnfinishedMoveClass {
+  const { move } = history;
+  if (!move) return { kind: "none" };
+  // The move is undone, except on hosts that were down and that no client needs.
+  if (move.state === "tidying") return { kind: "none" };
+  const { operation } = move.run.plan;
+  // A standby counts as a standby even if it was interrupted in its rehearsal or its undo.
+  if (findStandbyRun(history)) return { kind: "standby", operation };
+  return { kind: "half done", operation };
 }

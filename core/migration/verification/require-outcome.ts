@@ -23,7 +23,8 @@ import {
 } from "../../zookeeper/steps/cutover/check-reconnected";
 import { getRecordedEnsemble } from "../inputs/sides";
 import { describeBaselineLoss, findDataBaseline } from "../preflight/data/data-baseline";
-import { listStaleTargetHosts, type MigrationSession } from "../session/open";
+import type { MigrationSession } from "../session/open";
+import { listStaleTargetHosts } from "../session/read-journal";
 import type { Session } from "../session/session";
 import { hasDisconnectedConsumer, listUnsettledConsumers, type MigrationContext } from "../state/context";
 import { findServingSide, type History } from "../state/history";

@@ -10,7 +10,7 @@ import type { Problem } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import { listSteps } from "../../engine/step";
 import { checkConsumersReadyForOlderData } from "../../migration/preflight/clients/older-data";
-import { planConsumerHolds, planConsumerRebuilds } from "../../migration/prepare/older-data";
+import { planConsumerHolds, planConsumerRebuilds } from "../../migration/prepare/consumer-holds";
 import { withMigrationRuntime } from "../../migration/session/open";
 import type { Caller } from "../../migration/session/progress";
 import type { MigrationContext } from "../../migration/state/context";

@@ -74,7 +74,7 @@ export function isRollbackDue(args: EnsembleArgs): Promise<boolean> {
 
 function hasRollbackWork(history: History): boolean {
   if (history.finalized) return false;
-  return !history.isSettledOn("source") || history.unreleasedConsumers.length > 0;
+  return !history.isSettledOn("source") || history.consumersLeftOnTarget.length > 0;
 }
 
 /** Whether the migration is not finalized yet, and a quorum serves, so that finalizing needs no repair here. */

@@ -10,10 +10,11 @@ import { findClaimingMove, RELEASE_PLAN } from "../../migration/ownership/claims
 import { requirePausedConsumersDeclared } from "../../migration/preflight/clients/check-consumers";
 import { checkNoDeferredHosts } from "../../migration/preflight/clients/deferred-hosts";
 import { planFinalHandBack } from "../../migration/prepare/hand-back";
-import { planForwardingEnd } from "../../migration/prepare/maintenance";
+import { planForwardingRemovalForDestroy } from "../../migration/prepare/maintain-forwarding";
 import { requireMovesJournaled } from "../../migration/prepare/missing-journal";
 import { checkNoStaleForwarding } from "../../migration/prepare/stale-forwarding";
-import { EnsembleClaimed, type MigrationSession } from "../../migration/session/open";
+import { EnsembleClaimed } from "../../migration/session/claim-guard";
+import type { MigrationSession } from "../../migration/session/open";
 import { formatPreviousOwnerMessage } from "../../migration/session/owner";
 import { requireOutcomeVerified } from "../../migration/verification/require-outcome";
 import { repointInOrder } from "../repoint/repoint-order";
@@ -39,7 +40,7 @@ export async function rollBack(configured: MigrationArgs, caller: OperationCalle
     });
     return result;
   } catch (error) {
-    if (!(error instanceof EnsembleClaimed) || error.hasClaim) throw error;
+    if (!(error instanceof EnsembleClaimed) || error.callerHasMoveToRollBack) throw error;
     caller.log(
       "no host is touched: there is nothing to roll back, and another migration uses these hosts now",
     );
@@ -77,7 +78,7 @@ async function rollBackIfOwner(session: MigrationSession, args: MigrationArgs): 
   const problems = [...checkNoDeferredHosts(context, "destroy"), ...checkNoStaleForwarding(context)];
   if (problems.length > 0) throw new Refusal(problems);
 
-  await runPlanIfDue(session, planForwardingEnd);
+  await runPlanIfDue(session, planForwardingRemovalForDestroy);
   if (findClaimingMove(await session.readHistory())) await session.run(RELEASE_PLAN);
   // This follows the release, so that a target which is gone for good does not keep the source claimed.
   await runPlanIfDue(session, planFinalHandBack);

@@ -14,14 +14,11 @@ import { advise, SAME_COMMAND } from "../../engine/remedy";
 import { LockLost } from "../../journal/lock";
 import type { MigrationArgs } from "../../migration/inputs/args";
 import { getMigrationId } from "../../migration/inputs/migration-id";
-import { updateKnownEntries } from "../../migration/session/last-line";
-import {
-  EnsembleClaimed,
-  readMigrationEntries,
-  toHistory,
-  withMigrationRuntime,
-} from "../../migration/session/open";
-import { getProcessState, type KnownJournal } from "../../migration/session/process-state";
+import { EnsembleClaimed } from "../../migration/session/claim-guard";
+import { updateKnownEntries, type KnownJournal } from "../../migration/session/journal-cache";
+import { withMigrationRuntime } from "../../migration/session/open";
+import { getProcessState } from "../../migration/session/process-state";
+import { readMigrationEntries, toHistory } from "../../migration/session/read-journal";
 import type { RecoveryProcess } from "../../migration/session/recovery-process";
 import { adjustPoolTimeout } from "../../migration/session/runtime";
 import { findServingSide } from "../../migration/state/history";
@@ -60,7 +57,7 @@ export async function concludeFailure(
   const failure = await endPauseAndObserve(args, recovery, error);
   // Another consumer's repointing may be running or queued in this process. It still needs the recovery process, and
   // stops it when it ends.
-  const isRecoveryNeeded = error instanceof RepointFailed && getProcessState().isBusy;
+  const isRecoveryNeeded = error instanceof RepointFailed && getProcessState().sessions.isBusy;
   if (!isRecoveryNeeded) recovery.stop();
   return failure;
 }
@@ -142,7 +139,7 @@ async function recoverCutover(
 ): Promise<MigrationError> {
   const { caller } = recovery;
   caller.log(`the cutover has not ended, and is being recovered: ${formatErrorHeadline(error)}`);
-  await recovery.replaceEarlierProcess();
+  await recovery.takeOverPidFile();
   // If the error asks the operator to decide something, it must not be held back by minutes of retries.
   const needsOperator = isCausedBy(error, Refusal, DecisionRequiredError);
   const timeoutMs = needsOperator ? NO_TIME_FOR_RETRIES_MS : RECOVERY_TIMEOUT_MS;

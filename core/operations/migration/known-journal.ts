@@ -4,9 +4,10 @@
  */
 import type { MigrationArgs } from "../../migration/inputs/args";
 import { getMigrationId } from "../../migration/inputs/migration-id";
-import { updateKnownEntries } from "../../migration/session/last-line";
-import { readMigrationEntries, toHistory, withMigrationRuntime } from "../../migration/session/open";
-import { getProcessState, type KnownJournal } from "../../migration/session/process-state";
+import { updateKnownEntries, type KnownJournal } from "../../migration/session/journal-cache";
+import { withMigrationRuntime } from "../../migration/session/open";
+import { getProcessState } from "../../migration/session/process-state";
+import { readMigrationEntries, toHistory } from "../../migration/session/read-journal";
 import type { MigrationContext } from "../../migration/state/context";
 
 /** @returns undefined if this process has not read the migration's journal */

@@ -16,7 +16,8 @@ import {
   type LocalCommandOptions,
 } from "../../migration/session/lock-holder";
 import { readJournal } from "../../migration/session/locked-journal";
-import { readMigrationHistory, toHistory, withMigrationRuntime } from "../../migration/session/open";
+import { withMigrationRuntime } from "../../migration/session/open";
+import { readMigrationHistory, toHistory } from "../../migration/session/read-journal";
 import type { MigrationContext } from "../../migration/state/context";
 import { findServingSide, type History } from "../../migration/state/history";
 import { readRecordedState } from "../../migration/state/recorded-state";

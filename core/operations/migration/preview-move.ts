@@ -19,7 +19,8 @@ import { checkLinkCarriesWrites } from "../../migration/preflight/data/load";
 import { omitRepeatedOutages } from "../../migration/preflight/hosts/target-hosts";
 import { tryHostPrerequisites } from "../../migration/preflight/hosts/try-hosts";
 import { runSlowChecks } from "../../migration/preflight/migration-checks";
-import { inspectMigration, prepareMigration } from "../../migration/prepare/migration";
+import { inspectMigration } from "../../migration/prepare/inspect-migration";
+import { prepareMigration } from "../../migration/prepare/migration";
 import { planRollback } from "../../migration/prepare/rollback";
 import { reviewMigration } from "../../migration/preview/review";
 import { reviewRollbackClients } from "../../migration/preview/review-clients";
@@ -29,7 +30,7 @@ import { writePlanPage } from "../../migration/report/plan-page";
 import type { Caller } from "../../migration/session/progress";
 import type { MigrationContext } from "../../migration/state/context";
 import type { History } from "../../migration/state/history";
-import { chooseMoveMethod } from "../../migration/state/next";
+import { chooseMoveMethod } from "../../migration/state/move-method";
 import type { Row } from "../../report/model";
 import { isManaged } from "../../zookeeper/config/target";
 import { reviewEnsemble } from "../ensemble/review-change";
@@ -109,7 +110,7 @@ async function previewRollback(context: PreviewContext, caller: Caller): Promise
   if (history.standby && route.strategy !== "live") {
     const undo = await previewUndo(context, history.standby, { kind: "move", to: "source" });
     const disconnections = formatDisconnectionRow(args, plan, { rehearses: false });
-    return replaceSessionsRow(undo, [disconnections, ...rollback.olderData]);
+    return replaceSessionsRow(undo, [disconnections, ...rollback.lossRows]);
   }
   const { problems, leftToUp } = await runCheckSteps(context, plan);
   if (problems.length > 0) return { problems };
@@ -124,7 +125,7 @@ async function previewRollback(context: PreviewContext, caller: Caller): Promise
     plan: { moves: plan.title, steps: describeStepsInFull(plan) },
     chosen,
     ...shown,
-    summary: [...shown.summary, ...warnings, ...formatDurationRows(history), ...rollback.olderData],
+    summary: [...shown.summary, ...warnings, ...formatDurationRows(history), ...rollback.lossRows],
   };
 }
 

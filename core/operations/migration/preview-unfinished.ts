@@ -3,12 +3,13 @@ import { formatRun, type Run } from "../../engine/journal";
 import { formatOperation, type Move } from "../../engine/operation";
 import { describeSteps, describeUndo } from "../../engine/plan-text";
 import type { MigrationArgs } from "../../migration/inputs/args";
-import { planOlderDataForUndo } from "../../migration/prepare/older-data";
-import { isOriginLossAccepted, offerUndoLosses } from "../../migration/prepare/undo-losses";
+import { planDataExchange } from "../../migration/prepare/data-exchange";
+import { isOriginLossAccepted } from "../../migration/prepare/origin-loss";
+import { offerUndoLosses } from "../../migration/prepare/undo-losses";
 import { formatResumptionRow, formatUndoRow } from "../../migration/preview/sessions";
 import { checkUndo } from "../../migration/session/check-run";
-import type { OperationRun } from "../../migration/state/history";
 import type { Action } from "../../migration/state/next";
+import type { OperationRun } from "../../migration/state/operation-run";
 import type { Row } from "../../report/model";
 import {
   buildStepsPreview,
@@ -77,7 +78,7 @@ async function describeUndoOfRun(
   ];
   const isLossAccepted = await isOriginLossAccepted(context, recorded);
   // If the side that the move was leaving has lost data, it is first restarted on older data.
-  const olderData = await planOlderDataForUndo(context, recorded, isLossAccepted);
+  const olderData = await planDataExchange(context, recorded, isLossAccepted);
   const notes = await warnOfFailure(context, () => listUndoOffers(context));
 
   const undoRow = formatUndoRow(recorded, olderData !== undefined);

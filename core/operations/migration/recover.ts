@@ -10,7 +10,7 @@ import type { Consent } from "../../engine/consent";
 import { MigrationError } from "../../engine/errors";
 import { getOppositeSide, type Move } from "../../engine/operation";
 import { advise, UP } from "../../engine/remedy";
-import { BEST_EFFORT, buildStages } from "../../engine/step";
+import { BEST_EFFORT } from "../../engine/step";
 import { CannotUndo } from "../../engine/undo";
 import { requireEditedCommandsTrusted } from "../../migration/declared-consumers";
 import { omitLossTokens, type MigrationArgs, type WrittenMigration } from "../../migration/inputs/args";
@@ -18,7 +18,7 @@ import { requirePausedConsumersDeclared } from "../../migration/preflight/client
 import { planDeferred } from "../../migration/prepare/deferred";
 import { listDeferredSteps } from "../../migration/prepare/deferred-steps";
 import { chooseResumeOrUndo } from "../../migration/prepare/interrupted-restart";
-import { planForwardingRepair } from "../../migration/prepare/maintenance";
+import { planForwardingRepair } from "../../migration/prepare/maintain-forwarding";
 import { requireMovesJournaled } from "../../migration/prepare/missing-journal";
 import { checkResume, requireHostNamesUnchanged } from "../../migration/session/check-run";
 import { withMigrationSession, type MigrationSession } from "../../migration/session/open";
@@ -29,8 +29,8 @@ import {
   toDeclaredConsumers,
   type MigrationContext,
 } from "../../migration/state/context";
-import type { OperationRun } from "../../migration/state/history";
-import { decideRecovery } from "../../migration/state/next";
+import { decideRecovery } from "../../migration/state/next-recovery";
+import type { OperationRun } from "../../migration/state/operation-run";
 import { findWritePauseInJournal } from "../../migration/state/write-pause";
 import { verifyMigration } from "../../migration/verification/verification";
 import { awaitConfirmedWrite } from "../../zookeeper/server/probe";
@@ -174,7 +174,7 @@ export async function completeCutover(session: MigrationSession): Promise<boolea
   if (!isDue) return false;
   const plan = await planDeferred({ ...context, args });
   if (!plan) return false;
-  const forwarding = buildStages("clean up", ...(await planForwardingRepair(context)));
+  const forwarding = await planForwardingRepair(context);
   const stages = [...plan.stages, ...forwarding.map((stage) => ({ ...stage, quorum: BEST_EFFORT }))];
   await session.run({ ...plan, stages });
   return true;

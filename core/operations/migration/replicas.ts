@@ -9,7 +9,7 @@ import { isPastPointOfNoReturn } from "../../engine/execute";
 import type { Move } from "../../engine/operation";
 import { listSteps } from "../../engine/step";
 import type { MigrationSession } from "../../migration/session/open";
-import type { OperationRun } from "../../migration/state/history";
+import type { OperationRun } from "../../migration/state/operation-run";
 import { closeServer } from "../../zookeeper/server/closed";
 import type { Ensemble, Server } from "../../zookeeper/server/ensemble";
 import { listServersWithExpiryMode } from "../../zookeeper/server/expiry";

@@ -15,7 +15,7 @@ import type { Run } from "../../engine/journal";
 import type { Move } from "../../engine/operation";
 import { findReachable } from "../../host/reachable";
 import type { MigrationSession } from "../../migration/session/open";
-import type { OperationRun } from "../../migration/state/history";
+import type { OperationRun } from "../../migration/state/operation-run";
 import { hasLeader } from "../../zookeeper/protocol/srvr";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { commit } from "../../zookeeper/steps/cutover/commit";

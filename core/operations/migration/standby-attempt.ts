@@ -14,7 +14,7 @@ import { getOppositeSide, type Move } from "../../engine/operation";
 import { showProgress } from "../../engine/progress";
 import { formatActivateCommand } from "../../engine/remedy";
 import type { MigrationSession } from "../../migration/session/open";
-import type { OperationRun } from "../../migration/state/history";
+import type { OperationRun } from "../../migration/state/operation-run";
 import { isDivergence } from "../../zookeeper/relay/diverged";
 import { VERIFY_INTERVAL_MS, type Relay } from "../../zookeeper/relay/relay";
 import { formatProgress } from "../../zookeeper/steps/cutover/replicate";

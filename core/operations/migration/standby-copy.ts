@@ -13,7 +13,7 @@ import { StepFailed, StepReverted } from "../../engine/execute";
 import { findContinuation, type Entry } from "../../engine/journal";
 import type { Move } from "../../engine/operation";
 import { isAppendedStep } from "../../engine/undo";
-import type { OperationRun } from "../../migration/state/history";
+import type { OperationRun } from "../../migration/state/operation-run";
 import { isDivergence } from "../../zookeeper/relay/diverged";
 import { logGapProblem } from "../../zookeeper/relay/log-reader";
 import { digestDiffersProblem } from "../../zookeeper/server/digest-agreement";

@@ -21,12 +21,9 @@ import { dropCachedDiscovery } from "../../migration/discovery/saved-values";
 import type { MigrationArgs } from "../../migration/inputs/args";
 import { getMigrationId } from "../../migration/inputs/migration-id";
 import { findLockHolder, groupJournalHosts, parseOwner } from "../../migration/session/lock-holder";
-import {
-  readMigrationHistory,
-  withMigrationRuntime,
-  withMigrationSession,
-} from "../../migration/session/open";
+import { withMigrationRuntime, withMigrationSession } from "../../migration/session/open";
 import type { Caller } from "../../migration/session/progress";
+import { readMigrationHistory } from "../../migration/session/read-journal";
 import { requireAllowed } from "../../migration/state/allowed-operations";
 import { findStandbyRun, type History } from "../../migration/state/history";
 import { readSituation } from "../../migration/state/situation";

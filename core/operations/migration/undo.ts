@@ -15,7 +15,7 @@ import { planOverdueHandBack } from "../../migration/prepare/hand-back";
 import { offerUndoLosses } from "../../migration/prepare/undo-losses";
 import { recordFailedWrites } from "../../migration/session/failed-writes";
 import type { MigrationSession } from "../../migration/session/open";
-import { hasBegunWriting } from "../../migration/state/custody";
+import { hasBegunWriting } from "../../migration/state/begun-writes";
 import type { AcceptedLoss } from "../../zookeeper/steps/definition/arguments";
 
 interface UndoOptions {

@@ -17,14 +17,10 @@ import { discoverMigration } from "../../migration/discovery/discover";
 import type { MigrationArgs } from "../../migration/inputs/args";
 import { getMigrationId } from "../../migration/inputs/migration-id";
 import { isAbandonedByRollback } from "../../migration/ownership/other-migrations";
-import {
-  readMigrationEntries,
-  readMigrationHistory,
-  withMigrationRuntime,
-  withSessionOnHosts,
-} from "../../migration/session/open";
+import { withMigrationRuntime, withSessionOnHosts } from "../../migration/session/open";
 import { findOtherOwner, formatPreviousOwnerMessage } from "../../migration/session/owner";
 import type { Caller } from "../../migration/session/progress";
+import { readMigrationEntries, readMigrationHistory } from "../../migration/session/read-journal";
 import { withRuntime } from "../../migration/session/runtime";
 import { holdsCopy } from "../../migration/state/custody";
 import { listMonitoringGaps } from "../../monitoring/args";

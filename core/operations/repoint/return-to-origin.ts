@@ -12,7 +12,7 @@ import { advise, SAME_COMMAND } from "../../engine/remedy";
 import { dropCachedDiscovery } from "../../migration/discovery/saved-values";
 import { recordFailedWrites } from "../../migration/session/failed-writes";
 import type { Session } from "../../migration/session/session";
-import { isRebuildingOnTarget } from "../../migration/state/custody";
+import { isRebuildingOnTarget } from "../../migration/state/begun-writes";
 import { findStepWithoutEffect, listRepointingsSinceMove } from "./judge-return";
 
 /**

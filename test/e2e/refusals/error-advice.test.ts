@@ -6,7 +6,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { formatStatus, WRITES_NOT_PAUSED } from "../../../core/migration/session/last-line";
+import { formatLastLines, WRITES_NOT_PAUSED } from "../../../core/migration/session/last-line";
 import type { MigrationArgs } from "../../../core/migration/inputs/args";
 import { isMigrationUpToDate, previewMigration } from "../../../core/operations/migration/preview";
 import { formatServiceCommand } from "../../../core/zookeeper/server/build-ensemble";
@@ -43,7 +43,7 @@ async function expectAdvisedUpSucceeds(advised: MigrationArgs): Promise<void> {
   expect(await scene.up(advised)).toMatchObject({ failed: "" });
   const tree = await readTree(scene.lab.inventory[advised.active === "target" ? "new" : "old"]);
   expect(acknowledged.filter((path) => !(path in tree))).toEqual([]);
-  expect(formatStatus()).toBe(WRITES_NOT_PAUSED);
+  expect(formatLastLines()).toBe(WRITES_NOT_PAUSED);
   expect(await isMigrationUpToDate(advised, SILENT)).toBe(true);
 }
 

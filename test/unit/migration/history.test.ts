@@ -85,11 +85,11 @@ test("after a rollback, the source is active, nothing can be undone, and consume
   expect(history).toMatchObject({ active: "source", undoableMove: undefined, pendingMove: undefined });
   expect(history.getPlacement("ck").on).toBe("target");
   expect(history.getConsumerState("ck")).toBe("cut off");
-  expect(history.unreleasedConsumers).toEqual(["ck"]);
+  expect(history.consumersLeftOnTarget).toEqual(["ck"]);
   const released = readHistory([...history.runs, buildRepointRun("source", "done")]);
   expect(released.getPlacement("ck").on).toBe("source");
   expect(released.getConsumerState("ck")).toBe("settled");
-  expect(released.unreleasedConsumers).toEqual([]);
+  expect(released.consumersLeftOnTarget).toEqual([]);
 });
 
 test("a rollback that was interrupted leaves the target active", () => {
@@ -108,7 +108,7 @@ test("after a migration, a rollback and another migration, only the last move co
     third,
   ]);
   expect(history).toMatchObject({ active: "target", undoableMove: third });
-  expect(history.unreleasedConsumers).toEqual([]);
+  expect(history.consumersLeftOnTarget).toEqual([]);
 });
 
 test("a migration is finalized only once the finalize run has finished", () => {
@@ -148,15 +148,15 @@ test("a consumer is placed where it was last released, and possibly where an int
 test("a repointing that stopped before a start is to be undone with its move", () => {
   const stopped = buildRepointRun("target");
   const again = buildRepointRun("target");
-  expect(readHistory([buildMigrationRun("done"), stopped, again]).partialRepointings).toEqual([
+  expect(readHistory([buildMigrationRun("done"), stopped, again]).interruptedRepointings).toEqual([
     again,
     stopped,
   ]);
   expect(
-    readHistory([buildMigrationRun("done"), buildRepointRun("target", "undone")]).partialRepointings,
+    readHistory([buildMigrationRun("done"), buildRepointRun("target", "undone")]).interruptedRepointings,
   ).toEqual([]);
   expect(
-    readHistory([buildMigrationRun("done"), stopped, buildMigrationRun("done")]).partialRepointings,
+    readHistory([buildMigrationRun("done"), stopped, buildMigrationRun("done")]).interruptedRepointings,
   ).toEqual([]);
 });
 

@@ -4,7 +4,8 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { CommandFailed } from "../../../core/engine/errors";
 import { listenOnPortsScript } from "../../../core/host/listen";
 import { checkPythonScript } from "../../../core/migration/preflight/hosts/check-python";
-import { inspectMigration, prepareMigration } from "../../../core/migration/prepare/migration";
+import { inspectMigration } from "../../../core/migration/prepare/inspect-migration";
+import { prepareMigration } from "../../../core/migration/prepare/migration";
 import {
   checkAnnouncedAddresses,
   warnOfOtherNetwork,

@@ -7,8 +7,9 @@ import type { ActiveSide, Operation } from "../../../core/engine/operation";
 import { createMoveOperation } from "../../../core/engine/operation";
 import type { Step } from "../../../core/engine/step";
 import { readHistory } from "../../../core/migration/state/history";
+import { chooseMoveMethod } from "../../../core/migration/state/move-method";
 import type { Action, Goal } from "../../../core/migration/state/next";
-import { chooseMoveMethod, isSettled, decideNextActions } from "../../../core/migration/state/next";
+import { isSettled, decideNextActions } from "../../../core/migration/state/next";
 import { decideRepointAction } from "../../../core/migration/state/next-repointing";
 import { buildTestPlan, buildFakeRun, fakeStep, ROUTE_WITHOUT_FENCE } from "../engine/fake-execution";
 

@@ -8,12 +8,8 @@ import { execute } from "../../../core/engine/execute";
 import type { PhaseEvent } from "../../../core/engine/progress";
 import type { Plan } from "../../../core/engine/step";
 import { undoRun } from "../../../core/engine/undo";
-import {
-  createCaller,
-  formatPhase,
-  setProgressSink,
-  type ProgressLine,
-} from "../../../core/migration/session/progress";
+import { formatPhase } from "../../../core/migration/session/event-lines";
+import { createCaller, setProgressSink, type ProgressLine } from "../../../core/migration/session/progress";
 import { beginExecution, buildTestPlan, FakeRuntime, fakeStep, MemoryStore } from "../engine/fake-execution";
 
 test("each phase and the undo name the direction and the hosts", async () => {
@@ -54,8 +50,8 @@ test("every line begins with the pause, from the first stage that blocks writes 
   const lines: string[] = [];
   const activities: string[] = [];
   setProgressSink(
-    ({ text, passing }) => {
-      if (!passing || text.includes("pin")) lines.push(text.replace(/[\d:]{8} {2}| {2}[\d.]+ s$/g, ""));
+    ({ text, isTransient }) => {
+      if (!isTransient || text.includes("pin")) lines.push(text.replace(/[\d:]{8} {2}| {2}[\d.]+ s$/g, ""));
     },
     { onActivity: (_, activity) => void activities.push(activity) },
   );
@@ -129,5 +125,5 @@ test("the terminal and progress.log show a live pause from its freeze until a co
   const pause = ["01:10:22  WRITES PAUSED: ZooKeeper", "01:10:22  WRITES RESUMED: ZooKeeper"];
   const expected = [expect.stringMatching(/^[\d:]+ {2}source → target {2}cut over$/), ...pause, ...pause];
   expect([shown.map(({ text }) => text), logged]).toEqual([expected, expected]);
-  expect(shown.map(({ isPaused }) => isPaused)).toEqual([false, true, false, true, false]);
+  expect(shown.map(({ isPausedFromNowOn }) => isPausedFromNowOn)).toEqual([false, true, false, true, false]);
 });

@@ -3,7 +3,8 @@ import type { Entry } from "../../../core/engine/journal";
 import { createMoveOperation } from "../../../core/engine/operation";
 import { JOURNAL_FORMAT } from "../../../core/engine/stored-plan";
 import { getMigrationId } from "../../../core/migration/inputs/migration-id";
-import { trackJournal } from "../../../core/migration/session/last-line";
+import { trackJournal } from "../../../core/migration/session/journal-cache";
+import { getProcessState } from "../../../core/migration/session/process-state";
 import { readHistory } from "../../../core/migration/state/history";
 import { listResumableConsumers } from "../../../core/operations/migration/recovery-attempt";
 import { buildFakeRun, buildTestPlan, fakeStep, MemoryStore } from "../engine/fake-execution";
@@ -35,7 +36,11 @@ test("the process that has made the latest plan resumes them", async () => {
   const history = readHistory([buildFakeRun({ plan: MOVE, outcome: "done" })]);
   const listResumable = () => listResumableConsumers({ runtime: new FakeRuntime([]), args, history });
   const hosts = new MemoryStore();
-  const own = trackJournal(hosts, { migration: getMigrationId(args), consumers: ["ck"], active: "target" });
+  const own = trackJournal(hosts, {
+    journals: getProcessState().journals,
+    migration: getMigrationId(args),
+    requested: { consumers: ["ck"], active: "target" },
+  });
   await own.append([beginRun(0, "the command")]);
   expect(listResumable()).toEqual(args.consumers);
 

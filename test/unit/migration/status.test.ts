@@ -9,12 +9,12 @@ import { createMoveOperation } from "../../../core/engine/operation";
 import type { Plan, Step } from "../../../core/engine/step";
 import { readHistory } from "../../../core/migration/state/history";
 import {
-  trackJournal,
-  formatStatus,
+  formatLastLines,
   formatWriteStatus,
   WRITES_NOT_PAUSED,
 } from "../../../core/migration/session/last-line";
 import { getProcessState } from "../../../core/migration/session/process-state";
+import { trackJournal } from "../../../core/migration/session/journal-cache";
 import { MemoryStore, buildTestPlan, buildFakeRun, fakeStep } from "../engine/fake-execution";
 
 const stopping = fakeStep("pause ck", { params: { consumer: "ck" } });
@@ -103,11 +103,15 @@ test("a consumer that a move has cut off without stopping it is paused, and the 
 test("a journal entry affects the status as soon as its write begins", async () => {
   // The other files of a suite run in this process too, and may have opened journals.
   getProcessState().journals.clear();
-  expect(formatStatus()).toBeUndefined();
+  expect(formatLastLines()).toBeUndefined();
   const store = new MemoryStore();
-  const journal = trackJournal(store, { migration: "migration-1", ...ASKED });
+  const journal = trackJournal(store, {
+    journals: getProcessState().journals,
+    migration: "migration-1",
+    requested: ASKED,
+  });
   await journal.read();
-  expect(formatStatus()).toBe(WRITES_NOT_PAUSED);
+  expect(formatLastLines()).toBe(WRITES_NOT_PAUSED);
   store.appendsLeft = 0;
   const { plan } = buildRun(createMoveOperation("target"));
   const at = "2026-01-02T03:04:05Z";
@@ -116,7 +120,7 @@ test("a journal entry affects the status as soon as its write begins", async () 
     { run: "a", seq: 1, at, event: "intent", step: stopping.id },
   ]);
   await expect(written).rejects.toThrow("killed");
-  expect(formatStatus()).toContain("WRITES ARE PAUSED");
-  expect(formatStatus()).toContain("Continue to");
-  expect(formatStatus({ omitsCommands: true })).toMatch(/^WRITES ARE PAUSED.*\.$/);
+  expect(formatLastLines()).toContain("WRITES ARE PAUSED");
+  expect(formatLastLines()).toContain("Continue to");
+  expect(formatLastLines({ omitsCommands: true })).toMatch(/^WRITES ARE PAUSED.*\.$/);
 });

@@ -1,15 +1,12 @@
 /** Tests the preview's terminal summary, which must be short, ordered, and consistent with the plan page. */
 import { formatInstallRows } from "../../../core/migration/preview/ensemble-review";
 import { numberRows, toPlanRows } from "../../../core/engine/plan-text";
+import { findPauseStepRange } from "../../../core/migration/preview/pause-range";
 import { formatFacts } from "../../../core/report/plan-text";
 import { listOfflineConsumers } from "../../../core/migration/declared-consumers";
 import { planRepointStages } from "../../../core/migration/plan/consumer-stages";
 import { planMoveOffline, planRollbackOffline } from "../../../core/migration/plan/offline";
-import {
-  formatPreviewRows,
-  findPauseStepRange,
-  splitSummary,
-} from "../../../core/migration/preview/summary-layout";
+import { formatPreviewRows, splitSummary } from "../../../core/migration/preview/summary-layout";
 import { buildSummary } from "../../../core/migration/preview/summary";
 import {
   buildEnsembleArgs,

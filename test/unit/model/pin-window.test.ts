@@ -12,7 +12,7 @@ test.each(["migration (live)", "migration (snapshot)"])(
     const changes = [false];
     let wasOpenAtCommit: boolean | undefined;
     const atCrashPoint = () => {
-      const { isInPinWindow } = getProcessState();
+      const { isInPinWindow } = getProcessState().sessions;
       if (isInPinWindow !== changes.at(-1)) changes.push(isInPinWindow);
       if (readJournal(cluster.servers[0]!).includes('"event":"intent","step":"commit"'))
         wasOpenAtCommit ??= isInPinWindow;

@@ -18,7 +18,7 @@ test.each([
   async (_, requestExit) => {
     const exit = jest.spyOn(process, "exit").mockImplementation(() => undefined as never);
     const state = new SessionState();
-    const endTurn = await getProcessState().takeTurn(state);
+    const endTurn = await getProcessState().sessions.takeTurn(state);
     state.isInPinWindow = true;
     const exited = requestExit();
     await sleep(50);

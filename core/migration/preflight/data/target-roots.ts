@@ -21,8 +21,9 @@ import { checkRootsEmpty, observeRootClaim, type RootClaim } from "../../../zook
 import type { Namespace } from "../../../zookeeper/tree/namespace";
 import { listRebuiltRoots, mayHaveWritten } from "../../declared-consumers";
 import { findNonServingServerNames, omitServers } from "../../inputs/sides";
+import { isRebuildingOnTarget } from "../../state/begun-writes";
 import type { MigrationContext } from "../../state/context";
-import { findWriteBound, isRebuildingOnTarget, readCustody } from "../../state/custody";
+import { findWriteBound, readCustody } from "../../state/custody";
 import type { History } from "../../state/history";
 import { isRepointed } from "../../state/state-table";
 import type { ObservedMigration } from "../facts";

@@ -22,8 +22,8 @@ import { planRollback } from "../../../migration/prepare/rollback";
 import { summarizeFacts } from "../../../migration/preview/review";
 import type { MigrationSession } from "../../../migration/session/open";
 import type { MigrationContext } from "../../../migration/state/context";
-import type { OperationRun } from "../../../migration/state/history";
-import { chooseMoveMethod } from "../../../migration/state/next";
+import { chooseMoveMethod } from "../../../migration/state/move-method";
+import type { OperationRun } from "../../../migration/state/operation-run";
 import { isRepointed } from "../../../migration/state/state-table";
 import { repointConsumer } from "../../repoint/repoint";
 import { continueOrCopyAgain, isReplicationRefusal, isUndoneAsOutdated, logFindings } from "../fallback";
@@ -47,7 +47,7 @@ export async function runMove(session: MigrationSession, request: MoveRequest): 
     session.progress.log(
       "nobody has used the target yet: the source continues with its own, unchanged files",
     );
-    for (const run of initial.history.partialRepointings) await session.undoRun(run);
+    for (const run of initial.history.interruptedRepointings) await session.undoRun(run);
     await undoToleratingDestinationFailures(session, method.run, { to: "target" });
     return undefined;
   }

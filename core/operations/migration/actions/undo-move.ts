@@ -13,15 +13,12 @@
  */
 import { getOppositeSide, type ActiveSide, type Move } from "../../../engine/operation";
 import { UndoFailed } from "../../../engine/undo";
+import { planDataExchange } from "../../../migration/prepare/data-exchange";
 import { planDeferred } from "../../../migration/prepare/deferred";
-import { planOlderDataForUndo } from "../../../migration/prepare/older-data";
-import {
-  isOriginLossAccepted,
-  isRollbackNext,
-  offerUndoLosses,
-} from "../../../migration/prepare/undo-losses";
+import { isOriginLossAccepted, isRollbackNext } from "../../../migration/prepare/origin-loss";
+import { offerUndoLosses } from "../../../migration/prepare/undo-losses";
 import type { MigrationSession } from "../../../migration/session/open";
-import type { OperationRun } from "../../../migration/state/history";
+import type { OperationRun } from "../../../migration/state/operation-run";
 import { recordBaseline } from "../../../migration/verification/require-outcome";
 import { formatFacts } from "../../../report/plan-text";
 import { checkQuorumServes } from "../../../zookeeper/observation/donor";
@@ -35,7 +32,7 @@ type MoveRun = OperationRun<Move>;
 export async function undoPendingMove(session: MigrationSession, run: MoveRun): Promise<void> {
   const context = await session.readContext();
   const isLossAccepted = await isOriginLossAccepted(context, run);
-  const olderData = await planOlderDataForUndo(context, run, isLossAccepted);
+  const olderData = await planDataExchange(context, run, isLossAccepted);
   if (olderData) {
     await session.run(olderData.plan);
     session.progress.log(formatFacts(olderData.rows));

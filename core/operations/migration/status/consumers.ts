@@ -5,7 +5,7 @@
 import { getConsumerDriver, type Consumer } from "../../../consumers/drivers";
 import { MAX_LISTED_HOSTS } from "../../../engine/errors";
 import { advise, UP } from "../../../engine/remedy";
-import { planConsumerRebuilds } from "../../../migration/prepare/older-data";
+import { planConsumerRebuilds } from "../../../migration/prepare/consumer-holds";
 import { listUnsettledConsumers, type MigrationContext } from "../../../migration/state/context";
 import { isRepointed } from "../../../migration/state/state-table";
 import { formatUnfinishedMove } from "../../../migration/state/write-pause";

@@ -12,7 +12,7 @@ import { listPhaseSteps, type Step } from "../../../engine/step";
 import { checkResume } from "../../../migration/session/check-run";
 import { getOperationHandlers } from "../../../migration/session/handlers";
 import type { MigrationContext } from "../../../migration/state/context";
-import type { OperationRun } from "../../../migration/state/history";
+import type { OperationRun } from "../../../migration/state/operation-run";
 import { formatServers, listServerNames, type Server } from "../../../zookeeper/server/ensemble";
 import type { RuntimeContext } from "../../../zookeeper/steps/definition/runtime";
 import { closePort } from "../../../zookeeper/steps/fence/close-port";

@@ -6,7 +6,7 @@ import { ask, type Answer } from "../../../engine/ask";
 import { isPastPointOfNoReturn, isReplannedIfReverted } from "../../../engine/execute";
 import { getOppositeSide, type Move } from "../../../engine/operation";
 import type { MigrationContext } from "../../../migration/state/context";
-import type { OperationRun } from "../../../migration/state/history";
+import type { OperationRun } from "../../../migration/state/operation-run";
 import type { Row } from "../../../report/model";
 import { isDivergence } from "../../../zookeeper/relay/diverged";
 import { logGapProblem } from "../../../zookeeper/relay/log-reader";

@@ -16,7 +16,7 @@ import type { LockHolder } from "../../../journal/lock";
 import type { MigrationArgs } from "../../../migration/inputs/args";
 import { getRecordedEnsemble } from "../../../migration/inputs/sides";
 import type { LocalCommandOptions } from "../../../migration/session/lock-holder";
-import { readMigrationHistory } from "../../../migration/session/open";
+import { readMigrationHistory } from "../../../migration/session/read-journal";
 import {
   describeRunningOperation,
   measureCurrentPause,

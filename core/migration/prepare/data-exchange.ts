@@ -1,0 +1,141 @@
+/**
+ * Plans the *exchange*, which prepares the undo of an unfinished move whose origin has lost data.
+ *
+ * The origin is the ensemble that the move has stopped and copied from, and that its undo starts again. If some of its servers
+ * have lost their files meanwhile, what is left is *older data*: files that lack writes which clients have seen. If the user
+ * accepts that loss (`origin-loss.ts`), all servers get the best surviving copy, so that they start on the same data.
+ *
+ * The exchange starts no server, because the move's destination may be open to clients until the undo.
+ */
+import type { Consumer } from "../../consumers/drivers";
+import { Refusal } from "../../engine/errors";
+import type { Run } from "../../engine/journal";
+import { buildStages, type Plan } from "../../engine/step";
+import type { Row } from "../../report/model";
+import { observeEnsemble, type EnsembleFacts } from "../../zookeeper/observation/observe";
+import type { Ensemble } from "../../zookeeper/server/ensemble";
+import { hasEmptiedFiles, type DataBaseline } from "../../zookeeper/server/lineage";
+import { hasTransactions, toMemberData } from "../../zookeeper/server/member-data";
+import { exchangeOlderData } from "../../zookeeper/steps/older-data/exchange";
+import { olderDataSteps } from "../../zookeeper/steps/older-data/steps";
+import { reviewSurvivors, type ReviewedOlderData } from "../../zookeeper/steps/older-data/survivors";
+import { abandonStep } from "../../zookeeper/steps/service/stop";
+import { getRecordedEnsemble } from "../inputs/sides";
+import {
+  checkConsumersReadyForOlderData,
+  describeOlderData,
+  listConsumersThatUsed,
+} from "../preflight/clients/older-data";
+import { findDataBaseline } from "../preflight/data/data-baseline";
+import { listSeenNames } from "../preflight/facts";
+import type { MigrationContext } from "../state/context";
+import type { History } from "../state/history";
+import { planConsumerHolds } from "./consumer-holds";
+import { isRollbackNext } from "./origin-loss";
+import { isDataInMemory, listMemberData } from "./surviving-data";
+
+interface DataExchange {
+  readonly plan: Plan;
+  /** The preview's rows about what is lost. */
+  readonly rows: readonly Row[];
+}
+
+/** The move's origin, and what its servers show now. */
+interface ObservedOrigin {
+  readonly ensemble: Ensemble;
+  readonly facts: EnsembleFacts;
+}
+
+/**
+ * @param move the unfinished move that is about to be undone
+ * @param isLossAccepted whether the user has given the token for the origin's loss
+ * @returns undefined if the undo needs no exchange, or none is possible
+ * @throws Refusal if the surviving data is not usable, or a consumer cannot be held
+ */
+export async function planDataExchange(
+  context: MigrationContext,
+  move: Run,
+  isLossAccepted: boolean,
+): Promise<DataExchange | undefined> {
+  const { runtime, history } = context;
+  if (!isExchangeDue(context, move, isLossAccepted)) return undefined;
+
+  // While a move is unfinished, its origin is still the active side.
+  const ensemble = getRecordedEnsemble(runtime, history.runs, history.active);
+  const origin = { ensemble, facts: await observeEnsemble(ensemble) };
+  const bestCopy = await findBestSurvivingCopy(history, origin);
+  if (!bestCopy) return undefined;
+
+  const consumers = listConsumersThatUsed(context, history.active);
+  const problems = await checkConsumersReadyForOlderData(context, consumers, history.active);
+  if (problems.length > 0) throw new Refusal(problems);
+
+  return {
+    plan: buildExchangePlan(context, origin, { bestCopy, consumers }),
+    rows: describeOlderData(bestCopy.description, consumers),
+  };
+}
+
+function isExchangeDue(context: MigrationContext, move: Run, isLossAccepted: boolean): boolean {
+  // The rollback that follows works from the origin's files as they are, and chooses among them by itself.
+  if (isRollbackNext(context)) return false;
+  // Without consent, the undo itself refuses the loss. But an exchange that has begun must be finished in any case.
+  return isLossAccepted || isExchangeInterrupted(context.history, move);
+}
+
+/** Whether an earlier exchange for the undo of this move has begun to replace the servers' files, and has not ended. */
+function isExchangeInterrupted({ runs }: History, move: Run): boolean {
+  const laterRuns = runs.slice(runs.findIndex(({ id }) => id === move.id) + 1);
+  const exchange = laterRuns.findLast(({ plan }) => exchangeOlderData.isIn(plan));
+  if (!exchange || exchange.outcome) return false;
+  return exchange.begunSteps.some(({ kind }) => kind === exchangeOlderData.kind);
+}
+
+/** @returns undefined if the servers still have the data in memory, or if no server has any transaction left */
+async function findBestSurvivingCopy(
+  history: History,
+  { ensemble, facts }: ObservedOrigin,
+): Promise<ReviewedOlderData | undefined> {
+  if (isDataInMemory(ensemble, facts)) return undefined;
+  const baseline = findDataBaseline(history, history.active);
+  const candidates = listCandidateServers(facts, baseline);
+  if (candidates.length === 0) return undefined;
+  // A server refuses a client that has seen a later zxid than its own. So the copy gets an epoch above every zxid that the
+  // journal or any server's files show.
+  const fileZxids = listMemberData(facts).map(({ fileZxid }) => fileZxid);
+  return reviewSurvivors(ensemble.selectServers(candidates), [baseline.zxid, ...fileZxids]);
+}
+
+/**
+ * Names the servers whose files may be the best copy. A server that has lost its files and restarted empty may have logged
+ * new transactions since, without having the old data. Such an *emptied* server counts only if there are no others.
+ */
+function listCandidateServers({ servers }: EnsembleFacts, baseline: DataBaseline): string[] {
+  const intact: string[] = [];
+  const emptied: string[] = [];
+  for (const { server, seen } of servers) {
+    if (!seen) continue;
+    const member = toMemberData(server.name, seen);
+    if (!hasTransactions(member)) continue;
+    if (hasEmptiedFiles(seen, member.fileZxid ?? 0n, baseline)) emptied.push(member.name);
+    else intact.push(member.name);
+  }
+  return intact.length > 0 ? intact : emptied;
+}
+
+/** Holds the consumers, and then disables each reachable server and gives it the copy. */
+function buildExchangePlan(
+  context: MigrationContext,
+  { ensemble, facts }: ObservedOrigin,
+  { bestCopy, consumers }: { readonly bestCopy: ReviewedOlderData; readonly consumers: readonly Consumer[] },
+): Plan {
+  const side = context.history.active;
+  const reachable = ensemble.selectServers(listSeenNames(facts));
+  const holds = planConsumerHolds(context, consumers, side);
+  const stops = reachable.servers.map((server) => abandonStep(ensemble, server));
+  return {
+    title: `give the ${side} older data`,
+    operation: { kind: "maintenance" },
+    stages: [...holds, ...buildStages("copy", stops, ...olderDataSteps(reachable, bestCopy.data))],
+  };
+}

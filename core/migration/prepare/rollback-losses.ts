@@ -1,0 +1,76 @@
+/**
+ * Finds out which writes a rollback of the whole ensemble gives up. Changes nothing.
+ *
+ * Normally that is none: the source gets the files of one server of the target, the *donor*. But the user can accept a loss:
+ * - The source has served again since the migration, and the copy overwrites the writes that it has accepted.
+ * - The donor may lack the latest writes, because the servers that have them are down.
+ * - There is no donor, so the source restarts on its *own files*: those from the migration's cutover, or the copy that an
+ *   unfinished rollback has left. All later writes are lost.
+ */
+import { ask } from "../../engine/ask";
+import { mayHoldData } from "../../zookeeper/server/member-data";
+import { reviewSurvivors, type ReviewedOlderData } from "../../zookeeper/steps/older-data/survivors";
+import { findDataBaseline } from "../preflight/data/data-baseline";
+import { findLastCopiedZxid } from "../preflight/split-brain/abandoned-writes";
+import { findOverwrittenWrites } from "../preflight/split-brain/overwritten-writes";
+import type { MigrationContext } from "../state/context";
+import { listUsableSourceFiles, type Participants } from "./rollback-participants";
+import { listMemberData } from "./surviving-data";
+
+/**
+ * Returns the last zxid on the source that the rollback may overwrite: the last that the migration has copied, or the last whose
+ * loss the user accepts. Clients may write after this check, so the backup step refuses every later write.
+ */
+export async function findLastExpendableZxid(
+  context: MigrationContext,
+  { donor, usesStandby }: Participants,
+): Promise<string | undefined> {
+  const { runtime, args, history } = context;
+  // Without a donor the source keeps its own files, and a standby has replaced them already.
+  const overwritesSource = donor.chosen && !usesStandby;
+  if (args.acceptLoss && overwritesSource) {
+    const overwritten = await findOverwrittenWrites(context, "source");
+    if (overwritten && runtime.consent.accepts(overwritten.loss)) return overwritten.loss.zxid?.toString();
+  }
+  return findLastCopiedZxid(history, "source")?.zxid;
+}
+
+/**
+ * Finds the best of the source's own files, on which it restarts if there is no donor.
+ * @returns undefined if no usable server of the source may have data
+ */
+export async function reviewOwnFiles(
+  { runtime, history }: MigrationContext,
+  participants: Participants,
+): Promise<ReviewedOlderData | undefined> {
+  const { source, facts } = participants;
+  const namesWithData = listUsableSourceFiles(participants)
+    .filter(mayHoldData)
+    .map(({ name }) => name);
+  if (namesWithData.length === 0) return undefined;
+
+  // Clients have seen the target's zxids, and a server refuses a client that has seen a later zxid than its own. So the source
+  // restarts in an epoch above every zxid that is known on either side.
+  const filesOfBothSides = [...listMemberData(facts.source), ...listMemberData(facts.target)];
+  const knownZxids = [
+    findDataBaseline(history, "target").zxid,
+    ...filesOfBothSides.map(({ fileZxid }) => fileZxid),
+  ];
+  // The files are read over this operation's connections to the hosts.
+  const serversWithData = source.withHosts(runtime).selectServers(namesWithData);
+  return reviewSurvivors(serversWithData, knownZxids);
+}
+
+/** Says which data the source continues with. @returns undefined if that data lacks none of the target's writes */
+export async function describeAcceptedLoss(
+  { target, donor: { chosen, mayLackWrites } }: Participants,
+  ownFiles: ReviewedOlderData | undefined,
+): Promise<string | undefined> {
+  if (!chosen) return ownFiles?.description ?? "what is left on the source, which may be an EMPTY tree";
+  if (!mayLackWrites) return undefined;
+  // Reviewing the donor's files only adds the time of its last transaction to the text, so a failure must not stop the
+  // rollback.
+  const reviewed = await ask(reviewSurvivors(target.selectServers([chosen.donor]), []));
+  if (reviewed.state === "known" && reviewed.value) return reviewed.value.description;
+  return `the data of ${chosen.donor} (${chosen.donorDescription}). Every later write is lost`;
+}

@@ -1,0 +1,60 @@
+/**
+ * Says which hosts store a migration's journal, and reads it there without the lock. That is enough for operations that change
+ * nothing, such as previews and `status`. A session reads the journal under the lock instead (`open.ts`).
+ */
+import { listHostNames } from "../../arguments/hosts";
+import { reconstructRuns, type Entry } from "../../engine/journal";
+import { listMissingFromQuorum } from "../../journal/quorum";
+import { RemoteJournal } from "../../journal/remote-journal";
+import { listMemberNames } from "../../zookeeper/config/args";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import type { MigrationArgs, WrittenMigration } from "../inputs/args";
+import { readHistory, type History } from "../state/history";
+import { createStepDescriber, isTrustedEntry } from "./check-run";
+import { readJournal } from "./locked-journal";
+
+export async function readMigrationHistory(runtime: RuntimeContext, args: MigrationArgs): Promise<History> {
+  return toHistory(await readMigrationEntries(runtime, args), args);
+}
+
+export function readMigrationEntries(
+  runtime: RuntimeContext,
+  args: WrittenMigration,
+): Promise<readonly Entry[]> {
+  return readJournal(runtime, listJournalHosts(args), listSourceJournalHosts(args).length);
+}
+
+export function toHistory(entries: readonly Entry[], args: MigrationArgs): History {
+  return readHistory(reconstructRuns(entries, createStepDescriber(args)));
+}
+
+/**
+ * The servers of both ensembles hold the journal and the lock. The source's come first: see `journal/quorum.ts`. Members that
+ * are declared lost are included, so that quorums from before and after such a declaration overlap.
+ */
+export function listJournalHosts(args: WrittenMigration): string[] {
+  return [...new Set([...listSourceJournalHosts(args), ...listHostNames(args.target.hosts)])];
+}
+
+/** Once some old hosts are retired, they and the lost members no longer count (`discovery/retired-source.ts`). */
+export function listSourceJournalHosts({
+  source,
+  retiredHosts = [],
+}: WrittenMigration & Pick<MigrationArgs, "retiredHosts">): string[] {
+  if (retiredHosts.length === 0) return listMemberNames(source);
+  return listHostNames(source.hosts).filter((name) => !retiredHosts.includes(name));
+}
+
+/**
+ * Lists the target's hosts that are unreachable or lack entries of the journal. Returns none if the others are a quorum,
+ * which can tell the migration's state without the old hosts.
+ */
+export async function listStaleTargetHosts(runtime: RuntimeContext, args: MigrationArgs): Promise<string[]> {
+  const hosts = listJournalHosts(args).map((name) => runtime.host(name));
+  const journal = new RemoteJournal(runtime.migration, hosts, listSourceJournalHosts(args).length);
+  const { missed: missingLinesByHost } = await journal.readWithMissingLines((entry, begins) =>
+    isTrustedEntry(entry, begins, args),
+  );
+  const isUpToDate = (name: string) => missingLinesByHost.get(name)?.length === 0;
+  return listMissingFromQuorum(listHostNames(args.target.hosts), isUpToDate);
+}
