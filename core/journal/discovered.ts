@@ -6,7 +6,7 @@
  * agree.
  */
 import type { z } from "zod";
-import { ask, askEach, RETHROW_FAILED, type Answers } from "../engine/ask";
+import { ask, askEach, listEvidence, RETHROW_FAILED, type Answers } from "../engine/ask";
 import { CommandFailed } from "../engine/errors";
 import { parseJson } from "../engine/json";
 import type { Host } from "../host/contract";
@@ -16,18 +16,20 @@ import { createMigrationDirectory, getMigrationDirectory } from "./state-directo
 
 export const getDiscoveredPath = (id: string) => `${getMigrationDirectory(id)}/discovered.json`;
 
-/** Skips unreachable hosts. The write may also fail on up to half of the hosts, as it does on a full disk. */
+/** Skips hosts that do not answer. A command may also fail on up to half of the hosts, as it does on a full disk. */
 export async function writeDiscovered(hosts: readonly Host[], id: string, value: object): Promise<void> {
   const writeToHost = async (host: Host) => {
     await createMigrationDirectory(host, id);
     await host.writeFile(getDiscoveredPath(id), `${JSON.stringify(value)}\n`, { mode: "0600" });
   };
+  // With RETHROW_FAILED, `ask` tolerates a host that does not answer, and rejects if a working host fails to write.
   const outcomes = await Promise.allSettled(hosts.map((host) => ask(writeToHost(host), RETHROW_FAILED)));
   const failures = outcomes.filter((outcome) => outcome.status === "rejected");
-  const haveMostFailed = failures.length > hosts.length / 2;
-  for (const { reason } of failures) {
-    if (haveMostFailed || !(reason instanceof CommandFailed)) throw reason;
-  }
+
+  const [firstFailure] = failures;
+  if (firstFailure && failures.length > hosts.length / 2) throw firstFailure.reason;
+  const unexpectedFailure = failures.find(({ reason }) => !(reason instanceof CommandFailed));
+  if (unexpectedFailure) throw unexpectedFailure.reason;
 }
 
 /** Leaves the file on hosts that are down. */
@@ -36,74 +38,93 @@ export async function removeDiscovered(hosts: readonly Host[], id: string): Prom
 }
 
 /**
- * Resolves as soon as most hosts of one group have the same file, so hosts that are down cost no time. If too many are
- * down for that, the majority of the reachable hosts decides.
- * @param groups the sets of hosts within which a majority is counted
+ * Reads the file on all hosts. A majority is counted within each ensemble, because one ensemble may have no file yet, or may be
+ * gone. The result is whichever comes first:
+ * - Early: more than half of all hosts of one ensemble have returned the same file. Hosts that are down then cost no time.
+ * - Final: all reads have ended. The first ensemble decides in which most of the hosts that answered have the same file.
+ *
+ * @param ensembles the hosts of each ensemble
+ * @returns undefined if no file has a majority, or if it does not fit the schema
  * @throws MigrationError if too few hosts can read it
- * @returns undefined if there is no such file, or if it does not fit the schema
  */
 export async function readDiscovered<T>(
-  groups: readonly (readonly Host[])[],
+  ensembles: readonly (readonly Host[])[],
   id: string,
   schema: z.ZodType<T>,
 ): Promise<T | undefined> {
-  const text = await readAgreedText(groups, getDiscoveredPath(id));
-  return parseJson(schema, text ?? "");
+  const path = getDiscoveredPath(id);
+  const reads = ensembles.map((hosts) => readOnEnsemble(hosts, path));
+  const earlyTexts = reads.map(({ earlyText }) => earlyText);
+  const text = await Promise.race([...earlyTexts, chooseFinalText(reads, path)]);
+  return text === undefined ? undefined : parseJson(schema, text);
 }
 
-/**
- * Reads the file on all hosts, and settles with whichever comes first:
- * - the early result: more than half of all the hosts of one group have returned the same file
- * - the final result of `readGroups`, once every read has ended
- */
-function readAgreedText(groups: readonly (readonly Host[])[], path: string): Promise<string | undefined> {
-  return new Promise((resolve, reject) => {
-    const onEarlyMajority: OnMajority = resolve;
-    readGroups(groups, path, onEarlyMajority).then(resolve, reject);
+/** The file's text on one host, or undefined if that host has no file or an empty one. */
+type Copy = string | undefined;
+
+interface HostRead {
+  readonly host: Host;
+  readonly copy: Promise<Copy>;
+}
+
+interface EnsembleRead {
+  /** Resolves once most of all the ensemble's hosts have returned the same file. Stays pending if that never happens. */
+  readonly earlyText: Promise<string>;
+  /** Settles once every host has answered or failed. */
+  readonly answers: Promise<Answers<Host, Copy>>;
+}
+
+function readOnEnsemble(hosts: readonly Host[], path: string): EnsembleRead {
+  const reads = hosts.map((host) => ({ host, copy: readCopy(host, path) }));
+  return {
+    earlyText: waitForMajorityOfAll(reads),
+    answers: collectAnswers(reads),
+  };
+}
+
+async function readCopy(host: Host, path: string): Promise<Copy> {
+  const text = String((await host.readFile(path)) ?? "");
+  return text === "" ? undefined : text;
+}
+
+function waitForMajorityOfAll(reads: readonly HostRead[]): Promise<string> {
+  return new Promise((resolve) => {
+    const copies: Copy[] = [];
+    const countCopy = (copy: Copy) => {
+      copies.push(copy);
+      const text = findMajorityText(copies, reads.length);
+      if (text !== undefined) resolve(text);
+    };
+    // A failed read is only a missing vote here. `collectAnswers` deals with the failure.
+    for (const { copy } of reads) copy.then(countCopy, () => undefined);
   });
 }
 
-/** Receives the file's text as soon as most hosts of a group have the same, while others are still being read. */
-type OnMajority = (text: string) => void;
-
-/** @returns the text of the first group in which most of the hosts that answer have the same file */
-async function readGroups(
-  groups: readonly (readonly Host[])[],
-  path: string,
-  onMajority: OnMajority,
-): Promise<string | undefined> {
-  const results = await Promise.all(groups.map((hosts) => readGroup(hosts, path, onMajority)));
-  const answers = results.flatMap((result) => result.answers);
-  await requireAnyAnswer(answers, path);
-  return results.find(({ majorityText }) => majorityText)?.majorityText;
-}
-
-interface GroupResult {
-  readonly answers: Answers<Host, void>;
-  /** What most of the hosts that have answered agree on. Empty if they have no such file; undefined if they disagree. */
-  readonly majorityText: string | undefined;
-}
-
-async function readGroup(hosts: readonly Host[], path: string, onMajority: OnMajority): Promise<GroupResult> {
-  const texts: string[] = [];
-  const answers = await askEach(hosts, async (host) => {
-    const text = String((await host.readFile(path)) ?? "");
-    texts.push(text);
-    if (text !== "" && text === findMajorityText(texts, hosts.length)) onMajority(text);
-  });
-
-  // A minority may decide only if the other hosts are down, and not if they fail to read the file.
-  const haveMostAnswered = texts.length > hosts.length / 2;
-  if (!haveMostAnswered) throwFirstFailedRead(answers);
-  return { answers, majorityText: findMajorityText(texts, texts.length) };
-}
-
-function throwFirstFailedRead(answers: Answers<Host, void>): void {
-  for (const [, answer] of answers)
+/** A minority may decide if the other hosts are down, but not if they are up and fail to read the file. */
+async function collectAnswers(reads: readonly HostRead[]): Promise<Answers<Host, Copy>> {
+  const answers = await Promise.all(reads.map(async ({ host, copy }) => [host, await ask(copy)] as const));
+  const haveMostAnswered = listEvidence(answers).length > answers.length / 2;
+  if (haveMostAnswered) return answers;
+  for (const [, answer] of answers) {
     if (answer.state === "unknown" && answer.cause === "failed") throw answer.error;
+  }
+  return answers;
 }
 
-function findMajorityText(texts: readonly string[], voterCount: number): string | undefined {
-  const countCopies = (text: string) => texts.filter((copy) => copy === text).length;
-  return texts.find((text) => countCopies(text) > voterCount / 2);
+async function chooseFinalText(reads: readonly EnsembleRead[], path: string): Promise<string | undefined> {
+  const answersByEnsemble = await Promise.all(reads.map(({ answers }) => answers));
+  await requireAnyAnswer(answersByEnsemble.flat(), path);
+  return answersByEnsemble.map(findMajorityOfAnswered).find((text) => text !== undefined);
+}
+
+function findMajorityOfAnswered(answers: Answers<Host, Copy>): string | undefined {
+  const copies = listEvidence(answers);
+  return findMajorityText(copies, copies.length);
+}
+
+/** Returns the text that more than half of `hostCount` hosts have, if there is one. */
+function findMajorityText(copies: readonly Copy[], hostCount: number): string | undefined {
+  const texts = copies.filter((copy) => copy !== undefined);
+  const countHosts = (text: string) => texts.filter((other) => other === text).length;
+  return texts.find((text) => countHosts(text) > hostCount / 2);
 }

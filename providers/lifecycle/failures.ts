@@ -4,7 +4,7 @@
  */
 import { requiresDecision } from "../../core/engine/advice";
 import { MigrationError } from "../../core/engine/errors";
-import { JournalUnavailable } from "../../core/journal/remote-journal";
+import { JournalUnavailable } from "../../core/journal/journal-unavailable";
 import { formatLastLines } from "../../core/migration/session/last-line";
 import { toCaller, toResourceOutputs, type Properties } from "./lifecycle";
 

@@ -4,19 +4,21 @@
  *
  * The functions are pure. They take a `listing`, which is the output of `scripts/list-rules.sh`.
  */
+import { formatHex, parseMarkUsage, type MarkComparison } from "./mark-usage";
 import { parseRules } from "./port-filter";
 import { PROXIED_MARK } from "./ruleset";
 
 /**
- * Each candidate is this pattern, shifted left. Other programs usually number their marks within a field of adjacent
- * bits, so a value whose two bits are far apart equals none of those marks.
+ * The marks to choose from, best first. Each has two bits that are eight places apart. Other programs usually number their marks
+ * within a field of adjacent bits, so such a value equals none of their marks.
  */
-const TWO_DISTANT_BITS = 0x101;
-/** The default mark comes first. The lower half comes next, because Calico and Cilium may claim the whole upper half. */
-const CANDIDATE_SHIFTS = [20, 5, 4, 3, 2, 1, 0, 19, 18, 17, 16, 15, 14, 13, 12, 11, 10, 9, 8, 7, 6];
-const CANDIDATES = CANDIDATE_SHIFTS.map((shift) => TWO_DISTANT_BITS << shift);
-
-const ALL_BITS = ~0;
+const CANDIDATES = [
+  Number(PROXIED_MARK),
+  // Marks in the lower 16 bits come next, because Calico and Cilium may claim all of the upper 16.
+  ...[0x2020, 0x1010, 0x808, 0x404, 0x202, 0x101],
+  ...[0x8080000, 0x4040000, 0x2020000, 0x1010000, 0x808000, 0x404000, 0x202000, 0x101000],
+  ...[0x80800, 0x40400, 0x20200, 0x10100, 0x8080, 0x4040],
+];
 
 /** `list-rules.sh` repeats the rules that mention a mark with this prefix, from all tables and from `ip rule`. */
 const MARK_RULE_PREFIX = "# mark: ";
@@ -29,18 +31,15 @@ const MARK_RULE_PREFIX = "# mark: ";
  * 3. The default mark. The caller can find the rule that objects to it with {@link findMarkSensitiveRule}.
  */
 export function chooseMark(listing: string): string {
-  const markRules = listing
-    .split("\n")
-    .filter((line) => line.startsWith(MARK_RULE_PREFIX))
-    .map(expandPrefixLengths);
-  const namedMarks = new Set(markRules.flatMap((rule) => rule.match(/\b0x[\da-f]+/gi) ?? []).map(Number));
-  const claimedBits = markRules.flatMap(listClaimedMasks).reduce((bits, mask) => bits | mask, 0);
+  const markRules = listing.split("\n").filter((line) => line.startsWith(MARK_RULE_PREFIX));
+  const usages = markRules.map(parseMarkUsage);
+  const isNamed = (mark: number) => usages.some(({ namedValues }) => namedValues.includes(mark));
+  const isHarmless = (mark: number) => !isNamed(mark) && findSensitiveRule(listing, mark) === undefined;
+  const isUnclaimed = (mark: number) => usages.every(({ claimedBits }) => (mark & claimedBits) === 0);
 
-  const harmlessMarks = CANDIDATES.filter((mark) => !namedMarks.has(mark))
-    .map(formatHex)
-    .filter((mark) => findMarkSensitiveRule(listing, mark) === undefined);
-  const unclaimedMark = harmlessMarks.find((mark) => (Number(mark) & claimedBits) === 0);
-  return unclaimedMark ?? harmlessMarks[0] ?? PROXIED_MARK;
+  const harmlessMarks = CANDIDATES.filter(isHarmless);
+  const bestMark = harmlessMarks.find(isUnclaimed) ?? harmlessMarks[0];
+  return bestMark === undefined ? PROXIED_MARK : formatHex(bestMark);
 }
 
 /**
@@ -48,70 +47,34 @@ export function chooseMark(listing: string): string {
  * therefore admit a client that it keeps out today.
  */
 export function findMarkSensitiveRule(listing: string, mark: string): string | undefined {
-  const inputRules = parseRules(listing).filter(({ chain }) => !/routing/i.test(chain));
-  return inputRules
-    .map(({ text }) => text)
-    .find((rule) => hasVerdict(rule) && distinguishesMark(expandPrefixLengths(rule), mark));
+  return findSensitiveRule(listing, Number(mark));
 }
 
-const NFT_VERDICT = /\b(accept|drop|reject|return|jump|goto|vmap)\b/;
-/** Matches `-j TARGET` and `-g CHAIN`, except for MARK, CONNMARK and LOG, which decide nothing. */
-const IPTABLES_VERDICT = /\s-[jg] (?!(CONN)?MARK\b|LOG\b)/;
-
-function hasVerdict(rule: string): boolean {
-  return NFT_VERDICT.test(rule) || IPTABLES_VERDICT.test(rule);
-}
-
-/** Matches `-m mark --mark 0x4000` and `-m mark ! --mark 0x4000/0xf000`. */
-const IPTABLES_MARK_MATCH = /-m mark (?:! )?--mark (?<value>\w+)(?:\/(?<mask>\w+))?/g;
-/** Matches `meta mark 0x4000` and `meta mark & 0xf000 != 0x4000`, but no part of an assignment with `set`. */
-const NFT_MARK_MATCH = /(?<!set )meta mark (?!set\b)(?:& (?<mask>0x\w+) )?(?:[!=]= )?(?<value>\S+)/g;
-
-/** Whether a comparison in the rule may have another result for this mark than for none. */
-function distinguishesMark(rule: string, mark: string): boolean {
-  const comparisons = [...rule.matchAll(IPTABLES_MARK_MATCH), ...rule.matchAll(NFT_MARK_MATCH)];
-  return comparisons.some(({ groups }) => {
-    const visibleBits = Number(mark) & Number(groups?.["mask"] ?? ALL_BITS);
-    if (visibleBits === 0) return false;
-    const comparedValue = Number(groups?.["value"]);
-    // A set, a range or a map is not evaluated.
-    if (Number.isNaN(comparedValue)) return true;
-    // A comparison with 0 matches only the unmarked packet, and one with our bits only the marked one. Any other matches
-    // neither.
-    return comparedValue === 0 || comparedValue === visibleBits;
+function findSensitiveRule(listing: string, mark: number): string | undefined {
+  // Only a rule that mentions the mark can react to it, and a host may have many thousands of others.
+  const markRules = listInputRules(listing).filter((rule) => rule.includes("mark"));
+  return markRules.find((rule) => {
+    const { hasVerdict, comparisons } = parseMarkUsage(rule);
+    return hasVerdict && comparisons.some((comparison) => differsFromUnmarked(comparison, mark));
   });
 }
 
-/** Each pattern captures a mask with which a rule reads or writes a part of the mark. */
-const CLAIMED_MASKS = [
-  // iptables and `ip rule`: `--mark 0x4000/0xf000`, `--set-xmark 0x4000/0xf000`, `fwmark 0x4000/0xf000`
-  /mark \w+\/(0x[\da-f]+)/gi,
-  // iptables: `-j CONNMARK --restore-mark --nfmask 0xf000`
-  /--nfmask (0x[\da-f]+)/gi,
-  // nftables, unless it is the value of an assignment: `meta mark & 0xf000 == 0x4000`
-  /(?<!set (?:meta |ct )?)mark (?:&|and) (0x[\da-f]+)/gi,
-  // nftables: `meta mark set meta mark | 0x4000`
-  /mark (?:\||or) (0x[\da-f]+)/gi,
-];
-/** In an assignment such as `meta mark set meta mark & 0xffff0fff`, nftables names the bits that are kept. */
-const KEPT_MASK = /set (?:meta )?mark (?:&|and) (0x[\da-f]+)/gi;
+const PREROUTING_OR_POSTROUTING = /routing/i;
 
-/** Returns the masks of the bits that a rule uses. A mask of all bits claims none of them. */
-function listClaimedMasks(rule: string): number[] {
-  // `| 0` converts to a signed 32-bit number, as `~` does.
-  const findMasks = (pattern: RegExp) => [...rule.matchAll(pattern)].map(([, hex]) => Number(hex) | 0);
-  const overwrittenMasks = findMasks(KEPT_MASK).map((keptBits) => ~keptBits);
-  return [...CLAIMED_MASKS.flatMap(findMasks), ...overwrittenMasks].filter((mask) => mask !== ALL_BITS);
+/** `parseRules` already leaves out the chains for output and for forwarded packets. */
+function listInputRules(listing: string): string[] {
+  return parseRules(listing)
+    .filter(({ chain }) => !PREROUTING_OR_POSTROUTING.test(chain))
+    .map(({ text }) => text);
 }
 
-/** nftables prints a mask of leading bits as a prefix length. This turns `meta mark != 0x0/12` into `meta mark & 0xfff00000 != 0x0`. */
-function expandPrefixLengths(rule: string): string {
-  return rule.replace(/meta mark ((?:[!=]= )?0x\w+)\/(\d+)\b/g, (_, comparison: string, length: string) => {
-    const mask = 2 ** 32 - 2 ** (32 - Number(length));
-    return `meta mark & ${formatHex(mask)} ${comparison}`;
-  });
-}
-
-function formatHex(value: number): string {
-  return `0x${value.toString(16)}`;
+/** Whether the comparison may have another result for a packet with this mark than for an unmarked packet. */
+function differsFromUnmarked({ mask, value }: MarkComparison, mark: number): boolean {
+  const visibleBits = mark & mask;
+  if (visibleBits === 0) return false;
+  // A set, a range or a map is not evaluated, and so must be assumed to tell the two apart.
+  if (value === undefined) return true;
+  const matchesOnlyUnmarked = value === 0;
+  const matchesOnlyMarked = value === visibleBits;
+  return matchesOnlyUnmarked || matchesOnlyMarked;
 }

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { MigrationError } from "../../engine/errors";
 import { readShellText } from "../script";
 import { Coprocess } from "./coprocess";
-import type { ExecContext } from "./program";
+import type { ExecContext } from "./exec-context";
 
 /** Matches what append.sh prints after each write: dd's `12 bytes copied, …`, and `size=100 112` with the file's sizes. */
 const WRITE_REPORT = /^(\d+) bytes? .*copied.*\nsize=(\d+) (\d+)\n/gm;

@@ -4,7 +4,9 @@
  * A new program for each request would cost one more round trip, and three times the work on the host.
  */
 import { Deadline } from "../deadline";
-import { startProgram, type ExecContext, type RemoteProgram } from "./program";
+import type { ExecContext } from "./exec-context";
+import type { RemoteProgram } from "./program";
+import { startProgram } from "./start-program";
 
 const START_TIMEOUT_MS = 15_000;
 const DEFAULT_REQUEST_TIMEOUT_MS = 15_000;

@@ -1,7 +1,7 @@
 /**
  * Opens an SSH connection: goes through the jump hosts, checks the host key, logs in.
  *
- * A host that does not answer is tried `dialErrorLimit` times, which `connection.ts` chooses unless the user has. A wrong host
+ * A host that does not answer is tried `dialErrorLimit` times, which `dial-policy.ts` chooses unless the user has. A wrong host
  * key or a refused login is never tried again, because that could lock the account.
  */
 import type { Duplex } from "node:stream";

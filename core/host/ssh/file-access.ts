@@ -9,7 +9,7 @@ import type { ByteRange, ReadOptions, StreamOptions, WrittenFile } from "../cont
 import { toFileError } from "../safe-paths";
 import { Appender } from "./append";
 import type { Coprocess } from "./coprocess";
-import type { ExecContext } from "./program";
+import type { ExecContext } from "./exec-context";
 import { readFile, readStream } from "./read";
 import { RangeReader } from "./read-range";
 import { reportRequest } from "./requests";

@@ -9,17 +9,17 @@
 import { isIP } from "node:net";
 import type { Duplex } from "node:stream";
 import { Refusal } from "../../engine/errors";
-import type { Host, HostArgs, ShellText } from "../contract";
+import type { Host, HostArgs } from "../contract";
 import { Deadline } from "../deadline";
 import { dialWhileLocked } from "../lock-rules";
 import { ChannelSocket } from "./channel-socket";
 import { CommandRunner } from "./command-runner";
 import { HostConnection } from "./connection";
 import type { RecordedHost } from "./dial";
+import type { ExecContext } from "./exec-context";
 import { FileAccess } from "./file-access";
 import { SshHostLock } from "./host-lock";
 import { checkConnection } from "./login";
-import type { ExecContext } from "./program";
 import { findSudoPassword } from "./sudo-password";
 import type { DialContext } from "./transport";
 import { UnfinishedReads } from "./unfinished-reads";
@@ -101,7 +101,7 @@ function createView(parts: HostParts, context: ExecContext, lockLost?: AbortSign
     query: (script, params, options = {}) => commands.query(context, { script, params }, options),
     userCommand: (text, options = {}) => commands.userCommand(context, text, options),
     spawn: (script, params, input) => commands.spawn({ script, params }, { input, timeoutMs: dialTimeoutMs }),
-    warmUp: (upcoming = []) => warmUp(parts, context, upcoming),
+    warmUp: (upcoming = []) => commands.warmUp(context, files.renewCoprocesses(), upcoming),
 
     readFile: (path, processUid) => files.readFile(context, path, processUid),
     readStream: (path, options = {}) => files.readStream(context, path, options),
@@ -122,15 +122,6 @@ function createView(parts: HostParts, context: ExecContext, lockLost?: AbortSign
 /** See {@link Host.sshAddress}. */
 function findSshAddress({ connection: { host, port = 22 } }: HostArgs): string | undefined {
   return port === 22 && isIP(host) !== 0 ? host : undefined;
-}
-
-async function warmUp(
-  { files, commands }: HostParts,
-  context: ExecContext,
-  upcoming: readonly ShellText[],
-): Promise<void> {
-  await Promise.all([files.renewCoprocesses(), commands.startWarmShell()]);
-  await commands.prepare(context, upcoming);
 }
 
 async function dialFromHost(

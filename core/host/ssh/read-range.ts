@@ -10,7 +10,7 @@ import type { ByteRange } from "../contract";
 import { createOutputMark } from "../output";
 import { readShellText } from "../script";
 import { Coprocess } from "./coprocess";
-import type { ExecContext } from "./program";
+import type { ExecContext } from "./exec-context";
 
 export class RangeReader extends Coprocess {
   constructor(

@@ -1,17 +1,14 @@
 /**
- * A shell that waits on a host for scripts that only read. A channel of its own would cost each script two round trips, a
- * login shell and sudo. Here, all scripts that are requested in the same tick share one round trip.
- *
- * The shell belongs to the SSH connection, and so passes through the connection pool to the next operation. It runs the
- * scripts in sequence, so one that waits or takes long needs a channel of its own. If a script stalls nevertheless, the reads
- * behind it are _diverted_: a second shell runs them too, and the first answer counts.
+ * One shell process that waits on a host for scripts that only read, and the queue of those reads. `run-read.ts` creates the
+ * shells, and is their supervisor: it decides what becomes of the queue when a read stalls or fails.
  *
  * The life of a read:
- * 1. `run` adds it to the queue `pending`, and its command to `unsentCommands`.
- * 2. At the end of the tick, `sendCommands` writes all such commands to the shell at once.
- * 3. The shell answers in the same order (`marked-command.ts`), so `receive` gives each result to the first read in the
- *    queue.
- * 4. If that read times out or prints too much, `failRunningRead` ends the shell, and the other reads move to a new one.
+ * 1. `run` adds it to the queue.
+ * 2. At the end of the tick, all new commands are written to the shell at once, so that they share one round trip.
+ * 3. The shell runs them in order, so each result belongs to the first read in the queue.
+ *
+ * The shell is `starting`, then alternates between `busy` and `idle`, and has finally `ended`: because it was idle for too long,
+ * because a read has timed out or printed too much, or because its process or connection is gone.
  */
 import { setImmediate } from "node:timers/promises";
 import { CommandFailed } from "../../engine/errors";
@@ -19,11 +16,13 @@ import type { ShellText } from "../contract";
 import { Deadline } from "../deadline";
 import { createOutputMark } from "../output";
 import { quote } from "../quote";
-import type { SshLink } from "./link";
-import { MarkSplitter, PARTS_PER_RESULT, renderMarkedCommand } from "./marked-command";
-import { createCommandTimeoutError, startProgram, type ExecContext, type RemoteProgram } from "./program";
+import type { ExecContext } from "./exec-context";
+import { renderMarkedCommand } from "./marked-command";
+import { createCommandTimeoutError, type RemoteProgram } from "./program";
 import { reportRequest } from "./requests";
+import { ResultReader, type ReadResult } from "./result-reader";
 import { createOutputLimitError } from "./run";
+import { startProgram } from "./start-program";
 
 /** An idle shell ends, because sshd may allow only a few programs on a connection. */
 const IDLE_TIMEOUT_MS = 3_000;
@@ -31,7 +30,7 @@ const IDLE_TIMEOUT_MS = 3_000;
 const LIFE_SECONDS = 600;
 /** An older shell gets no more scripts, so that its last one ends within {@link LIFE_SECONDS}. */
 const MAX_REUSE_AGE_MS = 120_000;
-/** No read waits behind a script that has run for this long, as on a disk that hangs. */
+/** A read that has run for this long has stalled, and no other read should wait behind it. */
 const STALL_MS = 1_000;
 const START_TIMEOUT_MS = 30_000;
 
@@ -45,219 +44,189 @@ export interface Read extends ShellText {
   readonly maxBytes: number;
 }
 
-export interface ReadResult {
-  readonly code: number;
-  readonly stdout: Buffer;
-  readonly stderr: string;
-}
-
-interface PendingRead extends Read {
+export interface PendingRead extends Read {
   readonly context: ExecContext;
   readonly resolve: (result: ReadResult | Promise<ReadResult>) => void;
   readonly reject: (error: unknown) => void;
-  /** Whether another shell runs this read too, because the script before it has stalled. */
-  isDiverted: boolean;
 }
 
-/** The shells of each connection, by whether they use sudo. */
-const shells = new WeakMap<SshLink, Map<boolean, ReadShell>>();
-
-/** Runs a script that only reads, under the host lock if the context has one. Any exit code is returned. */
-export async function runRead(context: ExecContext, read: Read): Promise<ReadResult> {
-  await context.hostLock?.acquire();
-  const link = await context.connection.open();
-  const shellsBySudo = shells.get(link) ?? new Map<boolean, ReadShell>();
-  shells.set(link, shellsBySudo);
-  let shell = shellsBySudo.get(context.sudo);
-  if (!shell?.isUsable) {
-    shell?.retire();
-    shell = new ReadShell(context);
-    shellsBySudo.set(context.sudo, shell);
-  }
-  return shell.run(context, read);
+export interface ReadShellSupervisor {
+  /** The running read has stalled. The reads behind it stay in the queue. */
+  onStall(waitingReads: readonly PendingRead[]): void;
+  /** The running read has failed, and the shell has ended. The supervisor must settle that read and those behind it. */
+  onFailure(failedRead: PendingRead, error: Error, waitingReads: readonly PendingRead[]): void;
 }
 
-/** One shell process on a host, and the queue of its reads. */
-class ReadShell {
+type ShellState =
+  | { readonly kind: "starting" }
+  | { readonly kind: "busy"; readonly program: RemoteProgram; readonly readBeganAt: number }
+  | { readonly kind: "idle"; readonly program: RemoteProgram }
+  | { readonly kind: "ended" };
+
+export class ReadShell {
+  private state: ShellState = { kind: "starting" };
+  /** The timers of the current state. */
+  private timers: NodeJS.Timeout[] = [];
+  private isRetired = false;
+  private readonly createdAt = performance.now();
+  private readonly hostName: string;
+  private readonly started: Promise<RemoteProgram>;
+
   private readonly mark = createOutputMark();
-  private readonly startedAt = performance.now();
-  private readonly starting: Promise<RemoteProgram>;
-  /** The value of `starting`, once the shell has started. */
-  private program: RemoteProgram | undefined;
-  private hasEnded = false;
-  private idleTimeoutMs = IDLE_TIMEOUT_MS;
-  /** When the first pending read began. */
-  private runningSince: number | undefined;
-  /** The reads without a result, in order. The first is running, if it was sent. */
-  private readonly pending: PendingRead[] = [];
-  private requestCount = 0;
-  /** The commands that wait for the end of this tick. They belong to the reads at the end of `pending`. */
-  private unsentCommands: string[] = [];
-  /** The shell variable that holds each script's text, which is therefore sent only once. */
-  private readonly variables = new Map<string, string>();
-  private readonly output = new MarkSplitter(this.mark);
-  /** Fires when the running read reaches its time limit. */
-  private readTimer: NodeJS.Timeout | undefined;
-  /** Fires when the shell has been idle for `idleTimeoutMs`. */
-  private idleTimer: NodeJS.Timeout | undefined;
-  /** Fires when the running read has taken {@link STALL_MS}. */
-  private stallTimer: NodeJS.Timeout | undefined;
+  private readonly renderer = new CommandRenderer(this.mark);
+  private readonly results = new ResultReader(this.mark);
+  /** The reads without a result, in order. */
+  private readonly queue: PendingRead[] = [];
+  /** The commands that wait for the end of this tick. */
+  private readonly outbox: { readonly scriptName: string; readonly text: string }[] = [];
+  private hasSentCommands = false;
 
-  constructor(context: ExecContext) {
+  constructor(
+    context: ExecContext,
+    private readonly supervisor: ReadShellSupervisor,
+  ) {
+    this.hostName = context.connection.name;
     // The shell itself takes no host lock, because it may serve several runs. Each command takes that of its own read.
-    this.starting = this.start({ ...context, hostLock: undefined });
-    this.starting.catch((error: unknown) => this.failAll(error));
+    this.started = this.start({ ...context, hostLock: undefined });
+    this.started.catch((error: unknown) => this.failAllReads(error));
   }
 
   /** Whether the shell may be given another read. */
-  get isUsable(): boolean {
+  isUsable(): boolean {
+    const { state } = this;
     const now = performance.now();
-    const isStalled = this.pending.length > 0 && now - (this.runningSince ?? now) > STALL_MS;
-    return !this.hasEnded && !isStalled && now - this.startedAt < MAX_REUSE_AGE_MS;
+    const isStalled = state.kind === "busy" && now - state.readBeganAt > STALL_MS;
+    return state.kind !== "ended" && !isStalled && now - this.createdAt < MAX_REUSE_AGE_MS;
   }
 
   /** Ends the shell as soon as it is idle. */
   retire(): void {
-    this.idleTimeoutMs = 0;
-    if (this.pending.length === 0) this.restartTimers();
+    this.isRetired = true;
+    if (this.state.kind === "idle") this.becomeIdle(this.state.program);
   }
 
   run(context: ExecContext, read: Read): Promise<ReadResult> {
     return new Promise((resolve, reject) => {
-      const command = this.renderCommand(context, read);
-      this.pending.push({ ...read, context, resolve, reject, isDiverted: false });
-      if (this.pending.length === 1) this.restartTimers();
-      this.unsentCommands.push(command);
-      // The first read of a tick schedules the request, and the others join it. The request fails only if the shell does
-      // not start, and the constructor already passes that error to every read.
-      if (this.unsentCommands.length === 1) this.sendCommands(context.connection.name).catch(() => undefined);
+      const text = this.renderer.render(context, read);
+      this.queue.push({ ...read, context, resolve, reject });
+      if (this.state.kind === "idle") this.turnToNextRead(this.state.program);
+
+      this.outbox.push({ scriptName: read.name, text });
+      const isFirstOfTick = this.outbox.length === 1;
+      // Sending fails only if the shell does not start, and the constructor passes that error to every read.
+      if (isFirstOfTick) this.sendOutboxAfterTick().catch(() => undefined);
     });
   }
 
   private async start(context: ExecContext): Promise<RemoteProgram> {
     const argv = ["timeout", String(LIFE_SECONDS), "sh"];
     const { program } = await startProgram(context, argv, () => new Deadline(START_TIMEOUT_MS));
-    this.program = program;
-    program.read((chunk) => this.receive(chunk));
-    const createExitError = (code: number, { description }: PendingRead) =>
-      new CommandFailed(context.connection.name, description, { code, output: program.stderr() });
+    program.read((chunk) => this.receive(program, chunk));
     program.ended.then(
-      (code) => this.failRunningRead((read) => createExitError(code, read)),
-      (error: unknown) => this.failAll(error),
+      (code) => this.onExit(program, code),
+      (error: unknown) => this.failAllReads(error),
     );
-    this.restartTimers();
+    this.turnToNextRead(program);
     return program;
   }
 
-  /**
-   * Returns the shell text that runs a read. At the first use of a script, that text also stores the script in a
-   * variable.
-   */
-  private renderCommand({ hostLock }: ExecContext, { text, args }: Read): string {
-    const quotedText = quote(text);
-    const quotedArgs = args.map(quote).join(" ");
-    const existingVariable = this.variables.get(text);
-    const variable = existingVariable ?? `pulumi_zookeeper_script_${this.variables.size}`;
-    this.variables.set(text, variable);
-    const command = renderMarkedCommand(`sh -c "$${variable}" sh ${quotedArgs}`, this.mark, hostLock);
-    return existingVariable ? command : `${variable}=${quotedText}\n${command}`;
+  private async sendOutboxAfterTick(): Promise<void> {
+    const [program] = await Promise.all([this.started, setImmediate()]);
+    if (this.state.kind === "ended") return;
+    const commands = this.outbox.splice(0);
+    const scriptNames = commands.map(({ scriptName }) => scriptName);
+    reportRequest(this.hostName, scriptNames, { opensSession: !this.hasSentCommands });
+    this.hasSentCommands = true;
+    program.write(commands.map(({ text }) => text).join(""));
   }
 
-  /** Waits for the end of the tick and for the shell to start, and then sends all commands that have gathered. */
-  private async sendCommands(host: string): Promise<void> {
-    const [program] = await Promise.all([this.starting, setImmediate()]);
-    if (this.hasEnded) return;
-    const commands = this.unsentCommands.splice(0);
-    const scriptNames = this.pending.slice(-commands.length).map(({ name }) => name);
-    reportRequest(host, scriptNames, { opensSession: this.requestCount === 0 });
-    this.requestCount++;
-    program.write(commands.join(""));
-  }
-
-  private receive(chunk: Buffer): void {
-    this.output.push(chunk);
-    while (this.pending.length > 0 && this.output.parts.length >= PARTS_PER_RESULT) {
-      const [stdout, code, stderr] = this.output.parts.splice(0, PARTS_PER_RESULT) as [
-        Buffer,
-        Buffer,
-        Buffer,
-      ];
-      this.pending.shift()?.resolve({ code: Number(String(code)), stdout, stderr: String(stderr) });
-      this.restartTimers();
+  private receive(program: RemoteProgram, chunk: Buffer): void {
+    this.results.push(chunk);
+    while (this.queue.length > 0) {
+      const result = this.results.takeResult();
+      if (!result) break;
+      this.queue.shift()?.resolve(result);
+      this.turnToNextRead(program);
     }
-    // The unfinished output may already end with a part of the next mark, which does not count towards the limit.
-    const [running] = this.pending;
-    if (running && this.output.unmarkedBytes > running.maxBytes + this.mark.length)
-      this.failRunningRead(({ context, description, maxBytes }) =>
-        createOutputLimitError(context.connection.name, description, maxBytes),
-      );
+    const [read] = this.queue;
+    if (read && this.results.isCurrentPartLongerThan(read.maxBytes))
+      this.failRunningRead(createOutputLimitError(this.hostName, read.description, read.maxBytes));
   }
 
-  /** Starts the time limits of the read that is now the first, or else that of the idle shell. */
-  private restartTimers(): void {
-    this.clearTimers();
-    const { program } = this;
-    if (!program || this.hasEnded) return;
-    this.runningSince = performance.now();
-    const [running] = this.pending;
-    program.setIdle(!running);
-    if (running) {
-      this.readTimer = setTimeout(() => this.failRunningRead(createTimeoutError), running.timeoutMs);
-      this.stallTimer = setTimeout(() => this.divertWaitingReads(), STALL_MS);
-    } else {
-      this.idleTimer = setTimeout(() => this.endIdleShell(program), this.idleTimeoutMs).unref();
-    }
+  private turnToNextRead(program: RemoteProgram): void {
+    const [read] = this.queue;
+    if (read) this.becomeBusy(program, read);
+    else this.becomeIdle(program);
   }
 
-  private clearTimers(): void {
-    clearTimeout(this.readTimer);
-    clearTimeout(this.idleTimer);
-    clearTimeout(this.stallTimer);
+  private becomeBusy(program: RemoteProgram, { description, timeoutMs }: PendingRead): void {
+    const onTimeout = () =>
+      this.failRunningRead(createCommandTimeoutError(this.hostName, description, timeoutMs));
+    const onStall = () => this.supervisor.onStall(this.queue.slice(1));
+    program.setIdle(false);
+    this.enterState({ kind: "busy", program, readBeganAt: performance.now() }, [
+      setTimeout(onTimeout, timeoutMs),
+      setTimeout(onStall, STALL_MS),
+    ]);
   }
 
-  /**
-   * Sends the reads that wait behind a stalled one to a second shell, which ends once it has answered them. They also
-   * stay in this shell's queue, because their commands cannot be taken back. Reads change nothing, so the first answer
-   * will do.
-   */
-  private divertWaitingReads(): void {
-    let shell: ReadShell | undefined;
-    for (const read of this.pending.slice(1).filter(({ isDiverted }) => !isDiverted)) {
-      shell ??= new ReadShell(read.context);
-      shell.run(read.context, read).then(read.resolve, read.reject);
-      read.isDiverted = true;
-    }
-    shell?.retire();
+  private becomeIdle(program: RemoteProgram): void {
+    const endShell = () => {
+      this.enterState({ kind: "ended" });
+      program.finish().catch(() => undefined);
+    };
+    const idleTimeoutMs = this.isRetired ? 0 : IDLE_TIMEOUT_MS;
+    program.setIdle(true);
+    this.enterState({ kind: "idle", program }, [setTimeout(endShell, idleTimeoutMs).unref()]);
   }
 
-  private endIdleShell(program: RemoteProgram): void {
-    this.hasEnded = true;
-    program.finish().catch(() => undefined);
+  private enterState(state: ShellState, timers: NodeJS.Timeout[] = []): void {
+    for (const timer of this.timers) clearTimeout(timer);
+    this.state = state;
+    this.timers = timers;
   }
 
-  /**
-   * Fails the running read, and ends this shell. The reads behind it have not begun, and move to a new shell. A diverted
-   * read is left alone in either case, because the second shell will settle it.
-   */
-  private failRunningRead(createError: (read: PendingRead) => Error): void {
-    const [failedRead, ...waitingReads] = this.abandon();
-    if (failedRead && !failedRead.isDiverted) failedRead.reject(createError(failedRead));
-    for (const read of waitingReads) if (!read.isDiverted) read.resolve(runRead(read.context, read));
+  /** The shell's process has exited, which counts as a failure of the running read, if there is one. */
+  private onExit(program: RemoteProgram, code: number): void {
+    const [read] = this.queue;
+    if (!read) return this.abandon();
+    const output = program.stderr();
+    this.failRunningRead(new CommandFailed(this.hostName, read.description, { code, output }));
   }
 
-  private failAll(error: unknown): void {
-    for (const { reject } of this.abandon()) reject(error);
+  private failRunningRead(error: Error): void {
+    this.abandon();
+    const [failedRead, ...waitingReads] = this.queue.splice(0);
+    if (failedRead) this.supervisor.onFailure(failedRead, error, waitingReads);
   }
 
-  /** @returns the reads that are left without a result */
-  private abandon(): PendingRead[] {
-    this.clearTimers();
-    if (!this.hasEnded) this.program?.abandon();
-    this.hasEnded = true;
-    return this.pending.splice(0);
+  /** The shell has not started, or its connection is lost. Another shell would fare no better. */
+  private failAllReads(error: unknown): void {
+    this.abandon();
+    for (const { reject } of this.queue.splice(0)) reject(error);
+  }
+
+  private abandon(): void {
+    const { state } = this;
+    if (state.kind === "busy" || state.kind === "idle") state.program.abandon();
+    this.enterState({ kind: "ended" });
   }
 }
 
-function createTimeoutError({ context, description, timeoutMs }: PendingRead): Error {
-  return createCommandTimeoutError(context.connection.name, description, timeoutMs);
+/** Renders the commands for one shell. Each script is sent only once, and is then kept in a variable of that shell. */
+class CommandRenderer {
+  private readonly variablesByScript = new Map<string, string>();
+
+  constructor(private readonly mark: string) {}
+
+  render({ hostLock }: ExecContext, { text, args }: Read): string {
+    // Quoting may throw, so it comes before the script counts as sent.
+    const quotedText = quote(text);
+    const quotedArgs = args.map(quote).join(" ");
+    const existingVariable = this.variablesByScript.get(text);
+    const variable = existingVariable ?? `pulumi_zookeeper_script_${this.variablesByScript.size}`;
+    this.variablesByScript.set(text, variable);
+    const command = renderMarkedCommand(`sh -c "$${variable}" sh ${quotedArgs}`, this.mark, hostLock);
+    return existingVariable ? command : `${variable}=${quotedText}\n${command}`;
+  }
 }

@@ -11,9 +11,11 @@ import type { ReadOptions } from "../contract";
 import { Deadline } from "../deadline";
 import { toFileError } from "../safe-paths";
 import { defineScript, toArgv } from "../script";
-import { wrapWithMarksAndLock } from "./frame";
-import { startFramedProgram, type ExecContext, type RemoteProgram } from "./program";
-import { runRead } from "./read-shell";
+import type { ExecContext } from "./exec-context";
+import { frameProgram } from "./frame";
+import type { RemoteProgram } from "./program";
+import { runRead } from "./run-read";
+import { startFramedProgram } from "./start-program";
 
 const MIB = 1024 * 1024;
 const MAX_FILE_BYTES = 64 * MIB;
@@ -77,8 +79,7 @@ export async function readStream(
   { start: from = 0, withoutPadding = false, lastBytes, stallMs }: ReadOptions & { readonly stallMs: number },
 ): Promise<Readable> {
   const argv = toArgv(sendFileScript.render({ path, offset: from, withoutPadding, lastBytes }));
-  const noInput = "";
-  const framed = wrapWithMarksAndLock(argv, host.hostLock?.args, noInput);
+  const framed = frameProgram(argv, { kind: "fixed", data: "" }, host.hostLock?.args);
   const { program, deadline } = await startFramedProgram(host, framed, () => new Deadline(stallMs));
   const announcedLength = waitForAnnouncedLength(program);
   const checkLength = async (receivedBytes: number) => {

@@ -5,8 +5,10 @@ import { CommandFailed, HostUnreachable } from "../../engine/errors";
 import type { CommandOptions, HeldProcess, RunOptions, RunResult } from "../contract";
 import { Deadline } from "../deadline";
 import { KILL_GRACE_SECONDS } from "../user-command";
-import { frameUserCommand, wrapWithMarksAndLock, type FramedCommand } from "./frame";
-import { startFramedProgram, startProgram, type ExecContext, type RemoteProgram } from "./program";
+import type { ExecContext } from "./exec-context";
+import { frameProgram, frameUserCommand, type FramedCommand } from "./frame";
+import type { RemoteProgram } from "./program";
+import { startFramedProgram, startProgram } from "./start-program";
 
 /** More output than this must be a mistake in the command, and would fill our memory. */
 export const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
@@ -19,7 +21,7 @@ export async function runProgram(
   argv: readonly string[],
   options: RunOptions = {},
 ): Promise<RunResult> {
-  const framed = wrapWithMarksAndLock(argv, host.hostLock?.args, options.stdin ?? "");
+  const framed = frameProgram(argv, { kind: "fixed", data: options.stdin ?? "" }, host.hostLock?.args);
   return collectOutput(host, framed, options);
 }
 

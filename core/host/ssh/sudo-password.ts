@@ -1,11 +1,19 @@
 /**
  * Starts programs through a sudo that may ask for a password.
  *
- * The password travels on standard input, and only in answer to sudo's prompt. If it were sent in advance, a sudo that
- * does not ask would leave it for the program, which might write it into a file.
+ * The password travels on standard input, and only in answer to sudo's prompt. If it were sent in advance, a sudo that does not
+ * ask would leave it for the program, which might write it into a file. So we watch standard error, on which the command line
+ * makes two texts with a random mark appear:
  *
- * A wrong password must not lock the account. So commands start one at a time until sudo has accepted one, and the password is
- * withheld for a while after a rejection.
+ * | standard error shows                        | meaning                       | we                         |
+ * | ------------------------------------------- | ----------------------------- | -------------------------- |
+ * | `MARK%prompt`                               | sudo asks for the password    | send it                    |
+ * | `MARK%prompt` again, or sudo's own message  | sudo has rejected it          | fail                       |
+ * | `MARK-started`                              | sudo has started the program  | hand over the channel      |
+ * | none of these, and ends                     | sudo or the login has failed  | hand over the channel too  |
+ *
+ * In the last case, the caller finds that the program has not begun, and explains why. `sudo-lockout.ts` keeps a wrong password
+ * from locking the account.
  */
 import { defineProblem, HostUnreachable, LoginFailed } from "../../engine/errors";
 import type { Connection } from "../contract";
@@ -13,6 +21,7 @@ import type { Deadline } from "../deadline";
 import { createOutputMark } from "../output";
 import { buildCommandLine } from "../quote";
 import type { ProgramChannel } from "./link";
+import { LockoutGuard } from "./sudo-lockout";
 import type { SshChannel } from "./transport";
 
 export interface StartedCommand extends ProgramChannel {
@@ -33,22 +42,8 @@ export function findSudoPassword(name: string, connection: Connection): SudoPass
   return passwords.get(key);
 }
 
-/**
- * How long a password that has worked before is withheld after its first rejection, and after further ones. A rejection
- * may come from an outage of a directory service, so the password is soon tried again. After that the wait is long,
- * because by default `pam_faillock` locks an account after three failures within 15 minutes.
- */
-const FIRST_WITHHOLD_MS = 10_000;
-const LATER_WITHHOLD_MS = 15 * 60_000;
-
 export class SudoPassword {
-  /** Whether sudo has started a command since the last rejection. Until it has, commands start one at a time. */
-  private mayStartConcurrently = false;
-  /** How long the next rejection withholds the password. A password that has never worked is not sent again. */
-  private nextWithholdMs = Infinity;
-  /** In terms of `performance.now()`. */
-  private withheldUntil = 0;
-  private lastAttempt: Promise<unknown> = Promise.resolve();
+  private readonly guard = new LockoutGuard();
 
   constructor(
     private readonly name: string,
@@ -64,16 +59,12 @@ export class SudoPassword {
     argv: readonly string[],
     startCommand: (commandLine: string) => Promise<StartedCommand>,
   ): Promise<StartedCommand> {
-    const attempt = async () => {
-      if (performance.now() < this.withheldUntil) throw this.createRejectedError();
+    return this.guard.schedule(async () => {
+      if (this.guard.isPasswordWithheld()) throw this.createRejectedError();
       const mark = createOutputMark();
-      return this.authenticate(await startCommand(buildSudoCommandLine(argv, mark)), mark);
-    };
-    if (this.mayStartConcurrently) return attempt();
-    // Concurrent attempts with a wrong password would lock the account at once.
-    const queued = this.lastAttempt.then(attempt);
-    this.lastAttempt = queued.catch(() => undefined);
-    return queued;
+      const started = await startCommand(buildSudoCommandLine(argv, mark));
+      return this.authenticate(started, mark);
+    });
   }
 
   private async authenticate(started: StartedCommand, mark: string): Promise<StartedCommand> {
@@ -90,33 +81,24 @@ export class SudoPassword {
     }
   }
 
-  /** @returns standard error so far. The stream is left paused. */
+  /** Follows the table above. @returns standard error so far. The stream is left paused. */
   private answerPrompt(channel: SshChannel, mark: string): Promise<Buffer> {
     return new Promise((resolve, reject) => {
       let stderr = Buffer.alloc(0);
-      let hasAnswered = false;
-      const finish = () => {
-        channel.stderr.off("data", onData).pause();
-        resolve(stderr);
-      };
+      let hasSentPassword = false;
       const onData = (chunk: Buffer) => {
         stderr = Buffer.concat([stderr, chunk]);
-        const text = stderr.toString("latin1");
-        const promptCount = text.split(`${mark}%prompt`).length - 1;
-        // sudo asks again after a wrong password, or gives up with a message.
-        const isRejected =
-          promptCount > 1 || (hasAnswered && /incorrect (password|authentication) attempt/.test(text));
-        if (text.includes(`${mark}-started`)) {
-          this.recordStart(hasAnswered);
-          finish();
-        } else if (isRejected) {
-          this.recordRejection();
+        const progress = readSudoProgress(stderr.toString("latin1"), { mark, hasSentPassword });
+        if (progress === "asks") {
+          hasSentPassword = true;
+          this.sendPassword(channel);
+        } else if (progress === "rejected") {
+          this.guard.recordRejection();
           reject(this.createRejectedError());
-        } else if (promptCount === 1 && !hasAnswered) {
-          hasAnswered = true;
-          // sudo reads one line, and would leave any others for the program.
-          const [firstLine] = this.password.split("\n");
-          channel.write(`${firstLine}\n`);
+        } else if (progress === "started") {
+          this.guard.recordStart({ usedPassword: hasSentPassword });
+          channel.stderr.off("data", onData).pause();
+          resolve(stderr);
         }
       };
       channel.on("error", () => {});
@@ -124,22 +106,10 @@ export class SudoPassword {
     });
   }
 
-  /**
-   * @param hasAnswered whether sudo has asked for the password. Otherwise the start does not prove that the password
-   * works.
-   */
-  private recordStart(hasAnswered: boolean): void {
-    this.mayStartConcurrently = true;
-    this.withheldUntil = 0;
-    if (hasAnswered) this.nextWithholdMs = FIRST_WITHHOLD_MS;
-  }
-
-  private recordRejection(): void {
-    // Commands that were started together fail together, and count once.
-    if (performance.now() < this.withheldUntil) return;
-    this.mayStartConcurrently = false;
-    this.withheldUntil = performance.now() + this.nextWithholdMs;
-    this.nextWithholdMs = Math.max(this.nextWithholdMs, LATER_WITHHOLD_MS);
+  private sendPassword(channel: SshChannel): void {
+    // sudo reads one line, and would leave any others for the program.
+    const [firstLine] = this.password.split("\n");
+    channel.write(`${firstLine}\n`);
   }
 
   private createRejectedError(): LoginFailed {
@@ -157,17 +127,28 @@ export class SudoPassword {
 }
 
 /**
- * Runs `argv` through a sudo that reads the password from standard input. Standard error then shows `MARK%prompt` whenever sudo
- * asks, and `MARK-started` once the program starts.
+ * Runs `argv` through a sudo that reads the password from standard input. A login shell may echo the command line, and sudo
+ * quotes a command that it refuses. So neither of the two texts may appear literally in the command line.
  */
 function buildSudoCommandLine(argv: readonly string[], mark: string): string {
-  // Neither text may appear in the command line itself, or a mere echo of that line would be mistaken for it.
-  // sudo quotes the command when it refuses it, so `MARK-started` is put together only by printf.
-  const announced = ["sh", "-c", 'printf "%s-started" "$1" >&2; shift; exec "$@"', "sh", mark, ...argv];
-  // A login shell may echo the command line, so the prompt is written with `%%`, which only sudo prints as `%`.
-  const withSudo = ["sudo", "-S", "-p", `${mark}%%prompt\n`, "--", ...announced];
-  const addsSudo = false;
-  return buildCommandLine(withSudo, addsSudo);
+  // Only sudo turns `%%` into `%`.
+  const sudo = ["sudo", "-S", "-p", `${mark}%%prompt\n`, "--"];
+  // Only printf joins the mark and `-started`.
+  const announceStart = ["sh", "-c", 'printf "%s-started" "$1" >&2; shift; exec "$@"', "sh", mark];
+  const needsAnotherSudo = false;
+  return buildCommandLine([...sudo, ...announceStart, ...argv], needsAnotherSudo);
+}
+
+/** @param stderr all of standard error so far */
+function readSudoProgress(
+  stderr: string,
+  { mark, hasSentPassword }: { readonly mark: string; readonly hasSentPassword: boolean },
+): "asks" | "rejected" | "started" | "undecided" {
+  if (stderr.includes(`${mark}-started`)) return "started";
+  const promptCount = stderr.split(`${mark}%prompt`).length - 1;
+  const hasGivenUp = hasSentPassword && /incorrect (password|authentication) attempt/.test(stderr);
+  if (promptCount > 1 || hasGivenUp) return "rejected";
+  return promptCount === 1 && !hasSentPassword ? "asks" : "undecided";
 }
 
 const sudoPasswordRejectedProblem = defineProblem(

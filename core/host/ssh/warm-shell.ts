@@ -1,16 +1,18 @@
 /**
  * A shell that waits on a host for scripts, so that they start quickly during the write pause: see {@link Host.warmUp}. A script
  * then takes one round trip, and neither a login shell nor sudo has to start. `marked-command.ts` has the protocol.
+ *
+ * The scripts that are requested in the same tick form a _batch_, which shares one round trip and runs in sequence. Each script is
+ * answered as soon as it has ended, so that an urgent script can be sent together with a slow one.
  */
 import { setImmediate } from "node:timers/promises";
-import { pairByPosition } from "../../engine/concurrently";
 import { CommandFailed } from "../../engine/errors";
 import type { RunResult } from "../contract";
 import { createOutputMark } from "../output";
 import { abbreviateCommand, quote } from "../quote";
 import { Coprocess } from "./coprocess";
+import type { ExecContext, HostLock } from "./exec-context";
 import { PARTS_PER_RESULT, renderMarkedCommand } from "./marked-command";
-import type { ExecContext, HostLock } from "./program";
 import { reportRequest } from "./requests";
 
 interface Request {
@@ -33,67 +35,76 @@ interface PendingRequest extends Request {
 export const MAX_TIMEOUT_MS = 120_000;
 /** How long a batch may take, in addition to the longest time limit in it. */
 const BATCH_TIMEOUT_MS = 30_000;
+/** An upper bound for a shell's age when a batch begins. `Coprocess` replaces older shells a little earlier than this. */
+const MAX_AGE_AT_BATCH_MS = 30_000;
+
+/** Without SHLVL, each bash that the shell starts would take itself for the login shell, and read the start-up files again. */
+const FIRST_COMMAND = "export SHLVL=1";
 
 export class WarmShell extends Coprocess {
-  /**
-   * A shell is reused until it is 25 s old (`Coprocess.maxReuseAgeMs`), and must then still outlive the longest possible
-   * batch.
-   */
-  protected override readonly lifeSeconds = 30 + (BATCH_TIMEOUT_MS + MAX_TIMEOUT_MS) / 1000;
-  /** Whether the shell is running and idle. */
-  isFree = false;
-  /**
-   * Scripts that are requested in the same tick share one round trip, and run in sequence. Each is answered as soon as it
-   * has ended, so that an urgent script can be sent together with a slow one.
-   */
-  private batch: PendingRequest[] = [];
+  protected override readonly lifeSeconds = (MAX_AGE_AT_BATCH_MS + BATCH_TIMEOUT_MS + MAX_TIMEOUT_MS) / 1000;
+  private lastBatch: "none" | "unfinished" | "answered" = "none";
+  private readonly nextBatch: PendingRequest[] = [];
 
-  constructor(private readonly starter: ExecContext) {
-    // The coprocess is a plain shell, and the export is its first command. Without SHLVL, each bash that it starts would
-    // take itself for the login shell and read the start-up files again.
-    super(starter, "exec sh", "export SHLVL=1");
+  constructor(private readonly context: ExecContext) {
+    super(context, "exec sh", FIRST_COMMAND);
   }
 
-  /** Like {@link Host.run} without options. */
+  /**
+   * Whether callers should use the shell now: it has answered its last batch. So it is not free before {@link putIntoService},
+   * nor while a batch runs, nor after a batch that has timed out or lost its connection.
+   */
+  get isFree(): boolean {
+    return this.lastBatch === "answered";
+  }
+
+  /** Runs a trivial command, which shows that the shell works, and makes it free. */
+  async putIntoService(hostLock: HostLock | undefined): Promise<void> {
+    await this.run({ name: "true", argv: ["true"], hostLock });
+  }
+
+  /** @throws CommandFailed unless the exit code is 0 */
   async run(request: Request): Promise<RunResult> {
-    const result = await new Promise<RunResult>((resolve, reject) => {
-      this.batch.push({ ...request, resolve, reject });
-      // The first request of a tick schedules the batch, and the others join it.
-      if (this.batch.length > 1) return;
-      const requests = this.batch;
-      setImmediate()
-        .then(() => this.sendBatch(requests))
-        .catch((error: unknown) => requests.forEach((pending) => pending.reject(error)));
-    });
+    const result = await this.addToNextBatch(request);
     const { code, stdout, stderr } = result;
     if (code === 0) return result;
     const output = stderr.trim() || stdout;
-    throw new CommandFailed(this.starter.connection.name, abbreviateCommand(request.argv), { code, output });
+    throw new CommandFailed(this.context.connection.name, abbreviateCommand(request.argv), { code, output });
+  }
+
+  private addToNextBatch(request: Request): Promise<RunResult> {
+    return new Promise((resolve, reject) => {
+      this.nextBatch.push({ ...request, resolve, reject });
+      const isFirstOfTick = this.nextBatch.length === 1;
+      if (isFirstOfTick) void this.sendBatchAfterTick();
+    });
+  }
+
+  private async sendBatchAfterTick(): Promise<void> {
+    await setImmediate();
+    const requests = this.nextBatch.splice(0);
+    try {
+      await this.sendBatch(requests);
+    } catch (error) {
+      for (const { reject } of requests) reject(error);
+    }
   }
 
   private async sendBatch(requests: readonly PendingRequest[]): Promise<void> {
-    this.batch = [];
-    this.isFree = false;
+    this.lastBatch = "unfinished";
     await Promise.all(requests.flatMap(({ hostLock }) => hostLock?.acquire() ?? []));
 
     const mark = createOutputMark();
-    let received = Buffer.alloc(0);
-    // Answers each request as soon as its result has arrived, and returns the results once the whole batch has ended.
-    const parseResponse = (chunk: Buffer) => {
-      received = Buffer.concat([received, chunk]);
-      const results = parseCompleteResults(received.toString("utf8"), mark);
-      if (results.length >= requests.length) return results;
-      resolveRequests(requests, results);
-      return undefined;
-    };
     const text = requests.map((request) => renderRequest(request, mark)).join("");
     const scriptNames = requests.map(({ name }) => name);
-    reportRequest(this.starter.connection.name, scriptNames);
-    const longestMs = Math.max(...requests.map(({ timeoutMs = 0 }) => timeoutMs));
-    const results = await this.sendRequest(Buffer.from(text), parseResponse, BATCH_TIMEOUT_MS + longestMs);
-    // The shell is marked as free before the last request is answered, so that its caller can use the shell again at once.
-    this.isFree = true;
-    resolveRequests(requests, results);
+    reportRequest(this.context.connection.name, scriptNames);
+
+    const response = new BatchResponse(requests, mark);
+    const timeoutMs = BATCH_TIMEOUT_MS + Math.max(...requests.map((request) => request.timeoutMs ?? 0));
+    await this.sendRequest(Buffer.from(text), (chunk) => response.receive(chunk), timeoutMs);
+    // The shell becomes free before the last request is answered, so that its caller can use the shell again at once.
+    this.lastBatch = "answered";
+    response.answerEndedRequests();
   }
 }
 
@@ -101,6 +112,37 @@ function renderRequest({ argv, hostLock, stdin, timeoutMs }: Request, mark: stri
   const input = stdin === undefined ? "" : `printf %s ${quote(stdin)} | `;
   const limit = timeoutMs === undefined ? "" : `timeout -k 3 ${Math.ceil(timeoutMs / 1000)} `;
   return renderMarkedCommand(`${input}${limit}${argv.map(quote).join(" ")}`, mark, hostLock);
+}
+
+/** Collects the shell's output for one batch, whose results come in the order of the requests. */
+class BatchResponse {
+  private output = Buffer.alloc(0);
+  private results: RunResult[] = [];
+  private answeredCount = 0;
+
+  constructor(
+    private readonly requests: readonly PendingRequest[],
+    private readonly mark: string,
+  ) {}
+
+  /**
+   * Answers requests as their results arrive, except for the chunk that completes the batch.
+   * @returns undefined while more output is expected, as `Coprocess.sendRequest` requires
+   */
+  receive(chunk: Buffer): "complete" | undefined {
+    this.output = Buffer.concat([this.output, chunk]);
+    this.results = parseCompleteResults(this.output.toString("utf8"), this.mark);
+    if (this.results.length >= this.requests.length) return "complete";
+    this.answerEndedRequests();
+    return undefined;
+  }
+
+  answerEndedRequests(): void {
+    for (const result of this.results.slice(this.answeredCount)) {
+      this.requests[this.answeredCount]?.resolve(result);
+      this.answeredCount++;
+    }
+  }
 }
 
 /** Returns the results of the scripts that have ended so far. */
@@ -113,11 +155,4 @@ function parseCompleteResults(output: string, mark: string): RunResult[] {
     results.push({ code: Number(code), stdout, stderr });
   }
   return results;
-}
-
-/** The shell answers in the order of the requests. Resolving a request again has no effect. */
-function resolveRequests(requests: readonly PendingRequest[], results: readonly RunResult[]): void {
-  const count = Math.min(requests.length, results.length);
-  for (const [request, result] of pairByPosition(requests.slice(0, count), results.slice(0, count)))
-    request.resolve(result);
 }

@@ -18,7 +18,9 @@ import type { StreamOptions, WrittenFile } from "../contract";
 import { Deadline } from "../deadline";
 import { toFileError } from "../safe-paths";
 import { defineScript, toArgv } from "../script";
-import { startProgram, type ExecContext, type RemoteProgram } from "./program";
+import type { ExecContext } from "./exec-context";
+import type { RemoteProgram } from "./program";
+import { startProgram } from "./start-program";
 
 const receiveFileScript = defineScript<{
   path: string;

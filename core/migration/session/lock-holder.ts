@@ -7,7 +7,7 @@ import { listHostNames } from "../../arguments/hosts";
 import { askEach, listEvidence } from "../../engine/ask";
 import { getOperatorName } from "../../engine/journal";
 import type { Host } from "../../host/contract";
-import { outranks, readLockScript, type LockHolder, type LockState } from "../../journal/lock";
+import { outranks, readLockScript, type LockHolder, type LockState } from "../../journal/lock-rank";
 import { STATE_DIRECTORY } from "../../journal/state-directory";
 import type { MigrationContext } from "../state/context";
 import { listJournalHosts } from "./read-journal";

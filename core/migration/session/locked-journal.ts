@@ -57,21 +57,21 @@ function requireLockForWrites(journal: RemoteJournal, lock: Lock, isTrusted: IsT
   return {
     append: (entries, options) => writeUnderLock(() => journal.append(entries, options)),
     async read() {
-      const { entries, missed } = await journal.readWithMissingLines(isTrusted);
-      const isLacking = [...missed.values()].some((lines) => lines.length > 0);
-      if (isLacking) await writeUnderLock(() => journal.writeMissingLines(missed));
+      const { entries, missingLines } = await journal.readWithMissingLines(isTrusted);
+      const isLacking = [...missingLines.values()].some((lines) => lines.length > 0);
+      if (isLacking) await writeUnderLock(() => journal.writeMissingLines(missingLines));
       return entries;
     },
   };
 }
 
 /**
- * Returns the host as the journal uses it. A command under the lock (`lock.bind`) first claims the host, which shuts
+ * Returns the host as the journal uses it. A command under the lock (`lock.getLockedView`) first claims the host, which shuts
  * out earlier runs, and then waits for their last command to end. That command may hang, and the journal does not
  * depend on it. So a read only claims the host, and then goes to it directly.
  */
 function toJournalHost(host: Host, lock: Lock): JournalHost {
-  const bound = lock.bind(host);
+  const bound = lock.getLockedView(host);
   return {
     name: host.name,
     unrecordedName: host.unrecordedName,

@@ -52,7 +52,7 @@ export function listSourceJournalHosts({
 export async function listStaleTargetHosts(runtime: RuntimeContext, args: MigrationArgs): Promise<string[]> {
   const hosts = listJournalHosts(args).map((name) => runtime.host(name));
   const journal = new RemoteJournal(runtime.migration, hosts, listSourceJournalHosts(args).length);
-  const { missed: missingLinesByHost } = await journal.readWithMissingLines((entry, begins) =>
+  const { missingLines: missingLinesByHost } = await journal.readWithMissingLines((entry, begins) =>
     isTrustedEntry(entry, begins, args),
   );
   const isUpToDate = (name: string) => missingLinesByHost.get(name)?.length === 0;

@@ -8,7 +8,7 @@ import { formatOperation } from "../../engine/operation";
 import { listSteps } from "../../engine/step";
 import { findWritesPausedTime } from "../../engine/timeline";
 import type { Host } from "../../host/contract";
-import type { LockHolder } from "../../journal/lock";
+import type { LockHolder } from "../../journal/lock-rank";
 import { numberSteps } from "../../report/model";
 import { groupRunsByReport } from "../../report/run-groups";
 import { verifyServing, type Serving } from "../../zookeeper/observation/verify-serving";

@@ -153,7 +153,7 @@ export function bindToLock(
     ending: ending.signal,
     state,
     host(name) {
-      const host = boundHosts.get(name) ?? guardChanges(lock.bind(runtime.host(name)));
+      const host = boundHosts.get(name) ?? guardChanges(lock.getLockedView(runtime.host(name)));
       boundHosts.set(name, host);
       return host;
     },

@@ -11,7 +11,7 @@ import { MigrationError, Refusal } from "../../engine/errors";
 import type { ActiveSide } from "../../engine/operation";
 import { showProgress } from "../../engine/progress";
 import { advise, SAME_COMMAND } from "../../engine/remedy";
-import { LockLost } from "../../journal/lock";
+import { LockLost } from "../../journal/lock-errors";
 import type { MigrationArgs } from "../../migration/inputs/args";
 import { getMigrationId } from "../../migration/inputs/migration-id";
 import { EnsembleClaimed } from "../../migration/session/claim-guard";

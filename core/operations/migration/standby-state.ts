@@ -14,7 +14,7 @@
  * There is one exception: after the loss of the lock, the standby tries again in every phase.
  */
 import type { MigrationError } from "../../engine/errors";
-import { LockLost } from "../../journal/lock";
+import { LockLost } from "../../journal/lock-errors";
 
 type Phase = "connecting" | "copying" | "replicating" | "failed";
 

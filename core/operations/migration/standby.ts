@@ -16,7 +16,8 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { MigrationError } from "../../engine/errors";
 import { getOppositeSide, type ActiveSide } from "../../engine/operation";
-import { LockHeld, LockLost, outranks, type LockHolder } from "../../journal/lock";
+import { LockHeld, LockLost } from "../../journal/lock-errors";
+import { outranks, type LockHolder } from "../../journal/lock-rank";
 import { dropCachedDiscovery } from "../../migration/discovery/saved-values";
 import type { MigrationArgs } from "../../migration/inputs/args";
 import { getMigrationId } from "../../migration/inputs/migration-id";

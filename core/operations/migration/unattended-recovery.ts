@@ -10,7 +10,7 @@ import type { HostsByName } from "../../host/contract";
 import { Deadline } from "../../host/deadline";
 import { pingScript } from "../../host/reachable";
 import { addressMovedProblem } from "../../host/taken-addresses";
-import { LockHeld, LockLost } from "../../journal/lock";
+import { LockHeld, LockLost } from "../../journal/lock-errors";
 import { observeTakenAddresses } from "../../migration/discovery/moved-ip-addresses";
 import type { MigrationArgs } from "../../migration/inputs/args";
 import { toStepArguments } from "../../migration/inputs/step-arguments";

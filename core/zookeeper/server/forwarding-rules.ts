@@ -117,7 +117,7 @@ export async function isForwardingOutdated(
   { host, port, limits = NO_LIMITS }: Forwarding,
   addresses: readonly string[],
 ): Promise<boolean> {
-  // `forwarding.sh` writes these files, with the destination resolved to an IP address.
+  // `settings.sh` writes these files, with the destination resolved to an IP address.
   const [destination, recordedLimits] = await Promise.all(
     ["destination", "limits"].map((name) => host.readFile(getStateFile(port, name))),
   );

@@ -4,7 +4,7 @@
  */
 import { execFileSync } from "node:child_process";
 import fc from "fast-check";
-import { wrapWithMarksAndLock } from "../../../core/host/ssh/frame";
+import { frameProgram } from "../../../core/host/ssh/frame";
 import { buildCommandLine, quote, quoteCommand, abbreviateCommand } from "../../../core/host/quote";
 
 test("a shell gives any argument back unchanged", () => {
@@ -42,8 +42,8 @@ test("sudo never prompts, and never treats an argument as its own option", () =>
 
 test("throws for a NUL character and for an invalid program name", () => {
   expect(() => quote("a\0b")).toThrow(TypeError);
-  expect(() => wrapWithMarksAndLock([])).toThrow(TypeError);
-  expect(() => wrapWithMarksAndLock(["-c"])).toThrow(TypeError);
+  expect(() => frameProgram([], { kind: "streamed" })).toThrow(TypeError);
+  expect(() => frameProgram(["-c"], { kind: "streamed" })).toThrow(TypeError);
 });
 
 test("a command that will be executed is never shortened", () => {

@@ -2,8 +2,9 @@
 import type { Entry } from "../../../core/engine/journal";
 import { JOURNAL_FORMAT } from "../../../core/engine/stored-plan";
 import { SshHostLock } from "../../../core/host/ssh/host-lock";
-import type { ExecContext } from "../../../core/host/ssh/program";
-import { lockHosts, LockLost } from "../../../core/journal/lock";
+import type { ExecContext } from "../../../core/host/ssh/exec-context";
+import { lockHosts } from "../../../core/journal/lock";
+import { LockLost } from "../../../core/journal/lock-errors";
 import { RemoteJournal } from "../../../core/journal/remote-journal";
 import { withSession } from "../../../core/migration/session/session";
 import { buildTestPlan } from "../engine/fake-execution";
@@ -114,10 +115,10 @@ test("a host that was unreachable during the read does not count towards the wri
   const journal = new RemoteJournal("migration-1", hosts);
   await new RemoteJournal("migration-1", hosts.slice(1, 2)).append([createEntry(0)]);
   hosts[0]!.down = "no route";
-  const { missed } = await journal.readWithMissingLines();
+  const { missingLines } = await journal.readWithMissingLines();
   hosts[0]!.down = undefined;
   hosts[2]!.down = "no route";
-  await expect(journal.writeMissingLines(missed)).rejects.toThrow(
+  await expect(journal.writeMissingLines(missingLines)).rejects.toThrow(
     /^cannot write the journal on a majority of zk1, zk2, zk3: zk1/,
   );
 });

@@ -2,7 +2,7 @@
 import { hostname } from "node:os";
 import { HostUnreachable } from "../../../core/engine/errors";
 import { createMoveOperation } from "../../../core/engine/operation";
-import { readLockScript, type LockRank } from "../../../core/journal/lock";
+import { readLockScript, type LockRank } from "../../../core/journal/lock-rank";
 import { findLockHolder } from "../../../core/migration/session/lock-holder";
 import { describeRunningOperation, measureCurrentPause } from "../../../core/migration/session/running";
 import { readHistory } from "../../../core/migration/state/history";

@@ -16,13 +16,8 @@ import type {
   WrittenFile,
 } from "../../../core/host/contract";
 import { dialWhileLocked, HostClaimed } from "../../../core/host/lock-rules";
-import {
-  holdLockScript,
-  outranks,
-  readLockScript,
-  type LockHolder,
-  type LockRank,
-} from "../../../core/journal/lock";
+import { holdLockScript } from "../../../core/journal/flock";
+import { outranks, readLockScript, type LockHolder, type LockRank } from "../../../core/journal/lock-rank";
 import { HOST_LOCK_FILE } from "../../../core/journal/state-directory";
 import { explainStartFailure } from "../../../core/host/ssh/start-failure";
 import { crashHereIfRequested } from "../../../core/migration/session/crash-point";
@@ -61,7 +56,7 @@ import { stripProcessRoot } from "../fake-host";
 
 const DIAL_TIMEOUT_MS = 10_000;
 
-/** As in `ssh/connection.ts`. */
+/** As in `ssh/dial-policy.ts`. */
 const UNREACHABLE_BACKOFF_MS = 30_000;
 
 /** A cutover writes nothing to the journal between these scripts, so each of them is a crash point too. */

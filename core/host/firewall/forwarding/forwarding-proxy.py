@@ -1,17 +1,23 @@
 # A TCP proxy for Python 2.7 and 3, which forwards an old ZooKeeper server's clients to a new server, the destination. It accepts
-# the connections that a TPROXY rule diverts to it, and serves them in one epoll loop. index.ts explains the design, and proxy.sh
-# runs this program. It is one file, because it is sent to the host as one text. Its commands are:
+# the connections that a TPROXY rule diverts to it, and serves them in one epoll loop. proxy.sh runs this program. It is one
+# file, because it is sent to the host as one text. Its commands are:
 #
 # - `serve ADDRESS MARK PAIRS...` prints `PID IPV4_PORT [IPV6_PORT]` once it listens, and continues in the background.
 #   SIGUSR1 makes it close all connections.
-# - `clients` prints what the proxy in the working directory knows of its clients; see Proxy.describe_clients.
+# - `clients` prints what the proxy in the working directory knows of its clients; see ClientHistory.describe_clients.
 # - `dial ADDRESS PORT` connects as the proxy would, and prints the error if that fails.
 #
-# The classes come first. An End is one socket of a proxied connection, a Server tracks whether one port of the destination
-# answers, and the Proxy is the event loop. The functions after them set up the process, and the commands are at the bottom.
+# The commands come first, and then one class for each job:
+#
+#   Proxy           the event loop, which connects new clients and relays their data
+#   Connection      one proxied connection, with its two Ends: the socket to the client, and the upstream socket
+#   Server          whether one port of the destination answers
+#   Admission       whether a client may have another connection
+#   ClientHistory   when each client address has last sent a request
+#   Acceptor        accepts connections, even when the process has run out of descriptors
 #
 # Once a second, in a "beat", the proxy writes the time to a heartbeat file, rereads its connection limits, and checks the
-# destination. The keeper (keeper.sh) is another process, which replaces the proxy if that file stops changing.
+# destination. Another process (keeper.sh) replaces the proxy if that file stops changing.
 import errno
 import os
 import pwd
@@ -35,9 +41,7 @@ ACCEPT_BATCH_SIZE = 64
 READ_BYTES = 65536
 HISTORY_SECONDS = 7 * 86400
 MAX_HISTORY_ADDRESSES = 65536
-# While the active side changes, an old and a new host may forward to each other for a moment. Each connection then
-# causes another one in the opposite direction, and none is ever answered. This limit on such connections ends that loop.
-MAX_UNANSWERED_FROM_DESTINATION = 512
+MAX_POSSIBLY_LOOPING = 512  # See Admission.
 # If a client has connected and the destination stays silent, the proxy probes it after two beats, and gives it up after
 # three.
 BEATS_UNTIL_PROBE, BEATS_UNTIL_UNREACHABLE = 2, 3
@@ -50,89 +54,65 @@ WOULD_BLOCK = (errno.EAGAIN, errno.EINTR)
 FIRST_BYTES_OF_REQUEST = (b"\x00", b"\x16")
 
 
-# One of the two sockets of a proxied connection: either the one to a client, or the one to the destination.
-class End(object):
-    __slots__ = (
-        "client",
-        "events",
-        "has_ended",
-        "has_requests",
-        "last_read",
-        "peer",
-        "server",
-        "socket",
-        "unsent",
-    )
-
-    # `client` is the client's (address, port), and `server` a Server. Exactly one of them is given.
-    def __init__(self, connection, client=None, server=None):
-        self.socket = connection
-        self.client = client
-        self.server = server
-        self.peer = None  # The other End of the same connection.
-        self.unsent = b""  # The data that waits to be written to this socket.
-        self.has_ended = False  # Whether this socket has read the end of its input.
-        self.events = 0  # What epoll watches this socket for.
-        self.last_read = None  # When this socket last received data.
-        self.has_requests = False  # Whether this is a client that has sent more than a four-letter word.
-        connection.setblocking(False)
-        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+# --- The commands
 
 
-# One port of the destination. While it is unreachable, clients are reset, so that they try their next address at once.
-# A single slow connection proves nothing, because a server's listen queue overflows when thousands of clients reconnect.
-class Server(object):
-    def __init__(self, address, port):
-        self.endpoint = (address, port)
-        self.is_awaited = False  # Whether a client has connected since the server's last answer.
-        self.silent_beats = 0  # The heartbeats for which the server has been awaited.
-        self.probe = None  # A connection of our own, which tests whether the server answers.
+# Each of `pairs` is `DIALLED_PORT:DESTINATION_PORT`. Everything that needs root is opened before the privileges are dropped.
+def serve(destination_address, mark, *pairs):
+    listeners = open_listeners(int(mark, 0))
+    control = open_control_socket()
+    beat_files = BeatFiles()
+    os.chdir("/")
+    drop_privileges()
+    child_pid = os.fork()
+    if child_pid:
+        ports = [listener.getsockname()[1] for listener in listeners]
+        print(" ".join(map(str, [child_pid] + ports)))
+        return
+    detach_from_caller()
+    servers = {}
+    for pair in pairs:
+        dialled_port, destination_port = map(int, pair.split(":"))
+        servers[dialled_port] = Server(destination_address, destination_port)
+    Proxy(destination_address, servers, listeners, control, beat_files).run()
 
-    def record_answer(self):
-        if self.probe:
-            self.probe.close()
-        self.is_awaited = False
-        self.silent_beats = 0
-        self.probe = None
 
-    # Also collects the result of a running probe: on a socket that is already connecting, `connect_ex` returns its state.
-    def is_unreachable(self):
-        if self.probe and self.probe.connect_ex(self.endpoint) in ANSWERS_TO_PROBE:
-            self.record_answer()
-        return self.silent_beats >= BEATS_UNTIL_UNREACHABLE
+def print_clients():
+    control = socket.socket(socket.AF_UNIX)
+    control.settimeout(5)
+    control.connect(CONTROL_SOCKET)
+    text = b"".join(iter(lambda: control.recv(READ_BYTES), b"")).decode()
+    if not text.endswith("complete=yes\n"):
+        sys.exit("the proxy's list of clients is incomplete")
+    sys.stdout.write(text)
 
-    # Starts a new probe at each beat. On a single socket the kernel would retry at growing intervals, and so notice late
-    # that the server is back.
-    def renew_probe(self):
-        if self.probe:
-            self.probe.close()
-        try:
-            self.probe = create_upstream_socket(self.endpoint[0])
-        except EnvironmentError:
-            return self.record_answer()  # Without a probe, only clients can find out.
-        self.probe.setblocking(False)
-        self.probe.connect_ex(self.endpoint)
+
+def dial(address, port):
+    drop_privileges()
+    failure = create_upstream_socket(address).connect_ex((address, int(port)))
+    if failure:
+        print(os.strerror(failure))
+
+
+# --- The event loop
 
 
 class Proxy(object):
-    # `ports` maps each port that clients dial to the port of the destination, which is at `address`. `files` has the
-    # control socket, and the descriptors of the heartbeat file and the limits file.
-    def __init__(self, address, ports, listeners, files):
-        self.address = address
-        self.servers = {dialled: Server(address, port) for dialled, port in ports.items()}
-        self.control, self.heartbeat, self.limits_file = files
+    # `servers` has the Server for each port that clients dial. `control` is the socket for the command `clients`.
+    def __init__(self, destination_address, servers, listeners, control, beat_files):
+        self.destination_address = destination_address
+        self.servers = servers
         self.listeners = {listener.fileno(): listener for listener in listeners}
-        self.ends = {}  # Each End, by its descriptor.
-        self.history = {}  # The time of the last request, by client address.
-        self.unanswered = set()  # The upstream Ends that MAX_UNANSWERED_FROM_DESTINATION limits.
-        self.limits = (0, 0)  # The most connections for each address, and in total. 0 means no limit.
-        self.counts = {}  # The number of open connections, by client address.
+        self.control = control
+        self.beat_files = beat_files
+        self.admission = Admission(destination_address)
+        self.history = ClientHistory()
+        self.acceptor = Acceptor()
+        self.ends = {}  # Both Ends of every open connection, by their descriptors.
         self.now = time.time()
         self.last_beat = None
-        self.spare_descriptor = os.dup(0)  # See `reject`.
         self.must_close_all = False
-        signal.signal(signal.SIGUSR1, lambda *_: setattr(self, "must_close_all", True))
+        signal.signal(signal.SIGUSR1, self.request_closing_all)
         self.poller = select.epoll()
         for listener in listeners + [self.control]:
             listener.setblocking(False)
@@ -155,253 +135,438 @@ class Proxy(object):
                 self.beat()
             self.handle_events(ready)
 
+    # A signal may arrive in the middle of any method, so its handler leaves the work to the loop.
+    def request_closing_all(self, _signal_number, _frame):
+        self.must_close_all = True
+
     def close_all(self):
         self.must_close_all = False
-        for end in [end for end in self.ends.values() if end.client]:
-            self.close(end, reset)
+        for connection in self.list_connections():
+            self.close(connection.client_end, reset)
 
-    # The work that is done once a second.
+    def list_connections(self):
+        return [end.connection for end in self.ends.values() if end.is_client]
+
     def beat(self):
         self.last_beat = int(self.now)
-        write_heartbeat(self.heartbeat, self.last_beat)
-        self.limits = read_limits(self.limits_file) or self.limits
+        self.beat_files.write_heartbeat(self.last_beat)
+        self.admission.limits = self.beat_files.read_limits() or self.admission.limits
         for server in self.servers.values():
-            self.check_server(server)
+            server.count_silence()
+            server.poll_probe()
+            if server.is_unreachable():
+                self.reset_waiting_clients(server)
+            if server.needs_probe():
+                server.renew_probe()
 
-    # Counts the server's silence. If it is unreachable, resets the connections on which it has sent nothing yet.
-    def check_server(self, server):
-        if server.is_awaited:
-            server.silent_beats += 1
-        if server.is_unreachable():
-            unanswered = [end for end in self.ends.values() if end.server is server and end.last_read is None]
-            for end in unanswered:
-                self.close(end, reset)
-        if server.silent_beats >= BEATS_UNTIL_PROBE:
-            server.renew_probe()
+    # Resets the connections on which this server has sent nothing yet.
+    def reset_waiting_clients(self, server):
+        for connection in self.list_connections():
+            if connection.server is server and connection.upstream_end.last_read is None:
+                self.close(connection.upstream_end, reset)
 
     # Accepting comes last, because a new socket may reuse a descriptor that has an event in this batch.
     def handle_events(self, ready):
-        accepting = []
-        for descriptor, events in ready:
+        other_descriptors = []
+        for descriptor, ready_events in ready:
             end = self.ends.get(descriptor)
             if end:
-                self.transfer(end, events)
+                self.transfer(end, ready_events)
             else:
-                accepting.append(descriptor)
-        for descriptor in accepting:
+                other_descriptors.append(descriptor)
+        for descriptor in other_descriptors:
             if descriptor in self.listeners:
                 self.accept_clients(self.listeners[descriptor])
             elif descriptor == self.control.fileno():
                 self.answer_query()
 
-    # Accepts a batch, so that the established connections are served while thousands of clients reconnect.
+    # Accepts only a batch, so that the established connections are served while thousands of clients reconnect.
     def accept_clients(self, listener):
         for _ in range(ACCEPT_BATCH_SIZE):
-            accepted = self.accept(listener)
-            if not accepted:
+            client_socket, client_endpoint = self.acceptor.accept(listener)
+            if not client_socket:
                 return
-            self.connect(*accepted)
+            self.add_client(client_socket, client_endpoint)
 
+    # Connects a new client to the destination, or else resets the client's connection.
+    def add_client(self, client_socket, client_endpoint):
+        try:
+            server = self.choose_server(client_socket, client_endpoint[0])
+            if not server:
+                return reset(client_socket)
+            server.is_awaited = True
+            connection = connect_upstream(client_socket, client_endpoint, server)
+        except EnvironmentError:
+            return reset(client_socket)
+        self.admission.add(connection)
+        for end in connection.client_end, connection.upstream_end:
+            self.ends[end.socket.fileno()] = end
+            self.watch(end)
+
+    # Returns the Server for a new connection, or None if the connection must be refused.
+    def choose_server(self, client_socket, client_address):
+        # A diverted connection keeps the address and the port that the client has dialled.
+        dialled_address, dialled_port = client_socket.getsockname()[:2]
+        # If the destination's address has moved to this host, the connection would come straight back.
+        if dialled_address == self.destination_address:
+            return None
+        # A connection that was made directly to the proxy's own port has bypassed the host's firewall rules for the client
+        # port. There is no Server for that port.
+        server = self.servers.get(dialled_port)
+        if not server or not self.admission.admits(client_address):
+            return None
+        server.poll_probe()
+        return None if server.is_unreachable() else server
+
+    # Handles the epoll events of one socket: first sends what was waiting for it, and then relays what it has received.
+    def transfer(self, end, ready_events):
+        try:
+            if end.unsent:
+                end.send(end.unsent)
+                self.watch_both(end)
+            wants_input = end.watched_events & EPOLLIN
+            is_only_writable = ready_events == EPOLLOUT
+            if not wants_input or is_only_writable:
+                return
+            self.relay(end)
+        except EnvironmentError:
+            return self.close(end, reset)
+
+        if end.has_ended and not end.is_client:
+            # ZooKeeper never closes only one direction, so the connection is over. The proxy does not wait for the client,
+            # because clients that never close their side could use up the descriptors.
+            self.close(end, close_normally)
+        elif end.has_ended or end.peer.unsent:
+            # Usually all data has been passed on, and epoll needs no update.
+            self.watch_both(end)
+
+    # Passes what `end` has received on to its peer.
+    def relay(self, end):
+        data = end.receive()
+        if data is None:
+            return
+        if data == b"":
+            # Only one direction ends, because `echo srvr | nc` still waits for its answer.
+            end.has_ended = True
+            end.peer.socket.shutdown(socket.SHUT_WR)
+            return
+        if end.last_read is None:
+            self.note_first_data(end, data)
+        end.last_read = self.now
+        end.peer.send(data)
+
+    # A client's first data shows whether it is a real client. The destination's first data shows that it answers.
+    def note_first_data(self, end, data):
+        connection = end.connection
+        if end.is_client:
+            connection.has_requests = data[:1] in FIRST_BYTES_OF_REQUEST
+        else:
+            self.admission.note_answer(connection)
+            connection.server.reset_silence()
+
+    def watch_both(self, end):
+        self.watch(end)
+        self.watch(end.peer)
+
+    # Tells epoll which events of this socket matter now.
+    def watch(self, end):
+        wanted_events = end.get_wanted_events()
+        if wanted_events == end.watched_events:
+            return
+        if not wanted_events:
+            self.poller.unregister(end.socket.fileno())
+        elif end.watched_events:
+            self.poller.modify(end.socket.fileno(), wanted_events)
+        else:
+            self.poller.register(end.socket.fileno(), wanted_events)
+        end.watched_events = wanted_events
+
+    # Closes both Ends of a connection. `close_socket` is `reset` or `close_normally`.
+    def close(self, first_end, close_socket):
+        self.admission.remove(first_end.connection)
+        self.history.remember(first_end.connection)
+        for end in first_end, first_end.peer:
+            del self.ends[end.socket.fileno()]
+            close_socket(end.socket)
+
+    # Answers the command `clients`.
+    def answer_query(self):
+        query_socket, _ = self.acceptor.accept(self.control)
+        if not query_socket:
+            return
+        try:
+            query_socket.settimeout(1)
+            lines = self.history.describe_clients(self.list_connections(), self.now)
+            query_socket.sendall("".join(lines).encode())
+        except EnvironmentError:
+            pass
+        query_socket.close()
+
+
+# --- Connections
+
+
+# Begins to connect to the server, without waiting for its answer, and returns the new Connection.
+def connect_upstream(client_socket, client_endpoint, server):
+    upstream_socket = create_upstream_socket(server.address)
+    try:
+        connection = Connection(client_socket, client_endpoint, upstream_socket, server)
+        if upstream_socket.connect_ex(server.endpoint) not in (0, errno.EINPROGRESS):
+            raise socket.error()
+    except EnvironmentError:
+        upstream_socket.close()
+        raise
+    return connection
+
+
+class Connection(object):
+    __slots__ = ("client_address", "client_end", "client_endpoint", "has_requests", "server", "upstream_end")
+
+    def __init__(self, client_socket, client_endpoint, upstream_socket, server):
+        self.client_endpoint = client_endpoint[:2]  # The client's (address, port).
+        self.client_address = client_endpoint[0]
+        self.server = server
+        self.has_requests = False  # Whether the client has sent more than a four-letter word.
+        self.client_end = End(self, client_socket, is_client=True)
+        self.upstream_end = End(self, upstream_socket, is_client=False)
+        self.client_end.peer = self.upstream_end
+        self.upstream_end.peer = self.client_end
+
+
+# One of the two sockets of a Connection.
+class End(object):
+    __slots__ = (
+        "connection",
+        "has_ended",
+        "is_client",
+        "last_read",
+        "peer",
+        "socket",
+        "unsent",
+        "watched_events",
+    )
+
+    def __init__(self, connection, tcp_socket, is_client):
+        self.connection = connection
+        self.socket = tcp_socket
+        self.is_client = is_client
+        self.peer = None  # The other End of the same connection.
+        self.unsent = b""  # The data that waits to be written to this socket.
+        self.has_ended = False  # Whether this socket has read the end of its input.
+        self.watched_events = 0  # What epoll watches this socket for.
+        self.last_read = None  # When this socket last received data.
+        tcp_socket.setblocking(False)
+        tcp_socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        tcp_socket.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+
+    # Returns the data that has arrived, b"" at the end of the input, or None if there is nothing yet.
+    def receive(self):
+        try:
+            return self.socket.recv(READ_BYTES)
+        except EnvironmentError as error:
+            if error.errno not in WOULD_BLOCK:
+                raise
+            return None
+
+    # Sends as much as the socket takes now, and keeps the rest in `unsent`.
+    def send(self, data):
+        try:
+            sent_bytes = self.socket.send(data)
+        except EnvironmentError as error:
+            if error.errno not in WOULD_BLOCK:
+                raise
+            sent_bytes = 0
+        self.unsent = data[sent_bytes:]
+
+    # A socket is not read while its peer has unsent data, which limits the memory that a slow reader can occupy.
+    def get_wanted_events(self):
+        events = 0
+        if not self.has_ended and not self.peer.unsent:
+            events |= EPOLLIN
+        if self.unsent:
+            events |= EPOLLOUT
+        return events
+
+
+# One port of the destination. While it is unreachable, clients are reset, so that they try their next address at once.
+# A single slow connection proves nothing, because a server's listen queue overflows when thousands of clients reconnect.
+# So a silent server is first tested with a probe, which is a connection of our own.
+class Server(object):
+    def __init__(self, address, port):
+        self.address = address
+        self.endpoint = (address, port)
+        self.is_awaited = False  # Whether a client has connected since the server's last answer.
+        self.silent_beats = 0  # The beats for which the server has been awaited.
+        self.probe = None
+
+    def count_silence(self):
+        if self.is_awaited:
+            self.silent_beats += 1
+
+    def needs_probe(self):
+        return self.silent_beats >= BEATS_UNTIL_PROBE
+
+    def is_unreachable(self):
+        return self.silent_beats >= BEATS_UNTIL_UNREACHABLE
+
+    def reset_silence(self):
+        if self.probe:
+            self.probe.close()
+        self.is_awaited = False
+        self.silent_beats = 0
+        self.probe = None
+
+    # On a socket that is already connecting, `connect_ex` returns the state of that attempt.
+    def poll_probe(self):
+        if self.probe and self.probe.connect_ex(self.endpoint) in ANSWERS_TO_PROBE:
+            self.reset_silence()
+
+    # Each beat starts a new probe. On a single socket the kernel would retry at growing intervals, and so notice late that
+    # the server is back.
+    def renew_probe(self):
+        if self.probe:
+            self.probe.close()
+        try:
+            self.probe = create_upstream_socket(self.address)
+        except EnvironmentError:
+            # Without a probe, only clients can find out whether the server is back, so they are let through again.
+            return self.reset_silence()
+        self.probe.setblocking(False)
+        self.probe.connect_ex(self.endpoint)
+
+
+# Counts the open connections, and enforces three limits:
+# 1. Each client address has a limit of its own.
+# 2. No address gets more connections than remain free in total, so that one client cannot use them all up (limits.ts).
+# 3. While the active side changes, an old and a new host may forward to each other for a moment. Each connection then
+#    causes another one in the opposite direction, and none is ever answered. To end that loop, the unanswered connections
+#    that come from the destination itself are limited.
+class Admission(object):
+    def __init__(self, destination_address):
+        self.destination_address = destination_address
+        self.limits = (0, 0)  # The most connections for each address, and in total. 0 means no limit.
+        self.counts_by_address = {}
+        self.total_count = 0
+        self.possibly_looping = set()  # The Connections that the third limit counts.
+
+    def admits(self, address):
+        address_limit, total_limit = self.limits
+        count = self.counts_by_address.get(address, 0)
+        if address_limit and count >= address_limit:
+            return False
+        if total_limit and count >= total_limit - self.total_count:
+            return False
+        return address != self.destination_address or len(self.possibly_looping) < MAX_POSSIBLY_LOOPING
+
+    def add(self, connection):
+        address = connection.client_address
+        self.counts_by_address[address] = self.counts_by_address.get(address, 0) + 1
+        self.total_count += 1
+        if address == self.destination_address:
+            self.possibly_looping.add(connection)
+
+    def note_answer(self, connection):
+        self.possibly_looping.discard(connection)
+
+    def remove(self, connection):
+        address = connection.client_address
+        self.counts_by_address[address] -= 1
+        if not self.counts_by_address[address]:
+            del self.counts_by_address[address]
+        self.total_count -= 1
+        self.possibly_looping.discard(connection)
+
+
+class ClientHistory(object):
+    def __init__(self):
+        self.last_requests = {}  # The time of the last request, by client address.
+
+    def remember(self, connection):
+        address = connection.client_address
+        has_room = address in self.last_requests or len(self.last_requests) < MAX_HISTORY_ADDRESSES
+        if connection.has_requests and has_room:
+            earlier_request = self.last_requests.get(address, 0)
+            self.last_requests[address] = max(connection.client_end.last_read, earlier_request)
+
+    # Yields these lines. SECONDS is the time since the last request, or `-` for a connection that has sent none.
+    # - `connection=SECONDS CLIENT_ADDRESS PORT DIALLED_ADDRESS PORT UPSTREAM_ADDRESS PORT` for each open connection.
+    # - `address=SECONDS ADDRESS` for each address that has sent a request in the last week. Older ones are forgotten.
+    # - `complete=yes`.
+    def describe_clients(self, open_connections, now):
+        for connection in open_connections:
+            self.remember(connection)
+            yield describe_connection(connection, now)
+        for address, last_request in list(self.last_requests.items()):
+            if now - last_request > HISTORY_SECONDS:
+                del self.last_requests[address]
+            else:
+                yield "address=%.1f %s\n" % (now - last_request, address)
+        yield "complete=yes\n"
+
+
+def describe_connection(connection, now):
+    seconds = "%.1f" % (now - connection.client_end.last_read) if connection.has_requests else "-"
+    client = "%s %d" % connection.client_endpoint
+    dialled = "%s %d" % connection.client_end.socket.getsockname()[:2]
+    upstream = "%s %d" % connection.upstream_end.socket.getsockname()[:2]
+    return "connection=%s %s %s %s\n" % (seconds, client, dialled, upstream)
+
+
+# If the process has no free descriptor, a connection stays in the listener's queue, and epoll reports the listener forever.
+# So the Acceptor keeps a spare descriptor, which it gives up for a moment in order to accept that connection and reset it.
+class Acceptor(object):
+    def __init__(self):
+        self.spare_descriptor = os.dup(0)
+
+    # Returns the new socket and the endpoint of its peer, or (None, None).
     def accept(self, listener):
         try:
             return listener.accept()
         except EnvironmentError as error:
             if error.errno in (errno.EMFILE, errno.ENFILE):
                 self.reject(listener)
+            return None, None
 
-    # Resets a connection that cannot be accepted because the process has no free descriptor. It would otherwise stay in
-    # the queue, and epoll would report the listener forever. So a spare descriptor is given up for a moment, in order to
-    # accept it.
     def reject(self, listener):
         os.close(self.spare_descriptor)
         try:
-            reset(listener.accept()[0])
+            rejected_socket, _ = listener.accept()
+            reset(rejected_socket)
         except EnvironmentError:
             pass
         self.spare_descriptor = os.dup(0)
 
-    # Connects a new client to the destination, or else resets the client's connection.
-    def connect(self, connection, client):
-        client_address = client[0]
-        upstream = None
-        try:
-            server = self.choose_server(connection, client_address)
-            if not server:
-                return reset(connection)
-            server.is_awaited = True
-            upstream = create_upstream_socket(self.address)
-            client_end, upstream_end = End(connection, client), End(upstream, server=server)
-            if upstream.connect_ex(server.endpoint) not in (0, errno.EINPROGRESS):
-                raise socket.error()
-        except EnvironmentError:
-            if upstream:
-                upstream.close()
-            return reset(connection)
-        client_end.peer, upstream_end.peer = upstream_end, client_end
-        self.counts[client_address] = self.counts.get(client_address, 0) + 1
-        if client_address == self.address:
-            self.unanswered.add(upstream_end)
-        for end in client_end, upstream_end:
-            self.ends[end.socket.fileno()] = end
-            self.watch(end)
 
-    # Returns the Server for a new connection, or None if the connection must be refused.
-    def choose_server(self, connection, client_address):
-        dialled_address, dialled_port = connection.getsockname()[:2]
-        # The destination's address has moved to this host, so the connection would come straight back.
-        if dialled_address == self.address:
-            return None
-        # A diverted connection keeps the port that the client has dialled. One that was made directly to the proxy's own
-        # port has bypassed the host's firewall rules for the client port. It finds no server here, and is refused.
-        server = self.servers.get(dialled_port)
-        is_from_destination = client_address == self.address
-        is_looping = is_from_destination and len(self.unanswered) >= MAX_UNANSWERED_FROM_DESTINATION
-        if not server or is_looping or not self.admits(client_address) or server.is_unreachable():
-            return None
-        return server
-
-    # Whether this address may have another connection. Besides its own limit, it gets no more connections than remain
-    # free in total, so that one client cannot use them all up. limits.ts has the details.
-    def admits(self, address):
-        per_address, total = self.limits
-        count = self.counts.get(address, 0)
-        if per_address and count >= per_address:
-            return False
-        # Every connection has two ends.
-        free = total - len(self.ends) // 2
-        return not total or count < free
-
-    # Handles the epoll events of one socket.
-    def transfer(self, end, events):
-        try:
-            if end.unsent:
-                self.write(end)
-                self.watch(end)
-                self.watch(end.peer)
-            if not end.events & EPOLLIN or events == EPOLLOUT:
-                return  # There is nothing to read.
-            # Usually all data is passed on at once, and epoll needs no update. This path runs for every request, so it
-            # ends early.
-            if self.relay(end):
-                return
-        except EnvironmentError:
-            return self.close(end, reset)
-        # The destination has ended its output. ZooKeeper never closes only one direction, so the connection is over. It
-        # is closed now, because a client that never closes its side could otherwise use up the descriptors.
-        if end.has_ended and not end.client:
-            return self.close(end, lambda connection: connection.close())
-        self.watch(end)
-        self.watch(end.peer)
-
-    # Passes on what `end` has received. Returns False if some of it has to wait, or if that direction has ended.
-    def relay(self, end):
-        peer, data = end.peer, b""
-        try:
-            data = end.socket.recv(READ_BYTES)
-            if not data:
-                # Only one direction ends, because `echo srvr | nc` still waits for its answer.
-                end.has_ended = True
-                peer.socket.shutdown(socket.SHUT_WR)
-                return False
-            if end.last_read is None:
-                # The first data shows whether a client is a real one, or else that the destination answers.
-                end.has_requests = bool(end.client) and data[:1] in FIRST_BYTES_OF_REQUEST
-                self.unanswered.discard(end)
-                if end.server:
-                    end.server.record_answer()
-            end.last_read = self.now
-            data = data[peer.socket.send(data) :]
-        except EnvironmentError as error:
-            if error.errno not in WOULD_BLOCK:
-                raise
-        peer.unsent = data
-        return not data
-
-    def write(self, end):
-        try:
-            end.unsent = end.unsent[end.socket.send(end.unsent) :]
-        except EnvironmentError as error:
-            if error.errno not in WOULD_BLOCK:
-                raise
-
-    # Tells epoll which events of this socket matter now.
-    # A socket is not read while its peer has unsent data, which limits the memory that a slow reader can occupy.
-    def watch(self, end):
-        events = (0 if end.has_ended or end.peer.unsent else EPOLLIN) | (EPOLLOUT if end.unsent else 0)
-        if events == end.events:
-            return
-        if not events:
-            self.poller.unregister(end.socket.fileno())
-        elif end.events:
-            self.poller.modify(end.socket.fileno(), events)
-        else:
-            self.poller.register(end.socket.fileno(), events)
-        end.events = events
-
-    # Closes both ends of a connection, each with the function `close_socket`.
-    def close(self, first, close_socket):
-        address = (first.client or first.peer.client)[0]
-        self.counts[address] -= 1
-        if not self.counts[address]:
-            del self.counts[address]
-        for end in first, first.peer:
-            self.remember(end)
-            self.unanswered.discard(end)
-            del self.ends[end.socket.fileno()]
-            close_socket(end.socket)
-
-    # Records a client's last request in the history.
-    def remember(self, end):
-        if end.has_requests and (end.client[0] in self.history or len(self.history) < MAX_HISTORY_ADDRESSES):
-            self.history[end.client[0]] = max(end.last_read, self.history.get(end.client[0], 0))
-
-    # Answers the command `clients`, which connects to the control socket.
-    def answer_query(self):
-        accepted = self.accept(self.control)
-        if not accepted:
-            return
-        try:
-            accepted[0].settimeout(1)
-            accepted[0].sendall("".join(self.describe_clients()).encode())
-        except EnvironmentError:
-            pass
-        accepted[0].close()
-
-    # Yields these lines. SECONDS is the time since the last request, or `-` for a connection that has sent none.
-    # - `connection=SECONDS CLIENT_ADDRESS PORT DIALLED_ADDRESS PORT UPSTREAM_ADDRESS PORT` for each open connection.
-    # - `address=SECONDS ADDRESS` for each address that has sent a request in the last week.
-    def describe_clients(self):
-        for end in self.ends.values():
-            if end.client:
-                self.remember(end)
-                seconds = "%.1f" % (self.now - end.last_read) if end.has_requests else "-"
-                sockets = end.client[:2] + end.socket.getsockname()[:2] + end.peer.socket.getsockname()[:2]
-                yield "connection=%s %s %d %s %d %s %d\n" % ((seconds,) + sockets)
-        for address, last_read in list(self.history.items()):
-            if self.now - last_read > HISTORY_SECONDS:
-                del self.history[address]
-            else:
-                yield "address=%.1f %s\n" % (self.now - last_read, address)
-        yield "complete=yes\n"
+# --- Files, sockets and the process
 
 
-# The keeper replaces a proxy whose heartbeat stands still. It is written in place, which works on a full file system.
-def write_heartbeat(descriptor, second):
-    os.lseek(descriptor, 0, os.SEEK_SET)
-    os.write(descriptor, ("%020d\n" % second).encode())
+# The two files that each beat uses. They stay open, because the proxy cannot open them once it has dropped its privileges.
+class BeatFiles(object):
+    def __init__(self):
+        self.heartbeat_descriptor = os.open(HEARTBEAT_FILE, os.O_WRONLY | os.O_CREAT, 0o600)
+        self.write_heartbeat(0)
+        self.limits_descriptor = os.open(LIMITS_FILE, os.O_RDONLY | os.O_CREAT, 0o600)
 
+    # The file is written in place, which works on a full file system.
+    def write_heartbeat(self, second):
+        os.lseek(self.heartbeat_descriptor, 0, os.SEEK_SET)
+        os.write(self.heartbeat_descriptor, ("%020d\n" % second).encode())
 
-# The file has the line `PER_ADDRESS TOTAL`. Returns None if it does not.
-def read_limits(descriptor):
-    os.lseek(descriptor, 0, os.SEEK_SET)
-    match = re.match(b"([0-9]+) ([0-9]+)\n", os.read(descriptor, 64))
-    return match and tuple(map(int, match.groups()))
+    # The file has the line `PER_ADDRESS TOTAL`. Returns None if it does not.
+    def read_limits(self):
+        os.lseek(self.limits_descriptor, 0, os.SEEK_SET)
+        match = re.match(b"([0-9]+) ([0-9]+)\n", os.read(self.limits_descriptor, 64))
+        return match and tuple(map(int, match.groups()))
 
 
 # Closes a socket with a TCP reset.
-def reset(connection):
-    connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-    connection.close()
+def reset(tcp_socket):
+    tcp_socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+    tcp_socket.close()
+
+
+def close_normally(tcp_socket):
+    tcp_socket.close()
 
 
 def create_upstream_socket(address):
@@ -411,10 +576,20 @@ def create_upstream_socket(address):
     return upstream
 
 
+def open_listeners(mark):
+    listeners = [listen_transparently(socket.AF_INET, LISTEN_ADDRESS, mark)]
+    if has_ipv6():
+        listeners.append(listen_transparently(socket.AF_INET6, "::1", mark))
+    return listeners
+
+
 # The kernel chooses the port, so it cannot conflict with another service. Accepted sockets inherit the mark.
-def listen_transparently(family, address, option, mark):
+def listen_transparently(family, address, mark):
     listener = socket.socket(family)
-    listener.setsockopt(option[0], option[1], 1)
+    if family == socket.AF_INET:
+        listener.setsockopt(socket.IPPROTO_IP, IP_TRANSPARENT, 1)
+    else:
+        listener.setsockopt(socket.IPPROTO_IPV6, IPV6_TRANSPARENT, 1)
     # Accepted sockets have the server's port. Without this option, they would keep the server from starting in a rollback.
     listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     listener.setsockopt(socket.SOL_SOCKET, SO_MARK, mark)
@@ -428,6 +603,13 @@ def has_ipv6():
         return False
     with open("/proc/net/if_inet6") as addresses:
         return bool(addresses.read())
+
+
+def open_control_socket():
+    control = socket.socket(socket.AF_UNIX)
+    control.bind(CONTROL_SOCKET)
+    control.listen(16)
+    return control
 
 
 def drop_privileges():
@@ -450,48 +632,6 @@ def detach_from_caller():
         null = os.open(os.devnull, os.O_RDWR)
         os.dup2(null, descriptor)
         os.close(null)
-
-
-# Each of `pairs` is `DIALLED_PORT:DESTINATION_PORT`. Everything that needs root is opened before the privileges are dropped.
-def serve(address, mark, *pairs):
-    mark = int(mark, 0)
-    ipv4_option, ipv6_option = (socket.IPPROTO_IP, IP_TRANSPARENT), (socket.IPPROTO_IPV6, IPV6_TRANSPARENT)
-    listeners = [listen_transparently(socket.AF_INET, LISTEN_ADDRESS, ipv4_option, mark)]
-    if has_ipv6():
-        listeners.append(listen_transparently(socket.AF_INET6, "::1", ipv6_option, mark))
-    control = socket.socket(socket.AF_UNIX)
-    control.bind(CONTROL_SOCKET)
-    control.listen(16)
-    heartbeat = os.open(HEARTBEAT_FILE, os.O_WRONLY | os.O_CREAT, 0o600)
-    write_heartbeat(heartbeat, 0)
-    limits_file = os.open(LIMITS_FILE, os.O_RDONLY | os.O_CREAT, 0o600)
-    os.chdir("/")
-    drop_privileges()
-    child = os.fork()
-    if child:
-        numbers = [child] + [listener.getsockname()[1] for listener in listeners]
-        print(" ".join(map(str, numbers)))
-        return
-    detach_from_caller()
-    ports = dict(map(int, pair.split(":")) for pair in pairs)
-    Proxy(address, ports, listeners, (control, heartbeat, limits_file)).run()
-
-
-def print_clients():
-    control = socket.socket(socket.AF_UNIX)
-    control.settimeout(5)
-    control.connect(CONTROL_SOCKET)
-    text = b"".join(iter(lambda: control.recv(READ_BYTES), b"")).decode()
-    if not text.endswith("complete=yes\n"):
-        sys.exit("the proxy's list of clients is incomplete")
-    sys.stdout.write(text)
-
-
-def dial(address, port):
-    drop_privileges()
-    failure = create_upstream_socket(address).connect_ex((address, int(port)))
-    if failure:
-        print(os.strerror(failure))
 
 
 COMMANDS = {"serve": serve, "clients": print_clients, "dial": dial}

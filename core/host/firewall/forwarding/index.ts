@@ -121,7 +121,7 @@ export function renderKeeper(params: ForwardingParams): string {
 }
 
 export function getProxyParams() {
-  return { proxyProgram: readShellText(join(__dirname, "forwarding-proxy.py")), mark: PROXIED_MARK };
+  return { proxyProgram: readShellText(join(__dirname, "forwarding-proxy.py")), defaultMark: PROXIED_MARK };
 }
 
 /** Whether this is the command line of the proxy, whose connections are really those of its clients. */

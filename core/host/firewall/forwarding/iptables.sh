@@ -1,56 +1,136 @@
-# shellcheck shell=sh disable=SC2154 # forwarding.sh and proxy.sh set the variables
-# The firewall rules that forward a port, for iptables 1.4.21 and newer. They mirror those of nft.sh. forwarding.sh calls the
-# `iptables_*` functions, and describes them. There are two chains in the mangle table:
-# - The proxy chain hands packets to the proxy with TPROXY. It is in effect while PREROUTING jumps to it.
-# - The mark chain marks the packets that reach the proxy, so that they pass our rules that close the port.
-: "${port?}" "${reserved_address?}" "${mark?}"
+# shellcheck shell=sh disable=SC2154 # settings.sh and proxy.sh set the variables that are listed below
+# The iptables rules that divert a port's connections to the forwarding proxy on the same host, for iptables 1.4.21 and
+# newer. firewall.sh calls the `iptables_*` functions. The rules are two chains of our own in the mangle table:
+#
+#   PREROUTING ──jump──► the proxy chain   hands a packet to the proxy's socket with TPROXY
+#   INPUT      ──jump──► the mark chain    marks that packet, so that it passes our rules that close the port
+#
+# The jump from PREROUTING is the switch. Without it the rules are idle, and with it they are diverting.
+#
+# Parameters:
+#   $port               identifies the forwarding
+#   $reserved_address   the loopback address that is never diverted
+# Variables that the caller sets before rules are loaded or checked, with `read_settings` and `has_proxy`:
+#   $endpoints          the local ADDRESS/PORT entries to divert, such as `10.0.0.1/2181 ::/2181`
+#   $pairs              the DIALLED_PORT:DESTINATION_PORT pairs, such as `2181:2181`
+#   $mark               the firewall mark
+#   $proxy_port         the proxy's IPv4 port
+#   $proxy_port6        the proxy's IPv6 port, or empty if the host has no IPv6
+: "${port?}" "${reserved_address?}"
 
 # A chain's name has at most 28 characters.
 proxy_chain=pulumi_zk_${port}_proxy
 mark_chain=pulumi_zk_${port}_mark
 
 iptables_load_rules() { for_each_family load_family; }
-iptables_print_status() { for_each_family print_family_status; }
 iptables_is_intact() { for_each_family is_family_intact; }
+iptables_print_status() { for_each_family print_family_status; }
 iptables_divert() { for_each_family divert_family; }
 iptables_stop_diverting() { for_each_family stop_diverting_family; }
 iptables_delete_rules() { for_each_family delete_family; }
 
+# iptables has no quicker way.
+iptables_divert_quickly() { iptables_divert; }
+
+iptables_repair_and_divert() {
+  if ! iptables_is_intact; then iptables_load_rules || return 1; fi
+  iptables_divert
+}
+
 # for_each_family FUNCTION
-# Calls the function for IPv4 and, if the host has it, for IPv6. Stops at the first failure. The function finds the program in
-# $family, and the mangle table's rules, as they were before the call, in $listing.
+# Calls the function for IPv4 and, if the host has it, for IPv6, and stops at the first failure. All functions below work on
+# the current family, which these two variables describe:
+#   $program        `iptables` or `ip6tables`
+#   $rules_before   the mangle table before the call, in lines such as `-N CHAIN` and `-A PREROUTING -j CHAIN`
 for_each_family() {
-  for family in iptables ip6tables; do
-    if [ "$family" = ip6tables ] && ! can_use_ip6tables; then continue; fi
-    listing=$(mangle -S) || return 1
+  for program in iptables ip6tables; do
+    if [ "$program" = ip6tables ] && ! can_use_ip6tables; then continue; fi
+    rules_before=$(mangle -S) || return 1
     "$1" || return 1
   done
 }
 
+can_use_ip6tables() {
+  grep -qs . /proc/net/if_inet6 && command -v ip6tables >/dev/null
+}
+
+mangle() {
+  "$program" -w -t mangle "$@"
+}
+
+# is_listed TEXT
+# Succeeds if $rules_before has the text, followed by the end of a word.
+is_listed() {
+  case "$rules_before " in
+    *"$1"[!_[:alnum:]]*) return 0 ;;
+    *) return 1 ;;
+  esac
+}
+
+# --- Loading the rules
+
 load_family() {
-  for chain in "$proxy_chain" "$mark_chain"; do
-    if is_listed "-N $chain"; then
-      mangle -F "$chain" || return 1
-    else
-      mangle -N "$chain" || return 1
-    fi
-  done
-  for endpoint in $(list_family_endpoints); do
-    # "$@" becomes the options that match the endpoint's address.
-    case ${endpoint%/*} in
-      0.0.0.0) set -- ! -d "$reserved_address" ;;
-      ::) set -- ;;
-      *) set -- -d "${endpoint%/*}" ;;
-    esac
-    # shellcheck disable=SC2046 # the options are a list of words
-    mangle -A "$proxy_chain" -p tcp "$@" --dport "${endpoint#*/}" -m addrtype --dst-type LOCAL \
-      -j TPROXY $(print_proxy_options) || return 1
-  done
-  for pair in $pairs; do
-    mangle -A "$mark_chain" -p tcp --dport "${pair%:*}" -m mark --mark 0 -m socket --transparent \
-      -j MARK --set-mark "$mark" || return 1
-  done
+  create_or_flush_chain "$proxy_chain" || return 1
+  create_or_flush_chain "$mark_chain" || return 1
+  for endpoint in $(list_family_endpoints); do add_diversion_rule "$endpoint" || return 1; done
+  for pair in $pairs; do add_mark_rule "$pair" || return 1; done
   if ! is_listed "-A INPUT -j $mark_chain"; then mangle -A INPUT -j "$mark_chain"; fi
+}
+
+# create_or_flush_chain CHAIN
+create_or_flush_chain() {
+  if is_listed "-N $1"; then mangle -F "$1"; else mangle -N "$1"; fi
+}
+
+# Prints the entries of $endpoints that belong to this family. IPv6 entries are diverted only if the proxy listens on IPv6.
+list_family_endpoints() {
+  for endpoint in $endpoints; do
+    case $endpoint in
+      *:*) if [ "$program" = ip6tables ] && [ -n "$proxy_port6" ]; then echo "$endpoint"; fi ;;
+      *) if [ "$program" = iptables ]; then echo "$endpoint"; fi ;;
+    esac
+  done
+}
+
+# add_diversion_rule ADDRESS/PORT
+# The addresses `0.0.0.0` and `::` stand for all of their family, except the reserved address, at which this tool must
+# still reach the host's own server.
+add_diversion_rule() {
+  dialled_address=${1%/*} dialled_port=${1#*/}
+  case $dialled_address in
+    0.0.0.0) address_options="! -d $reserved_address" ;;
+    ::) address_options='' ;;
+    *) address_options="-d $dialled_address" ;;
+  esac
+  # shellcheck disable=SC2046,SC2086 # the options are lists of words
+  mangle -A "$proxy_chain" -p tcp $address_options --dport "$dialled_port" -m addrtype --dst-type LOCAL \
+    -j TPROXY $(print_proxy_options)
+}
+
+# Prints where the proxy listens. The IPv4 address is LISTEN_ADDRESS in forwarding-proxy.py.
+print_proxy_options() {
+  if [ "$program" = iptables ]; then
+    echo "--on-port $proxy_port --on-ip 127.80.90.76"
+  else
+    echo "--on-port $proxy_port6 --on-ip ::1"
+  fi
+}
+
+# add_mark_rule DIALLED_PORT:DESTINATION_PORT
+# Only a packet that has no mark yet, and is about to reach the proxy's transparent socket, gets our mark.
+add_mark_rule() {
+  dialled_port=${1%:*}
+  mangle -A "$mark_chain" -p tcp --dport "$dialled_port" -m mark --mark 0 -m socket --transparent \
+    -j MARK --set-mark "$mark"
+}
+
+# --- Inspecting the rules
+
+is_family_intact() {
+  is_listed "-A INPUT -j $mark_chain" || return 1
+  is_listed "-A $mark_chain" || return 1
+  # If this family has anything to divert, a TPROXY rule must lead to the port of the running proxy.
+  if [ -n "$(list_family_endpoints)" ]; then is_listed "$(print_proxy_options)"; fi
 }
 
 print_family_status() {
@@ -63,26 +143,34 @@ print_family_status() {
   fi
 }
 
-is_family_intact() {
-  is_listed "-A INPUT -j $mark_chain" || return 1
-  is_listed "-A $mark_chain" || return 1
-  if [ -n "$(list_family_endpoints)" ]; then is_listed "$(print_proxy_options)"; fi
-}
+# --- Switching and deleting the rules
 
-# TPROXY ends the traversal of PREROUTING, so the jump must follow the host's own rules, which may drop a client.
+# TPROXY ends the traversal of PREROUTING, so our jump must follow the host's own rules, which may drop a client. A jump that
+# comes too early is moved: the new jump is appended before the old one is deleted, so that diverting never pauses.
 divert_family() {
   if is_jump_after_host_rules; then return 0; fi
-  # Only the earlier jumps are deleted, because $listing does not have the new one.
-  mangle -A PREROUTING -j "$proxy_chain" && delete_jumps PREROUTING "$proxy_chain"
+  mangle -A PREROUTING -j "$proxy_chain" || return 1
+  delete_old_jumps PREROUTING "$proxy_chain"
+}
+
+# Succeeds if PREROUTING has the rule `-A PREROUTING -j PROXY_CHAIN`, and only jumps of other forwardings after it.
+is_jump_after_host_rules() {
+  echo "$rules_before" | awk -v chain="$proxy_chain" '
+    $1 == "-A" && $2 == "PREROUTING" {
+      target = $4
+      if (target == chain) is_last = 1
+      else if (target !~ /^pulumi_zk_/) is_last = 0
+    }
+    END { exit !is_last }'
 }
 
 stop_diverting_family() {
-  delete_jumps PREROUTING "$proxy_chain"
+  delete_old_jumps PREROUTING "$proxy_chain"
 }
 
 delete_family() {
-  delete_jumps PREROUTING "$proxy_chain" || return 1
-  delete_jumps INPUT "$mark_chain" || return 1
+  delete_old_jumps PREROUTING "$proxy_chain" || return 1
+  delete_old_jumps INPUT "$mark_chain" || return 1
   for chain in "$proxy_chain" "$mark_chain"; do
     if is_listed "-N $chain"; then
       mangle -F "$chain" || return 1
@@ -91,56 +179,12 @@ delete_family() {
   done
 }
 
-# Succeeds if PREROUTING has the rule `-A PREROUTING -j PROXY_CHAIN`, and only jumps of other forwardings after it.
-is_jump_after_host_rules() {
-  echo "$listing" | awk -v chain="$proxy_chain" '
-    $1 == "-A" && $2 == "PREROUTING" {
-      if ($4 == chain) is_last = 1
-      else if ($4 !~ /^pulumi_zk_/) is_last = 0
-    }
-    END { exit !is_last }'
-}
-
-# delete_jumps BUILT_IN_CHAIN OUR_CHAIN
-# Deletes the jump as often as it is listed. tr makes one word of each line.
-delete_jumps() {
-  for _ in $(echo "$listing" | grep -x -e "-A $1 -j $2" | tr -d ' '); do
+# delete_old_jumps BUILT_IN_CHAIN OUR_CHAIN
+# Deletes as many jumps as $rules_before has. `-D` deletes the first match, so a jump that was appended since then stays.
+delete_old_jumps() {
+  old_jump_count=$(echo "$rules_before" | grep -c -x -e "-A $1 -j $2")
+  while [ "$old_jump_count" -gt 0 ]; do
     mangle -D "$1" -j "$2" || return 1
+    old_jump_count=$((old_jump_count - 1))
   done
-}
-
-# Prints the `ADDRESS/PORT` entries of this family. IPv6 ones are diverted only if the proxy listens on IPv6.
-list_family_endpoints() {
-  for endpoint in $endpoints; do
-    case $endpoint in
-      *:*) if [ "$family" = ip6tables ] && [ -n "$proxy_port6" ]; then echo "$endpoint"; fi ;;
-      *) if [ "$family" = iptables ]; then echo "$endpoint"; fi ;;
-    esac
-  done
-}
-
-# Prints where the proxy listens. The IPv4 address is LISTEN_ADDRESS in forwarding-proxy.py.
-print_proxy_options() {
-  if [ "$family" = iptables ]; then
-    echo "--on-port $proxy_port --on-ip 127.80.90.76"
-  else
-    echo "--on-port $proxy_port6 --on-ip ::1"
-  fi
-}
-
-# is_listed TEXT
-# Succeeds if $listing has the text, followed by the end of a word.
-is_listed() {
-  case "$listing " in
-    *"$1"[!_[:alnum:]]*) return 0 ;;
-    *) return 1 ;;
-  esac
-}
-
-can_use_ip6tables() {
-  grep -qs . /proc/net/if_inet6 && command -v ip6tables >/dev/null
-}
-
-mangle() {
-  "$family" -w -t mangle "$@"
 }

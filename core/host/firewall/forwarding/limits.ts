@@ -1,5 +1,5 @@
 /**
- * The proxy's connection limits. `Proxy.admits` in forwarding-proxy.py enforces them, and this file predicts its decisions. Pure.
+ * The proxy's connection limits. `Admission.admits` in forwarding-proxy.py enforces them, and this file predicts its decisions. Pure.
  *
  * A server limits the connections of each address, but sees all forwarded clients at the proxy's address. So the proxy applies
  * the limit of the server that it replaces to each client address. It also gives no address more connections than remain free

@@ -1,105 +1,175 @@
-# shellcheck shell=sh disable=SC2154 # forwarding.sh and proxy.sh set the variables
-# The firewall rules that forward a port, as an nftables table. forwarding.sh calls the `nft_*` functions, and describes them.
-# The chain `to_proxy` hands packets to the proxy with TPROXY. It is in effect while the chains `prerouting` and `earliest` have
-# their jumps. The chain `input` marks the packets that reach the proxy, so that they pass our rules that close the port.
+# shellcheck shell=sh disable=SC2154 # settings.sh and proxy.sh set the variables that are listed below
+# The nftables rules that divert a port's connections to the forwarding proxy on the same host. firewall.sh calls the
+# `nft_*` functions. The rules are rendered on the host, because they must follow a restarted proxy to its new ports.
 #
-# The table is rendered on the host, because the keeper has to rebuild it alone, for the ports of a new proxy.
-# No chain may be named like a keyword of any version, such as `count` in 0.9.8.
+# The rules are one table with five chains. A client's packet takes one of the first two paths, and then the third:
+#
+#   prerouting ──jump──────────────────► to_proxy   hands the packet to the proxy's socket with TPROXY
+#   earliest   ──jump──► from_bridges ──► to_proxy   the same for a packet from a bridge: see `nft_load_rules`
+#   input                                            marks the packet, so that it passes our rules that close the port
+#
+# The two jumps are the switch. The table is loaded without them, and is then idle. With them, it is diverting.
+#
+# Parameters:
+#   $port               identifies the forwarding
+#   $reserved_address   the loopback address that is never diverted
+# Variables that the caller sets before rules are loaded or checked, with `read_settings` and `has_proxy`:
+#   $endpoints          the local ADDRESS/PORT entries to divert, such as `10.0.0.1/2181 ::/2181`
+#   $pairs              the DIALLED_PORT:DESTINATION_PORT pairs, such as `2181:2181`
+#   $mark               the firewall mark
+#   $proxy_port         the proxy's IPv4 port
+#   $proxy_port6        the proxy's IPv6 port, or empty if the host has no IPv6
 . ./bridges.sh
-: "${port?}" "${reserved_address?}" "${mark?}"
+: "${port?}" "${reserved_address?}"
 
 table=pulumi_zookeeper_forward_$port
+add_main_jump="add rule inet $table prerouting jump to_proxy"
+add_bridge_jump="add rule inet $table earliest jump from_bridges"
 
-# Prints a rule for each `ADDRESS/PORT` in $endpoints. The proxy's IPv4 address is LISTEN_ADDRESS in forwarding-proxy.py.
-print_nft_diversions() {
-  for endpoint in $endpoints; do
-    case ${endpoint%/*} in
-      0.0.0.0) match="ip daddr != $reserved_address" ;;
-      ::) match="meta nfproto ipv6" ;;
-      *:*) match="ip6 daddr ${endpoint%/*}" ;;
-      *) match="ip daddr ${endpoint%/*}" ;;
-    esac
-    case $endpoint in
-      *:*)
-        if [ -z "$proxy_port6" ]; then continue; fi
-        proxy="ip6 to [::1]:$proxy_port6"
-        ;;
-      *) proxy="ip to 127.80.90.76:$proxy_port" ;;
-    esac
-    echo "$match tcp dport ${endpoint#*/} fib daddr type local tproxy $proxy"
-  done
-}
+# --- Loading the table
 
-print_nft_marks() {
-  for pair in $pairs; do echo "tcp dport ${pair%:*} meta mark 0 socket transparent 1 meta mark set $mark"; done
-}
-
-print_nft_bridges() {
-  for name in $(list_filtered_bridges iptables ip6tables); do echo "iifname \"$name\" goto to_proxy"; done
-}
-
-# The priorities put the diversion (200) after the host's own NAT, and the mark (-20) just before our rules that close a
-# port.
+# Replaces the table atomically. The first line creates the table if it is missing, so that the deletion cannot fail.
 #
-# The chain `earliest` is for packets from a filtered bridge (bridges.sh). They pass PREROUTING while they are still in
-# the bridge, and the kernel then forgets the diversion, so they must be diverted again once they have left it. But
-# br_netfilter makes them skip that second PREROUTING, with a hook (`ip_sabotage_in`) that has the lowest possible
-# priority. `earliest` has that priority too. Of equal priorities the newest hook runs first, so ours comes first if the
-# table is loaded after the bridge has appeared.
+# Priority 200 puts the diversion after the host's own NAT, and -20 puts the mark just before our rules that close a port.
+#
+# On a host with br_netfilter, a packet from a bridge passes PREROUTING while it is still in the bridge, and the kernel then
+# forgets the diversion. The packet must be diverted again after it has left the bridge, but br_netfilter makes it skip that
+# second PREROUTING, with a hook that has the lowest possible priority. `earliest` has the same priority. Among equal
+# priorities the newest hook runs first, so `earliest` wins if the table is loaded after the bridge has appeared.
+#
+# No chain may be named like a keyword of any version of nft, such as `count` in 0.9.8.
 nft_load_rules() {
-  listing=
   nft -f - <<RULES
 table inet $table
 delete table inet $table
 table inet $table {
   chain to_proxy {
-    $(print_nft_diversions)
+    $(for endpoint in $endpoints; do print_diversion_rule "$endpoint"; done)
   }
   chain prerouting {
     type filter hook prerouting priority 200
   }
   chain from_bridges {
-    $(print_nft_bridges)
+    $(print_bridge_rules)
   }
   chain earliest {
     type filter hook prerouting priority -2147483648
   }
   chain input {
     type filter hook input priority -20
-    $(print_nft_marks)
+    $(print_mark_rules)
   }
 }
 RULES
 }
 
-nft_print_status() {
-  listing=$(list_nft_table) || return 1
-  case $listing in
-    "") echo none ;;
-    *"jump to_proxy"* | *"jump from_bridges"*) echo diverting ;;
-    *) echo idle ;;
+# print_diversion_rule ADDRESS/PORT
+# The addresses `0.0.0.0` and `::` stand for all of their family. 127.80.90.76 is LISTEN_ADDRESS in forwarding-proxy.py.
+print_diversion_rule() {
+  dialled_address=${1%/*} dialled_port=${1#*/}
+  to_ipv4_proxy="ip to 127.80.90.76:$proxy_port"
+  to_ipv6_proxy="ip6 to [::1]:$proxy_port6"
+  if contains "$dialled_address" : && [ -z "$proxy_port6" ]; then return 0; fi
+  case $dialled_address in
+    0.0.0.0) match="ip daddr != $reserved_address" target=$to_ipv4_proxy ;;
+    ::) match="meta nfproto ipv6" target=$to_ipv6_proxy ;;
+    *:*) match="ip6 daddr $dialled_address" target=$to_ipv6_proxy ;;
+    *) match="ip daddr $dialled_address" target=$to_ipv4_proxy ;;
   esac
+  echo "$match tcp dport $dialled_port fib daddr type local tproxy $target"
 }
 
-nft_is_intact() {
-  listing=$(list_nft_table) || return 1
-  # A diversion must lead to a port of the running proxy, and the rule that marks its packets must follow.
-  case $listing in
-    *":$proxy_port"[!0-9]*"socket transparent"*) ;;
-    *"]:$proxy_port6"[!0-9]*"socket transparent"*) ;;
-    *) return 1 ;;
-  esac
-  for name in $(list_filtered_bridges iptables ip6tables); do
-    is_in_nft_listing "iifname \"$name\"" || return 1
+print_bridge_rules() {
+  for bridge in $(list_filtered_bridges iptables ip6tables); do echo "iifname \"$bridge\" goto to_proxy"; done
+}
+
+# Only a packet that has no mark yet, and is about to reach the proxy's transparent socket, gets our mark.
+print_mark_rules() {
+  for pair in $pairs; do
+    dialled_port=${pair%:*}
+    echo "tcp dport $dialled_port meta mark 0 socket transparent 1 meta mark set $mark"
   done
 }
 
-# Adds the jumps that are missing. Reuses the listing of `nft_is_intact`, if that has run.
+# --- Inspecting the table. A LISTING is the output of `list_table`.
+
+# Prints `none`, `idle` or `diverting`. Fails if nft does.
+nft_print_status() {
+  listing=$(list_table) || return 1
+  if [ -z "$listing" ]; then
+    echo none
+  elif contains "$listing" "jump to_proxy" || contains "$listing" "jump from_bridges"; then
+    echo diverting
+  else
+    echo idle
+  fi
+}
+
+# Succeeds if the rules are complete, and lead to the running proxy. The jumps do not matter.
+nft_is_intact() {
+  listing=$(list_table) || return 1
+  is_listing_intact "$listing"
+}
+
+# is_listing_intact LISTING
+is_listing_intact() {
+  has_diversion_and_mark "$1" ":$proxy_port" || has_diversion_and_mark "$1" "]:$proxy_port6" || return 1
+  for bridge in $(list_filtered_bridges iptables ip6tables); do
+    contains "$1" "iifname \"$bridge\"" || return 1
+  done
+}
+
+# has_diversion_and_mark LISTING END_OF_TARGET
+# Looks for a rule such as `… tproxy ip to 127.80.90.76:4100`, whose END_OF_TARGET is `:4100`, and for a mark rule after it.
+has_diversion_and_mark() {
+  # No digit may follow, or port 4100 would pass for port 41000.
+  case $1 in
+    *"$2"[!0-9]*"socket transparent"*) return 0 ;;
+    *) return 1 ;;
+  esac
+}
+
+# Prints our table, or nothing if there is none. Fails if nft does not work.
+list_table() {
+  if nft -n list table inet "$table" 2>/dev/null; then return 0; fi
+  # The exit code does not tell a missing table from a failure of nft, so the list of all tables decides.
+  tables=$(nft list tables) || return 1
+  ! echo "$tables" | grep -qx "table inet $table"
+}
+
+# contains TEXT PART
+contains() {
+  case $1 in *"$2"*) return 0 ;; *) return 1 ;; esac
+}
+
+# --- Switching and deleting the table
+
+# Adds both jumps without listing the table, which saves time in the write pause. The table must be idle.
+nft_divert_quickly() {
+  nft "$add_main_jump; $add_bridge_jump"
+}
+
 nft_divert() {
-  jumps=
-  if ! is_in_nft_listing "jump to_proxy"; then jumps="add rule inet $table prerouting jump to_proxy;"; fi
-  if ! is_in_nft_listing "jump from_bridges"; then jumps="$jumps add rule inet $table earliest jump from_bridges"; fi
-  if [ -n "$jumps" ]; then nft "$jumps"; fi
+  listing=$(list_table) || return 1
+  add_missing_jumps "$listing"
+}
+
+# This runs every second while the port is forwarded, so one listing serves for both the check and the jumps.
+nft_repair_and_divert() {
+  if listing=$(list_table) && is_listing_intact "$listing"; then
+    add_missing_jumps "$listing"
+  else
+    nft_load_rules || return 1
+    nft_divert_quickly
+  fi
+}
+
+# add_missing_jumps LISTING
+add_missing_jumps() {
+  commands=''
+  if ! contains "$1" "jump to_proxy"; then commands="$add_main_jump;"; fi
+  if ! contains "$1" "jump from_bridges"; then commands="$commands $add_bridge_jump"; fi
+  if [ -n "$commands" ]; then nft "$commands"; fi
 }
 
 nft_stop_diverting() {
@@ -110,16 +180,4 @@ nft_stop_diverting() {
 nft_delete_rules() {
   status=$(nft_print_status) || return
   if [ "$status" != none ]; then nft delete table inet "$table"; fi
-}
-
-# Prints our table, or nothing if there is none. The exit code of the first call cannot tell that from a failure of nft.
-list_nft_table() {
-  if nft -n list table inet "$table" 2>/dev/null; then return 0; fi
-  tables=$(nft list tables) || return 1
-  ! echo "$tables" | grep -qx "table inet $table"
-}
-
-# is_in_nft_listing TEXT
-is_in_nft_listing() {
-  case $listing in *"$1"*) return 0 ;; *) return 1 ;; esac
 }

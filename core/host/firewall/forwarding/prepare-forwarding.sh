@@ -12,7 +12,7 @@ prepare() {
   rm -f "$state/stopped" || return
   write_destination "$to_address" "$port_pairs" "$own_address" || return
   # The rules of a proxy that already runs get the new endpoints, unless they are in use.
-  if has_proxy && [ ! -e "$state/on" ]; then load_rules; fi
+  if has_proxy && [ ! -e "$state/on" ]; then load_rules_with_any_tool; fi
 }
 
 with_lock prepare

@@ -14,7 +14,7 @@ has_status() {
 }
 
 is_kept() {
-  has_keeper && read_destination && is_proxy_answering && firewall is_intact && [ -e "$state/on" ]
+  has_keeper && read_settings && is_proxy_answering && firewall is_intact && [ -e "$state/on" ]
 }
 
 has_leftovers() {

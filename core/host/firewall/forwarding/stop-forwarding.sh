@@ -5,7 +5,7 @@
 
 stop() {
   # If the diversion cannot be stopped alone, the proxy is stopped too.
-  if [ -n "$keeps_connections" ] && stop_diverting; then return 0; fi
+  if [ -n "$keeps_connections" ] && turn_off; then return 0; fi
   stop_forwarding
 }
 

@@ -22,7 +22,7 @@ begin() {
 
 # Sets the forwarding up, dials the destination, and prints the first line of output.
 run_trial() {
-  if ! failure=$(with_lock begin 2>&1) || ! read_destination; then
+  if ! failure=$(with_lock begin 2>&1) || ! read_settings; then
     echo "${failure:-no reason given}"
   elif ! failure=$(run_proxy_program dial "$address" "${port_pairs#*:}" 2>&1); then
     echo "${failure:-no reason given}"
@@ -41,6 +41,6 @@ while [ -n "$(timeout 30 head -c 1)" ]; do :; done
 
 if ! with_lock remove_forwarding; then
   # A broken firewall tool fails the removal. Unless it is recorded as the tool in use, it has not loaded any rules either.
-  if [ -e "$run/tool" ]; then exit 1; fi
+  if has_chosen_tool; then exit 1; fi
   rm -rf "$state" "$run"
 fi

@@ -10,5 +10,5 @@ has_iptables_rules() {
   has iptables && [ -n "$iptables_commands" ] && run_all_iptables "$iptables_commands" 2>/dev/null
 }
 
-use_recorded_mark
+substitute_recorded_mark
 if has_table "$table" || has_iptables_rules || has_policies; then echo applied=yes; fi

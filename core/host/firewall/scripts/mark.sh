@@ -17,7 +17,7 @@ record_mark() {
 }
 
 # Puts the recorded mark, if there is one, into $iptables_commands, $nft_input and $exempt_mark.
-use_recorded_mark() {
+substitute_recorded_mark() {
   [ -s "$applied_mark_file" ] || return 0
   read -r host_mark <"$applied_mark_file" || return 0
   iptables_commands=$(printf '%s\n' "$iptables_commands" | sed "s/$exempt_mark/$host_mark/g")

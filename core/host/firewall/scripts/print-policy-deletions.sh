@@ -4,5 +4,5 @@
 . ./policies.sh
 . ./mark.sh
 
-use_recorded_mark
+substitute_recorded_mark
 for_each_policy print_deletion

@@ -10,14 +10,13 @@ has() { command -v "$1" >/dev/null 2>&1; }
 # has_table NAME
 has_table() { has nft && nft list table inet "$1" >/dev/null 2>&1; }
 
-# run_with_available_tool NFT_COMMAND IPTABLES_COMMANDS FAILURE_WITHOUT_NFT [NFT_ARGUMENT…]
-# Runs NFT_COMMAND if the host has nft, and otherwise IPTABLES_COMMANDS. If FAILURE_WITHOUT_NFT is not empty, iptables will not
+# run_with_available_tool NFT_FUNCTION IPTABLES_COMMANDS FAILURE_WITHOUT_NFT
+# Runs NFT_FUNCTION if the host has nft, and otherwise IPTABLES_COMMANDS. If FAILURE_WITHOUT_NFT is not empty, iptables will not
 # do, and the function fails with that message.
 run_with_available_tool() {
-  nft_command=$1 iptables_lines=$2 refusal=$3
-  shift 3
+  nft_function=$1 iptables_lines=$2 refusal=$3
   if has nft; then
-    "$nft_command" "$@"
+    "$nft_function"
   elif ! has iptables; then
     echo "neither nft nor iptables"
     return 1

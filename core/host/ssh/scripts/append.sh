@@ -1,50 +1,67 @@
 #!/bin/sh
 # Appends to a file for as long as its input lasts. append.ts keeps it running to write the journal.
 #
-# The input begins with three lines: the path of the file, whose directory is created, and the two arguments of `require_turn`,
-# which are empty without a host lock. Everything that follows is appended and synced. After each write, the script prints dd's
-# count of the bytes written, followed by `size=BEFORE AFTER` with the file's size in bytes.
-#
-# The host lock lets only the latest run change the host. It is checked only once, at the start, because a check before each
-# append would lengthen the write pause. Instead, this script keeps the file `.appenders` open, and a later run kills every
-# process that has it open when it claims the host (take-turn.sh).
+# The input begins with three lines: the path of the file, the file of the host lock, and the run that holds that lock. The
+# last two are empty without a host lock. Everything that follows is appended and synced. After each write, the script prints
+# dd's count of the bytes written, followed by `size=BEFORE AFTER` with the file's size in bytes.
 . ../../flush.sh
 . ../../safe-paths.sh
 . ./enter-turn.sh
+
+# The host lock lets only the latest run change the host. Checking it before each append would lengthen the write pause, so
+# it is checked only once. In exchange, this script holds a shared flock on the file `.appenders`. A later run that claims
+# the host kills every process that has this file open, until it can lock the file exclusively (take-turn.sh).
+#
+# The flock comes before the check. In the other order, a run that claims the host between the two would miss this process.
+register_appender() {
+  (umask 077; : >> "$turn_file.appenders") || exit 1
+  exec 8< "$turn_file.appenders" || exit 1
+  flock -s 8 || exit 1
+  require_turn "$turn_file" "$holder"
+}
+
+# create_and_resolve_file PATH
+# Creates the file and its directory if they are missing, and sets $resolved_file to the file's path without links.
+create_and_resolve_file() {
+  directory=${1%/*}
+  if [ ! -d "$directory" ]; then
+    (umask 077; enter_dir "$directory" create) || exit
+  fi
+  # This changes to the file's directory, following only safe links, and sets $file_name.
+  enter_parent "$1"
+  resolved_file=${PWD%/}/$file_name
+  if [ ! -e "$resolved_file" ]; then
+    true >>"$resolved_file" || exit
+    flush_paths . || exit
+  fi
+  # A working directory would keep its disk from being unmounted.
+  cd /
+}
+
+# append_until_end_of_input FILE
+append_until_end_of_input() {
+  # dd's report must be in English.
+  export LC_ALL=C
+  size=$(stat -L -c %s "$1") || exit
+  while :; do
+    # dd appends whatever one read returns. The order of the redirections sends its report to $dd_report, and the data to
+    # the file. Without notrunc, the dd of uutils empties the file when its input ends.
+    if ! dd_report=$(dd bs=64k count=1 conv=fsync,notrunc 2>&1 >> "$1"); then
+      echo "$dd_report" >&2
+      exit 1
+    fi
+    # `0+0 records in` means that the input has ended.
+    case $dd_report in 0+0*) return 0 ;; esac
+    previous_size=$size
+    size=$(stat -L -c %s "$1") || exit
+    printf '%s\nsize=%s %s\n' "$dd_report" "$previous_size" "$size"
+  done
+}
 
 IFS= read -r file || exit 1
 IFS= read -r turn_file || exit 1
 IFS= read -r holder || exit 1
 
-if [ -n "$turn_file" ]; then
-  (umask 077; : >> "$turn_file.appenders") || exit 1
-  exec 8< "$turn_file.appenders" || exit 1
-  flock -s 8 || exit 1
-  require_turn "$turn_file" "$holder"
-fi
-
-# Resolves the path safely, and creates what is missing.
-directory=${file%/*}
-if [ ! -d "$directory" ]; then
-  (umask 077; enter_dir "$directory" create) || exit
-fi
-enter_parent "$file"
-file=${PWD%/}/$file_name
-if [ ! -e "$file" ]; then
-  true >>"$file" || exit
-  flush_paths . || exit
-fi
-cd /
-
-export LC_ALL=C
-size=$(stat -L -c %s "$file") || exit
-# Each dd appends whatever one read returns. Without notrunc, the dd of uutils empties the file when its input ends.
-while dd_report=$(dd bs=64k count=1 conv=fsync,notrunc 2>&1 >> "$file"); do
-  # `0+0 records in` means that the input has ended.
-  case $dd_report in 0+0*) exit ;; esac
-  previous_size=$size
-  size=$(stat -L -c %s "$file") || exit
-  printf '%s\nsize=%s %s\n' "$dd_report" "$previous_size" "$size"
-done
-echo "$dd_report" >&2
-exit 1
+if [ -n "$turn_file" ]; then register_appender; fi
+create_and_resolve_file "$file"
+append_until_end_of_input "$resolved_file"

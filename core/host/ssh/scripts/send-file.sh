@@ -7,14 +7,18 @@
 : "${path?}" "${offset?}" "${without_padding?}" "${last_bytes?}"
 
 set -eu
+# This sets $file_size, and makes the file standard input, which `measure_without_padding` and dd then read.
 open_file "$path"
-length=$((file_size - offset))
-if [ $length -lt 0 ]; then length=0; fi
-if [ -n "$without_padding" ]; then length=$(measure_without_padding "$offset" "$length"); fi
-skip=$offset
+
+# The range to send is $length bytes from $start. It begins as the whole rest of the file, and each option shortens it.
+start=$offset
+length=$((file_size - start))
+if [ "$length" -lt 0 ]; then length=0; fi
+if [ -n "$without_padding" ]; then length=$(measure_without_padding "$start" "$length"); fi
 if [ -n "$last_bytes" ] && [ "$length" -gt "$last_bytes" ]; then
-  skip=$((offset + length - last_bytes))
+  start=$((start + length - last_bytes))
   length=$last_bytes
 fi
+
 echo "length=$length" >&2
-exec dd bs=256K iflag=skip_bytes,count_bytes,fullblock skip="$skip" count="$length" status=none
+exec dd bs=256K iflag=skip_bytes,count_bytes,fullblock skip="$start" count="$length" status=none

@@ -88,7 +88,7 @@ async function checkEnoughChannels(host: Host, folder: string): Promise<Problem[
 
 /**
  * A move needs channels for the lock, the journal, the log reader, a shell, one file read and one file write. Further
- * commands queue (`ssh/link.ts`).
+ * commands queue (`ssh/program-slots.ts`).
  */
 const REQUIRED_SSH_CHANNELS = 6;
 

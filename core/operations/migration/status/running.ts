@@ -12,7 +12,7 @@
  *
  * `running-status.ts` judges and formats the result.
  */
-import type { LockHolder } from "../../../journal/lock";
+import type { LockHolder } from "../../../journal/lock-rank";
 import type { MigrationArgs } from "../../../migration/inputs/args";
 import { getRecordedEnsemble } from "../../../migration/inputs/sides";
 import type { LocalCommandOptions } from "../../../migration/session/lock-holder";

@@ -90,7 +90,7 @@ def start_in_advance(argv):
 class Forwarding(object):
     """Switches on and off the forwarding of a client port, through a local proxy, to the other ensemble.
 
-    forwarding.sh has prepared the rules, and describes the state files: `destination` exists once the forwarding
+    prepare-forwarding.sh has prepared the rules. Of the state files, `destination` exists once the forwarding
     is prepared, `on` while it is switched on, and `stopped` after it has been stopped.
     """
 

@@ -7,7 +7,8 @@ import { makePrivateDirectoryScript } from "../../../../core/journal/state-direc
 import { checkMountPointScript } from "../../../../core/journal/in-place";
 import { copyOriginalScript } from "../../../../core/journal/originals";
 import { findObstaclesScript } from "../../../../core/journal/replaceable";
-import { holdLockScript, readLockScript } from "../../../../core/journal/lock";
+import { holdLockScript } from "../../../../core/journal/flock";
+import { readLockScript } from "../../../../core/journal/lock-rank";
 import { checkPythonScript } from "../../../../core/migration/preflight/hosts/check-python";
 import {
   awaitBarrierScript,
