@@ -12,7 +12,7 @@ import { advise, OR, UP, type Advice } from "../../core/engine/remedy";
 import { managedEnsembleSchema } from "../../core/migration/inputs/args";
 import { formatInstallRows, type EnsembleReview } from "../../core/migration/preview/ensemble-review";
 import { restoreArgument } from "../../core/migration/state/operation-refusals";
-import { isRollbackDue } from "../../core/operations/ensemble/situation";
+import { canRollBackWithoutRepair } from "../../core/operations/ensemble/migration-readiness";
 import { formatFacts } from "../../core/report/plan-text";
 import type { EnsembleArgs } from "../../core/zookeeper/config/args";
 import {
@@ -97,7 +97,7 @@ export async function refuseReview(
   problems: readonly Problem[],
 ): Promise<CheckResult> {
   const { properties } = change.desired;
-  const blocksRollback = isRollbackOrigin(change) && (await isRollbackDue(args));
+  const blocksRollback = isRollbackOrigin(change) && (await canRollBackWithoutRepair(args));
   if (!blocksRollback) return refuseInputs(properties, problems);
   // Only an edit of these two arguments cannot wait for a rollback. Any other work would have been postponed.
   const editedArgument = haveMembersChanged(change) ? "hosts" : "version";

@@ -8,8 +8,8 @@
 import { hasUnknownValue } from "../../core/arguments/unknown-values";
 import { formatFinding, Refusal, type Problem } from "../../core/engine/errors";
 import { formatInstallRows } from "../../core/migration/preview/ensemble-review";
+import { canRollBackWithoutRepair } from "../../core/operations/ensemble/migration-readiness";
 import { reviewEnsemble } from "../../core/operations/ensemble/review-change";
-import { isRollbackDue } from "../../core/operations/ensemble/situation";
 import { formatFacts } from "../../core/report/plan-text";
 import type { EnsembleArgs } from "../../core/zookeeper/config/args";
 import { differsOnHosts, discoverArgs, type Change } from "./change";
@@ -78,11 +78,11 @@ function findCause(change: Change): Cause | undefined {
 
 /**
  * The review by `check` is enough for a corrected first installation, unless the hosts show a migration that is yet to
- * be rolled back. `isRollbackDue` also presumes such a migration if no host answers.
+ * be rolled back. `canRollBackWithoutRepair` also presumes such a migration if no host answers.
  */
 async function reviewCorrectedInstallation(change: Change, log: Log): Promise<Work> {
   const args = await discoverArgs(change.desired);
-  if (await isRollbackDue(args)) return reviewEdit(change, args, log);
+  if (await canRollBackWithoutRepair(args)) return reviewEdit(change, args, log);
   return "now";
 }
 

@@ -6,8 +6,9 @@
 import type { Problem } from "../../core/engine/errors";
 import { checkOperation } from "../../core/migration/state/allowed-operations";
 import type { Situation } from "../../core/migration/state/situation";
-import { withEnsembleRuntime } from "../../core/operations/ensemble/members";
-import { isFinalized, isRollbackDue, observeSituation } from "../../core/operations/ensemble/situation";
+import { withEnsembleRuntime } from "../../core/operations/ensemble/ensemble-runtime";
+import { canRollBackWithoutRepair } from "../../core/operations/ensemble/migration-readiness";
+import { isFinalized, observeSituation } from "../../core/operations/ensemble/situation";
 import type { RuntimeContext } from "../../core/zookeeper/steps/definition/runtime";
 import { toCaller } from "../lifecycle/lifecycle";
 import { ROLLS_BACK } from "../lifecycle/on-destroy";
@@ -42,7 +43,7 @@ export async function warnOfDroppedMigration({ old, desired }: Change): Promise<
   const isPreview = desired.reviewing;
   const isMigrationDropped = isMigrationTarget(old) && !isMigrationTarget(desired);
   if (!isPreview || !isMigrationDropped) return;
-  if (!(await isRollbackDue(await discoverArgs(desired)))) return;
+  if (!(await canRollBackWithoutRepair(await discoverArgs(desired)))) return;
   toCaller(desired.properties).log(
     `warning: the program no longer has the migration to this ensemble. Deleting it ${ROLLS_BACK}. ` +
       "To review the rollback, keep the migration and set active: source. To stay on the target, set finalized: true first.",

@@ -18,10 +18,13 @@ import { listHostNames } from "../../core/arguments/hosts";
 import { ask } from "../../core/engine/ask";
 import type { Problem } from "../../core/engine/errors";
 import { changeDuringMove } from "../../core/migration/state/operation-refusals";
+import { discoverRoster } from "../../core/operations/ensemble/discover-roster";
 import { isVersionConfigured } from "../../core/operations/ensemble/drift";
-import { discoverRoster } from "../../core/operations/ensemble/members";
-import { restartUnfinishedProblem } from "../../core/operations/ensemble/review-older-data";
-import { isReadyToFinalize, isRollbackDue } from "../../core/operations/ensemble/situation";
+import { restartUnfinishedProblem } from "../../core/operations/ensemble/majority-loss";
+import {
+  canRollBackWithoutRepair,
+  isReadyToFinalize,
+} from "../../core/operations/ensemble/migration-readiness";
 import { getVersion, type EnsembleArgs } from "../../core/zookeeper/config/args";
 import {
   differsOnHosts,
@@ -56,7 +59,7 @@ export function doArgumentsAllowYielding(change: Change): boolean {
 
 /** Whether the hosts show that the rollback or the finalizing that the program asks for has yet to run, and can run. */
 async function isRollbackOrFinalizingDue(args: EnsembleArgs, desired: EnsembleResource): Promise<boolean> {
-  if (desired.activeSide === "source") return isRollbackDue(args);
+  if (desired.activeSide === "source") return canRollBackWithoutRepair(args);
   return desired.finalizes === true && isReadyToFinalize(args);
 }
 

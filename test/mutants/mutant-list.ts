@@ -89,8 +89,8 @@ const LOCK_MUTANTS: readonly Mutant[] = [
   {
     name: "lock: a run that has lost its lock leaves its pin",
     file: "core/operations/migration/failed-operation.ts",
-    text: "= mayHaveLeftPause &&",
-    instead: "= !mayHaveLeftPause &&",
+    text: "if (mayHaveLeftPause(",
+    instead: "if (!mayHaveLeftPause(",
     caughtBy: LOST_LOCK_TESTS,
     title: "advises recover",
   },
@@ -379,7 +379,7 @@ const TRUST_MUTANTS: readonly Mutant[] = [
 const DATA_LOSS_MUTANTS: readonly Mutant[] = [
   {
     name: "a move or a finalization does not check the active side's data",
-    file: "core/operations/migration/checks.ts",
+    file: "core/operations/migration/check-active-side.ts",
     text: "checkDataIntact(ensemble, statuses,",
     instead: "checkDataIntact(ensemble, [],",
     caughtBy: "test/unit/model/emptied-ensemble.test.ts",
@@ -435,9 +435,9 @@ const DATA_LOSS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "an installation starts an outdated copy that was enabled by hand",
-    file: "core/operations/ensemble/after-move.ts",
-    text: "isTarget && migrations.some(",
-    instead: "!isTarget && migrations.some(",
+    file: "core/operations/ensemble/stay-stopped.ts",
+    text: "if (!isMigrationTarget) return false;",
+    instead: "if (isMigrationTarget) return false;",
     caughtBy: "test/unit/model/explorer/past-bugs.test.ts",
     title: "an installation started an outdated copy",
   },
@@ -992,8 +992,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "settings change while a majority does not answer",
     file: "core/operations/ensemble/check-change.ts",
-    text: "needsSilent && !leftDown",
-    instead: "needsSilent && leftDown",
+    text: "needsSilent && !reasonToStayStopped",
+    instead: "needsSilent && reasonToStayStopped",
     caughtBy: "test/unit/model/explorer/past-bugs.test.ts",
     title: "the preview of a change missed that a majority hung, and now says",
   },
@@ -1495,14 +1495,14 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "status of an ensemble ignores the journals on its hosts",
     file: "core/operations/ensemble/ensemble-status.ts",
-    text: "const findings = [...migrations.findings];",
-    instead: "const findings: Finding[] = [];",
+    text: "...journalVerdict.findings,",
+    instead: "",
     caughtBy: "test/unit/model/status.test.ts",
     title: "a wiped ensemble",
   },
   {
     name: "status counts closed servers as serving",
-    file: "core/operations/ensemble/ensemble-status.ts",
+    file: "core/operations/ensemble/ensemble-health.ts",
     text: "({ isOpen }) => isOpen",
     instead: '({ answer }) => answer?.kind === "serving"',
     caughtBy: "test/unit/model/ensemble-changes.test.ts",

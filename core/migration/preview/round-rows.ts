@@ -22,7 +22,7 @@ interface PlannedChange {
   readonly servers: readonly ServerState[];
   readonly rounds: readonly Round[];
   /** Why stopped servers must stay stopped. Absent if they are started. */
-  readonly leftDown?: string;
+  readonly reasonToStayStopped?: string;
 }
 
 /**
@@ -66,7 +66,7 @@ function describePreparations({ args }: Roster, change: PlannedChange, round: Ro
   // During an upgrade, `replaced` is the previous release, which is still configured on the host.
   const oldVersion = listLiveServers(change, round).find(({ replaced }) => replaced)?.replaced?.version;
   if (oldVersion) rows.push(["Release", `${oldVersion} → ${args.version}; ${oldVersion} stays on the hosts`]);
-  if (change.leftDown) return rows;
+  if (change.reasonToStayStopped) return rows;
   // `voters` are the members in the server's zoo.cfg.
   const isConfigured = ({ voters = [] }: ServerState) => voters.length > 0;
   const idle = listContinuingServers(change, round).filter(

@@ -12,7 +12,7 @@ import { collectMigrationSecrets } from "../../migration/session/secrets";
 import type { Session } from "../../migration/session/session";
 import { getEnsembleId } from "../../zookeeper/config/args";
 import { selectMembers, type Roster } from "../../zookeeper/steps/install/roster";
-import { selectReachable } from "./members";
+import { selectReachable } from "./ensemble-runtime";
 import { withEnsembleSession } from "./session";
 
 export interface MemberChange {

@@ -9,16 +9,13 @@ import { inspectInstallation } from "../../zookeeper/steps/install/installation"
 import { observeServers } from "../../zookeeper/steps/install/observe";
 import { inspectHosts } from "../../zookeeper/steps/install/preflight";
 import { toPlainRoster } from "../../zookeeper/steps/install/roster";
-import {
-  detectForwarding,
-  findReasonToStayStopped,
-  listDivertedMembers,
-  listMembersToOpen,
-} from "./after-move";
-import { describeEmptiedMember, findEmptiedMembers, type KnownInstallation } from "./lost-data";
-import { withEnsembleRuntime, withQuickEnsembleRuntime } from "./members";
-import { findInterruptedRestart } from "./older-data";
+import type { KnownInstallation } from "./change-options";
+import { withEnsembleRuntime, withQuickEnsembleRuntime } from "./ensemble-runtime";
+import { findInterruptedRestart } from "./interrupted-restart";
+import { describeEmptiedMember, findLostData } from "./lost-data";
+import { detectAndExpectForwarding, listMembersToOpen, listMembersToStopForwarding } from "./missed-cutover";
 import { findSituation } from "./situation";
+import { findReasonToStayStopped } from "./stay-stopped";
 
 /** Describes how the hosts differ from the arguments. */
 export async function readEnsembleDrift(
@@ -34,41 +31,42 @@ export async function observeDrift(
   runtime: RuntimeContext,
   args: EnsembleArgs,
   installation: KnownInstallation,
-): Promise<{ drift: string[]; leftDown?: string }> {
+): Promise<{ drift: string[]; reasonToStayStopped?: string }> {
   const hosts = await inspectHosts(runtime, args);
   const reached = hosts.filter(({ seen }) => seen);
   const migrations = await findMigrationsOfEnsemble(runtime, args);
-  const forwarding = await detectForwarding(runtime, migrations);
+  const forwarding = await detectAndExpectForwarding(runtime, migrations);
   const observed = await observeServers(runtime, toPlainRoster(args), reached);
   const { servers } = observed;
   const ensemble = runtime.ensemble("target");
   const finalizedIds = await readFinalizedIds(runtime);
   const situation = findSituation(args, migrations, finalizedIds);
-  const leftDown = await findReasonToStayStopped(ensemble, args, {
+  const reasonToStayStopped = await findReasonToStayStopped(ensemble, args, {
     migrations,
     servers,
-    isTarget: installation.isTarget,
-    isFinal: finalizedIds.length > 0,
-    isRestarting: async () =>
-      isConfirmed(await ask(findInterruptedRestart(runtime, ensemble, { situation, installation }))),
+    isMigrationTarget: installation.isTarget,
+    hasFinalizedMarker: finalizedIds.length > 0,
+    hasInterruptedRestart: async () =>
+      isConfirmed(await ask(findInterruptedRestart(runtime, ensemble, { situation, options: installation }))),
   });
 
   const drift: string[] = [];
   for (const host of hosts) if (!host.seen) drift.push(`${host.name}: ${host.unreachable}`);
-  drift.push(...describeDrift(args, observed, leftDown !== undefined));
-  if (leftDown) return { drift, leftDown };
+  drift.push(...describeDrift(args, observed, reasonToStayStopped !== undefined));
+  if (reasonToStayStopped) return { drift, reasonToStayStopped };
 
-  const emptied = await findEmptiedMembers(
-    runtime,
-    servers.map(({ data }) => data),
+  const members = servers.map(({ data }) => data);
+  const { emptied } = await findLostData(
+    { runtime, ensemble, args: runtime.installed() },
+    members,
     installation,
   );
   drift.push(...emptied.map(describeEmptiedMember));
   for (const name of await listMembersToOpen(ensemble, servers.filter(isServing), situation))
     drift.push(`${name}: is still closed to clients`);
-  for (const name of listDivertedMembers(forwarding, migrations, situation))
+  for (const name of listMembersToStopForwarding(forwarding, migrations, situation))
     drift.push(`${name}: still forwards its clients to the old ensemble`);
-  return { drift, leftDown };
+  return { drift, reasonToStayStopped };
 }
 
 /** Whether a reachable member is configured to run the wanted release. The argument `origin` knows only the first release. */

@@ -1,22 +1,18 @@
 /**
- * Repoints the consumers of a managed ensemble (the declared services that use it) when its members change, so that they _follow_
- * the members. Their drivers do it with the rolling plan of a live move; `consumer-session.ts` presents the change as one.
+ * Repoints the consumers of a managed ensemble when its members change, so that they _follow_ the members.
+ *
+ * The consumers' drivers know only migrations. So `consumer-session.ts` presents the change as a migration whose source is the
+ * members that leave, and whose target is the members to use. The drivers then plan the same rolling repointing as after a live
+ * move, although no data is copied.
  */
 import { listHostNames } from "../../arguments/hosts";
-import {
-  diffConfigFiles,
-  formatFileLocation,
-  ignoreEditError,
-  readServerLists,
-} from "../../consumers/config-files";
-import { createServerClassifier } from "../../consumers/connections";
+import { diffConfigFiles } from "../../consumers/config-files";
 import type { ConsumerMove } from "../../consumers/driver";
 import { getConsumerDeclaration, getConsumerDriver, type Consumer } from "../../consumers/drivers";
-import { defineProblem, requireNoProblems, type Problem } from "../../engine/errors";
+import { requireNoProblems } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import type { Route } from "../../engine/route";
 import type { Plan } from "../../engine/step";
-import { joinHostAndPort } from "../../host/host-and-port";
 import {
   buildConsumerMove,
   checkConsumer,
@@ -27,11 +23,11 @@ import type { MigrationArgs } from "../../migration/inputs/args";
 import { listHostFaults } from "../../migration/preflight/hosts/host-faults";
 import { withMigrationRuntime } from "../../migration/session/open";
 import type { Caller } from "../../migration/session/progress";
-import { readHistory } from "../../migration/state/history";
-import { toEnsemble } from "../../zookeeper/server/build-ensemble";
+import { readHistory, type History } from "../../migration/state/history";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { Roster } from "../../zookeeper/steps/install/roster";
 import { toMigrationArgs, withConsumerSession, type MemberChange } from "./consumer-session";
+import { checkUsesEnsemble } from "./consumer-uses-ensemble";
 
 export interface RepointingReview {
   readonly plan: Plan;
@@ -39,7 +35,7 @@ export interface RepointingReview {
   readonly diffs: Readonly<Record<string, readonly string[]>>;
 }
 
-/** The drivers plan by route. That of a live move gives their rolling plan, although no data is copied here. */
+/** The route for which the drivers plan a rolling repointing. */
 const ROLLING_ROUTE: Route = { to: "target", strategy: "live", forwards: false };
 
 /** Leaves a consumer alone if its files already name these members, unless its last repointing was interrupted. */
@@ -47,21 +43,24 @@ export async function followMembers(change: MemberChange, caller: Caller): Promi
   if (change.consumers.length === 0) return;
   await withConsumerSession(change, caller, async (session, args) => {
     for (const consumer of args.consumers) {
-      const context = { runtime: session.runtime, args, runs: await session.runs() };
-      const { plan } = await planFollowing(context, change, consumer);
+      const interruptedHosts = listInterruptedHosts(consumer, await session.runs());
+      const context = { runtime: session.runtime, args, roster: change.roster };
+      const { plan } = await planFollowing(context, consumer, interruptedHosts);
       if (plan.stages.length > 0) await session.run(plan);
     }
   });
 }
 
-/** Changes nothing. @throws Refusal if a consumer cannot be repointed */
+/**
+ * For the preview, which compares only the files and does not look for an interrupted repointing. Changes nothing.
+ * @throws Refusal if a consumer cannot be repointed
+ */
 export function reviewFollowingMembers(change: MemberChange): Promise<RepointingReview[]> {
   const args = toMigrationArgs(change);
-  return withMigrationRuntime(args, (runtime) =>
-    Promise.all(
-      args.consumers.map((consumer) => planFollowing({ runtime, args, runs: [] }, change, consumer)),
-    ),
-  );
+  return withMigrationRuntime(args, (runtime) => {
+    const context = { runtime, args, roster: change.roster };
+    return Promise.all(args.consumers.map((consumer) => planFollowing(context, consumer, [])));
+  });
 }
 
 /** Lists the faults that may keep a consumer from reconnecting. Changes nothing. */
@@ -74,26 +73,42 @@ export function listFollowingFaults(change: MemberChange): Promise<string[]> {
   );
 }
 
+/** Lists the hosts on which an interrupted repointing has begun a step. It may have edited a file that no server has loaded yet. */
+function listInterruptedHosts(consumer: Consumer, runs: readonly Run[]): string[] {
+  const lastRepointing = readHistory(runs).findLastRepointing(consumer.name);
+  if (!lastRepointing || lastRepointing.outcome) return [];
+  return lastRepointing.begunSteps.map(({ host }) => host);
+}
+
+interface FollowingContext {
+  readonly runtime: RuntimeContext;
+  readonly args: MigrationArgs;
+  readonly roster: Roster;
+}
+
 /**
- * Plans the repointing of one consumer. The plan has no stages if none of its hosts needs one.
+ * Plans the repointing of one consumer. The plan has no stages if none of its hosts needs repointing.
  * @throws Refusal
  */
 async function planFollowing(
-  { runtime, args, runs }: { runtime: RuntimeContext; args: MigrationArgs; runs: readonly Run[] },
-  { roster }: MemberChange,
+  { runtime, args, roster }: FollowingContext,
   consumer: Consumer,
+  interruptedHosts: readonly string[],
 ): Promise<RepointingReview> {
   const operation = { kind: "repoint", consumer: consumer.name, to: "target" } as const;
-  // The consumer is already on this ensemble, which the drivers know as the target.
-  const history = { ...readHistory([]), getPlacement: () => ({ on: "target" as const }) };
-  const observed = await observeConsumer({ runtime, args, history }, consumer, operation);
+  const observed = await observeConsumer(
+    { runtime, args, history: createHistoryOfSettledConsumers() },
+    consumer,
+    operation,
+  );
   const move = buildConsumerMove(args, observed, ROLLING_ROUTE);
   const diffs = diffConfigFiles(move.files, move.to);
-  const staleHosts = listStaleHosts(consumer, move, runs);
-  requireNoProblems([
-    ...checkConsumer({ ...move, staleHosts }, { healthMatters: false }),
-    ...(await checkUsesEnsemble(runtime, roster, move)),
-  ]);
+  const hosts = listHostNames(getConsumerDeclaration(consumer).hosts);
+  const staleHosts = hosts.filter((host) => interruptedHosts.includes(host) || hasStaleFile(move, host));
+
+  // Ill health is no reason to refuse, because a consumer that is not repointed would be left with servers that are gone.
+  const driverProblems = checkConsumer({ ...move, staleHosts }, { healthMatters: false });
+  requireNoProblems([...driverProblems, ...(await checkUsesEnsemble(runtime, roster, move))]);
 
   const stages =
     staleHosts.length > 0 ? getConsumerDriver(consumer).planRepoint({ ...move, staleHosts }) : [];
@@ -101,50 +116,16 @@ async function planFollowing(
   return { plan: { title, operation, stages }, diffs };
 }
 
-/** Lists the consumer's hosts whose files name other servers, or on which an interrupted repointing has begun a step. */
-function listStaleHosts(consumer: Consumer, { files, to }: ConsumerMove, runs: readonly Run[]): string[] {
-  // An interrupted run may have edited a file that its server has not loaded yet.
-  const lastRun = readHistory(runs).findLastRepointing(consumer.name);
-  const interruptedHosts = lastRun && !lastRun.outcome ? lastRun.begunSteps.map(({ host }) => host) : [];
-  const hasStaleFile = (name: string) => {
-    const hostFiles = files?.filter(({ host }) => host === name);
-    return Object.keys(diffConfigFiles(hostFiles, to)).length > 0;
-  };
-  const hosts = listHostNames(getConsumerDeclaration(consumer).hosts);
-  return hosts.filter((host) => interruptedHosts.includes(host) || hasStaleFile(host));
+/**
+ * A driver reads from a migration's history which side its consumer works on. There is no migration here, so the driver gets a
+ * history without runs, in which every consumer already works on this ensemble, the target.
+ */
+function createHistoryOfSettledConsumers(): History {
+  return { ...readHistory([]), getPlacement: () => ({ on: "target" }) };
 }
 
-/** No data is copied here, so a consumer of another ensemble must never be repointed. */
-async function checkUsesEnsemble(
-  runtime: RuntimeContext,
-  { args }: Roster,
-  { files = [], from, to }: ConsumerMove,
-): Promise<Problem[]> {
-  const addresses = toEnsemble("target", args).servers.map(({ address }) =>
-    joinHostAndPort(address, to.clientPort),
-  );
-  const checks = files.map(async ({ content, ...file }) => {
-    const parsed = content ? ignoreEditError(() => readServerLists(file, content)) : undefined;
-    const serverLists = parsed ? [...parsed.values()] : [];
-    const classify = await createServerClassifier(
-      runtime.host(file.host),
-      { from, to: { addresses } },
-      serverLists.flat(),
-    );
-    const namesAMember = (servers: readonly string[]) => classify(servers).isTo;
-    const foreignList = serverLists.find((servers) => !namesAMember(servers));
-    return foreignList ? [otherEnsembleProblem(formatFileLocation(file), foreignList)] : [];
-  });
-  return (await Promise.all(checks)).flat();
+/** Whether a configuration file on the host names other servers than the members to use. */
+function hasStaleFile({ files, to }: ConsumerMove, hostName: string): boolean {
+  const hostFiles = files?.filter(({ host }) => host === hostName);
+  return Object.keys(diffConfigFiles(hostFiles, to)).length > 0;
 }
-
-const otherEnsembleProblem = defineProblem(
-  "consumer-of-other-ensemble",
-  (where: string, servers: readonly string[]) => ({
-    where,
-    message:
-      `this consumer uses ${servers.join(", ")}, none of which is a member of this ensemble. ` +
-      "It would be repointed when the members change.",
-    fix: "If it uses another ensemble, remove it from consumers. Otherwise correct the ZooKeeper addresses in its configuration files. Then run the same command again.",
-  }),
-);

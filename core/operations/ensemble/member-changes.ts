@@ -12,9 +12,9 @@ import { isServing } from "../../zookeeper/steps/install/drift";
 import type { ServerState } from "../../zookeeper/steps/install/observe";
 import { listLeavingHosts, type Roster } from "../../zookeeper/steps/install/roster";
 import type { Round } from "../../zookeeper/steps/install/rounds";
+import type { ChangeOptions } from "./change-options";
 import { hasOtherMembersThanRecorded, peekAtJournal } from "./ensemble-journal";
-import { withEnsembleRuntime } from "./members";
-import type { ChangeOptions } from "./observe";
+import { withEnsembleRuntime } from "./ensemble-runtime";
 import { observeSituation } from "./situation";
 
 /**

@@ -1,73 +1,84 @@
 /**
- * What the journals on an ensemble's own hosts contribute to `status`. Pulumi's state has no migration after a failed
- * first `up`, or once `source` is removed, but these journals still record a write pause and the data that was moved.
+ * Reads the migrations' journals on a managed ensemble's own hosts, for `status` and for an update that accepts a loss. Pulumi's
+ * state has no migration after a failed first `up`, or once `source` is removed, but these journals still record a write pause and
+ * the data that was moved. Changes nothing.
+ *
+ * A migration is _open_ until it is finalized.
  */
-import type { Loss } from "../../engine/consent";
-import { MigrationError, type Problem } from "../../engine/errors";
-import type { ActiveSide } from "../../engine/operation";
-import { advise, OR, UP } from "../../engine/remedy";
+import { ask } from "../../engine/ask";
+import type { Consent, Loss } from "../../engine/consent";
+import type { Problem } from "../../engine/errors";
+import { advise, OR, UP, type Advice } from "../../engine/remedy";
 import { getMigrationDirectory } from "../../journal/state-directory";
 import { readFinalizedIds } from "../../migration/discovery/finalized-marks";
 import { findMigrationsOfEnsemble, type FoundMigration } from "../../migration/ownership/found-migrations";
 import { isOpeningDeferred } from "../../migration/preflight/split-brain/lifted-pin";
 import { findServingSide } from "../../migration/state/history";
 import { findWritePauseInJournal } from "../../migration/state/write-pause";
-import {
-  areWritesMissing,
-  checkDataIntact,
-  describeMissingWrites,
-} from "../../zookeeper/observation/data-intact";
+import { areWritesMissing } from "../../zookeeper/observation/data-intact";
 import { createFinding, toFinding, type Finding } from "../../zookeeper/observation/verify-serving";
 import type { ServerStatus } from "../../zookeeper/server/ensemble";
 import { isCommitUnconfirmed } from "../../zookeeper/steps/cutover/commit";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { findEnsembleBaseline, hasMovedDataTo } from "./lost-data";
+import { checkMigratedData, hasMovedDataTo } from "./migrated-data";
 
-export interface RecordedMigrations {
+export interface JournalVerdict {
   readonly findings: readonly Finding[];
-  /**
-   * `target` if a migration that is not finalized has sent its clients to this ensemble, and otherwise `source`. Absent if
-   * the journals cannot be read.
-   */
-  readonly side?: ActiveSide;
-  /** Set if a migration to this ensemble has left its clients on the source. An undo does not restart the servers. */
-  readonly isUnused?: boolean;
+  readonly clients:
+    | "sent here" // An open migration has sent its clients to this ensemble.
+    | "left on source" // The migration to this ensemble was undone or rolled back.
+    | "not migrating" // Neither of those: for example, the ensemble stands alone, or its migration is finalized.
+    | "unknown"; // The journals cannot be read.
 }
 
-/** @param isTarget whether the ensemble is known to be the target of the migration that is not finalized */
+/** @param isTarget whether the ensemble is known to be the target of the open migration */
 export async function verifyRecordedMigrations(
   runtime: RuntimeContext,
   statuses: readonly ServerStatus[],
   isTarget: boolean,
-): Promise<RecordedMigrations> {
-  try {
-    const { open, finalized } = await findMigrationsByState(runtime);
-    // If the ensemble is known to be the target, the serving side is enough. Otherwise the move must have led to this ensemble.
-    const arrived = isTarget ? findServedByTarget(open) : findMovedHere(runtime, open);
-    const dataFindings = await describeMissingData(runtime, statuses, arrived ?? finalized);
-    // The open migrations that are known to have this ensemble as their target.
-    const incoming = isTarget ? open : [];
-    return {
-      findings: [
-        ...open.flatMap(describePause),
-        ...incoming.flatMap(describeUnopenedSource),
-        ...dataFindings,
-      ],
-      side: arrived ? "target" : "source",
-      isUnused: incoming.length > 0 && incoming.every(({ history }) => history.isSettledOn("source")),
-    };
-  } catch (error) {
-    if (!(error instanceof MigrationError)) throw error;
-    const text = `the journals were not checked: ${error.text}`;
-    return { findings: [{ level: "unknown", text }] };
-  }
+): Promise<JournalVerdict> {
+  const verdict = await ask(judgeJournals(runtime, statuses, isTarget));
+  if (verdict.state === "known") return verdict.value;
+  const text = `the journals were not checked: ${verdict.error.text}`;
+  return { findings: [{ level: "unknown", text }], clients: "unknown" };
 }
 
-/** The migrations whose journals are on the ensemble's hosts. */
+async function judgeJournals(
+  runtime: RuntimeContext,
+  statuses: readonly ServerStatus[],
+  isTarget: boolean,
+): Promise<JournalVerdict> {
+  const { open, finalized } = await findMigrationsByState(runtime);
+  // An open migration may also lead away from this ensemble. Unless the caller rules that out, the move's plan must show that it
+  // has led here.
+  const sender = isTarget ? findServedByTarget(open) : findMovedHere(runtime, open);
+  const dataFindings = await describeMissingMigratedData(runtime, statuses, sender ?? finalized);
+  const findings = [
+    ...open.flatMap(describePause),
+    ...(isTarget ? open.flatMap(describeUnopenedSource) : []),
+    ...dataFindings,
+  ];
+
+  if (sender) return { findings, clients: "sent here" };
+  const areAllOnSource =
+    isTarget && open.length > 0 && open.every(({ history }) => history.isSettledOn("source"));
+  return { findings, clients: areAllOnSource ? "left on source" : "not migrating" };
+}
+
+/** Returns the loss to accept if the ensemble serves without the data that a migration has brought to it. */
+export async function findMissingWrites(
+  runtime: RuntimeContext,
+  statuses: readonly ServerStatus[],
+): Promise<Loss | undefined> {
+  const { open, finalized } = await findMigrationsByState(runtime);
+  const migration = findMovedHere(runtime, open) ?? finalized;
+  const { problems, lossToAccept } = await checkMigratedData(runtime, statuses, migration);
+  return problems.some(areWritesMissing) ? lossToAccept : undefined;
+}
+
 interface MigrationsByState {
-  /** The migrations that are not finalized. */
   readonly open: readonly FoundMigration[];
-  /** The migration whose marker of finalizing is on the hosts. */
+  /** The migration whose finalizing has left its marker file on these hosts, and which has therefore led here. */
   readonly finalized: FoundMigration | undefined;
 }
 
@@ -92,9 +103,30 @@ function findMovedHere(
   return migrations.find((migration) => hasMovedDataTo(runtime.installed(), migration));
 }
 
+async function describeMissingMigratedData(
+  runtime: RuntimeContext,
+  statuses: readonly ServerStatus[],
+  migration: FoundMigration | undefined,
+): Promise<Finding[]> {
+  const { problems, unobserved, lossToAccept } = await checkMigratedData(runtime, statuses, migration);
+  return [
+    ...problems.map((problem) =>
+      toFinding("critical", addOfferOfLoss(problem, lossToAccept, runtime.consent)),
+    ),
+    ...unobserved.map((problem) => toFinding("unknown", problem)),
+  ];
+}
+
+/** The problem about missing writes advises restoring them from the surviving copies. This adds the alternative of giving them up. */
+function addOfferOfLoss(problem: Problem, loss: Loss, consent: Consent): Problem {
+  if (!areWritesMissing(problem)) return problem;
+  const restoreFromCopies: Advice = { fix: problem.fix, remedies: problem.remedies ?? [] };
+  return { ...problem, ...advise`${restoreFromCopies} ${OR}Or give up those copies. ${consent.offer(loss)}` };
+}
+
 /**
- * Reports a write pause that the journal shows. An interrupted cutover counts as one, although its servers may have
- * resumed by themselves, because the other ensemble cannot be asked without the migration's arguments.
+ * Reports a write pause that the journal shows. An interrupted cutover counts as a pause even if its servers have resumed by
+ * themselves, because the other ensemble cannot be asked without the migration's arguments.
  */
 function describePause({ history }: FoundMigration): Finding[] {
   const pause = findWritePauseInJournal(history, { consumers: [] });
@@ -102,64 +134,10 @@ function describePause({ history }: FoundMigration): Finding[] {
   return [createFinding("critical", `${pause.headline}.`, advise`Run ${UP}.`)];
 }
 
-/**
- * Reports a rollback after which the source may not have been opened to clients. The source cannot be asked without the
- * migration's arguments, so this relies on the journal.
- */
+/** Reports a rollback after which, according to the journal, the source may not have been opened to clients. */
 function describeUnopenedSource({ history }: FoundMigration): Finding[] {
   if (history.active !== "source" || !isOpeningDeferred(history)) return [];
   if (!isCommitUnconfirmed(history.findLastMoveTo("source"))) return [];
-  return [
-    createFinding(
-      "critical",
-      "WRITES MAY BE PAUSED: the source accepted no write after the rollback.",
-      advise`Run ${UP}.`,
-    ),
-  ];
-}
-
-/** Returns the loss of an ensemble that serves without the data which a migration has brought to it. */
-export async function findMissingWrites(
-  runtime: RuntimeContext,
-  statuses: readonly ServerStatus[],
-): Promise<Loss | undefined> {
-  const { open, finalized } = await findMigrationsByState(runtime);
-  const arrived = findMovedHere(runtime, open);
-  const { losses: problems, lossToAccept } = await checkBaseline(runtime, statuses, arrived ?? finalized);
-  return problems.some(areWritesMissing) ? lossToAccept : undefined;
-}
-
-async function describeMissingData(
-  runtime: RuntimeContext,
-  statuses: readonly ServerStatus[],
-  migration: FoundMigration | undefined,
-): Promise<Finding[]> {
-  const {
-    losses: problems,
-    unobserved = [],
-    lossToAccept,
-  } = await checkBaseline(runtime, statuses, migration);
-  const toCriticalFinding = (problem: Problem) => {
-    const { fix, remedies = [] } = problem;
-    const advice = advise`${{ fix, remedies }} ${OR}Or give up those copies. ${runtime.consent.offer(lossToAccept)}`;
-    return toFinding("critical", areWritesMissing(problem) ? { ...problem, ...advice } : problem);
-  };
-  return [...problems.map(toCriticalFinding), ...unobserved.map((problem) => toFinding("unknown", problem))];
-}
-
-/**
- * Compares the servers with the baseline, which is what the migration has recorded about the data that it brought.
- * @returns the problems in `losses` and `unobserved`, and in `lossToAccept` what the operator would have to accept to go on without that data
- */
-async function checkBaseline(
-  runtime: RuntimeContext,
-  statuses: readonly ServerStatus[],
-  migration: FoundMigration | undefined,
-) {
-  const target = runtime.ensemble("target");
-  const baseline = migration ? await findEnsembleBaseline(runtime, migration) : {};
-  return {
-    ...(await checkDataIntact(target, statuses, baseline)),
-    lossToAccept: describeMissingWrites(target, baseline, migration?.history.lastMoveId),
-  };
+  const text = "WRITES MAY BE PAUSED: the source accepted no write after the rollback.";
+  return [createFinding("critical", text, advise`Run ${UP}.`)];
 }

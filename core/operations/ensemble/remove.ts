@@ -25,8 +25,8 @@ import { removeForwarding } from "../../zookeeper/server/forwarding-rules";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { findLostServers } from "../../zookeeper/steps/install/lost-servers";
 import { planRemoval } from "../../zookeeper/steps/install/plan-removal";
-import { detectForwarding } from "./after-move";
-import { withEnsembleRuntime } from "./members";
+import { withEnsembleRuntime } from "./ensemble-runtime";
+import { detectAndExpectForwarding } from "./missed-cutover";
 import { checkRemovalLosesNoWrites } from "./removed-data";
 import { withIdsReserved } from "./server-ids";
 import { withEnsembleSession } from "./session";
@@ -69,7 +69,7 @@ async function checkAndRemove(session: Session, args: EnsembleArgs, caller: Call
   const { runtime } = session;
   const migrations = await findMigrationsOfEnsemble(runtime, args);
   await requireRemovalAllowed(runtime, migrations);
-  const forwardingServers = await detectForwarding(runtime, migrations);
+  const forwardingServers = await detectAndExpectForwarding(runtime, migrations);
 
   const declared = runtime.ensemble("target");
   const goneHosts = listServerNames({ servers: await findLostServers(declared) });

@@ -1,9 +1,13 @@
 /**
- * Stops the former members that were replaced while their hosts were down, once those hosts return. A majority of them
- * would serve the old data. Such a host is called _lost_.
+ * A member that is replaced while its host is down is called _lost_: its server could not be disabled. If a majority of an
+ * ensemble's former members came back, they would serve the old data. So this file stops and disables each one that returns.
  *
- * The arguments no longer have these hosts, so the resource's state keeps their SSH addresses and host keys, and a current
- * member's login is tried. The records on the hosts are not enough: root there could direct that login to any machine.
+ * 1. After a change of members, {@link selectLostHosts} gives Pulumi's state the SSH address and host key of each lost host.
+ * 2. Later, {@link findReturnedMembers} looks for servers on those hosts. It tries the login of a present member.
+ * 3. {@link retireReturnedMember} stops and disables such a server.
+ *
+ * The members store _id records_, with the server id and address of every past member, and whether it was lost. Root on a member
+ * can forge those, and so could direct our login to any machine. That is why only hosts in Pulumi's state are ever logged in to.
  */
 import { listHostNames } from "../../arguments/hosts";
 import { askEach, selectConfirmed } from "../../engine/ask";
@@ -12,19 +16,27 @@ import { listServersThatReach } from "../../migration/preflight/members/former-m
 import { getEnsembleId, getHostAddress, type EnsembleArgs } from "../../zookeeper/config/args";
 import { readIdRecords, type IdRecord } from "../../zookeeper/server/id-records";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { inspectInstallation } from "../../zookeeper/steps/install/installation";
+import { inspectInstallation, type Voter } from "../../zookeeper/steps/install/installation";
 import { retireMember, type MemberContext } from "../../zookeeper/steps/install/member-steps";
-import { withQuickEnsembleRuntime } from "./members";
+import { withQuickEnsembleRuntime } from "./ensemble-runtime";
+
+/** The name under which a lost host is added to the ensemble's hosts, in order to connect to it. */
+const LOST_HOST_NAME = "former-member";
 
 /**
- * Returns the lost hosts, keyed by address, for Pulumi's state. Only their SSH addresses and host keys are kept, not their logins.
- * @param formerHosts the hosts that Pulumi's state remembers
+ * Returns the lost hosts, keyed by address, without their logins. The two parameters are from Pulumi's state.
+ * @param knownLostHosts the result of the previous call
+ * @param previousHosts the members before this change. They take precedence, because their host keys are more recent
  */
-export async function selectLostHosts(args: EnsembleArgs, ...formerHosts: readonly Hosts[]): Promise<Hosts> {
-  const records = await withQuickEnsembleRuntime(args, (runtime) => readRecords(runtime, args));
+export async function selectLostHosts(
+  args: EnsembleArgs,
+  knownLostHosts: Hosts,
+  previousHosts: Hosts,
+): Promise<Hosts> {
+  const records = await withQuickEnsembleRuntime(args, (runtime) => readAllIdRecords(runtime, args));
   const lostAddresses = records.filter(({ wasLost }) => wasLost).map(({ address }) => address);
   const lostHosts = new Map<string, Hosts[string]>();
-  for (const hosts of formerHosts) {
+  for (const hosts of [knownLostHosts, previousHosts]) {
     for (const [name, { connection }] of Object.entries(hosts)) {
       const address = getHostAddress(hosts, name);
       if (isMember(args, address) || !lostAddresses.includes(address)) continue;
@@ -40,18 +52,11 @@ export async function findReturnedMembers(args: EnsembleArgs, lostHosts: Hosts):
   const addresses = listHostNames(lostHosts).filter((address) => !isMember(args, address));
   if (addresses.length === 0) return [];
   return withQuickEnsembleRuntime(args, async (runtime) => {
-    const records = await readRecords(runtime, args);
+    const records = await readAllIdRecords(runtime, args);
     const hasReturned = async (address: string) => {
       const seenBy = await listServersThatReach(runtime.ensemble("target").servers, address);
       if (seenBy.length === 0) return false;
-      const installation = await withLostHost(args, lostHosts[address], ({ host }) =>
-        inspectInstallation(host, args),
-      );
-      // The host may have been reused for another ensemble, whose zoo.cfg would list no present member of this one, and no
-      // former member other than a lost one.
-      const isKnownMember = (voter: string) =>
-        isMember(args, voter) || records.some((record) => record.address === voter && !record.wasLost);
-      return installation.isManaged && installation.voters.some((voter) => isKnownMember(voter.address));
+      return belongsToThisEnsemble(await inspectLostHost(args, lostHosts[address]), args, records);
     };
     return selectConfirmed(await askEach(addresses, hasReturned));
   });
@@ -63,11 +68,29 @@ export async function retireReturnedMember(
   lost: Hosts[string] | undefined,
 ): Promise<void> {
   // Ask the host for its supervisor, because `args.service` is a guess when no member can be inspected.
-  const { hasUnit } = await withLostHost(args, lost, ({ host }) => inspectInstallation(host, args));
+  const { hasUnit } = await inspectLostHost(args, lost);
   await withLostHost({ ...args, service: hasUnit ? "systemd" : "zkServer" }, lost, retireMember);
 }
 
-/** Connects to a lost host with the login of the first member, and with the host key that Pulumi's state has for it. */
+/**
+ * A lost host may have been reused for another ensemble. Its server is ours if its zoo.cfg lists a present member, or a former member
+ * that has left normally. Lost members prove nothing: the host lists itself, and the others may have been reused with it.
+ */
+function belongsToThisEnsemble(
+  { isManaged, voters }: { readonly isManaged: boolean; readonly voters: readonly Voter[] },
+  args: EnsembleArgs,
+  records: readonly IdRecord[],
+): boolean {
+  if (!isManaged) return false;
+  const addressesNeverLost = records.filter(({ wasLost }) => !wasLost).map(({ address }) => address);
+  return voters.some(({ address }) => isMember(args, address) || addressesNeverLost.includes(address));
+}
+
+function inspectLostHost(args: EnsembleArgs, lost: Hosts[string] | undefined) {
+  return withLostHost(args, lost, ({ host }) => inspectInstallation(host, args));
+}
+
+/** Connects to a lost host with the login of the first member, and with the host key that Pulumi's state has for the lost host. */
 function withLostHost<T>(
   args: EnsembleArgs,
   lost: Hosts[string] | undefined,
@@ -80,21 +103,16 @@ function withLostHost<T>(
   const connection = { ...member.connection, host, port, hostKey, systemSsh: undefined };
   const argsWithLostHost = {
     ...args,
-    hosts: { ...args.hosts, [LOST_HOST]: { ...member, ...lost, connection } },
+    hosts: { ...args.hosts, [LOST_HOST_NAME]: { ...member, ...lost, connection } },
   };
   return withQuickEnsembleRuntime(argsWithLostHost, (runtime) =>
-    act({ runtime, host: runtime.host(LOST_HOST), installed: argsWithLostHost }),
+    act({ runtime, host: runtime.host(LOST_HOST_NAME), installed: argsWithLostHost }),
   );
 }
 
-/** The name under which the lost host is added to the ensemble's hosts. */
-const LOST_HOST = "former-member";
-
-function readRecords(runtime: RuntimeContext, args: EnsembleArgs): Promise<IdRecord[]> {
-  return readIdRecords(
-    runtime.hostNames.map((name) => runtime.host(name)),
-    getEnsembleId(args),
-  );
+function readAllIdRecords(runtime: RuntimeContext, args: EnsembleArgs): Promise<IdRecord[]> {
+  const hosts = runtime.hostNames.map((name) => runtime.host(name));
+  return readIdRecords(hosts, getEnsembleId(args));
 }
 
 function isMember({ hosts }: EnsembleArgs, address: string): boolean {

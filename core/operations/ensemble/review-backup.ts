@@ -12,20 +12,26 @@ import { hasTransactions } from "../../zookeeper/server/member-data";
 import { chooseRestartEpoch } from "../../zookeeper/steps/older-data/older-data";
 import type { ReviewedOlderData } from "../../zookeeper/steps/older-data/survivors";
 import { checkTreeLoadable, getServerLimits } from "../../zookeeper/steps/seed/server-limits";
-import type { EnsembleObservation } from "./older-data";
+import type { EnsembleObservation } from "./observe-hosts";
 
-/**
- * @param knownZxids the zxids that the ensemble may have reached. The restart gets a later epoch than all of them
- * @throws Refusal if the servers could not load the backup, or it would replace data without `replaceData`
- */
+interface RestoreFacts {
+  /** The reachable servers, except those that only have this backup from an interrupted attempt. */
+  readonly serversWithOwnData: EnsembleObservation["servers"];
+  /** The zxids that the ensemble may have reached. The restart gets a later epoch than all of them. */
+  readonly knownZxids: readonly (bigint | undefined)[];
+}
+
+/** @throws Refusal if the servers could not load the backup, or it would replace data without `replaceData` */
 export async function reviewBackup(
-  { runtime, roster, servers }: EnsembleObservation,
+  { runtime, roster }: EnsembleObservation,
   backup: RestoreFrom,
-  knownZxids: readonly (bigint | undefined)[],
+  { serversWithOwnData, knownZxids }: RestoreFacts,
 ): Promise<ReviewedOlderData> {
   const { tree, lastModifiedMs } = await inspectBackup(backup);
   const members = runtime.ensemble("target").selectServers(roster.wanted);
-  const reachableHolders = servers.filter(({ data }) => hasTransactions(data)).map(({ name }) => name);
+  const reachableHolders = serversWithOwnData
+    .filter(({ data }) => hasTransactions(data))
+    .map(({ name }) => name);
   const holders = [...reachableHolders, ...roster.lost];
   const replacesData = holders.length > 0;
 
@@ -36,7 +42,7 @@ export async function reviewBackup(
   const point = formatTxnPoint({ zxid: tree.maxZxid, timeMs: lastModifiedMs });
   let description = `the ${tree.znodes} znodes of ${resolveLocalPath(backup.path)}, last changed at zxid ${point}`;
   if (replacesData) {
-    const currentZxid = maxZxid(servers.map(({ data }) => data.servingZxid ?? data.fileZxid));
+    const currentZxid = maxZxid(serversWithOwnData.map(({ data }) => data.servingZxid ?? data.fileZxid));
     description += `. It replaces the data of ${holders.join(", ")}, which has reached zxid ${formatZxid(currentZxid)}`;
   }
   return {

@@ -18,7 +18,11 @@ import { planEnsemble } from "../../zookeeper/steps/install/plan";
 import { selectMembers, type Roster } from "../../zookeeper/steps/install/roster";
 import { changesMembers } from "../../zookeeper/steps/install/rounds";
 import { testPortConnectivity } from "../../zookeeper/steps/install/try-ports";
+import type { ChangeOptions } from "./change-options";
+import { decideChange, type Change } from "./decide-change";
+import { discoverRoster } from "./discover-roster";
 import { peekAtJournal } from "./ensemble-journal";
+import { withRosterRuntime } from "./ensemble-runtime";
 import { listFollowingFaults, reviewFollowingMembers, type RepointingReview } from "./follow-members";
 import { isRebuildDue } from "./hold-consumers";
 import {
@@ -27,8 +31,6 @@ import {
   listMembersToFollow,
   requireMembersChangeable,
 } from "./member-changes";
-import { discoverRoster, withRosterRuntime } from "./members";
-import { observeChange, type Change, type ChangeOptions } from "./observe";
 
 /** Returns what `ensureEnsemble` would do, or the problems that prevent it. */
 export async function reviewEnsemble(
@@ -51,9 +53,9 @@ async function reviewChange(
   roster: Roster,
   options: ChangeOptions,
 ): Promise<EnsembleReview> {
-  const change = await observeChange(runtime, roster, options);
+  const change = await decideChange(runtime, roster, options);
   const { servers, rounds, lostData, olderData } = change;
-  const mustStayStopped = change.leftDown !== undefined;
+  const mustStayStopped = change.reasonToStayStopped !== undefined;
   // `roster.args` also has the hosts that leave.
   const wantedArgs = selectMembers(roster.args, roster.wanted);
   const members = servers.filter(({ name }) => roster.wanted.includes(name));
@@ -79,7 +81,7 @@ async function reviewChange(
   // A backup that is still to be restored would be the change's `olderData`.
   const isAlreadyRestored = wantedArgs.restoreFrom && !olderData;
   if (isAlreadyRestored) warnings.push(ALREADY_RESTORED);
-  const memberFaults = change.leftDown ? [] : await listMemberFaults(runtime, change);
+  const memberFaults = change.reasonToStayStopped ? [] : await listMemberFaults(runtime, change);
   const consumerFaults = repointsConsumers ? await listFollowingFaults(memberChange) : [];
   warnings.push(...formatFaultWarning([...memberFaults, ...consumerFaults]));
 
@@ -116,12 +118,12 @@ const ALREADY_RESTORED =
 
 /** Lists the work in the order in which `up` does it. */
 function describeActions(roster: Roster, change: Change, repointings: readonly RepointingReview[]): Row[] {
-  const { servers, rounds, closed, diverted } = change;
+  const { servers, rounds, membersToOpen, membersToStopForwarding } = change;
   const rows: Row[] = [];
-  if (diverted.length > 0)
-    rows.push(["Remove", `${diverted.join(", ")}: the forwarding to the old ensemble`]);
-  if (closed.length > 0)
-    rows.push(["Open", `${closed.join(", ")}: still closed to clients since the cutover`]);
+  if (membersToStopForwarding.length > 0)
+    rows.push(["Remove", `${membersToStopForwarding.join(", ")}: the forwarding to the old ensemble`]);
+  if (membersToOpen.length > 0)
+    rows.push(["Open", `${membersToOpen.join(", ")}: still closed to clients since the cutover`]);
 
   // The consumers are repointed before the first round that stops a server which they may be using, or else at the end.
   const firstStop = rounds.findIndex((round) => listMembersToFollow(roster, servers, round) !== undefined);

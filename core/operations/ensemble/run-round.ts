@@ -1,26 +1,34 @@
 /**
- * Runs one round of a change to a managed ensemble, for `ensure.ts`: installs, configures and restarts the servers with one list
- * of members, and verifies that they serve afterwards.
+ * Runs one round of a change to a managed ensemble: installs, configures and restarts the servers with one list of members, and
+ * verifies that they serve afterwards.
+ *
+ * - `roster.wanted` are the members after the last round.
+ * - `round.members` are the members that zoo.cfg lists in this round.
+ * - `round.live` are those of `round.members` that run in this round. The others are dead, and leave in a later round.
  */
 import { StepFailed } from "../../engine/execute";
-import { logSuccess } from "../../engine/progress";
+import type { Run } from "../../engine/journal";
+import { logSuccess, type Progress } from "../../engine/progress";
+import type { Plan } from "../../engine/step";
 import { buildTimeline, type PhaseSpan } from "../../engine/timeline";
 import { saveEnsembleDiscovery } from "../../migration/discovery/discover-ensemble";
 import { copyFinalizedMarks } from "../../migration/discovery/finalized-marks";
 import type { Session } from "../../migration/session/session";
-import { requireServing } from "../../migration/verification/require-outcome";
+import { requireServing } from "../../migration/verification/require-serving";
 import { formatFacts } from "../../report/plan-text";
 import { getHostAddress, getRestoreId } from "../../zookeeper/config/args";
 import { findHighestZxid, formatServerAnswers } from "../../zookeeper/protocol/srvr";
 import { openToClients } from "../../zookeeper/server/closed";
+import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { removeForwarding } from "../../zookeeper/server/forwarding-rules";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { isServing } from "../../zookeeper/steps/install/drift";
 import type { ServerState } from "../../zookeeper/steps/install/observe";
 import { planEnsemble } from "../../zookeeper/steps/install/plan";
 import { selectMembers, type Roster } from "../../zookeeper/steps/install/roster";
 import type { Round } from "../../zookeeper/steps/install/rounds";
+import type { Change } from "./decide-change";
 import { isRecordedAsDone } from "./ensemble-journal";
-import type { Change } from "./observe";
 import { recoverFromFailure } from "./restore-server";
 import { saveIdRecords } from "./server-ids";
 
@@ -34,58 +42,114 @@ export async function runRound(
   change: Change,
 ): Promise<readonly PhaseSpan[]> {
   const { runtime, progress } = session;
-  const { servers, leftDown: reasonToStayStopped, rounds, closed, diverted } = change;
-  const [round] = rounds;
+  const { servers, reasonToStayStopped } = change;
+  const [round] = change.rounds;
+
+  // An id is recorded before a host gets it. A round that only restores the quorum adds and removes no member, so it records none.
   if (!round.restoresQuorum) await saveIdRecords(runtime, roster, progress.log);
   const plan = planEnsemble(roster.args, { servers, round }, reasonToStayStopped !== undefined);
-  const stopped = servers.filter(({ mode }) => mode === "down").map(({ name }) => name);
-  if (reasonToStayStopped && stopped.length > 0)
-    progress.log(`left stopped: ${stopped.join(", ")}; ${reasonToStayStopped}`);
+  logServersLeftStopped(progress, change);
 
+  // Even a round without work is journaled, unless the journal already shows a finished change with these members.
   const addresses = round.members.map((name) => getHostAddress(roster.args.hosts, name));
-  const isIdle = plan.stages.length === 0 && closed.length === 0 && diverted.length === 0;
-  if (isIdle && isRecordedAsDone(await session.runs(), addresses)) return [];
+  if (!hasWork(plan, change) && isRecordedAsDone(await session.runs(), addresses)) return [];
 
-  await saveEnsembleDiscovery(runtime, selectMembers(roster.args, roster.wanted));
-  await copyFinalizedMarks(runtime, roster.wanted);
-  const members = runtime.ensemble("target").selectServers(round.live);
-  // Catch up on what members have missed at the end of a move: `diverted` ones still forward their clients to the old
-  // ensemble, and `closed` ones still have the firewall rule that keeps clients out.
-  for (const name of diverted) await removeForwarding(runtime.ensemble("target").server(name).endpoint);
-  for (const name of closed) await openToClients(members.server(name));
+  await saveRecordsOnMembers(runtime, roster);
+  const liveMembers = runtime.ensemble("target").selectServers(round.live);
+  await removeRulesOfMove(runtime, liveMembers, change);
 
-  const zxidBefore = findHighestZxid(await members.status({ quick: true }));
+  const zxidBefore = findHighestZxid(await liveMembers.status({ quick: true }));
   const operation = {
     kind: "install",
-    restored: findEarlierRestore(roster, round),
+    restored: findAlreadyRestoredId(roster, round),
     members: addresses,
   } as const;
-  const run = await session.run({ ...plan, operation }).catch(async (error: unknown) => {
-    // The recovery starts servers, and those that must stay stopped would accept writes to an outdated copy.
-    if (!(error instanceof StepFailed) || reasonToStayStopped) throw error;
-    throw await recoverFromFailure(session, { roster, round }, error);
-  });
-  if (reasonToStayStopped || removesLeader(servers, round)) return buildTimeline(run);
+  const run = await runOrRestoreFiles(session, { ...plan, operation }, { roster, change });
 
-  await requireServing(session, round.live, zxidBefore);
-  if (change.olderData) progress.log(formatFacts(change.olderData));
-  // A first installation prints no DONE, because a migration usually follows.
-  const isLastRound = rounds.length === 1;
-  const wasServingBefore = servers.some(isServing);
-  if (isLastRound && wasServingBefore) {
-    const answers = formatServerAnswers(await members.status());
-    logSuccess(progress, (label) => `${label}  the ensemble is updated: ${answers}`);
+  const shouldServeNow = !reasonToStayStopped && !endsAfterElection(servers, round);
+  if (shouldServeNow) {
+    await requireServing(session, round.live, zxidBefore);
+    await announceResult(progress, liveMembers, change);
   }
   return buildTimeline(run);
 }
 
-/** Whether the round removes the current leader. Another pass then follows, even if no later round was planned. */
-export function removesLeader(servers: readonly ServerState[], { removed, olderData }: Round): boolean {
-  return !olderData && servers.some(({ name, mode }) => mode === "leader" && removed.includes(name));
+/**
+ * Whether the round removes the current leader. Its plan then only stops that server and awaits the election, because the order of
+ * the restarts depends on who wins. The next pass plans the same round again, and then restarts and verifies the servers.
+ */
+export function endsAfterElection(servers: readonly ServerState[], { removed, olderData }: Round): boolean {
+  // A restart on older data stops all servers at once, whoever leads.
+  if (olderData) return false;
+  return servers.some(({ name, mode }) => mode === "leader" && removed.includes(name));
 }
 
-/** Returns the id of the backup in `restoreFrom`, unless this round is the one that restores it. */
-function findEarlierRestore({ args: { restoreFrom } }: Roster, round: Round): string | undefined {
-  if (!restoreFrom || round.olderData?.restores) return undefined;
-  return getRestoreId(restoreFrom);
+function logServersLeftStopped(progress: Progress, { servers, reasonToStayStopped }: Change): void {
+  const stopped = servers.filter(({ mode }) => mode === "down").map(({ name }) => name);
+  if (reasonToStayStopped && stopped.length > 0)
+    progress.log(`left stopped: ${stopped.join(", ")}; ${reasonToStayStopped}`);
+}
+
+function hasWork(plan: Plan, { membersToOpen, membersToStopForwarding }: Change): boolean {
+  return plan.stages.length > 0 || membersToOpen.length > 0 || membersToStopForwarding.length > 0;
+}
+
+/**
+ * Gives every wanted member, including a new or rebuilt host, the records that must outlast the present hosts: the values that were
+ * discovered for omitted arguments, and the marker of a finalized migration.
+ */
+async function saveRecordsOnMembers(runtime: RuntimeContext, { args, wanted }: Roster): Promise<void> {
+  await saveEnsembleDiscovery(runtime, selectMembers(args, wanted));
+  await copyFinalizedMarks(runtime, wanted);
+}
+
+/** Removes the firewall rules that members still have because they missed the end of a move. */
+async function removeRulesOfMove(
+  runtime: RuntimeContext,
+  liveMembers: Ensemble,
+  change: Change,
+): Promise<void> {
+  for (const name of change.membersToStopForwarding)
+    await removeForwarding(runtime.ensemble("target").server(name).endpoint);
+  for (const name of change.membersToOpen) await openToClients(liveMembers.server(name));
+}
+
+/**
+ * Returns the backup that the run records as already restored, so that no later update restores it again. The round that restores
+ * the backup must not record that, because a run is journaled before it begins, and may then be interrupted.
+ */
+function findAlreadyRestoredId({ args: { restoreFrom } }: Roster, round: Round): string | undefined {
+  if (!restoreFrom) return undefined;
+  const isRestoringNow = Boolean(round.olderData?.restores);
+  return isRestoringNow ? undefined : getRestoreId(restoreFrom);
+}
+
+/** Runs the plan. If a step fails, tries to bring the affected servers back on their previous files, and then throws. */
+async function runOrRestoreFiles(
+  session: Session,
+  plan: Plan,
+  { roster, change }: { readonly roster: Roster; readonly change: Change },
+): Promise<Run> {
+  try {
+    return await session.run(plan);
+  } catch (error) {
+    if (!(error instanceof StepFailed)) throw error;
+    // The recovery starts servers, and servers that must stay stopped would then accept writes to an outdated copy.
+    if (change.reasonToStayStopped) throw error;
+    throw await recoverFromFailure(session, { roster, round: change.rounds[0] }, error);
+  }
+}
+
+async function announceResult(
+  progress: Progress,
+  liveMembers: Ensemble,
+  { servers, rounds, olderData }: Change,
+): Promise<void> {
+  if (olderData) progress.log(formatFacts(olderData));
+  const isLastRound = rounds.length === 1;
+  // A first installation is not announced as a success, because a migration usually follows in the same `up`.
+  const wasServingBefore = servers.some(isServing);
+  if (!isLastRound || !wasServingBefore) return;
+  const answers = formatServerAnswers(await liveMembers.status());
+  logSuccess(progress, (label) => `${label}  the ensemble is updated: ${answers}`);
 }

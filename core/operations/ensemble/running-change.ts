@@ -1,9 +1,9 @@
 /**
- * What `pulumi-zookeeper status` shows while another process is changing a managed ensemble: the step that it has reached, and
- * whether a quorum serves, if one should. Changes nothing, and takes no lock.
+ * What `pulumi-zookeeper status` shows while another process is changing a managed ensemble: the step that it has reached, for how
+ * long consumers have been unable to write, and whether a quorum serves, if one should. Changes nothing, and takes no lock.
  */
 import { ask, assumeIfUnknown } from "../../engine/ask";
-import { reconstructRuns } from "../../engine/journal";
+import { reconstructRuns, type Run } from "../../engine/journal";
 import type { Operation } from "../../engine/operation";
 import { findMigrationsOfEnsemble, type FoundMigration } from "../../migration/ownership/found-migrations";
 import { isAbandonedByRollback } from "../../migration/ownership/other-migrations";
@@ -20,9 +20,10 @@ import type { EnsembleArgs } from "../../zookeeper/config/args";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { stageOlderData } from "../../zookeeper/steps/older-data/stage";
+import { withQuickEnsembleRuntime } from "./ensemble-runtime";
 import { listRunsSinceRebuild } from "./hold-consumers";
-import { hasMovedDataTo } from "./lost-data";
-import { withQuickEnsembleRuntime } from "./members";
+import { hasMovedDataTo } from "./migrated-data";
+import { readRuns } from "./read-runs";
 import { isFinalized } from "./situation";
 
 /**
@@ -38,21 +39,26 @@ export function observeEnsembleOperation(
     const lock = await findLockHolder([hosts], options);
     if (lock?.rank !== "command") return undefined;
 
-    const entries = await ask(readJournal(runtime, runtime.hostNames));
-    const describe = createDescriberFor(runtime);
-    // The other runs work on consumers, whose arguments an ensemble's runtime lacks.
-    const runs = reconstructRuns(assumeIfUnknown(entries, []), (step, operation) =>
-      changesServers(operation) ? describe(step, operation) : undefined,
-    );
-    const [firstHoldOfConsumers] = listRunsSinceRebuild(runs);
-    const findMembers = async () =>
-      assumeIfUnknown(await ask(findMembersThatShouldServe(runtime, args, isTarget)), undefined);
+    const runs = await readRunsWithStepTexts(runtime);
     return {
       ...describeRunningOperation(lock, runs),
-      writesPausedSeconds: measureSecondsSince(firstHoldOfConsumers?.begun),
-      serving: await observeServing(findMembers),
+      writesPausedSeconds: measureConsumerPause(runs),
+      // If the members do not serve, `observeServing` asks for them again, because the change may have moved on meanwhile.
+      serving: await observeServing(() => tryFindingMembersThatShouldServe(runtime, args, isTarget)),
     };
   });
+}
+
+/**
+ * Reads the runs, or none if the journal is unreadable. The text that `status` shows for a step is rebuilt from the arguments. An
+ * ensemble's runtime lacks the consumers' arguments, so only the runs that change servers get such texts.
+ */
+async function readRunsWithStepTexts(runtime: RuntimeContext): Promise<Run[]> {
+  const entries = assumeIfUnknown(await ask(readJournal(runtime, runtime.hostNames)), []);
+  const describeStep = createDescriberFor(runtime);
+  return reconstructRuns(entries, (step, operation) =>
+    changesServers(operation) ? describeStep(step, operation) : undefined,
+  );
 }
 
 function changesServers({ kind }: Operation): boolean {
@@ -60,57 +66,75 @@ function changesServers({ kind }: Operation): boolean {
 }
 
 /**
- * Returns the members that should serve now, or undefined if that is not expected or cannot be judged:
- * - no client depends on the ensemble
- * - it is being installed for the first time, or is being or has been removed
- * - the running change has members that `args` lacks, and these may be the ones that serve
+ * Before a restart on older data, a run stops the consumers from writing, until a later run has rebuilt them. So their pause began
+ * with the first such run since the last rebuild.
+ * @returns seconds, or undefined if no consumer is paused
  */
+function measureConsumerPause(runs: readonly Run[]): number | undefined {
+  const [firstPausingRun] = listRunsSinceRebuild(runs);
+  return measureSecondsSince(firstPausingRun?.begun);
+}
+
+/** If the journals cannot be read, `status` says nothing about the quorum. */
+async function tryFindingMembersThatShouldServe(
+  runtime: RuntimeContext,
+  args: EnsembleArgs,
+  isTarget: boolean,
+): Promise<Ensemble | undefined> {
+  const members = await ask(findMembersThatShouldServe(runtime, args, isTarget));
+  return assumeIfUnknown(members, undefined);
+}
+
+/** @returns undefined if no quorum is expected now, or if that cannot be judged */
 async function findMembersThatShouldServe(
   runtime: RuntimeContext,
   args: EnsembleArgs,
   isTarget: boolean,
 ): Promise<Ensemble | undefined> {
-  const [entries, isUsed] = await Promise.all([
-    readJournal(runtime, runtime.hostNames),
-    isUsedByClients(runtime, args, isTarget),
-  ]);
-  const changes = reconstructRuns(entries).filter(({ plan }) => changesServers(plan.operation));
-  const lastChange = changes.at(-1);
-  const lastFinishedChange = changes.findLast(({ outcome }) => outcome === "done");
-  if (!isUsed) return undefined;
-  const wasInstalled = lastFinishedChange?.plan.operation.kind === "install";
-  if (!wasInstalled || lastChange?.plan.operation.kind !== "install") return undefined;
+  const [runs, hasClients] = await Promise.all([readRuns(runtime), isUsedByClients(runtime, args, isTarget)]);
+  if (!hasClients) return undefined;
 
-  const ensemble = runtime.ensemble("target");
-  const addresses = lastChange.plan.operation.members ?? ensemble.servers.map(({ address }) => address);
-  const members = ensemble.servers.filter(({ address }) => addresses.includes(address));
-  const hasUnknownMembers = members.length < addresses.length;
-  // A restart on older data stops every member, so the unknown ones cannot be serving either.
-  const isRestartingOnOlderData = !lastChange.outcome && stageOlderData.isIn(lastChange.plan);
-  if (hasUnknownMembers && !isRestartingOnOlderData) return undefined;
-  return ensemble.selectServers(members.map(({ name }) => name));
+  const changes = runs.filter(({ plan }) => changesServers(plan.operation));
+  const lastFinishedChange = changes.findLast(({ outcome }) => outcome === "done");
+  // False during the first installation, and after a removal.
+  const isInstalled = lastFinishedChange?.plan.operation.kind === "install";
+  const latestChange = changes.at(-1);
+  if (!isInstalled || !latestChange) return undefined;
+  return selectMembersOfChange(runtime.ensemble("target"), latestChange);
 }
 
-/**
- * Whether clients depend on the ensemble now. The first case that applies decides:
- * 1. No, while a move is unfinished, because it stops and starts the servers.
- * 2. No, if a migration or a rollback has taken the data to another ensemble.
- * 3. Yes, if a migration has brought the data here.
- * 4. Otherwise yes, unless the ensemble is still waiting for a migration to bring its data.
- */
+/** @returns undefined if the change is a removal, or has members that our arguments lack, which may be the ones that serve */
+function selectMembersOfChange(ensemble: Ensemble, { plan, outcome }: Run): Ensemble | undefined {
+  if (plan.operation.kind !== "install") return undefined;
+  const addresses = plan.operation.members ?? ensemble.servers.map(({ address }) => address);
+  const knownMembers = ensemble.servers.filter(({ address }) => addresses.includes(address));
+  const hasUnknownMembers = knownMembers.length < addresses.length;
+  // A restart on older data stops every member, so the unknown members cannot be serving either.
+  const isRestartingOnOlderData = !outcome && stageOlderData.isIn(plan);
+  if (hasUnknownMembers && !isRestartingOnOlderData) return undefined;
+  return ensemble.selectServers(knownMembers.map(({ name }) => name));
+}
+
+/** Whether clients depend on the ensemble now. */
 async function isUsedByClients(
   runtime: RuntimeContext,
   args: EnsembleArgs,
   isTarget: boolean,
 ): Promise<boolean> {
   const migrations = await findMigrationsOfEnsemble(runtime, args, runtime.hostNames);
+  // An unfinished move stops and starts the servers on purpose.
   if (migrations.some(({ history }) => history.pendingMove)) return false;
-  const hasTakenDataAway = (migration: FoundMigration) => {
-    if (hasMovedDataTo(args, migration)) return false;
-    return migration.history.active === "target" || isAbandonedByRollback(args, migration.history);
-  };
-  if (migrations.some(hasTakenDataAway)) return false;
+  if (migrations.some((migration) => hasTakenDataAway(args, migration))) return false;
   if (migrations.some((migration) => hasMovedDataTo(args, migration))) return true;
+
+  // No journal shows a move to this ensemble. If it gets its data from one, it is still waiting, unless that move is long finalized.
   const getsDataFromMigration = isTarget || args.startsWithData;
-  return getsDataFromMigration ? isFinalized(runtime) : true;
+  if (getsDataFromMigration) return isFinalized(runtime);
+  return true;
+}
+
+/** Whether a migration or its rollback has taken the data to another ensemble. */
+function hasTakenDataAway(args: EnsembleArgs, migration: FoundMigration): boolean {
+  if (hasMovedDataTo(args, migration)) return false;
+  return migration.history.active === "target" || isAbandonedByRollback(args, migration.history);
 }

@@ -1,51 +1,58 @@
 /**
- * Where a managed ensemble stands in its migration, its _situation_: installed, migrated, rolled back, finalized, and so on. It is
- * read from the journals on the ensemble's own hosts, and decides which changes are allowed. Changes nothing.
+ * Where a managed ensemble stands in its migration, its _situation_: installed, migrated, rolled back, finalized, and so on. The
+ * situation decides which changes are allowed. Changes nothing.
+ *
+ * It is read from the ensemble's own hosts, which have the journal of each migration to or from the ensemble. Finalizing also leaves
+ * a _marker_ file on the target's hosts. The marker overrules the journal, whose host may have been down at the end of the migration.
  */
-import { findReachable } from "../../host/reachable";
 import { getMigrationDirectory } from "../../journal/state-directory";
 import { readFinalizedIds } from "../../migration/discovery/finalized-marks";
-import { hasStoppedSource } from "../../migration/inputs/route";
 import { findMigrationsOfEnsemble, type FoundMigration } from "../../migration/ownership/found-migrations";
 import { isMigrationOver } from "../../migration/ownership/other-migrations";
 import { isSourceOf } from "../../migration/ownership/recorded-ensembles";
-import { readHistory, type History } from "../../migration/state/history";
+import { readHistory } from "../../migration/state/history";
 import { FINALIZED, readSituation, type Situation } from "../../migration/state/situation";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
-import { hasServingQuorum } from "../../zookeeper/server/quorum";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { withQuickEnsembleRuntime } from "./members";
 
-/** Reads the state of an ensemble's stack from the ensemble's own hosts. */
 export async function observeSituation(runtime: RuntimeContext): Promise<Situation> {
-  return findSituation(
-    runtime.installed(),
-    await findMigrationsOfEnsemble(runtime, runtime.installed(), runtime.hostNames),
-    await readFinalizedIds(runtime),
-  );
+  const args = runtime.installed();
+  const migrations = await findMigrationsOfEnsemble(runtime, args, runtime.hostNames);
+  const finalizedIds = await readFinalizedIds(runtime);
+  return findSituation(args, migrations, finalizedIds);
 }
 
 /**
- * An ensemble may be the target of one migration and the source of the next. The one that is not over decides.
- * @param finalizedIds the migrations that have left the marker of finalizing on the hosts
+ * An ensemble may be the target of one migration and the source of the next. The first case that applies decides:
+ * 1. A migration is in progress: it is neither finalized, nor back on its source without a standby.
+ * 2. A marker shows a finalized migration to this ensemble.
+ * 3. A migration is back on its source, because it was rolled back or undone.
+ * 4. Otherwise the ensemble is only installed.
+ *
+ * @param finalizedIds the migrations whose markers are on the hosts
  */
 export function findSituation(
   args: EnsembleArgs,
   migrations: readonly FoundMigration[],
   finalizedIds: readonly string[],
 ): Situation {
-  // A journal may lack the end of its migration, if its host was down then. The marker records that end too, so a
-  // marked migration is over whatever its journal says.
-  const finalizedFolders = finalizedIds.map(getMigrationDirectory);
-  const unmarked = migrations.filter(({ folder }) => !finalizedFolders.includes(folder));
-  const open = unmarked.find((migration) => !isMigrationOver(migration));
-  if (open) return readSituationOf(args, open);
+  const foldersWithMarker = finalizedIds.map(getMigrationDirectory);
+  const unfinalized = migrations.filter(
+    ({ folder, history }) => !foldersWithMarker.includes(folder) && !history.finalized,
+  );
+
+  const inProgress = unfinalized.find((migration) => !isMigrationOver(migration));
+  if (inProgress) return readSituationOf(args, inProgress);
   if (finalizedIds.length > 0) return FINALIZED;
-  const unfinalized = unmarked.find(({ history }) => !history.finalized);
-  return readSituation(unfinalized?.history ?? readHistory([]));
+  const [backOnSource] = unfinalized;
+  if (backOnSource) return readSituation(backOnSource.history);
+  return readSituation(readHistory([]));
 }
 
-/** The migration that leaves an ensemble is usually in another stack, which a refusal must name. */
+/**
+ * Returns the situation of a migration in progress. If that migration leads away from the ensemble, it is usually in another stack,
+ * so the result also names the stack, for the refusals that send the operator there.
+ */
 export function readSituationOf(args: EnsembleArgs, migration: FoundMigration): Situation {
   const situation = readSituation(migration.history);
   return isSourceOf(migration, args) ? { ...situation, migratingStack: migration.stack } : situation;
@@ -53,34 +60,4 @@ export function readSituationOf(args: EnsembleArgs, migration: FoundMigration): 
 
 export async function isFinalized(runtime: RuntimeContext): Promise<boolean> {
   return (await readFinalizedIds(runtime)).length > 0;
-}
-
-/**
- * Whether `active: source` leaves a migration of this ensemble with a rollback to do, and that rollback can go ahead
- * without this ensemble being repaired first. A move of some subtrees is rolled back through a ZooKeeper client, so it
- * can only while a quorum serves. If no host answers, a rollback is presumed.
- */
-export function isRollbackDue(args: EnsembleArgs): Promise<boolean> {
-  return withQuickEnsembleRuntime(args, async (runtime) => {
-    const reachable = await findReachable(runtime.hostNames.map((name) => runtime.host(name)));
-    if (reachable.size === 0) return true;
-    const migrations = await findMigrationsOfEnsemble(runtime, args, [...reachable]);
-    const history = migrations.map((migration) => migration.history).find(hasRollbackWork);
-    if (!history) return false;
-    const needsNoQuorum = history.active === "source" || hasStoppedSource(history);
-    return needsNoQuorum || hasServingQuorum(runtime.ensemble("target"));
-  });
-}
-
-function hasRollbackWork(history: History): boolean {
-  if (history.finalized) return false;
-  return !history.isSettledOn("source") || history.consumersLeftOnTarget.length > 0;
-}
-
-/** Whether the migration is not finalized yet, and a quorum serves, so that finalizing needs no repair here. */
-export function isReadyToFinalize(args: EnsembleArgs): Promise<boolean> {
-  return withQuickEnsembleRuntime(args, async (runtime) => {
-    if (await isFinalized(runtime)) return false;
-    return hasServingQuorum(runtime.ensemble("target"));
-  });
 }

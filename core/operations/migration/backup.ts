@@ -7,11 +7,11 @@ import { getRecordedEnsemble } from "../../migration/inputs/sides";
 import { requireMovesJournaled } from "../../migration/prepare/missing-journal";
 import { withMigrationRuntime } from "../../migration/session/open";
 import { readMigrationHistory } from "../../migration/session/read-journal";
+import { withShortConnectTimeouts } from "../../migration/session/short-timeouts";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { withQuickEnsembleRuntime } from "../ensemble/members";
-import { withShortConnectTimeouts } from "./recover";
+import { withQuickEnsembleRuntime } from "../ensemble/ensemble-runtime";
 
 /**
  * @param subject what the stack has: a migration, or an ensemble that stands alone

@@ -25,7 +25,7 @@ import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { checkPreflight } from "../../zookeeper/steps/install/check-preflight";
 import { checkLocalArchive, checkRelease } from "../../zookeeper/steps/install/check-release";
 import { inspectHosts } from "../../zookeeper/steps/install/preflight";
-import { withEnsembleRuntime } from "../ensemble/members";
+import { withEnsembleRuntime } from "../ensemble/ensemble-runtime";
 
 /** How long a machine that the same update has created may take until its sshd answers. */
 const CREATED_BOOT_TIMEOUT_MS = 300_000;

@@ -1,10 +1,14 @@
 /**
  * `pulumi-zookeeper status` for a migration: which side serves, and what is wrong with the servers, the forwarding and the
  * consumers. Changes nothing, and takes no lock. The parts of the status are observed and formatted in `status/`.
+ *
+ * `args.finalized` is what the stack asks for, and decides which hosts are contacted. `history.finalized` is what has happened, and
+ * is what the status reports.
  */
 import { listHostNames } from "../../arguments/hosts";
 import { askEach, selectConfirmed } from "../../engine/ask";
-import type { ActiveSide } from "../../engine/operation";
+import type { Problem } from "../../engine/errors";
+import type { Run } from "../../engine/journal";
 import type { Pause } from "../../engine/timeline";
 import type { MigrationArgs } from "../../migration/inputs/args";
 import { findClaimingMove } from "../../migration/ownership/claims";
@@ -21,21 +25,14 @@ import { readMigrationHistory, toHistory } from "../../migration/session/read-jo
 import type { MigrationContext } from "../../migration/state/context";
 import { findServingSide, type History } from "../../migration/state/history";
 import { readRecordedState } from "../../migration/state/recorded-state";
-import { formatModes } from "../../migration/verification/verification";
 import { listPauses } from "../../report/pauses";
 import { findMoveRun, groupRunsByReport } from "../../report/run-groups";
-import { BUILT_IN_ZNODE_COUNT } from "../../zookeeper/observation/check-unused";
-import { observeServer } from "../../zookeeper/observation/client-access";
-import {
-  combineServing,
-  toFinding,
-  verifyServing,
-  type Serving,
-} from "../../zookeeper/observation/verify-serving";
+import { toFinding } from "../../zookeeper/observation/verify-serving";
+import type { Server } from "../../zookeeper/server/ensemble";
 import { readZnodeExpiryMode } from "../../zookeeper/server/expiry";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { observeKeptCopies } from "../ensemble/ensemble-status";
-import { withShortConnectTimeouts } from "./recover";
+import { observeKeptCopies } from "../ensemble/kept-copies";
+import { listContactedSides } from "./status-without-journal";
 import { observeConsumers } from "./status/consumers";
 import { findWorstLevel, type MigrationStatus } from "./status/result";
 import { observeOldHosts, observeRollback } from "./status/rollback";
@@ -71,18 +68,11 @@ export function observeStatus(args: MigrationArgs, options: StatusOptions = {}):
   });
 }
 
-/** Asks the servers alone, for when the journal cannot be read. */
-export function observeWithoutJournal(
-  args: MigrationArgs,
-): Promise<Pick<MigrationStatus, "serving" | "servers">> {
-  return withMigrationRuntime(withShortConnectTimeouts(args), async (runtime) => {
-    if (!args.finalized) runtime.expectForwarding();
-    const sides = await Promise.all(listStatusSides(args).map((side) => observeSide(runtime, side)));
-    return {
-      serving: combineServing(...sides.map(({ serving }) => serving)),
-      servers: Object.fromEntries(sides.map(({ side, servers }) => [side, formatModes(servers)])),
-    };
-  });
+async function readContext(runtime: RuntimeContext, args: MigrationArgs): Promise<MigrationContext> {
+  const history = args.finalized
+    ? await readFinalizedHistory(runtime, args)
+    : await readMigrationHistory(runtime, args);
+  return { runtime, args, history };
 }
 
 /** Reads the journal from the target's hosts only, because the old hosts may be gone. */
@@ -91,92 +81,86 @@ export async function readFinalizedHistory(runtime: RuntimeContext, args: Migrat
   return { ...toHistory(entries, args), active: "target", finalized: true };
 }
 
-async function readContext(runtime: RuntimeContext, args: MigrationArgs): Promise<MigrationContext> {
-  const history = args.finalized
-    ? await readFinalizedHistory(runtime, args)
-    : await readMigrationHistory(runtime, args);
-  return { runtime, args, history };
-}
-
 /** Observes a migration on which no other process is working. */
 async function observeAtRest(
   context: MigrationContext,
   { checksRollback }: StatusOptions,
 ): Promise<MigrationStatus> {
-  const { runtime, args, history } = context;
-  const { finalized } = history;
-  const active = findServingSide(history);
-  const claims = await observeClaims(context);
-  if (claims.conflicts.length > 0) {
-    // Every other finding would advise repairing servers that the other migration has stopped on purpose.
-    const level = findClaimingMove(history) ? "critical" : "warning";
-    const findings = claims.conflicts.map((conflict) => toFinding(level, conflict));
-    return { level, serving: "unknown", active, finalized, servers: {}, findings };
-  }
+  const { args, history } = context;
+  // Without conflicts, `problems` has only the hosts on which the other migrations' journals could not be read.
+  const { conflicts, problems: unreadClaims } = await observeClaims(context);
+  if (conflicts.length > 0) return describeClaimConflicts(history, conflicts);
 
-  const [serversStatus, consumerFindings, keptCopies, quickRollbackStatus, expiryModes] = await Promise.all([
+  const [serversStatus, consumerFindings, keptCopies, oldHostsStatus, slowExpiry] = await Promise.all([
     args.finalized ? observeFinalizedServers(context) : observeServersStatus(context),
     observeConsumers(context),
-    observeKeptCopies(listStatusSides(args).flatMap((side) => runtime.ensemble(side).servers)),
-    checksRollback ? undefined : observeOldHosts(context),
-    askEach(runtime.ensemble(history.active).servers, readZnodeExpiryMode),
+    observeKeptCopies(listContactedServers(context)),
+    checksRollback ? { findings: [] } : observeOldHosts(context),
+    listServersWithSlowExpiry(context),
   ]);
-  const slowExpiry = selectConfirmed(expiryModes, (mode) => mode === "suspended").map(({ name }) => name);
-  // With `checksRollback`, the full checks replace the quick look at the old hosts. They come last, because the other
-  // checks would mistake their trials for the state of the hosts.
-  const rollbackStatus = quickRollbackStatus ?? (await observeRollback(context));
+  // The full checks of a rollback replace the quick look at the old hosts. They come last, because the other observations would
+  // mistake their trials for the state of the hosts.
+  const rollbackStatus = checksRollback ? await observeRollback(context) : oldHostsStatus;
+
   const findings = [
     ...consumerFindings,
     ...serversStatus.findings,
     ...rollbackStatus.findings,
-    ...claims.problems.map((problem) => toFinding("unknown", problem)),
+    ...unreadClaims.map((problem) => toFinding("unknown", problem)),
   ];
   return {
     level: findWorstLevel(findings),
-    active,
-    finalized,
+    active: findServingSide(history),
+    finalized: history.finalized,
     state: readRecordedState(context),
-    ...serversStatus,
-    ...rollbackStatus,
+    ...serversStatus, // Adds `serving`, `servers`, and the details of the forwarding, the standby and the target.
+    ...rollbackStatus, // Adds `rollback`, after the full checks.
     keptCopies,
     ...(slowExpiry.length > 0 && { slowExpiry }),
     pauses: listLastPauses(history),
-    findings,
+    findings, // Replaces the findings of the two parts above, which it includes.
   };
 }
 
 /**
- * Without the journal, an ensemble that has no znodes does not count as serving. Either side may forward its addresses to the
- * other, so a server must also be seen to serve on its own host.
+ * The whole status if another migration has claimed one of the ensembles. Any other finding would advise repairing servers that the
+ * other migration has stopped on purpose. The conflict is critical only if this migration has begun to move data too.
  */
-async function observeSide(runtime: RuntimeContext, side: ActiveSide) {
-  const ensemble = runtime.ensemble(side);
-  const [verified, servers] = await Promise.all([
-    verifyServing(ensemble),
-    Promise.all(ensemble.servers.map(observeServer)),
-  ]);
-  const servingAnswers = servers.map(({ answer }) => answer).filter((answer) => answer?.kind === "serving");
-  const znodeCounts = servingAnswers.map(({ nodeCount }) => nodeCount);
-  const serving = verified.serving === side ? judgeByZnodeCounts(side, znodeCounts) : verified.serving;
-  return { side, servers, serving };
+function describeClaimConflicts(history: History, conflicts: readonly Problem[]): MigrationStatus {
+  const level = findClaimingMove(history) ? "critical" : "warning";
+  return {
+    level,
+    serving: "unknown",
+    active: findServingSide(history),
+    finalized: history.finalized,
+    servers: {},
+    findings: conflicts.map((conflict) => toFinding(level, conflict)),
+  };
 }
 
-/** @param znodeCounts one for each server that was seen to serve on its own host */
-function judgeByZnodeCounts(side: ActiveSide, znodeCounts: readonly number[]): Serving {
-  if (znodeCounts.length === 0) return "unknown";
-  return znodeCounts.some((count) => count > BUILT_IN_ZNODE_COUNT) ? side : "neither";
+function listContactedServers({ runtime, args }: MigrationContext): Server[] {
+  return listContactedSides(args).flatMap((side) => runtime.ensemble(side).servers);
 }
 
-function listStatusSides({ finalized }: MigrationArgs): ActiveSide[] {
-  return finalized ? ["target"] : ["source", "target"];
+/**
+ * A live move starts its destination with the expiry of container and TTL znodes suspended. Lists the active servers that still run
+ * like that, and so delete those znodes late.
+ */
+async function listServersWithSlowExpiry({ runtime, history }: MigrationContext): Promise<string[]> {
+  const modes = await askEach(runtime.ensemble(history.active).servers, readZnodeExpiryMode);
+  return selectConfirmed(modes, (mode) => mode === "suspended").map(({ name }) => name);
 }
 
-/** Lists who could not write during the last finished move. A report groups a move with the repointings that follow it. */
+/** Lists who could not write during the last finished move. */
 function listLastPauses({ runs, finalized }: History): Pause[] | undefined {
-  const group = groupRunsByReport(runs).findLast((candidate) => {
-    const { plan, outcome } = findMoveRun(candidate);
-    return plan.operation.kind === "move" && outcome === "done";
-  });
-  if (!group || finalized) return undefined;
-  return listPauses(group, runs.slice(0, runs.indexOf(findMoveRun(group))));
+  // A group is a move with the repointings that follow it.
+  const lastGroup = groupRunsByReport(runs).findLast(hasFinishedMove);
+  if (!lastGroup || finalized) return undefined;
+  const earlierRuns = runs.slice(0, runs.indexOf(findMoveRun(lastGroup)));
+  return listPauses(lastGroup, earlierRuns);
+}
+
+function hasFinishedMove(group: readonly Run[]): boolean {
+  const { plan, outcome } = findMoveRun(group);
+  return plan.operation.kind === "move" && outcome === "done";
 }

@@ -4,22 +4,24 @@
  *
  * An operation may pause writes, and must not leave them paused. So it is accompanied by a {@link RecoveryProcess}, a detached
  * process that ends the pause if this one dies. After an ordinary failure, `failed-operation.ts` ends the pause.
+ *
+ * A consumer is _paused_ from the move that stops its writes until its repointing, which is a later operation, usually in the same
+ * process. The operations of a process share the _known journal_: the journal as this process has last read and written it.
  */
 import { MigrationError } from "../../engine/errors";
 import type { MigrationArgs } from "../../migration/inputs/args";
-import { getMigrationId } from "../../migration/inputs/migration-id";
 import { addProgressLog, logFailure } from "../../migration/report/progress-log";
 import { writeReport } from "../../migration/report/report";
 import { withMigrationSession, type MigrationSession } from "../../migration/session/open";
-import { getProcessState } from "../../migration/session/process-state";
 import type { Caller } from "../../migration/session/progress";
 import { RecoveryProcess } from "../../migration/session/recovery-process";
 import { adjustPoolTimeout } from "../../migration/session/runtime";
-import { WaitingConsumers } from "../../migration/session/waiting-consumers";
 import { listPausedConsumers } from "../../migration/state/context";
-import { concludeFailure, handOverMissedHosts } from "./failed-operation";
+import { concludeFailure } from "./failed-operation";
 import { getKnownJournal, withKnownHistory } from "./known-journal";
+import { handOverMissedHosts } from "./missed-hosts";
 import { listResumableConsumers } from "./recovery-attempt";
+import { showPausedConsumers, trackPausesInStatusLine } from "./show-paused-consumers";
 
 export interface OperationCaller extends Caller {
   /** Whether `progress.log` and the report are written to the directory `reports`. @default false */
@@ -52,10 +54,10 @@ export async function runOperation<Result>(
   operation: MigrationOperation<Result>,
 ): Promise<{ readonly result: Result } & Reported> {
   const began = new Date().toISOString();
-  const trackingCaller = trackWaitingConsumers(args, plainCaller);
+  const trackingCaller = trackPausesInStatusLine(args, plainCaller);
   const caller = writesReports ? addProgressLog(trackingCaller, args.reports) : trackingCaller;
   const reporting = { args, progress: caller, destroys: operation.destroys };
-  // The detached process is not launched yet. That happens with the first phase of a move.
+  // This launches nothing yet. The detached process is started with the first phase of a move.
   const recovery = new RecoveryProcess(args, caller);
 
   let result: Result;
@@ -70,7 +72,7 @@ export async function runOperation<Result>(
     throw failure;
   }
 
-  await stopRecoveryUnlessNeeded(args, recovery);
+  await concludeSuccess(args, recovery);
   if (!writesReports || operation.skipsReport?.(result)) return { result };
   return { result, report: await writeReport(reporting) };
 }
@@ -78,60 +80,49 @@ export async function runOperation<Result>(
 function actUnderLock<Result>(
   args: MigrationArgs,
   recovery: RecoveryProcess,
-  { act, verify, destroys }: MigrationOperation<Result>,
+  operation: MigrationOperation<Result>,
 ): Promise<Result> {
+  const { act, verify, destroys } = operation;
+  // `recovery.caller` is the operation's caller, wrapped so that the recovery process learns which phase has begun.
   return withMigrationSession(args, recovery.caller, async (session) => {
-    const alreadyPaused = await updatePausedConsumers(args);
-    // This operation takes over the duty to end an earlier pause, unless it only deletes a resource that no longer owns
-    // the migration. Such a deletion changes nothing, and a recovery must not use its outdated arguments.
-    const deletesPreviousOwner = async () =>
-      destroys && (await session.findOtherOwner("migration")) !== undefined;
-    if (alreadyPaused.length > 0 && !(await deletesPreviousOwner())) recovery.inheritPause();
+    const pausedBefore = await withKnownHistory(args, listPausedConsumers);
+    showPausedConsumers(args, pausedBefore);
+    if (pausedBefore.length > 0) await inheritEarlierPause(session, recovery, { destroys });
+
     const result = await act(session);
-    await updatePausedConsumers(args);
+
+    showPausedConsumers(args, await withKnownHistory(args, listPausedConsumers));
     await verify?.(session);
     return result;
   });
 }
 
+/** Makes this operation's recovery process responsible for the consumers that an earlier run has left paused. */
+async function inheritEarlierPause(
+  session: MigrationSession,
+  recovery: RecoveryProcess,
+  { destroys }: { readonly destroys?: boolean },
+): Promise<void> {
+  // If another resource has taken the migration over, deleting this resource changes nothing. Its arguments may be out of date, so
+  // no recovery may use them.
+  if (destroys && (await session.findOtherOwner("migration")) !== undefined) return;
+  recovery.inheritPause();
+}
+
 /**
- * Stops the recovery process after a successful operation, unless consumers are still paused. Their pause lasts until
- * their own resources have repointed them, and Pulumi may be killed before it gets there.
+ * Stops the recovery process, unless consumers are still paused. Their own resources will repoint them next, but Pulumi may be
+ * killed before it gets there.
  */
-async function stopRecoveryUnlessNeeded(args: MigrationArgs, recovery: RecoveryProcess): Promise<void> {
-  const resumableConsumers = await withKnownHistory(args, listResumableConsumers);
-  const isPaused = resumableConsumers.length > 0;
-  adjustPoolTimeout({ isPaused });
-  // The recovery process would repoint the paused consumers. It must not retry a repointing that has already failed.
-  const mayRecoveryRepoint = !getKnownJournal(args)?.hasFailedRepointing;
-  if (isPaused && mayRecoveryRepoint) return;
+async function concludeSuccess(args: MigrationArgs, recovery: RecoveryProcess): Promise<void> {
+  // These are the paused consumers, unless another process has planned something since, and so has taken charge of them.
+  const consumersToResume = await withKnownHistory(args, listResumableConsumers);
+  const isRepointingDue = consumersToResume.length > 0;
+  // While a repointing is due, idle SSH connections are kept longer, so that the pause does not include logging in again.
+  adjustPoolTimeout({ isPaused: isRepointingDue });
+
+  // If an earlier operation in this process has failed to repoint a consumer, the recovery process must not try that again.
+  const hasEarlierRepointingFailed = getKnownJournal(args)?.hasFailedRepointing;
+  if (isRepointingDue && !hasEarlierRepointingFailed) return;
   await handOverMissedHosts(args, recovery);
   recovery.stop();
-}
-
-/** Wraps a caller so that its steps update the process's {@link WaitingConsumers}, which the status line shows. */
-function trackWaitingConsumers(args: MigrationArgs, caller: Caller): Caller {
-  const waiting = getWaitingConsumers(args);
-  const names = args.consumers.map(({ name }) => name);
-  return {
-    ...caller,
-    step(event) {
-      waiting.followStep(event, names);
-      caller.step?.(event);
-    },
-  };
-}
-
-/** @returns the names of the consumers that the journal has as paused */
-async function updatePausedConsumers(args: MigrationArgs): Promise<string[]> {
-  const names = (await withKnownHistory(args, listPausedConsumers)).map(({ name }) => name);
-  getWaitingConsumers(args).setPaused(names);
-  return names;
-}
-
-function getWaitingConsumers(args: MigrationArgs): WaitingConsumers {
-  const { waitingConsumers } = getProcessState();
-  const waiting = waitingConsumers.get(getMigrationId(args)) ?? new WaitingConsumers();
-  waitingConsumers.set(getMigrationId(args), waiting);
-  return waiting;
 }

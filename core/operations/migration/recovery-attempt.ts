@@ -25,13 +25,9 @@ import { verifyMigration } from "../../migration/verification/verification";
 import { ConsumerCutOff, RepointFailed } from "../repoint/repoint-failure";
 import { repointInOrder } from "../repoint/repoint-order";
 import { getKnownJournal } from "./known-journal";
-import {
-  completeCutover,
-  listMissedHosts,
-  RecoveryIncomplete,
-  requireWritesResumed,
-  settleInterruptedCutover,
-} from "./recover";
+import { completeCutover, listMissedHosts } from "./missed-hosts";
+import { RecoveryIncomplete, requireWritesResumed } from "./recover";
+import { settleInterruptedCutover } from "./settle-cutover";
 
 interface RecoveryGoal {
   /** The tokens with which a rollback onto the source's own files may be finished. */
@@ -138,11 +134,7 @@ async function resumePausedConsumers(session: MigrationSession): Promise<void> {
  * would lose their new writes too.
  */
 async function verifyBeforeResumingConsumers(context: MigrationContext): Promise<void> {
-  const {
-    side,
-    findings,
-    ofQuorum: quorumFindings,
-  } = await verifyMigration(context, { awaitsElection: true });
+  const { side, findings, quorumFindings } = await verifyMigration(context, { isEndOfOperation: true });
   const critical = findings.filter(({ level }) => level === "critical");
   if (critical.length === 0) return;
   const findingLines = critical.map(({ text }) => text).join("\n");

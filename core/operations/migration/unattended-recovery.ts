@@ -1,5 +1,5 @@
 /**
- * Repeats `recover` without an operator until a cutover has ended: first in the run that has failed (`failed-operation.ts`),
+ * Repeats `recover` without an operator until a cutover has ended: first in the run that has failed (`recover-after-failure.ts`),
  * then in its detached process. This file decides when to try again, and `recovery-attempt.ts` has what one attempt does.
  */
 import { setTimeout as sleep } from "node:timers/promises";
@@ -17,8 +17,9 @@ import { toStepArguments } from "../../migration/inputs/step-arguments";
 import { findLockHolder, groupJournalHosts } from "../../migration/session/lock-holder";
 import { withMigrationRuntime } from "../../migration/session/open";
 import type { Caller } from "../../migration/session/progress";
+import { withShortConnectTimeouts } from "../../migration/session/short-timeouts";
 import { withCurrentHistory } from "./known-journal";
-import { withRecoverySession, withShortConnectTimeouts } from "./recover";
+import { withRecoverySession } from "./recover";
 import { CutoverRecovery, isWorthRetrying } from "./recovery-attempt";
 
 /** The delay between attempts doubles, because each one writes to the journal. A host that returns ends the delay. */

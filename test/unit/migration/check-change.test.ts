@@ -50,7 +50,7 @@ test.each<[string, ChangeFacts, string[]]>([
   ["an upgrade during a migration", { ...UPGRADE, situation }, ["change-before-finalize"]],
   [
     "other members for stopped servers",
-    { ...REPLACEMENT, leftDown: "why" },
+    { ...REPLACEMENT, reasonToStayStopped: "why" },
     ["members-change-while-stopped"],
   ],
   [

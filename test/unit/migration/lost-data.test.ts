@@ -4,11 +4,8 @@
 import { Journal, type JournalStore } from "../../../core/engine/journal";
 import type { Plan } from "../../../core/engine/step";
 import { RemoteJournal } from "../../../core/journal/remote-journal";
-import {
-  describeEmptiedMember,
-  findLostData,
-  type KnownInstallation,
-} from "../../../core/operations/ensemble/lost-data";
+import { describeEmptiedMember, findLostData } from "../../../core/operations/ensemble/lost-data";
+import type { KnownInstallation } from "../../../core/operations/ensemble/change-options";
 import { readJournalsScript } from "../../../core/migration/ownership/found-migrations";
 import { buildInstallArguments } from "../../../core/zookeeper/steps/definition/arguments";
 import type { MemberData } from "../../../core/zookeeper/server/member-data";
@@ -48,7 +45,8 @@ async function checkMembersForLostData(
   for (const [number, event] of journal.entries()) await writeRunToJournal(runtime, store, event, number);
   if (isJournalUnreadable) for (const host of runtime.hosts.values()) host.down = "connection reset";
   const data = members.map((kind, index) => ({ name: NAMES[index]!, ...DATA[kind] }));
-  const { emptied, problems, emptyMajority = [] } = await findLostData(runtime, data, known);
+  const judged = { runtime, ensemble: runtime.ensemble("target"), args: runtime.installed() };
+  const { emptied, problems, emptyMajority = [] } = await findLostData(judged, data, known);
   return {
     findings: emptied.map(describeEmptiedMember),
     codes: [emptyMajority, problems].flat().map(({ code }) => code),

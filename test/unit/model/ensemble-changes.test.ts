@@ -7,7 +7,7 @@ import { MigrationError } from "../../../core/engine/errors";
 import { ensureEnsemble } from "../../../core/operations/ensemble/ensure";
 import { removeEnsemble } from "../../../core/operations/ensemble/remove";
 import { reviewEnsemble } from "../../../core/operations/ensemble/review-change";
-import type { ChangeOptions } from "../../../core/operations/ensemble/observe";
+import type { ChangeOptions } from "../../../core/operations/ensemble/change-options";
 import { observeEnsembleStatus } from "../../../core/operations/ensemble/ensemble-status";
 import { formatInstallRows } from "../../../core/migration/preview/ensemble-review";
 import { discoverEnsemble } from "../../../core/migration/discovery/discover-ensemble";

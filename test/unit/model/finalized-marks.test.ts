@@ -2,7 +2,7 @@
 import "./operator";
 import { getFinalizedMarkFile } from "../../../core/journal/finalized-marks";
 import { findMigrationsOfEnsemble } from "../../../core/migration/ownership/found-migrations";
-import { withEnsembleRuntime } from "../../../core/operations/ensemble/members";
+import { withEnsembleRuntime } from "../../../core/operations/ensemble/ensemble-runtime";
 import { isFinalized, observeSituation } from "../../../core/operations/ensemble/situation";
 import { retireReturnedMember } from "../../../core/operations/ensemble/returned-members";
 import { getEnsembleId, type EnsembleArgs } from "../../../core/zookeeper/config/args";

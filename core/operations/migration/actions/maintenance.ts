@@ -5,10 +5,8 @@ import { planDeferred } from "../../../migration/prepare/deferred";
 import { planMaintenance } from "../../../migration/prepare/maintenance";
 import type { MigrationSession } from "../../../migration/session/open";
 import type { MigrationContext } from "../../../migration/state/context";
-import {
-  requireJournalOnTarget,
-  requireOutcomeVerified,
-} from "../../../migration/verification/require-outcome";
+import { requireJournalOnTarget } from "../../../migration/verification/journal-on-target";
+import { requireOutcomeVerified } from "../../../migration/verification/require-outcome";
 
 /** Repeats the steps that were deferred because their hosts were down, and then does the maintenance that is due. */
 export async function runMaintenance(session: MigrationSession): Promise<void> {

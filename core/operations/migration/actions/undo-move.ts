@@ -19,7 +19,7 @@ import { isOriginLossAccepted, isRollbackNext } from "../../../migration/prepare
 import { offerUndoLosses } from "../../../migration/prepare/undo-losses";
 import type { MigrationSession } from "../../../migration/session/open";
 import type { OperationRun } from "../../../migration/state/operation-run";
-import { recordBaseline } from "../../../migration/verification/require-outcome";
+import { recordBaseline } from "../../../migration/verification/record-baseline";
 import { formatFacts } from "../../../report/plan-text";
 import { checkQuorumServes } from "../../../zookeeper/observation/donor";
 import { observeEnsemble } from "../../../zookeeper/observation/observe";

@@ -12,7 +12,8 @@ import {
   type Level,
   type Serving,
 } from "../../../zookeeper/observation/verify-serving";
-import type { EnsembleHealth, KeptCopyOnHost } from "../../ensemble/ensemble-status";
+import type { EnsembleHealth } from "../../ensemble/ensemble-health";
+import type { KeptCopyOnHost } from "../../ensemble/kept-copies";
 import type { RollbackStatus } from "./rollback";
 import type { StandbyStatus } from "./standby";
 

@@ -10,7 +10,8 @@ import {
 } from "../../../zookeeper/observation/forwarded-clients";
 import { BACKUP_PREFIX } from "../../../zookeeper/protocol/files/file-name";
 import { describeSlowExpiry } from "../../../zookeeper/server/expiry";
-import { formatEnsembleRows, type KeptCopyOnHost } from "../../ensemble/ensemble-status";
+import { formatEnsembleRows } from "../../ensemble/ensemble-health";
+import type { KeptCopyOnHost } from "../../ensemble/kept-copies";
 import { formatCopyRows } from "./copy";
 import type { ServersStatus } from "./result";
 import { formatRollbackRow } from "./rollback";

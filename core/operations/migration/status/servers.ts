@@ -67,10 +67,10 @@ export async function observeFinalizedServers(context: MigrationContext): Promis
  */
 async function omitFindingsOfFrozenQuorum(
   context: MigrationContext,
-  { serving, findings, ofQuorum }: Verification,
+  { serving, findings, quorumFindings }: Verification,
 ): Promise<readonly Finding[]> {
   if (serving !== "neither") return findings;
   const pause = await observeWritePause(context);
   if (!pause || !(await isQuorumPinned(context))) return findings;
-  return findings.filter((finding) => finding.level === "unknown" || !ofQuorum.includes(finding));
+  return findings.filter((finding) => finding.level === "unknown" || !quorumFindings.includes(finding));
 }

@@ -1,0 +1,73 @@
+/** The questions that the provider of a `ZkDataMigration` answers from the journal before `up`. Changes nothing, and takes no lock. */
+import type { ActiveSide } from "../../engine/operation";
+import type { MigrationArgs } from "../../migration/inputs/args";
+import { planDeferred } from "../../migration/prepare/deferred";
+import { toGoal } from "../../migration/prepare/goal";
+import { planMaintenance } from "../../migration/prepare/maintenance";
+import { requireMovesJournaled } from "../../migration/prepare/missing-journal";
+import { withMigrationRuntime } from "../../migration/session/open";
+import { findOtherOwner } from "../../migration/session/owner";
+import type { Caller } from "../../migration/session/progress";
+import {
+  listStaleTargetHosts,
+  readMigrationEntries,
+  readMigrationHistory,
+  toHistory,
+} from "../../migration/session/read-journal";
+import type { History } from "../../migration/state/history";
+import { decideNextActions, isSettled, type Action } from "../../migration/state/next";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import { findUnfinishedUndoOnReachableHosts } from "./preview-actions";
+
+interface AllowedRequest {
+  readonly history: History;
+  /** What `up` has to do, according to the journal as it is now. */
+  readonly actions: readonly Action[];
+  /** Set if another resource than the caller owns the migration. */
+  readonly otherOwner: string | undefined;
+}
+
+/**
+ * Reads the journal, and compares it with what the arguments ask for.
+ * @throws Refusal if the migration's state does not allow that, for example finalizing while the data is on the source
+ */
+export async function readAllowedRequest(
+  runtime: RuntimeContext,
+  args: MigrationArgs,
+  caller: Caller,
+): Promise<AllowedRequest> {
+  const entries = await readMigrationEntries(runtime, args);
+  const history = toHistory(entries, args);
+  // If the journal is lost, `decideNextActions` would refuse to finalize too, but wrongly say that the data is on the source.
+  if (args.finalized) await requireMovesJournaled({ runtime, args, history });
+  return {
+    history,
+    actions: decideNextActions(history, toGoal(args)),
+    otherOwner: findOtherOwner(entries, "migration", caller),
+  };
+}
+
+/** Whether `up` has nothing to do for this migration. */
+export async function isMigrationUpToDate(args: MigrationArgs, caller: Caller): Promise<boolean> {
+  return withMigrationRuntime(args, async (runtime) => {
+    const { history, actions, otherOwner } = await readAllowedRequest(runtime, args, caller);
+    if (!isSettled(actions) || otherOwner !== undefined) return false;
+    const context = { runtime, args, history };
+    const [unfinishedUndo, deferred, maintenance, hostsLackingJournal] = await Promise.all([
+      findUnfinishedUndoOnReachableHosts(context, actions),
+      planDeferred(context),
+      planMaintenance(context),
+      history.active === "target" ? listStaleTargetHosts(runtime, args) : [],
+    ]);
+    return !unfinishedUndo && !deferred && !maintenance && hostsLackingJournal.length === 0;
+  });
+}
+
+/** Reads the active side from the journal, because Pulumi's state may have been restored from a backup. */
+export async function readActiveSide(args: MigrationArgs): Promise<ActiveSide> {
+  return withMigrationRuntime(args, async (runtime) => {
+    const history = await readMigrationHistory(runtime, args);
+    await requireMovesJournaled({ runtime, args, history });
+    return history.active;
+  });
+}
