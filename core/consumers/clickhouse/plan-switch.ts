@@ -15,8 +15,9 @@
 import type { Step } from "../../engine/step";
 import { hasPausedWriters, isReloaded, isRepair, isRolling, type Move } from "./method";
 import type { ReplicaServerFacts } from "./observe";
-import { awaitWritableStep, observeResumedStep } from "./steps/await-writable";
+import { awaitWritableStep } from "./steps/await-writable";
 import { editConfigStep } from "./steps/edit-config";
+import { observeResumedStep } from "./steps/observe-resumed";
 import { reconnectStep } from "./steps/reconnect";
 import { verifyWritableStep } from "./steps/verify-healthy";
 import { canReloadZooKeeperConfig } from "./version";

@@ -26,13 +26,8 @@ import type { Health } from "../steps/service-health";
 import type { ProgramArgs } from "./args";
 import { describeBatches } from "./batches";
 import { observeConsumer, type Facts, type KindFacts } from "./observe";
-import {
-  isFenced,
-  keepsWorkingDuringMove,
-  listRollingRestartRisks,
-  planRepoint,
-  type ProgramMove,
-} from "./plan";
+import { listRollingRestartRisks, planRepoint } from "./plan";
+import { chooseTreatment, type ProgramMove } from "./treatment";
 
 /** The parts of the driver that differ between kinds of programs. */
 interface ProgramKind<Args> {
@@ -72,8 +67,10 @@ export function defineGenericDriver<Args extends ProgramArgs, Schema>(
         planPerHost(move, planTrialWrite),
         planPerHost(move, service.planHealthBeforeMove),
       ),
-    planFence: (move) =>
-      buildStages("fence", isFenced(toProgramMove(move)) ? planPerHost(move, service.planStop) : []),
+    planFence(move) {
+      const isStopped = chooseTreatment(toProgramMove(move)) === "stopped";
+      return buildStages("fence", isStopped ? planPerHost(move, service.planStop) : []);
+    },
     planRepoint(move) {
       const stages = planRepoint(toProgramMove(move), {
         edit: (host) => planEdit(move, host),
@@ -145,14 +142,15 @@ function checkMove(
       if (refusal) problems.push(refusal);
     }
   }
-  if (facts.fenceRefusal && isFenced(move)) problems.push(facts.fenceRefusal);
+  if (facts.fenceRefusal && chooseTreatment(move) === "stopped") problems.push(facts.fenceRefusal);
   if (!movesWholeEnsemble(move.route)) problems.push(needsWholeEnsembleProblem(move.consumer.name));
   return problems;
 }
 
 function describeImpact(move: ProgramMove): ConsumerDescription {
-  if (isFenced(move)) return { impact: ["stopped on all hosts while writes are paused"] };
-  const isRolling = keepsWorkingDuringMove(move);
+  const treatment = chooseTreatment(move);
+  if (treatment === "stopped") return { impact: ["stopped on all hosts while writes are paused"] };
+  const isRolling = treatment === "forwarded";
   const state = isRolling ? "is forwarded" : "without ZooKeeper";
   return { impact: [`${state} until it is restarted, ${describeBatches(move.consumer, { isRolling })}`] };
 }

@@ -3,7 +3,7 @@ import { listCanaryTables, runClickHouseCanary } from "../../../core/consumers/c
 import { findReplicaProblems, readReplicas } from "../../../core/consumers/clickhouse/health";
 import { removeHeldTables, writeHeldTables } from "../../../core/consumers/clickhouse/older-data/held-tables";
 import { rebuildHeldTables } from "../../../core/consumers/clickhouse/older-data/rebuild";
-import { detachTablesPermanently } from "../../../core/consumers/clickhouse/older-data/tables";
+import { detachTablesPermanently } from "../../../core/consumers/clickhouse/older-data/attach-tables";
 import type { ClickHouseServer } from "../../../core/consumers/clickhouse/query";
 import type { Host } from "../../../core/host/contract";
 import { createDirectDialler } from "../../../core/host/direct";

@@ -1,8 +1,8 @@
 import {
   checkPartNamesUnused,
-  planShares,
   selectUnattached,
-} from "../../../core/consumers/clickhouse/older-data/parts";
+} from "../../../core/consumers/clickhouse/older-data/locate-parts";
+import { planShares } from "../../../core/consumers/clickhouse/older-data/plan-shares";
 import { olderDataProcedure } from "../../../core/consumers/clickhouse/older-data/steps";
 import { HostUnreachable } from "../../../core/engine/errors";
 import type { Host } from "../../../core/host/contract";

@@ -18,17 +18,12 @@ import type { ClickHouseArgs } from "../args";
 import { ignoreUnknownIdentifier, query, QueryFailed, type ClickHouseServer } from "../query";
 import { toClickHouseServer } from "../server";
 import { canRebuildTables, readVersion } from "../version";
+import { mapTablesByShard } from "./batches";
 import { getHeldTablesPath, isStoppedWhileDetached, readHeldTables } from "./held-tables";
-import { checkPartNamesUnused, planShares } from "./parts";
-import {
-  formatTable,
-  groupReplicasByTable,
-  listAttachedTables,
-  mapTablesByShard,
-  quoteTable,
-  type Replica,
-  type TableReplicas,
-} from "./tables";
+import { listAttachedTables } from "./list-tables";
+import { checkPartNamesUnused } from "./locate-parts";
+import { planShares } from "./plan-shares";
+import { formatTable, groupReplicasByTable, quoteTable, type Replica, type TableReplicas } from "./tables";
 
 export async function checkTablesRebuildable(context: ConsumerContext<ClickHouseArgs>): Promise<Problem[]> {
   const inspect = (name: string) =>

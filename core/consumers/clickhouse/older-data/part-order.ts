@@ -1,7 +1,7 @@
 /**
  * Detects a rebuild of a ClickHouse table that would change which row of a key is the newest. Engines such as
  * ReplacingMergeTree decide that by block number. An attached part gets a new block number, so it counts as newer than every
- * part that was attached before it. `parts.ts` then leaves the table to the operator.
+ * part that was attached before it. `plan-shares.ts` then leaves the table to the operator.
  */
 import { query, quoteSqlString } from "../query";
 import { quoteTable, STATEMENT_TIMEOUT_MS, type Replica } from "./tables";

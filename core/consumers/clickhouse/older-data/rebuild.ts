@@ -13,16 +13,15 @@ import { pairByPosition } from "../../../engine/concurrently";
 import { gatherOrRefuse, MigrationError, Refusal, type Problem } from "../../../engine/errors";
 import { observeToleratingErrors, waitFor } from "../../../engine/wait";
 import { query, quoteSqlString, type ClickHouseServer } from "../query";
+import { attachTables, detachTablesPermanently } from "./attach-tables";
+import { mapTablesByShard } from "./batches";
+import { flushPartNames } from "./flush";
 import { readAllHeldTables, removeHeldTables, writeHeldTables } from "./held-tables";
-import { planShares } from "./parts";
+import { planShares } from "./plan-shares";
 import { listReplicaZnodes, listShares, notRebuiltProblem, restoreTable } from "./restore-table";
 import {
-  attachTables,
-  detachTablesPermanently,
-  flushPartNames,
   formatTable,
   groupReplicasByTable,
-  mapTablesByShard,
   STATEMENT_TIMEOUT_MS,
   type Replica,
   type TableReplicas,

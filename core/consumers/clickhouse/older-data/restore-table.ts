@@ -10,17 +10,12 @@ import { defineProblem, formatTruncatedList, Refusal } from "../../../engine/err
 import { groupBy } from "../../../engine/group-by";
 import { waitFor } from "../../../engine/wait";
 import { query, QueryFailed, queryValue, quoteSqlString } from "../query";
+import { attachTables, detachTablesPermanently } from "./attach-tables";
 import { getHeldTablesPath, type Share } from "./held-tables";
+import { checkPartNamesUnused, listMissingParts, selectUnattached } from "./locate-parts";
+import { planShares } from "./plan-shares";
+import { listDetachedParts } from "./read-parts";
 import {
-  checkPartNamesUnused,
-  listDetachedParts,
-  listMissingParts,
-  planShares,
-  selectUnattached,
-} from "./parts";
-import {
-  attachTables,
-  detachTablesPermanently,
   formatTable,
   matchTable,
   quoteTable,

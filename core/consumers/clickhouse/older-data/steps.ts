@@ -21,6 +21,7 @@ import type { OlderDataProcedure } from "../../driver";
 import type { ClickHouseArgs } from "../args";
 import { listServers, toClickHouseServer } from "../server";
 import { defineClickHouseStep, type Context } from "../steps/define";
+import { attachTables, detachTablesPermanently } from "./attach-tables";
 import { checkTablesRebuildable } from "./check";
 import { abortConnectionAttemptsDuring } from "./dead-nodes";
 import {
@@ -30,8 +31,9 @@ import {
   removeHeldTables,
   writeHeldTables,
 } from "./held-tables";
+import { listAttachedTables } from "./list-tables";
 import { rebuildHeldTables } from "./rebuild";
-import { attachTables, detachTablesPermanently, formatTable, listAttachedTables, quoteTable } from "./tables";
+import { formatTable, quoteTable } from "./tables";
 
 export const olderDataProcedure: OlderDataProcedure<ClickHouseArgs> = {
   check: checkTablesRebuildable,

@@ -55,11 +55,17 @@ export const verifyHealthy = defineClickHouseStep({
 
 export type HealthContext = ConsumerStepContext<ClickHouseArgs, { staying?: readonly string[] }>;
 
-interface Health extends Observation<Writable> {
+export interface Health extends Observation<Writable> {
   /** Decreases as the tables recover. Absent if the server did not answer. */
   readonly remaining?: number;
   /** Set if the server's host is down, so that waiting for it would only delay the other servers. */
   readonly isHostDown?: boolean;
+}
+
+/** `activating` means that the server has answered, but some of its tables do not work yet. */
+export function classifyHealth({ done, remaining }: Health): "writable" | "activating" | "no answer" {
+  if (done) return "writable";
+  return remaining === undefined ? "no answer" : "activating";
 }
 
 interface WaitLimits {
