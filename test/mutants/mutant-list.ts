@@ -1422,7 +1422,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a snapshot in place of the end of an epoch is not seen as a gap",
-    file: "core/zookeeper/protocol/files/zxid-order.ts",
+    file: "core/zookeeper/protocol/files/zxid-gaps.ts",
     text: "(next === undefined || zxid < next)",
     instead: "next === undefined",
     caughtBy: "test/unit/zookeeper/steps/log-gaps.test.ts",
@@ -1436,9 +1436,9 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "anyone may write the /zookeeper/config that a tree of 3.4 gets",
-    file: "core/zookeeper/protocol/files/snapshot-rewriter.ts",
+    file: "core/zookeeper/protocol/files/config-znode.ts",
     text: "data: Buffer.from(membership), aclKey }",
-    instead: "data: Buffer.from(membership), aclKey: OPEN_ACL_KEY }",
+    instead: "data: Buffer.from(membership), aclKey: -1 }",
     caughtBy: "test/unit/zookeeper/protocol/files/rewrite-snapshot.test.ts",
     title: "nobody may write",
   },
@@ -1459,8 +1459,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "the merge keeps a znode that the logs have deleted",
     file: "core/zookeeper/protocol/files/znode-merger.ts",
-    text: "if (changed === null || isCreated(changed)) return;",
-    instead: "if (isCreated(changed)) return;",
+    text: "if (isDeleted || isCreated(changes)) return;",
+    instead: "if (isCreated(changes)) return;",
     caughtBy: "test/unit/zookeeper/protocol/files/merge-snapshot.test.ts",
   },
   {

@@ -65,7 +65,7 @@ export async function runWorkload(
 
 /**
  * The servers get an empty snapshot, which 3.4.14 does not write by itself. If a server's first snapshot came after an
- * election, its files would look as if older snapshots had been purged, and `findZxidGap` would reject its log.
+ * election, its files would look as if older snapshots had been purged, and `findPossibleGap` would reject its log.
  */
 async function startSource(scene: Scene, side: Side): Promise<Ensemble> {
   const ensemble = await scene.createEnsemble(side, { expires: true });

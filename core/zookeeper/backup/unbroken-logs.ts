@@ -8,7 +8,8 @@
 import { parseFileZxid } from "../protocol/files/file-name";
 import type { LogEnd } from "../protocol/files/log-end";
 import { parseTxn, type Txn } from "../protocol/files/txn";
-import { classifyZxidOrder, findZxidGap } from "../protocol/files/zxid-order";
+import { findProvenGap } from "../protocol/files/zxid-gaps";
+import { classifyZxidOrder } from "../protocol/files/zxid-order";
 import { selectLogsToReplay, type DataFiles } from "../server/data/data-directory";
 import { seekLog } from "../server/data/seek-log";
 import { streamLogs } from "../server/data/walk-logs";
@@ -118,7 +119,7 @@ class TxnSequence {
     if (classifyZxidOrder(this.lastZxid, zxid) === "next") return { kind: "next" };
     // The damaged part of the previous log may have held more transactions, even if a new epoch follows.
     if (this.damage) return { kind: "gap", gap: this.damage.text };
-    const gap = findZxidGap(this.lastZxid, zxid, { snapshotZxids: this.snapshotZxids });
+    const gap = findProvenGap(this.lastZxid, zxid, { snapshotZxids: this.snapshotZxids });
     return gap === undefined ? { kind: "new epoch" } : { kind: "gap", gap };
   }
 
@@ -126,7 +127,7 @@ class TxnSequence {
     // A last log that is merely cut short is no gap, because this server has never acknowledged the partial record.
     if (this.damage?.kind === "corrupt") return this.damage.text;
     // There is no next zxid, so only a later snapshot can show a gap.
-    return findZxidGap(this.lastZxid, undefined, { snapshotZxids: this.snapshotZxids });
+    return findProvenGap(this.lastZxid, undefined, { snapshotZxids: this.snapshotZxids });
   }
 
   private getWalkSoFar(): LogWalk {

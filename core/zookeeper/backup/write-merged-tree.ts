@@ -9,6 +9,7 @@
  * The rewriter appends the seal only once the proof has succeeded, so no server can load a backup that has failed it.
  */
 import type { Bytes } from "../protocol/files/jute-stream";
+import type { MergeCorrections } from "../protocol/files/merge-corrections";
 import { repeatMergeIfNeeded, walkMergedSnapshot } from "../protocol/files/merge-snapshot";
 import { rewriteTree } from "../protocol/files/rewrite-snapshot";
 import type { SnapshotVisitor } from "../protocol/files/snapshot";
@@ -66,9 +67,9 @@ export async function writeMergedTree(mergeInput: MergeInput, options: WriteOpti
   requireProofPossible(replay);
 
   // An ephemeral can reveal that bytes already written are wrong: its session has ended, for example, so its parent needs a
-  // higher pzxid. The first merge then records all such corrections in `changes`, and a second merge applies them.
+  // higher pzxid. The first merge then records all such corrections, and a second merge applies them.
   const tree = await repeatMergeIfNeeded(
-    () => mergeOnce(mergeInput, options),
+    (corrections) => mergeOnce(mergeInput, corrections, options),
     (line) => options.log(`${serverName}: ${line}`),
   );
 
@@ -80,14 +81,17 @@ export async function writeMergedTree(mergeInput: MergeInput, options: WriteOpti
 /** Streams the backup to `write`. Nothing is downloaded until `write` consumes the stream. */
 async function mergeOnce(
   { history, base, replay }: MergeInput,
+  corrections: MergeCorrections,
   { write, log, membership, allowsBareSnapshot = false }: WriteOptions,
 ): Promise<RewriteResult> {
   const { server, logs } = history;
   const proof = startExactnessProof(replay, {
     isAcceptedBareSnapshot: allowsBareSnapshot && logs.length === 0,
   });
-  const walkMergedTree = (rewriter: Required<SnapshotVisitor>) =>
-    walkMergedSnapshot(openSnapshot(server, base, log), replay.changes, withProof(rewriter, proof));
+  const walkMergedTree = (rewriter: Required<SnapshotVisitor>) => {
+    const snapshot = openSnapshot(server, base, log);
+    return walkMergedSnapshot({ snapshot, changes: replay.changes, corrections }, withProof(rewriter, proof));
+  };
 
   const rewrite = rewriteTree(server.name, walkMergedTree, {
     endsSessions: true,

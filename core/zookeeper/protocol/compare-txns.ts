@@ -8,7 +8,7 @@
  */
 import { pairByPosition } from "../../engine/concurrently";
 import { JuteReader } from "./client/jute";
-import { hasCounterOverflowed } from "./files/data-tree";
+import { mayHaveOverflowedCounter } from "./files/data-tree";
 import { decodeTxn, listTxnChanges, type TreeChange, type Txn } from "./files/txn";
 import { OpCode } from "./files/txn-types";
 import { extendSessionTimeout, RELAYED_SESSION_EXTENSION_MS } from "./timeouts";
@@ -64,7 +64,7 @@ function compareChanges(original: TreeChange, replayed: TreeChange): TxnComparis
   if (replayed.parentCversion === original.parentCversion) return "same";
   // After a parent's counter has overflowed, the logged value depends on the requests in flight, so it cannot be
   // compared.
-  if (hasCounterOverflowed(original) && hasCounterOverflowed(replayed)) return "same";
+  if (mayHaveOverflowedCounter(original) && mayHaveOverflowedCounter(replayed)) return "same";
   return Number(replayed.parentCversion) > Number(original.parentCversion)
     ? "higher child version"
     : "different";

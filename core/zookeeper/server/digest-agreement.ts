@@ -33,7 +33,7 @@ type MismatchCount = number | Uncounted;
 /**
  * Reads each server's count of mismatches, commits one transaction, and requires that no count has grown.
  * No client may write meanwhile: if a create overflows its parent's `cversion`, the leader sends a digest that no server has
- * (see `hasCounterOverflowed`), and every count would grow.
+ * (see `mayHaveOverflowedCounter`), and every count would grow.
  *
  * @param commit commits a successful transaction on the ensemble, and returns its zxid or a later one
  * @param options.log is told about the servers that cannot be asked

@@ -12,7 +12,8 @@ import type { Problem } from "../../../engine/errors";
 import { formatZxid, parseFileZxid } from "./file-name";
 import type { LogVerdict } from "./log";
 import { findSequenceBreaks } from "./sequence-breaks";
-import { classifyZxidOrder, findZxidGap, getZxidCounter } from "./zxid-order";
+import { findProvenGap } from "./zxid-gaps";
+import { classifyZxidOrder, getZxidCounter } from "./zxid-order";
 
 export interface LogFacts {
   readonly name: string;
@@ -123,17 +124,17 @@ class LogChainBuilder {
     return { logs, notes, problems, epochEnds, lastZxid: this.coveredZxid };
   }
 
-  /** Checks each jump of the zxids within one log. A jump goes from the zxid `after` to the zxid `found`. */
+  /** Checks each jump of the zxids within one log. */
   private checkZxidsWithinLog(name: string, verdict: LogVerdict): void {
     const firstNeededZxid = this.start.zxid + 1n;
-    for (const step of findSequenceBreaks(verdict)) {
-      const isCoveredBySnapshot = step.after <= firstNeededZxid && step.found <= firstNeededZxid;
+    for (const jump of findSequenceBreaks(verdict)) {
+      const isCoveredBySnapshot = jump.from <= firstNeededZxid && jump.to <= firstNeededZxid;
       if (isCoveredBySnapshot) continue;
-      const found = `${formatZxid(step.found)} directly after ${formatZxid(step.after)} at byte ${step.offset}`;
+      const found = `${formatZxid(jump.to)} directly after ${formatZxid(jump.from)} at byte ${jump.offset}`;
       this.recordChainBreak(name, found, "zxids without a gap");
     }
-    for (const { kind, after, found } of verdict.steps)
-      if (kind === "new-epoch") this.checkEpochEnd(name, after, found);
+    for (const { kind, from, to } of verdict.jumps)
+      if (kind === "new-epoch") this.checkEpochEnd(name, from, to);
   }
 
   /** Checks that a log which starts at `first` continues what is covered so far. */
@@ -158,7 +159,7 @@ class LogChainBuilder {
   /** A newer snapshot between `last` and `next` shows that the end of an epoch is missing from the logs. */
   private checkEpochEnd(name: string, last: bigint, next: bigint): void {
     const snapshotZxids = this.start.snapshotZxids.filter((zxid) => zxid > this.start.zxid);
-    const gap = findZxidGap(last, next, { snapshotZxids });
+    const gap = findProvenGap(last, next, { snapshotZxids });
     if (gap) this.recordChainBreak(name, gap, `the transactions after ${formatZxid(last)}`);
   }
 

@@ -48,7 +48,7 @@ export class ChangeStore {
   constructor(private readonly maxMemoryBytes: number) {}
 
   /** Returns the changes of a znode so far, and starts an empty entry if there are none. */
-  requireChanges(path: string): ZnodeChanges {
+  getOrAddChanges(path: string): ZnodeChanges {
     const existing = this.znodes.get(path);
     if (existing === null) throw createChangedAfterDeletionError(path);
     if (existing) return existing;
@@ -64,6 +64,10 @@ export class ChangeStore {
     this.znodes.set(path, znode);
   }
 
+  markDeleted(path: string): void {
+    this.replaceEntry(path, null);
+  }
+
   /** Returns an encoded ACL list as a string that all its users share. */
   internAcl(encoded: Buffer): string {
     const list = encoded.toString("latin1");
@@ -74,7 +78,7 @@ export class ChangeStore {
     return list;
   }
 
-  /** @param znode a result of {@link requireChanges} */
+  /** @param znode a result of {@link getOrAddChanges} */
   setData(znode: ZnodeChanges, data: string | null): void {
     this.memoryBytes += (data?.length ?? 0) - (znode.data?.length ?? 0);
     znode.data = data;

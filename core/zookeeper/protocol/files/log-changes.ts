@@ -1,22 +1,32 @@
 /**
  * Collects the net effect of the transactions that follow a snapshot, so that `merge-snapshot.ts` can apply them while
- * the snapshot streams past.
+ * the snapshot streams past. The net effect is the sessions that were opened or closed, and for each changed znode either
+ * the final values of its changed fields, or that it was deleted.
  *
  * A server writes a snapshot while it keeps committing, so each znode in the file may or may not reflect any of these
  * transactions. That does not matter here, because a transaction states resulting values and not increments
  * (`data-tree.ts`), so applying it a second time changes nothing.
+ *
+ * The logs can be larger than our memory. If the changed znodes outgrow a limit, their store (`change-store.ts`) *spills*
+ * them to a temporary file. They must then be read back one *partition* at a time, which is a small share of the paths.
+ *
+ * Use the class in this order:
+ * 1. `addSnapshotTxn`, and then `add` for each later record of the logs.
+ * 2. `inMemory`, or if that is undefined, `listPartitions` and `readPartition`.
+ * 3. `close`.
  */
 import { CannotMergeError, ChangeStore, type ChangedZnodes, type ZnodeChanges } from "./change-store";
 import {
   createStat,
   getParentPath,
-  hasCounterOverflowed,
+  mayHaveOverflowedCounter,
   recordChildCreation,
   recordChildDeletion,
   recordUpdate,
   type ChildCounter,
 } from "./data-tree";
 import { formatZxid } from "./file-name";
+import { LoggedEphemerals } from "./logged-ephemerals";
 import {
   listClosedEphemerals,
   listTxnChanges,
@@ -35,8 +45,9 @@ export interface LogChangesOptions {
   /** The sessions in the snapshot. If known, any other session that the logs open and close takes no memory. */
   readonly snapshotSessions?: ReadonlySet<bigint>;
   /**
-   * How the server that wrote these logs handles an overflow of `cversion`.
-   * @default `saturates` if the logs have digests, which came with the same release
+   * How the server that wrote these logs is assumed to handle an overflow of `cversion`. A digest in the logs overrides
+   * the assumption, because it proves a release in which the counter saturates.
+   * @default "wraps"
    */
   readonly childCounter?: ChildCounter;
 }
@@ -44,38 +55,20 @@ export interface LogChangesOptions {
 /** Enough for about 100 000 small znodes. By default, a server writes its next snapshot within 100 000 transactions. */
 const MAX_MEMORY_BYTES = 32 * 1024 * 1024;
 
-/** Call {@link close} when the changes are no longer needed. */
 export class LogChanges {
   /** The timeouts of the sessions that were opened and are still open, in milliseconds. */
   readonly openedSessions = new Map<bigint, number>();
   /** For each session that was closed, the zxid at which it was first closed. */
   readonly closedSessions = new Map<bigint, bigint>();
-  /**
-   * For each parent, the last zxid at which the end of a session deleted one of its ephemerals in the snapshot. The
-   * logs may not name these ephemerals, so `znode-merger.ts` fills this in, and a repeated merge uses it for the
-   * parent's pzxid.
-   */
-  readonly childDeletions = new Map<string, bigint>();
-  /**
-   * The owners of ephemerals that have no open session, each with the path of one such ephemeral. `znode-merger.ts`
-   * fills this in, and a repeated merge adds a session for each.
-   */
-  readonly orphans = new Map<bigint, string>();
   /** The last transaction that was added. */
   lastZxid: bigint;
-  /** The digest of the server's own tree at {@link lastZxid}, if it logs digests and they can be trusted. */
-  treeDigest: string | undefined;
-  /**
-   * The first parent whose `cversion` has overflowed. From then on, the leader logs digests that match no real tree.
-   * See {@link hasCounterOverflowed}.
-   */
+  /** The first parent whose `cversion` has overflowed, if any. */
   overflowedParent: string | undefined;
   childCounter: ChildCounter;
   readonly maxMemoryBytes: number;
-  private readonly znodes: ChangeStore;
-  /** The ephemerals that the logs have created and not deleted, in both directions. */
-  private readonly ephemeralsByOwner = new Map<bigint, Set<string>>();
-  private readonly ephemeralOwners = new Map<string, bigint>();
+  private readonly store: ChangeStore;
+  private readonly ephemerals = new LoggedEphemerals();
+  private lastLoggedDigest: string | undefined;
 
   /** @param after the zxid in the snapshot's name */
   constructor(
@@ -85,7 +78,7 @@ export class LogChanges {
     this.lastZxid = after;
     this.childCounter = options.childCounter ?? "wraps";
     this.maxMemoryBytes = options.maxMemoryBytes ?? MAX_MEMORY_BYTES;
-    this.znodes = new ChangeStore(this.maxMemoryBytes);
+    this.store = new ChangeStore(this.maxMemoryBytes);
   }
 
   /**
@@ -94,8 +87,7 @@ export class LogChanges {
    */
   addSnapshotTxn(file: string, payload: Buffer): void {
     const txn = parseTxn(payload);
-    if (txn.type === OpCode.multi)
-      for (const change of listTxnChanges(file, txn)) this.applyChange(change, txn);
+    if (txn.type === OpCode.multi) this.applyTreeChanges(file, txn);
   }
 
   /**
@@ -107,70 +99,76 @@ export class LogChanges {
     const txn = parseTxn(payload);
     if (txn.zxid <= this.lastZxid) return;
     this.lastZxid = txn.zxid;
-    // A failed request has no digest, and leaves the tree as it is.
-    if (txn.type !== OpCode.error) this.treeDigest = readTreeDigest(file, txn);
-    // Digests and the saturating counter both came with 3.6, so a digest shows how this server counts.
-    if (this.treeDigest !== undefined) this.childCounter = "saturates";
-    this.applyTxn(file, txn);
-    if (this.overflowedParent !== undefined) this.treeDigest = undefined;
-    this.znodes.spillIfFull();
+    this.trackDigest(file, txn);
+    if (txn.type === OpCode.createSession) this.openedSessions.set(txn.clientId, txn.body.readInt32BE());
+    else if (txn.type === OpCode.closeSession) this.closeSession(file, txn);
+    else this.applyTreeChanges(file, txn);
+    this.store.spillIfFull();
   }
 
-  /** All changed znodes, or undefined if they did not fit into memory and have to be read by partition. */
+  /** The digest of the server's own tree at {@link lastZxid}. Undefined if the logs have none that can be trusted. */
+  get treeDigest(): string | undefined {
+    // Once a `cversion` has overflowed, the leader logs digests that match no real tree.
+    return this.overflowedParent === undefined ? this.lastLoggedDigest : undefined;
+  }
+
+  /** All changed znodes, or undefined if they were spilled. */
   get inMemory(): ChangedZnodes | undefined {
-    return this.znodes.inMemory;
+    return this.store.inMemory;
   }
 
-  /** Lists the partitions that have changes. Call this after the last {@link add}. */
+  /** Lists the partitions that have changes. */
   listPartitions(): number[] {
-    return this.znodes.listPartitions();
+    return this.store.listPartitions();
   }
 
   /** @throws CannotMergeError if the changes contradict each other */
   readPartition(partition: number): ChangedZnodes {
-    return this.znodes.readPartition(partition, this.childCounter);
+    return this.store.readPartition(partition, this.childCounter);
   }
 
+  /** Closes the temporary file, if there is one. */
   close(): void {
-    this.znodes.close();
+    this.store.close();
   }
 
-  private applyTxn(file: string, txn: Txn): void {
-    if (txn.type === OpCode.createSession) {
-      this.openedSessions.set(txn.clientId, txn.body.readInt32BE());
-    } else if (txn.type === OpCode.closeSession) {
-      this.closeSession(txn, listClosedEphemerals(file, txn));
-    } else {
-      for (const change of listTxnChanges(file, txn)) this.applyChange(change, txn);
-    }
+  private trackDigest(file: string, txn: Txn): void {
+    // A failed request has no digest. It leaves the tree as it is, so the previous digest still holds.
+    if (txn.type === OpCode.error) return;
+    this.lastLoggedDigest = readTreeDigest(file, txn);
+    // Digests and the saturating counter both came with 3.6.
+    if (this.lastLoggedDigest !== undefined) this.childCounter = "saturates";
   }
 
   /**
-   * Deletes the session's ephemerals, as far as the logs know them. Those in the snapshot are dropped by the merge.
-   * @param loggedEphemerals the ephemerals that the transaction lists (3.6 and later). They matter if the server
-   * deleted one after it had written the parent to the snapshot, but before it reached the ephemeral: nothing else then
-   * shows that the parent's pzxid must rise. Without the list, the parent keeps its old pzxid, as in ZooKeeper's own
-   * replay.
+   * Ends a session, and deletes those of its ephemerals that the logs name. The merge drops any other ephemeral of a closed
+   * session when it finds that ephemeral in the snapshot.
    */
-  private closeSession({ clientId, zxid }: Txn, loggedEphemerals: readonly string[]): void {
-    const wasOpenedHere = this.openedSessions.delete(clientId);
-    const isOnlyInLogs = wasOpenedHere && this.options.snapshotSessions?.has(clientId) === false;
-    if (!isOnlyInLogs && !this.closedSessions.has(clientId)) this.closedSessions.set(clientId, zxid);
-    for (const path of loggedEphemerals) this.deleteZnode(path, zxid);
-    for (const path of this.ephemeralsByOwner.get(clientId) ?? []) this.deleteZnode(path, zxid);
-    this.ephemeralsByOwner.delete(clientId);
+  private closeSession(file: string, txn: Txn): void {
+    const { clientId, zxid } = txn;
+    // From 3.6 on, the transaction lists the ephemerals. An ephemeral may be in neither the snapshot nor any other
+    // transaction of these logs, and the list is then the only sign that its parent's pzxid has risen.
+    const listedEphemerals = listClosedEphemerals(file, txn);
+    this.recordSessionEnd(clientId, zxid);
+    for (const path of listedEphemerals) this.deleteZnode(path, zxid);
+    for (const path of this.ephemerals.listOwnedBy(clientId)) this.deleteZnode(path, zxid);
+    this.ephemerals.forgetSession(clientId);
   }
 
-  private applyChange(change: TreeChange, txn: Txn): void {
-    if (change.kind === "create") return this.createZnode(change, txn);
-    if (change.kind === "delete") return this.deleteZnode(change.path, txn.zxid);
-    const znode = this.znodes.requireChanges(change.path === "/" ? "" : change.path);
-    recordUpdate(znode, change, txn);
-    if (change.kind === "setACL") {
-      znode.acl = this.znodes.internAcl(change.acl);
-      return;
+  private recordSessionEnd(session: bigint, zxid: bigint): void {
+    const wasOpenedInLogs = this.openedSessions.delete(session);
+    const mayBeInSnapshot = this.options.snapshotSessions?.has(session) ?? true;
+    // The merge need not hear of a session that has come and gone without a trace in the snapshot.
+    if (wasOpenedInLogs && !mayBeInSnapshot) return;
+    if (!this.closedSessions.has(session)) this.closedSessions.set(session, zxid);
+  }
+
+  private applyTreeChanges(file: string, txn: Txn): void {
+    for (const change of listTxnChanges(file, txn)) {
+      if (change.kind === "create") this.createZnode(change, txn);
+      else if (change.kind === "delete") this.deleteZnode(change.path, txn.zxid);
+      else this.updateZnode(change, txn);
     }
-    this.znodes.setData(znode, toLatin1(change.data));
   }
 
   private createZnode(change: Extract<TreeChange, { kind: "create" }>, txn: Txn): void {
@@ -178,30 +176,39 @@ export class LogChanges {
     const { path, data, acl, ephemeralOwner, parentCversion } = change;
     if (parentCversion === undefined)
       throw new CannotMergeError(`${formatZxid(zxid)} does not state the child version of its parent`);
-    const parent = this.znodes.requireChanges(getParentPath(path));
-    recordChildCreation(parent, { cversion: parentCversion, cversionZxid: zxid }, this.childCounter);
-    if (hasCounterOverflowed(change)) this.overflowedParent ??= getParentPath(path) || "/";
+
+    const parentPath = getParentPath(path);
+    const parent = this.store.getOrAddChanges(parentPath);
+    recordChildCreation(parent, { cversion: parentCversion, zxid }, this.childCounter);
+    if (mayHaveOverflowedCounter(change)) this.overflowedParent ??= parentPath || "/";
+
     const znode: ZnodeChanges = createStat(ephemeralOwner, txn);
-    znode.data = toLatin1(data);
-    znode.acl = this.znodes.internAcl(acl);
-    this.znodes.replaceEntry(path, znode);
-    // Containers and TTL znodes have a marker in place of an owner.
-    if (ephemeralOwner === 0n || ephemeralOwner !== clientId) return;
-    this.ephemeralOwners.set(path, ephemeralOwner);
-    const paths = this.ephemeralsByOwner.get(ephemeralOwner) ?? new Set();
-    this.ephemeralsByOwner.set(ephemeralOwner, paths.add(path));
+    znode.data = toCompactString(data);
+    znode.acl = this.store.internAcl(acl);
+    this.store.replaceEntry(path, znode);
+
+    // Containers and TTL znodes also have an `ephemeralOwner`, but it is a marker and not the session.
+    const isEphemeral = ephemeralOwner !== 0n && ephemeralOwner === clientId;
+    if (isEphemeral) this.ephemerals.add(path, ephemeralOwner);
   }
 
   private deleteZnode(path: string, zxid: bigint): void {
-    const owner = this.ephemeralOwners.get(path);
-    if (owner !== undefined) this.ephemeralsByOwner.get(owner)?.delete(path);
-    this.ephemeralOwners.delete(path);
-    this.znodes.replaceEntry(path, null);
-    const parent = getParentPath(path);
-    if (!this.znodes.isDeleted(parent)) recordChildDeletion(this.znodes.requireChanges(parent), zxid);
+    this.ephemerals.remove(path);
+    this.store.markDeleted(path);
+    const parentPath = getParentPath(path);
+    if (!this.store.isDeleted(parentPath)) recordChildDeletion(this.store.getOrAddChanges(parentPath), zxid);
+  }
+
+  private updateZnode(change: Extract<TreeChange, { kind: "setData" | "setACL" }>, txn: Txn): void {
+    // A log calls the root "/", and a snapshot calls it "".
+    const znode = this.store.getOrAddChanges(change.path === "/" ? "" : change.path);
+    recordUpdate(znode, change, txn);
+    if (change.kind === "setACL") znode.acl = this.store.internAcl(change.acl);
+    else this.store.setData(znode, toCompactString(change.data));
   }
 }
 
-function toLatin1(data: Buffer | null): string | null {
+/** A latin1 string holds any bytes, and takes much less memory than a small Buffer. */
+function toCompactString(data: Buffer | null): string | null {
   return data === null ? null : data.toString("latin1");
 }

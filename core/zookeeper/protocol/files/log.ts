@@ -35,8 +35,8 @@ export interface ZxidJump {
   readonly kind: Exclude<ZxidOrder, "next">;
   readonly offset: number;
   /** The zxids before and after the jump. */
-  readonly after: bigint;
-  readonly found: bigint;
+  readonly from: bigint;
+  readonly to: bigint;
 }
 
 /** What reading a log has shown: which transactions it holds, and how it ends. */
@@ -52,7 +52,7 @@ export interface LogVerdict {
   readonly usedBytes: number;
   readonly end: LogEnd;
   /** Every jump in the zxids, in the order of the file. */
-  readonly steps: readonly ZxidJump[];
+  readonly jumps: readonly ZxidJump[];
 }
 
 export const LOG_HEADER_BYTES = 16;
@@ -79,7 +79,7 @@ export async function continueLogValidation(earlier: LogVerdict, tail: Bytes): P
 /** Creates the initial verdict for a log that is to be read from the record at offset `from`. */
 export function createEmptyVerdict(file: string, from = 0): LogVerdict {
   const nothing = { firstZxid: undefined, lastZxid: undefined, lastOffset: undefined };
-  return { file, ...nothing, records: 0, usedBytes: from, end: { kind: "clean" }, steps: [] };
+  return { file, ...nothing, records: 0, usedBytes: from, end: { kind: "clean" }, jumps: [] };
 }
 
 /** Like {@link continueLogValidation}, but yields before it waits for input, so that the caller sets the pace. */
@@ -187,7 +187,7 @@ class VerdictBuilder {
   private lastZxid: bigint | undefined;
   private lastOffset: number | undefined;
   private records: number;
-  private readonly steps: ZxidJump[];
+  private readonly jumps: ZxidJump[];
 
   constructor(earlier: LogVerdict) {
     this.file = earlier.file;
@@ -196,24 +196,24 @@ class VerdictBuilder {
     this.lastZxid = earlier.lastZxid;
     this.lastOffset = earlier.lastOffset;
     this.records = earlier.records;
-    this.steps = [...earlier.steps];
+    this.jumps = [...earlier.jumps];
   }
 
   add(offset: number, payload: Buffer): void {
-    const found = readTxnZxid(payload);
-    const after = this.lastZxid;
-    if (after !== undefined) {
-      const kind = classifyZxidOrder(after, found);
-      if (kind !== "next") this.steps.push({ kind, offset, after, found });
+    const zxid = readTxnZxid(payload);
+    const previous = this.lastZxid;
+    if (previous !== undefined) {
+      const kind = classifyZxidOrder(previous, zxid);
+      if (kind !== "next") this.jumps.push({ kind, offset, from: previous, to: zxid });
     }
-    this.firstZxid ??= found;
-    this.lastZxid = found;
+    this.firstZxid ??= zxid;
+    this.lastZxid = zxid;
     this.lastOffset = offset;
     this.records++;
   }
 
   toVerdict(end: LogEnd): LogVerdict {
-    const { file, firstZxid, lastZxid, lastOffset, records, usedBytes, steps } = this;
-    return { file, firstZxid, lastZxid, lastOffset, records, usedBytes, end, steps };
+    const { file, firstZxid, lastZxid, lastOffset, records, usedBytes, jumps } = this;
+    return { file, firstZxid, lastZxid, lastOffset, records, usedBytes, end, jumps };
   }
 }

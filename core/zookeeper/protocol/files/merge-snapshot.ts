@@ -2,45 +2,70 @@
  * Applies the changes of later transactions to a snapshot. The result is the tree that the server had after the last of
  * them. ZooKeeper's own loader cannot be trusted with that: it may give znodes another znode's ACL (ZOOKEEPER-4846).
  *
- * A server only requires that a parent precedes its children (`DataTree.deserialize`), which leaves two ways to merge:
- * - If the changes fit into memory, they are applied while the snapshot streams past, and the created znodes come last.
- * - Otherwise the snapshot's znodes are partitioned like the changes, in a temporary file. The partitions are then merged
- *   one at a time, from the root down.
+ * The output is streamed to a visitor in the order of a snapshot: first the *tables* of sessions and ACLs
+ * (`merged-tables.ts`), and then the znodes (`znode-merger.ts`), each parent before its children.
  *
- * Either way, `znode-merger.ts` merges the znodes, and `merged-tables.ts` the sessions and ACLs that precede them.
+ * An ephemeral can reveal that earlier output needs a *correction*: its parent needs a higher pzxid because its session has
+ * ended, or the table of sessions lacks its owner. A first pass over the znodes records all corrections in a
+ * `MergeCorrections`, and a second pass applies them. How that is done depends on the size of the changes:
+ *
+ * - If the changes fit into memory, they are applied while the snapshot streams past, and the first pass already writes. If
+ *   it finds a correction, it throws, and {@link repeatMergeIfNeeded} starts over with a new download.
+ * - Otherwise the changes are in a temporary file, divided by path into *partitions*. The snapshot's znodes are stored in
+ *   the same way, and the partitions are merged one at a time. Reading them again is cheap, so there are always two passes,
+ *   of which only the second writes.
  */
 import { setImmediate as yieldToEventLoop } from "node:timers/promises";
+import type { ChangedZnodes } from "./change-store";
+import { encodeZnode } from "./encode-znode";
 import type { Bytes } from "./jute-stream";
 import { CannotMergeError, type LogChanges } from "./log-changes";
+import { MergeCorrections } from "./merge-corrections";
 import { MergedTables } from "./merged-tables";
+import { PathFilter } from "./path-filter";
 import { walkSnapshot, type SnapshotVisitor } from "./snapshot";
-import { FNV_PRIME, SpilledZnodes } from "./spill-file";
+import { SpilledZnodes } from "./spill-file";
 import { OPEN_ACL_KEY, type ZnodeView } from "./znode";
-import { encodeZnode, ZnodeMerger } from "./znode-merger";
+import { ZnodeMerger } from "./znode-merger";
 
-/** Undefined if the logs begin with an empty tree. */
-type Snapshot = { readonly file: string; readonly bytes: Bytes } | undefined;
+export interface MergeInput {
+  /** Undefined if the logs begin with an empty tree. */
+  readonly snapshot: { readonly file: string; readonly bytes: Bytes } | undefined;
+  /** They must include every transaction that the snapshot may reflect. */
+  readonly changes: LogChanges;
+  /** The corrections that an earlier pass has found. The merge adds those that it finds. */
+  readonly corrections: MergeCorrections;
+}
+
+interface Merge extends MergeInput {
+  readonly tables: MergedTables;
+}
 
 /** The znodes that a server without a snapshot starts with. */
 const EMPTY_TREE_PATHS = ["", "/zookeeper", "/zookeeper/quota"];
+/** The share of the memory limit in which the snapshot's znodes are buffered on their way to the temporary file. */
+const SPILL_BUFFER_SHARE = 1 / 4;
 
-/**
- * Asks for a second merge. A merge streams its output, and an ephemeral can reveal that something already written is
- * wrong: its parent needs a higher pzxid because its session has ended, or the table of sessions lacks its owner. The
- * first merge records all such corrections in the `LogChanges`, so the second one succeeds.
- */
+/** The output is wrong, and a second merge with the corrections that were found will be right. */
 class MergeAgainError extends CannotMergeError {}
 
-/** Runs `merge`, which must consume {@link walkMergedSnapshot}, and runs it once more if the walk asks for that. */
-export function repeatMergeIfNeeded<Result>(
-  merge: () => Promise<Result>,
+/**
+ * Runs `merge`, and runs it once more if it has found corrections after writing.
+ * @param merge must pass the corrections to {@link walkMergedSnapshot}, and consume that walk
+ */
+export async function repeatMergeIfNeeded<Result>(
+  merge: (corrections: MergeCorrections) => Promise<Result>,
   log: (line: string) => void,
 ): Promise<Result> {
-  return merge().catch((error: unknown) => {
+  const corrections = new MergeCorrections();
+  try {
+    return await merge(corrections);
+  } catch (error) {
     if (!(error instanceof MergeAgainError)) throw error;
     log(`reading the snapshot once more, because ${error.message}`);
-    return merge();
-  });
+    // The first merge has filled in `corrections`.
+    return merge(corrections);
+  }
 }
 
 /**
@@ -50,80 +75,84 @@ export function repeatMergeIfNeeded<Result>(
  * An ephemeral without a session gets a session, which later expires like any other. Otherwise a leader would delete that
  * ephemeral when it loads the tree, and its followers would not (`ZooKeeperServer.loadData`).
  *
- * @param changes must include every transaction that the snapshot may reflect
  * @throws CannotMergeError if the snapshot and the changes contradict each other
  * @throws BrokenFileError if the snapshot is damaged
  */
 export function walkMergedSnapshot(
-  snapshot: Snapshot,
-  changes: LogChanges,
+  input: MergeInput,
   visitor: SnapshotVisitor,
 ): AsyncGenerator<void, void, void> {
-  const { inMemory } = changes;
-  const tables = new MergedTables(changes);
-  if (inMemory) return mergeWhileStreaming(snapshot, new ZnodeMerger(tables, inMemory, visitor));
-  return mergeByPartition(snapshot, tables, visitor);
+  const merge = { ...input, tables: new MergedTables(input.changes, input.corrections) };
+  const changedZnodes = input.changes.inMemory;
+  if (changedZnodes) return mergeWhileStreaming(merge, changedZnodes, visitor);
+  return mergeByPartition(merge, visitor);
 }
 
 async function* mergeWhileStreaming(
-  snapshot: Snapshot,
-  merger: ZnodeMerger,
+  merge: Merge,
+  changedZnodes: ChangedZnodes,
+  visitor: SnapshotVisitor,
 ): AsyncGenerator<void, void, void> {
-  const { tables, znodes, visitor } = merger;
-  const changedPaths = new PathFilter([...znodes.keys(), ...tables.changes.childDeletions.keys()]);
+  const { tables, corrections } = merge;
+  const merger = new ZnodeMerger(merge, changedZnodes, visitor);
+  const changedPaths = new PathFilter([...changedZnodes.keys(), ...corrections.raisedPzxids.keys()]);
   let hasVisitedTables = false;
-  yield* walkSnapshotOrEmptyTree(snapshot, tables, (node) => {
+  yield* walkInputSnapshot(merge, (node) => {
     // The snapshot's tables are complete when its first znode arrives.
     if (!hasVisitedTables) {
       hasVisitedTables = true;
-      tables.addAcls(znodes);
+      tables.addAclsUsedBy(changedZnodes);
       tables.visit(visitor);
     }
-    // Most znodes are unchanged, and are passed on without decoding their paths. An ephemeral may have lost its
-    // session.
-    if (node.kind === "ephemeral" || changedPaths.mayHave(node)) merger.mergeZnode(node);
-    else merger.visitStored(node);
+    // Most znodes are unchanged, and are passed on without decoding their paths. An ephemeral may have ended with its
+    // session even if the logs do not name it.
+    const mayHaveChanged = node.kind === "ephemeral" || changedPaths.mayHave(node);
+    if (mayHaveChanged) merger.mergeZnode(node);
+    else merger.passUnchanged(node);
   });
   yield* merger.finish();
-  if (merger.outdatedBy) throw new MergeAgainError(merger.outdatedBy);
+  if (merger.correctionReason) throw new MergeAgainError(merger.correctionReason);
 }
 
-async function* mergeByPartition(
-  snapshot: Snapshot,
-  tables: MergedTables,
-  visitor: SnapshotVisitor,
-): AsyncGenerator<void, void, void> {
-  const { changes } = tables;
-  const storedZnodes = new SpilledZnodes(changes.maxMemoryBytes / 4);
+async function* mergeByPartition(merge: Merge, visitor: SnapshotVisitor): AsyncGenerator<void, void, void> {
+  const { changes, tables } = merge;
+  const snapshotZnodes = new SpilledZnodes(changes.maxMemoryBytes * SPILL_BUFFER_SHARE);
   try {
-    yield* walkSnapshotOrEmptyTree(snapshot, tables, (node) => storedZnodes.add(node));
-    const partitions = [...new Set([...storedZnodes.listPartitions(), ...changes.listPartitions()])];
+    yield* walkInputSnapshot(merge, (node) => snapshotZnodes.add(node));
+    const partitions = [...new Set([...snapshotZnodes.listPartitions(), ...changes.listPartitions()])];
+    // Partitions are numbered from the root down, so this order puts each parent before its children.
     partitions.sort((a, b) => a - b);
-    // The tables of sessions and ACLs, and each parent's pzxid, are written before the znodes that they depend on. So a
-    // first pass, whose empty visitor discards the output, only works them out. The second pass writes.
-    yield* mergePartitions(partitions, { tables, storedZnodes, visitor: {} });
+    const partitioned = { ...merge, snapshotZnodes, partitions };
+
+    yield* findCorrectionsAndAcls(partitioned);
     tables.visit(visitor);
-    yield* mergePartitions(partitions, { tables, storedZnodes, visitor });
+    yield* mergePartitions(partitioned, visitor);
   } finally {
-    storedZnodes.close();
+    snapshotZnodes.close();
   }
 }
 
-interface PartitionMerge {
-  readonly tables: MergedTables;
-  /** The snapshot's znodes. */
-  readonly storedZnodes: SpilledZnodes;
-  readonly visitor: SnapshotVisitor;
+interface PartitionedMerge extends Merge {
+  readonly snapshotZnodes: SpilledZnodes;
+  readonly partitions: readonly number[];
+}
+
+/** The first pass discards its output. It completes `corrections` and `tables`, so the second pass finds nothing new. */
+function findCorrectionsAndAcls(merge: PartitionedMerge): AsyncGenerator<void, void, void> {
+  const discardingVisitor: SnapshotVisitor = {};
+  return mergePartitions(merge, discardingVisitor);
 }
 
 async function* mergePartitions(
-  partitions: readonly number[],
-  { tables, storedZnodes, visitor }: PartitionMerge,
+  merge: PartitionedMerge,
+  visitor: SnapshotVisitor,
 ): AsyncGenerator<void, void, void> {
+  const { changes, tables, snapshotZnodes, partitions } = merge;
   for (const partition of partitions) {
-    const merger = new ZnodeMerger(tables, tables.changes.readPartition(partition), visitor);
-    tables.addAcls(merger.znodes);
-    for (const node of storedZnodes.readPartition(partition)) merger.mergeZnode(node);
+    const changedZnodes = changes.readPartition(partition);
+    tables.addAclsUsedBy(changedZnodes);
+    const merger = new ZnodeMerger(merge, changedZnodes, visitor);
+    for (const node of snapshotZnodes.readPartition(partition)) merger.mergeZnode(node);
     yield* merger.finish();
     // The temporary files are read synchronously, and the SSH connections must stay alive meanwhile.
     await yieldToEventLoop();
@@ -131,9 +160,9 @@ async function* mergePartitions(
   }
 }
 
-async function* walkSnapshotOrEmptyTree(
-  snapshot: Snapshot,
-  tables: MergedTables,
+/** Adds the snapshot's sessions and ACLs to the tables, and then passes each of its znodes to `onNode`. */
+async function* walkInputSnapshot(
+  { snapshot, tables }: Merge,
   onNode: (node: ZnodeView) => void,
 ): AsyncGenerator<void, void, void> {
   if (!snapshot) {
@@ -146,34 +175,4 @@ async function* walkSnapshotOrEmptyTree(
     onAcl: (key, list) => tables.addStoredAcl(key, list),
     onNode,
   });
-}
-
-/**
- * A set of paths that may report false positives, and is queried without decoding a znode's path. It hashes only ASCII
- * characters, because those are the same in a path and in its bytes, even if the bytes are not valid UTF-8.
- */
-class PathFilter {
-  private readonly slots = new Uint8Array(1 << PATH_HASH_BITS);
-
-  constructor(paths: Iterable<string>) {
-    for (const path of paths) {
-      const bytes = Buffer.from(path);
-      this.slots[hashPath(bytes, 0, bytes.length)] = 1;
-    }
-  }
-
-  mayHave({ buffer, pathStart, pathEnd }: ZnodeView): boolean {
-    return this.slots[hashPath(buffer, pathStart, pathEnd)] === 1;
-  }
-}
-
-const PATH_HASH_BITS = 20;
-
-function hashPath(bytes: Buffer, start: number, end: number): number {
-  let hash = 0;
-  for (let offset = start; offset < end; offset++) {
-    const byte = bytes[offset] ?? 0;
-    if (byte < 0x80) hash = Math.imul(hash ^ byte, FNV_PRIME);
-  }
-  return hash & ((1 << PATH_HASH_BITS) - 1);
 }

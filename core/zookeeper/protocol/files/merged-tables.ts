@@ -6,6 +6,7 @@
 import { CannotMergeError, type ChangedZnodes } from "./change-store";
 import { encodeInt } from "./jute-stream";
 import type { LogChanges } from "./log-changes";
+import type { MergeCorrections } from "./merge-corrections";
 import type { SnapshotVisitor } from "./snapshot";
 import { ACL_KEY_BYTES, OPEN_ACL_KEY, type ZnodeView } from "./znode";
 
@@ -23,7 +24,10 @@ export class MergedTables {
   private lastStoredAclKey = 0;
   private addedAcls = 0;
 
-  constructor(readonly changes: LogChanges) {
+  constructor(
+    private readonly changes: LogChanges,
+    private readonly corrections: MergeCorrections,
+  ) {
     this.sessions = new Map(changes.openedSessions);
   }
 
@@ -37,7 +41,7 @@ export class MergedTables {
   }
 
   /** Gives a key to each list that these znodes use. Call it after the last {@link addStoredAcl}. */
-  addAcls(znodes: ChangedZnodes): void {
+  addAclsUsedBy(znodes: ChangedZnodes): void {
     for (const znode of znodes.values()) {
       const list = znode?.acl ?? NULL_ACL;
       if (list === NULL_ACL || this.aclKeys.has(list)) continue;
@@ -47,7 +51,7 @@ export class MergedTables {
   }
 
   hasSession(id: bigint): boolean {
-    return this.sessions.has(id) || this.changes.orphans.has(id);
+    return this.sessions.has(id) || this.corrections.orphans.has(id);
   }
 
   findAclKey(list: string | undefined): number {
@@ -70,7 +74,7 @@ export class MergedTables {
   /** Passes both tables to the visitor, in the order of a snapshot. */
   visit(visitor: SnapshotVisitor): void {
     const { sessions, aclLists } = this;
-    for (const id of this.changes.orphans.keys()) sessions.set(id, ORPHAN_SESSION_TIMEOUT_MS);
+    for (const id of this.corrections.orphans.keys()) sessions.set(id, ORPHAN_SESSION_TIMEOUT_MS);
     visitor.onSessionCount?.(sessions.size);
     for (const [id, timeoutMs] of sessions) visitor.onSession?.(id, timeoutMs);
     visitor.onAclCount?.(aclLists.size);

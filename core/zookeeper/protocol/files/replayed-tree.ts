@@ -144,7 +144,7 @@ export class ReplayedTree implements SnapshotVisitor {
     this.updateZnode(getParentPath(path), ({ stat }) =>
       recordChildCreation(
         stat,
-        { cversion, cversionZxid: zxid },
+        { cversion, zxid },
         this.snapshotSums.childCounter ?? "saturates",
       ),
     );

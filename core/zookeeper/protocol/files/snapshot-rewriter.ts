@@ -1,19 +1,23 @@
 /**
- * Builds a rewritten snapshot from slices of the input snapshot. `rewrite-snapshot.ts` feeds it and streams its output.
+ * Turns the sessions, ACLs and znodes of a tree into the bytes of a new snapshot. `rewrite-snapshot.ts` feeds it and
+ * streams its output. On the way, it makes the changes that the servers which will load the snapshot need:
+ * - Sessions get other timeouts, or are left out together with their ephemerals.
+ * - Kinds of znodes that those servers do not support become persistent.
+ * - TTL znodes of 3.5.3 get the marker that later releases use.
+ * - /zookeeper/config gets a new membership, and is added if it is missing (`config-znode.ts`).
  *
- * Unchanged records are not copied: adjacent records are written as one slice of the input. The checksum is computed
- * over the output. The output has the oldest layout, which ends with the tree and which every version reads. Later
- * versions add data after the tree, and it depends on a server's settings whether the server reads that data
- * (`snapshot.ts`).
+ * The output has the oldest layout, which ends with the tree and which every version reads. Later versions add data after
+ * the tree, and it depends on a server's settings whether the server reads that data (`snapshot.ts`).
  */
-import { adler32, ADLER32_START } from "./adler32";
 import { BrokenFileError } from "./broken-file";
+import { ConfigZnode, isConfigZnode } from "./config-znode";
+import { InputDigest, type TreeDigests } from "./input-digest";
 import { encodeInt } from "./jute-stream";
+import { READ_ONLY_ACL, RewrittenAclTable } from "./rewritten-acl-table";
+import { SealedOutput } from "./sealed-output";
 import { SESSION_BYTES, type SnapshotVisitor } from "./snapshot";
-import { SEAL_BYTES, SNAPSHOT_END_MARK } from "./snapshot-trailer";
 import { TreeSummarizer, type TreeSummary } from "./tree-summary";
-import { ACL_KEY_BYTES, OPEN_ACL_KEY, StatOffset, ZnodeView, type ZnodeKind } from "./znode";
-import { encodeZnode } from "./znode-merger";
+import { StatOffset, ZnodeView, type ZnodeKind } from "./znode";
 
 export interface RewriteOptions {
   /**
@@ -36,20 +40,13 @@ export interface RewriteResult {
   /** Describes the sessions and ephemerals that were left out because of `endsSessions`. */
   readonly omitted: TreeSummary;
   /** The digests of the input tree, before znodes were changed or left out. Compare these with the digest in the server's log. */
-  readonly input: Pick<TreeSummary, "digest" | "asciiDigest">;
+  readonly input: TreeDigests;
   /** Znodes that were made persistent. */
   readonly madePersistent: number;
   /** The old content of /zookeeper/config. Undefined if there is no such znode, as before 3.5. */
   readonly membershipBefore: string | undefined;
 }
 
-/**
- * The membership znode. The leader serves it as loaded, and lacks it after loading a tree of 3.4. Only a server that syncs by
- * snapshot creates or overwrites it with its own configuration (`Learner.syncWithLeader`). Digests exclude it.
- */
-const CONFIG_PATH = Buffer.from("/zookeeper/config");
-/** The ACL of that znode: world:anyone may only read. Whoever may write it may reconfigure the ensemble (ZOOKEEPER-2014). */
-const READ_ONLY_ACL = Buffer.from("\0\0\0\x01\0\0\0\x01\0\0\0\x05world\0\0\0\x06anyone", "latin1");
 /** The first byte of a TTL znode's ephemeralOwner (`EphemeralType`). */
 const TTL_MARK = 0xff;
 
@@ -58,32 +55,27 @@ const TTL_MARK = 0xff;
  * {@link finish}.
  */
 export class SnapshotRewriter implements SnapshotVisitor {
+  private readonly output = new SealedOutput();
+  private readonly aclTable = new RewrittenAclTable();
+  private readonly configZnode: ConfigZnode;
+  /** True from the start of the input's ACL table until the table is written. */
+  private isCollectingAcls = false;
+
+  // What the result reports.
   private readonly writtenTree = new TreeSummarizer();
-  /** The sessions and ephemerals that were left out. */
   private readonly omittedTree = new TreeSummarizer();
-  /** The znodes that were adapted for the destination, in both forms. The input's digest is computed from them. */
-  private readonly beforeAdapting = new TreeSummarizer();
-  private readonly afterAdapting = new TreeSummarizer();
-  private readonly output: Buffer[] = [encodeFileHeader()];
-  /** Adjacent records of the input that are not in {@link output} yet. */
-  private pendingSlice: { readonly buffer: Buffer; readonly start: number; end: number } | undefined;
-  private checksum = ADLER32_START;
-  private writtenBytes = 0;
-  private readonly aclKeys = new Set<number>([OPEN_ACL_KEY]);
-  /** The ACL records, until the first znode shows that the table is complete. */
-  private pendingAcls: Buffer[] | undefined;
-  private readOnlyAclKey: number | undefined;
-  private hasConfigZnode = false;
+  private readonly inputDigest = new InputDigest();
   private madePersistent = 0;
-  private membershipBefore: string | undefined;
 
   constructor(
     private readonly file: string,
     private readonly options: RewriteOptions,
-  ) {}
+  ) {
+    this.configZnode = new ConfigZnode(options.membership);
+  }
 
   onSessionCount(sessions: number): void {
-    this.output.push(encodeInt(this.options.endsSessions ? 0 : sessions));
+    this.output.append(encodeInt(this.options.endsSessions ? 0 : sessions));
   }
 
   onSession(id: bigint, timeoutMs: number): void {
@@ -92,141 +84,96 @@ export class SnapshotRewriter implements SnapshotVisitor {
     const session = Buffer.alloc(SESSION_BYTES);
     session.writeBigInt64BE(id);
     session.writeInt32BE(this.options.mapSessionTimeout?.(timeoutMs) ?? timeoutMs, 8);
-    this.output.push(session);
+    this.output.append(session);
   }
 
+  /** The count is not written yet, because the table may get one more list. */
   onAclCount(): void {
-    this.pendingAcls = [];
+    this.isCollectingAcls = true;
   }
 
   onAcl(key: number, list: Buffer, record: Buffer): void {
-    this.aclKeys.add(key);
     this.writtenTree.onAcl(key, list);
-    this.pendingAcls?.push(Buffer.from(record));
-    if (list.equals(READ_ONLY_ACL)) this.readOnlyAclKey = key;
+    this.aclTable.addFromInput(key, list, record);
   }
 
   onNode(original: ZnodeView): void {
-    this.flushAclTable();
+    // The first znode shows that the ACL table is complete.
+    if (this.isCollectingAcls) this.writeAclTable();
     if (this.options.endsSessions && original.kind === "ephemeral") return this.omittedTree.onNode(original);
-    const node = this.adaptZnodeForDestination(original);
-    if (!this.aclKeys.has(node.aclKey)) {
-      throw this.createError(
-        `ACL key ${node.aclKey} of ${node.path}, which is not in the file`,
-        "a key in the file",
-      );
-    }
-    this.writtenTree.onNode(node);
-    if (node !== original) {
-      this.beforeAdapting.onNode(original);
-      this.afterAdapting.onNode(node);
-    }
-    // If the record directly follows the previous one in the same buffer, extend the slice instead of starting another.
-    if (this.pendingSlice?.buffer === node.buffer && this.pendingSlice.end === node.start) {
-      this.pendingSlice.end = node.end;
-    } else {
-      this.flushPendingSlice();
-      this.pendingSlice = { buffer: node.buffer, start: node.start, end: node.end };
-    }
+    const node = this.adaptZnode(original);
+    if (!this.aclTable.isKeyInInput(node.aclKey)) throw this.createMissingAclError(node);
+    this.writeZnode(node);
+    if (node !== original) this.inputDigest.recordReplacement(original, node);
   }
 
-  /**
-   * Ends the tree, and appends the *seal*: the checksum of the whole output, which a server verifies when it loads it.
-   */
+  /** Ends the tree, and appends the seal. */
   finish(): void {
-    this.flushAclTable();
-    this.addMissingConfigZnode();
-    this.flushPendingSlice();
-    this.output.push(SNAPSHOT_END_MARK);
-    const checksum = this.output.reduce((sum, part) => adler32(sum, part), this.checksum);
-    const seal = Buffer.alloc(SEAL_BYTES);
-    const markOffset = seal.writeBigInt64BE(BigInt(checksum));
-    SNAPSHOT_END_MARK.copy(seal, markOffset);
-    this.output.push(seal);
+    if (this.isCollectingAcls) this.writeAclTable();
+    this.addConfigZnodeIfMissing();
+    this.output.seal();
   }
 
   /** Removes and returns the output produced so far. */
   takeOutput(): Buffer {
-    this.flushPendingSlice();
-    const parts = this.output.splice(0);
-    const output = parts.length === 1 ? (parts[0] as Buffer) : Buffer.concat(parts);
-    this.checksum = adler32(this.checksum, output);
-    this.writtenBytes += output.length;
-    return output;
+    return this.output.take();
   }
 
   result(): RewriteResult {
-    const { madePersistent, membershipBefore } = this;
     const written = this.writtenTree.result();
     const omitted = this.omittedTree.result();
-    const originals = this.beforeAdapting.result();
-    const adapted = this.afterAdapting.result();
-    // A digest is a sum over znodes, so the input's is the output's with all changes taken back.
-    const sumInput = (key: keyof RewriteResult["input"]) => {
-      const sum = BigInt(written[key]) + BigInt(omitted[key]) + BigInt(originals[key]) - BigInt(adapted[key]);
-      return BigInt.asIntN(64, sum).toString();
+    return {
+      written,
+      omitted,
+      input: this.inputDigest.compute(written, omitted),
+      madePersistent: this.madePersistent,
+      membershipBefore: this.configZnode.membershipBefore,
     };
-    const input = { digest: sumInput("digest"), asciiDigest: sumInput("asciiDigest") };
-    return { written, omitted, input, madePersistent, membershipBefore };
+  }
+
+  private writeAclTable(): void {
+    // If /zookeeper/config has to be added, it needs a read-only ACL. We learn that only after the last znode, when the
+    // table has long been written. So the list is added as a precaution, and a server discards it if it is unused.
+    if (this.configZnode.mayBeAdded && this.aclTable.readOnlyKey === undefined) {
+      const key = this.aclTable.addReadOnlyAcl();
+      this.writtenTree.onAcl(key, READ_ONLY_ACL);
+    }
+    this.output.append(this.aclTable.takeEncoded());
+    this.isCollectingAcls = false;
   }
 
   /** @returns the same view if nothing has to change */
-  private adaptZnodeForDestination(node: ZnodeView): ZnodeView {
-    if (node.pathLength === CONFIG_PATH.length && node.pathBytes.equals(CONFIG_PATH)) {
-      this.hasConfigZnode = true;
-      this.membershipBefore = node.data?.toString();
-      const { membership } = this.options;
-      return membership === undefined ? node : copyZnodeWithData(node, Buffer.from(membership));
-    }
+  private adaptZnode(node: ZnodeView): ZnodeView {
+    if (isConfigZnode(node)) return this.configZnode.rewrite(node);
     if (node.kind === "persistent") return node;
     if (this.options.asPersistent?.has(node.kind)) {
       this.madePersistent++;
       return copyZnodeWithOwner(node, (owner) => owner.fill(0));
     }
     // Only servers that emulate 3.5.3 recognize that release's TTL marker, so it is replaced with the current marker.
-    return node.kind === "ttl353" ? copyZnodeWithOwner(node, (owner) => owner.writeUInt8(TTL_MARK)) : node;
+    if (node.kind === "ttl353") return copyZnodeWithOwner(node, (owner) => owner.writeUInt8(TTL_MARK));
+    return node;
   }
 
-  /** The table precedes the znodes, so it gets the ACL of /zookeeper/config in case that is missing. Servers discard unused ACLs. */
-  private flushAclTable(): void {
-    if (!this.pendingAcls) return;
-    if (this.options.membership && this.readOnlyAclKey === undefined) {
-      const key = [...this.aclKeys].reduce((highest, used) => Math.max(highest, used), 0) + 1;
-      const record = Buffer.concat([Buffer.alloc(ACL_KEY_BYTES), READ_ONLY_ACL]);
-      record.writeBigInt64BE(BigInt(key));
-      // The key stays out of `aclKeys`, so that a znode whose own ACL is missing is still refused.
-      this.readOnlyAclKey = key;
-      this.writtenTree.onAcl(key, READ_ONLY_ACL);
-      this.pendingAcls.push(record);
-    }
-    this.output.push(encodeInt(this.pendingAcls.length), Buffer.concat(this.pendingAcls));
-    this.pendingAcls = undefined;
-  }
-
-  /** Like `DataTree.addConfigNode`, this leaves the parent's stat, and thus the digest, unchanged. */
-  private addMissingConfigZnode(): void {
-    const { membership } = this.options;
-    const aclKey = this.readOnlyAclKey;
-    if (this.hasConfigZnode || !membership || aclKey === undefined) return;
-    const node = encodeZnode({ path: CONFIG_PATH.toString(), data: Buffer.from(membership), aclKey });
+  private writeZnode(node: ZnodeView): void {
     this.writtenTree.onNode(node);
-    this.flushPendingSlice();
-    this.output.push(node.buffer);
+    this.output.appendZnode(node);
   }
 
-  private flushPendingSlice(): void {
-    if (this.pendingSlice)
-      this.output.push(this.pendingSlice.buffer.subarray(this.pendingSlice.start, this.pendingSlice.end));
-    this.pendingSlice = undefined;
+  private addConfigZnodeIfMissing(): void {
+    const { readOnlyKey } = this.aclTable;
+    if (readOnlyKey === undefined) return;
+    const node = this.configZnode.createIfMissing(readOnlyKey);
+    if (node) this.writeZnode(node);
   }
 
-  private createError(found: string, expected: string): BrokenFileError {
+  private createMissingAclError({ aclKey, path }: ZnodeView): BrokenFileError {
     return new BrokenFileError({
       file: this.file,
       kind: "bad-structure",
-      offset: this.writtenBytes,
-      found,
-      expected,
+      offset: this.output.takenBytes,
+      found: `ACL key ${aclKey} of ${path}, which is not in the file`,
+      expected: "a key in the file",
     });
   }
 }
@@ -243,25 +190,4 @@ function copyZnodeWithOwner(
   copy.moveTo(record, 0);
   change(record.subarray(copy.statStart + StatOffset.ephemeralOwner, copy.statStart + StatOffset.pzxid));
   return copy;
-}
-
-function copyZnodeWithData({ buffer, start, pathEnd, dataEnd, end }: ZnodeView, data: Buffer): ZnodeView {
-  const record = [
-    buffer.subarray(start, pathEnd),
-    encodeInt(data.length),
-    data,
-    buffer.subarray(dataEnd, end),
-  ];
-  const copy = new ZnodeView();
-  copy.moveTo(Buffer.concat(record), 0);
-  return copy;
-}
-
-/** Encodes the snapshot header with dbid −1, as every server writes it. */
-function encodeFileHeader(): Buffer {
-  const bytes = Buffer.alloc(16);
-  bytes.write("ZKSN", "latin1");
-  bytes.writeInt32BE(2, 4);
-  bytes.writeBigInt64BE(-1n, 8);
-  return bytes;
 }

@@ -1,182 +1,162 @@
 /**
  * Merges a snapshot's znodes with what later transactions have changed (`log-changes.ts`), and passes the results to a
- * visitor. `merge-snapshot.ts` uses one merger for the whole tree, or one for each partition of it.
+ * visitor. `merge-snapshot.ts` uses one merger for the whole tree, or one for each part of a large tree.
  *
- * Call {@link ZnodeMerger.mergeZnode} for each znode of the snapshot, and then {@link ZnodeMerger.finish}, which adds the
- * znodes that the logs have created.
+ * Call `mergeZnode` for each znode of the snapshot, and then `finish`, which adds the znodes that the logs have created.
+ *
+ * | what has happened to a znode of the snapshot | what the visitor receives                    |
+ * | -------------------------------------------- | -------------------------------------------- |
+ * | nothing                                      | the znode as it is                           |
+ * | it or its list of children was updated       | the znode with its changes                   |
+ * | it was deleted, or its session has ended     | nothing                                      |
+ * | it was created anew                          | the new znode, among the other created ones  |
+ *
+ * An ephemeral can reveal that something which the visitor has already received is wrong: the pzxid of its parent, or the
+ * table of sessions. The merger then records a *correction*, and the caller runs a second merge, which applies it.
  */
 import { CannotMergeError, isCreated, type ChangedZnodes, type ZnodeChanges } from "./change-store";
-import {
-  combineStats,
-  getParentPath,
-  recordChildDeletion,
-  resolvePzxid,
-  type PartialStat,
-} from "./data-tree";
+import { CreatedZnodes } from "./created-znodes";
+import { combineStats, getParentPath, recordChildDeletion, type PartialStat } from "./data-tree";
+import { encodeZnode } from "./encode-znode";
+import type { LogChanges } from "./log-changes";
+import type { MergeCorrections } from "./merge-corrections";
 import type { MergedTables } from "./merged-tables";
 import type { SnapshotVisitor } from "./snapshot";
-import { ZNODE_TAIL_BYTES, ZnodeView } from "./znode";
+import type { ZnodeView } from "./znode";
 import { maxZxid } from "./zxid-order";
 
-/** The number of created znodes after which the caller may write its output. */
-const ZNODES_PER_BATCH = 1_000;
+/** What all mergers of one tree share. */
+interface MergeContext {
+  readonly changes: LogChanges;
+  /** The sessions and ACL lists of the merged snapshot. */
+  readonly tables: MergedTables;
+  readonly corrections: MergeCorrections;
+}
 
 export class ZnodeMerger {
-  /**
-   * Set if something that the visitor has already received has turned out to be wrong, so that the merge must be repeated.
-   * The text is the reason, for the log.
-   */
-  outdatedBy: string | undefined;
-  /** The znodes that the logs change but do not create, until they are found in the snapshot. */
+  /** Set once this merger has recorded a correction. It completes "reading the snapshot once more, because …". */
+  correctionReason: string | undefined;
+  private readonly logs: LogChanges;
+  private readonly tables: MergedTables;
+  private readonly corrections: MergeCorrections;
+  private readonly createdZnodes: CreatedZnodes;
+  /** The znodes that the logs update but do not create, until they are found in the snapshot. */
   private readonly notYetFound = new Set<string>();
-  /**
-   * The ephemerals that the logs create, and their created ancestors, by parent. Other created znodes are written last,
-   * but these directly follow their parents. `expected-tree.ts` later needs the parent of each ephemeral, and would
-   * otherwise have to read the snapshot a second time to find it, while writes are paused.
-   */
-  private readonly depthFirst = new Map<string, Set<string>>();
 
+  /** @param changesByPath the changes of the paths that this merger is responsible for. `null` means deleted. */
   constructor(
-    readonly tables: MergedTables,
-    /** The changes of the paths that this merger is responsible for. */
-    readonly znodes: ChangedZnodes,
-    readonly visitor: SnapshotVisitor,
+    { changes, tables, corrections }: MergeContext,
+    private readonly changesByPath: ChangedZnodes,
+    private readonly visitor: SnapshotVisitor,
   ) {
-    for (const [path, znode] of znodes) {
-      if (znode && !isCreated(znode)) this.notYetFound.add(path);
-      if (znode?.ephemeralOwner !== undefined) this.keepDepthFirst(path);
+    this.logs = changes;
+    this.tables = tables;
+    this.corrections = corrections;
+    this.createdZnodes = new CreatedZnodes(changesByPath, (path) => this.passCreated(path));
+    for (const [path, znodeChanges] of changesByPath) {
+      const isUpdated = znodeChanges !== null && !isCreated(znodeChanges);
+      if (isUpdated) this.notYetFound.add(path);
     }
   }
 
   /** Passes on a znode of the snapshot with its changes, unless it no longer exists. */
   mergeZnode(node: ZnodeView): void {
-    const { closedSessions, childDeletions } = this.tables.changes;
     const { path } = node;
-    const changed = this.znodes.get(path);
-    // The logs have deleted the znode, or replaced it with one that is passed on with the created znodes.
-    if (changed === null || isCreated(changed)) return;
+    const changes = this.changesByPath.get(path);
+    const isDeleted = changes === null;
+    if (isDeleted || isCreated(changes)) return;
     this.notYetFound.delete(path);
-    const closedAt = node.kind === "ephemeral" ? closedSessions.get(node.stat.ephemeralOwner) : undefined;
-    // An ephemeral has ended with its session.
-    if (closedAt !== undefined) return this.recordChildDeletion(getParentPath(path), closedAt);
-    if (!changed && !childDeletions.has(path)) return this.visitStored(node);
-    this.visitZnode(this.applyChanges(node, changed ?? {}));
-    this.visitDepthFirst(path);
+
+    const sessionEndZxid = this.findSessionEnd(node);
+    if (sessionEndZxid !== undefined) return this.raisePzxidInNextMerge(getParentPath(path), sessionEndZxid);
+
+    const isUnchanged = changes === undefined && !this.corrections.raisedPzxids.has(path);
+    if (isUnchanged) return this.passUnchanged(node);
+
+    this.pass(this.applyChanges(node, changes ?? {}));
+    // Creating a child changes the parent's stat, so only a changed znode can have created descendants.
+    this.createdZnodes.visitEarlyDescendants(path);
   }
 
-  /** Passes on a znode that the logs do not change. */
-  visitStored(node: ZnodeView): void {
+  /** Passes on a znode of the snapshot as it is. A caller may use this instead of `mergeZnode` if it knows of no change. */
+  passUnchanged(node: ZnodeView): void {
     this.tables.requireStoredAclKey(node);
-    this.visitZnode(node);
+    this.pass(node);
   }
 
-  /** Passes on the created znodes. Call this after the last znode of the snapshot. */
+  /** Passes on the remaining created znodes, and yields now and then, so that the caller can write its output. */
   *finish(): Generator<void, void, void> {
-    for (const path of this.notYetFound)
+    for (const path of this.notYetFound) {
       if (!this.mayHaveEndedWithSession(path))
         throw new CannotMergeError(`the logs change ${path}, which is not in the snapshot`);
-    let count = 0;
-    for (const [path, znode] of this.znodes) {
-      if (!isCreated(znode)) continue;
-      const wasVisitedDepthFirst = this.depthFirst.get(getParentPath(path))?.has(path);
-      if (wasVisitedDepthFirst) continue;
-      this.visitZnode(this.encodeCreated(path));
-      if (++count % ZNODES_PER_BATCH === 0) yield;
     }
+    yield* this.createdZnodes.visitRest();
+  }
+
+  /** If the znode is an ephemeral whose session the logs close, returns the zxid at which they do. */
+  private findSessionEnd(node: ZnodeView): bigint | undefined {
+    if (node.kind !== "ephemeral") return undefined;
+    return this.logs.closedSessions.get(node.stat.ephemeralOwner);
+  }
+
+  /** Records that the end of a session has deleted a child at `zxid`, unless the parent's pzxid is that high anyway. */
+  private raisePzxidInNextMerge(parent: string, zxid: bigint): void {
+    const changes = this.changesByPath.get(parent);
+    const isDeleted = changes === null;
+    if (isDeleted) return;
+    // Creating a child raises the pzxid too, except on a parent whose `cversion` has overflowed. Only the first such
+    // parent is known, so after any overflow we rely on no create.
+    const hasOverflow = this.logs.overflowedParent !== undefined;
+    const lastChildCreateZxid = hasOverflow ? undefined : changes?.lastChildCreateZxid;
+    const { raisedPzxids } = this.corrections;
+    const knownPzxid = maxZxid([changes?.pzxid, lastChildCreateZxid, raisedPzxids.get(parent)]);
+    if (knownPzxid >= zxid) return;
+    raisedPzxids.set(parent, zxid);
+    this.correctionReason = "sessions with ephemerals have ended since it was written";
+  }
+
+  private applyChanges(node: ZnodeView, changes: ZnodeChanges): ZnodeView {
+    const { tables } = this;
+    const { path } = node;
+    const stat = combineStats<PartialStat>(node.stat, changes, this.logs.childCounter);
+    const raisedPzxid = this.corrections.raisedPzxids.get(path);
+    if (raisedPzxid !== undefined) recordChildDeletion(stat, raisedPzxid);
+    const data = changes.data === undefined ? node.data : toBytes(changes.data);
+    const aclKey =
+      changes.acl === undefined ? tables.requireStoredAclKey(node) : tables.findAclKey(changes.acl);
+    return encodeZnode({ path, data, aclKey }, stat);
+  }
+
+  private passCreated(path: string): void {
+    const changes = this.changesByPath.get(path) ?? {};
+    const aclKey = this.tables.findAclKey(changes.acl);
+    this.pass(encodeZnode({ path, data: toBytes(changes.data), aclKey }, changes));
+  }
+
+  /** Gives a znode to the visitor. An ephemeral without a session is recorded as an orphan, whose session the next merge adds. */
+  private pass(node: ZnodeView): void {
+    if (node.kind === "ephemeral" && !this.tables.hasSession(node.stat.ephemeralOwner)) {
+      this.corrections.orphans.set(node.stat.ephemeralOwner, node.path);
+      this.correctionReason = "it has ephemerals without a session";
+    }
+    this.visitor.onNode?.(node);
   }
 
   /**
-   * The logs change this znode, but the snapshot lacks it. That is no contradiction if it was an ephemeral, and its
+   * The logs update this znode, but the snapshot lacks it. That is no contradiction if the znode was an ephemeral, and its
    * session ended before the server got to writing it to the snapshot. Logs before 3.6 do not name the ephemerals of a
    * closed session, so we accept any znode that had no children, if any session ended after its last change.
    */
   private mayHaveEndedWithSession(path: string): boolean {
-    const { pzxid, cversion, mzxid = 0n } = this.znodes.get(path) ?? {};
+    const { pzxid, cversion, mzxid = 0n } = this.changesByPath.get(path) ?? {};
+    // The changes have a `pzxid` only if a child was deleted, and a `cversion` only if a child was created.
     const hadChildren = pzxid !== undefined || cversion !== undefined;
-    return !hadChildren && [...this.tables.changes.closedSessions.values()].some((zxid) => zxid > mzxid);
-  }
-
-  /** Notes that the end of a session has raised the parent's pzxid, unless a later change has raised it further. */
-  private recordChildDeletion(parent: string, zxid: bigint): void {
-    const { childDeletions, overflowedParent } = this.tables.changes;
-    const changed = this.znodes.get(parent);
-    if (changed === null) return;
-    // A later create below the parent normally raises its pzxid too. But a server ignores that create's effect on the
-    // stat if the parent's `cversion` has overflowed, so creates are not counted if any counter has.
-    const createdAt = overflowedParent === undefined ? changed?.cversionZxid : undefined;
-    const knownPzxid = maxZxid([changed?.pzxid, createdAt, childDeletions.get(parent)]);
-    if (knownPzxid >= zxid) return;
-    childDeletions.set(parent, zxid);
-    this.outdatedBy = "sessions with ephemerals have ended since it was written";
-  }
-
-  /** Adds a created ephemeral and its created ancestors to {@link depthFirst}. */
-  private keepDepthFirst(ephemeral: string): void {
-    for (let path = ephemeral; isCreated(this.znodes.get(path)); path = getParentPath(path)) {
-      const parent = getParentPath(path);
-      // A parent in another partition has been passed on long before.
-      if (!this.znodes.has(parent)) return;
-      this.depthFirst.set(parent, (this.depthFirst.get(parent) ?? new Set<string>()).add(path));
-    }
-  }
-
-  /** Passes on the descendants of `parent` that are in {@link depthFirst}. */
-  private visitDepthFirst(parent: string): void {
-    const pending = [...(this.depthFirst.get(parent) ?? [])];
-    for (let path = pending.pop(); path !== undefined; path = pending.pop()) {
-      this.visitZnode(this.encodeCreated(path));
-      for (const child of this.depthFirst.get(path) ?? []) pending.push(child);
-    }
-  }
-
-  private encodeCreated(path: string): ZnodeView {
-    const znode = this.znodes.get(path) ?? {};
-    return encodeZnode({ path, data: toBytes(znode.data), aclKey: this.tables.findAclKey(znode.acl) }, znode);
-  }
-
-  private applyChanges(node: ZnodeView, changed: ZnodeChanges): ZnodeView {
-    const { tables } = this;
-    const { path } = node;
-    const stat = combineStats<PartialStat>(node.stat, changed, tables.changes.childCounter);
-    recordChildDeletion(stat, tables.changes.childDeletions.get(path));
-    const data = changed.data === undefined ? node.data : toBytes(changed.data);
-    const aclKey =
-      changed.acl === undefined ? tables.requireStoredAclKey(node) : tables.findAclKey(changed.acl);
-    return encodeZnode({ path, data, aclKey }, stat);
-  }
-
-  /** Passes on a znode. An ephemeral without a session is noted as an orphan, which gets a session in the next merge. */
-  private visitZnode(node: ZnodeView): void {
-    if (node.kind === "ephemeral" && !this.tables.hasSession(node.stat.ephemeralOwner)) {
-      this.tables.changes.orphans.set(node.stat.ephemeralOwner, node.path);
-      this.outdatedBy = "it has ephemerals without a session";
-    }
-    this.visitor.onNode?.(node);
+    if (hadChildren) return false;
+    return [...this.logs.closedSessions.values()].some((sessionEndZxid) => sessionEndZxid > mzxid);
   }
 }
 
+/** The changes hold data as latin1 strings, to save memory. */
 function toBytes(data: string | null | undefined): Buffer | null {
   return typeof data === "string" ? Buffer.from(data, "latin1") : null;
-}
-
-/** Encodes a znode record as `znode.ts` describes it. Missing fields of the stat are zero. */
-export function encodeZnode(
-  { path, data, aclKey }: Pick<ZnodeView, "path" | "data" | "aclKey">,
-  stat: PartialStat = {},
-): ZnodeView {
-  const pathBytes = Buffer.byteLength(path);
-  const record = Buffer.allocUnsafe(8 + pathBytes + (data?.length ?? 0) + ZNODE_TAIL_BYTES);
-  let offset = record.writeInt32BE(pathBytes);
-  offset += record.write(path, offset);
-  offset = record.writeInt32BE(data?.length ?? -1, offset);
-  offset += data?.copy(record, offset) ?? 0;
-  for (const long of [BigInt(aclKey), stat.czxid, stat.mzxid, stat.ctime, stat.mtime])
-    offset = record.writeBigInt64BE(long ?? 0n, offset);
-  for (const int of [stat.version, stat.cversion, stat.aversion])
-    offset = record.writeInt32BE(int ?? 0, offset);
-  for (const long of [stat.ephemeralOwner, resolvePzxid(stat)])
-    offset = record.writeBigInt64BE(long ?? 0n, offset);
-  const view = new ZnodeView();
-  view.moveTo(record, 0);
-  return view;
 }

@@ -3,7 +3,7 @@ import type { Host } from "../../../host/contract";
 import { parseFileZxid } from "../../protocol/files/file-name";
 import { listTxnChanges, type Txn } from "../../protocol/files/txn";
 import { OpCode } from "../../protocol/files/txn-types";
-import { findZxidGap } from "../../protocol/files/zxid-order";
+import { findProvenGap } from "../../protocol/files/zxid-gaps";
 import { isRelayed, parseTxnHeader } from "../../protocol/mark";
 import { listServerFiles, selectLogsToReplay, type DataDirectories, type DataFiles } from "./data-directory";
 import { walkLogs, type LogPosition } from "./walk-logs";
@@ -127,7 +127,7 @@ class LogContinuity {
   }
 
   add(zxid: bigint): void {
-    if (findZxidGap(this.lastZxid, zxid, { snapshotZxids: this.snapshotZxids })) {
+    if (findProvenGap(this.lastZxid, zxid, { snapshotZxids: this.snapshotZxids })) {
       if (this.lastZxid === this.baselineZxid) this.isStartMissing = true;
       else this.hasGap = true;
     }
@@ -140,7 +140,7 @@ class LogContinuity {
 
   isComplete(): boolean {
     if (this.isStartMissing || this.hasGap) return false;
-    const gapAtEnd = findZxidGap(this.lastZxid, undefined, { snapshotZxids: this.snapshotZxids });
+    const gapAtEnd = findProvenGap(this.lastZxid, undefined, { snapshotZxids: this.snapshotZxids });
     return !gapAtEnd;
   }
 }

@@ -15,6 +15,7 @@ import { BrokenFileError } from "../../protocol/files/broken-file";
 import { drainGenerator } from "../../protocol/files/drain";
 import { parseFileZxid } from "../../protocol/files/file-name";
 import { CannotMergeError } from "../../protocol/files/log-changes";
+import type { MergeCorrections } from "../../protocol/files/merge-corrections";
 import { repeatMergeIfNeeded } from "../../protocol/files/merge-snapshot";
 import type { SnapshotRewrite } from "../../protocol/files/rewrite-snapshot";
 import type { RewriteOptions } from "../../protocol/files/snapshot-rewriter";
@@ -142,11 +143,15 @@ async function mergeOntoBase<Result>(
   try {
     const merge = { donor, base, changes, log };
     logNotesOnLogs(merge, notes);
-    const open: OpenSnapshot = (adaptations) => streamMergedSnapshot(merge, adaptations);
-    // An ephemeral late in the stream can reveal that something earlier was wrong, such as the table of sessions. The
-    // correction is then recorded in `changes`, and the same base is streamed a second time.
-    const result = await repeatMergeIfNeeded(() => consume(open, changes.lastZxid), log);
-    logOrphanedEphemerals(merge);
+    // An ephemeral late in the stream can reveal that something earlier was wrong, such as the table of sessions. That is
+    // then recorded in `corrections`, and the same base is streamed a second time.
+    const mergeOnce = async (corrections: MergeCorrections) => {
+      const open: OpenSnapshot = (adaptations) => streamMergedSnapshot(merge, corrections, adaptations);
+      const result = await consume(open, changes.lastZxid);
+      logOrphanedEphemerals(merge, corrections);
+      return result;
+    };
+    const result = await repeatMergeIfNeeded(mergeOnce, log);
     return { ...result, lastZxid: changes.lastZxid, last };
   } finally {
     changes.close();
@@ -162,8 +167,8 @@ function logNotesOnLogs({ donor, changes, log }: Merge, notes: readonly string[]
     log(`the logs of ${donor.name} are long, so they are merged through a temporary file`);
 }
 
-function logOrphanedEphemerals({ changes, log }: Merge): void {
-  const orphans = [...changes.orphans.values()].slice(0, MAX_NAMED_ORPHANS);
+function logOrphanedEphemerals({ log }: Merge, corrections: MergeCorrections): void {
+  const orphans = [...corrections.orphans.values()].slice(0, MAX_NAMED_ORPHANS);
   if (orphans.length > 0)
     log(`ephemerals without a session, such as ${orphans.join(", ")}, will expire after the move`);
 }

@@ -6,6 +6,7 @@
 import { requireNoProblems } from "../../../engine/errors";
 import { checkLogsReachSnapshotZxid } from "../../protocol/files/choose-file-set";
 import { CannotMergeError, type LogChanges } from "../../protocol/files/log-changes";
+import type { MergeCorrections } from "../../protocol/files/merge-corrections";
 import { walkMergedSnapshot } from "../../protocol/files/merge-snapshot";
 import { rewriteTree, type SnapshotRewrite } from "../../protocol/files/rewrite-snapshot";
 import type { SnapshotVisitor } from "../../protocol/files/snapshot";
@@ -23,9 +24,12 @@ export interface Merge {
   readonly log: (line: string) => void;
 }
 
-/** @param adaptations how the tree is changed for the servers that will load it */
-export function streamMergedSnapshot(merge: Merge, adaptations: RewriteOptions): SnapshotRewrite {
-  const walk = (visitor: SnapshotVisitor) => walkMergedTree(merge, visitor);
+/**
+ * @param corrections what an earlier stream of the same merge has found out too late (`repeatMergeIfNeeded`)
+ * @param adaptations how the tree is changed for the servers that will load it
+ */
+export function streamMergedSnapshot(merge: Merge, corrections: MergeCorrections, adaptations: RewriteOptions): SnapshotRewrite {
+  const walk = (visitor: SnapshotVisitor) => walkMergedTree(merge, corrections, visitor);
   const check = (tree: RewriteResult) => {
     requireLogsCoverSnapshot(merge, tree);
     requireDonorsDigest(merge, tree);
@@ -33,10 +37,10 @@ export function streamMergedSnapshot(merge: Merge, adaptations: RewriteOptions):
   return rewriteTree(merge.donor.name, walk, { ...adaptations, check });
 }
 
-function walkMergedTree({ donor, base, changes, log }: Merge, visitor: SnapshotVisitor) {
-  const input =
+function walkMergedTree({ donor, base, changes, log }: Merge, corrections: MergeCorrections, visitor: SnapshotVisitor) {
+  const snapshot =
     base === NO_SNAPSHOT ? undefined : { file: base.name, bytes: streamSnapshot(donor, base, log) };
-  return walkMergedSnapshot(input, changes, visitor);
+  return walkMergedSnapshot({ snapshot, changes, corrections }, visitor);
 }
 
 /**

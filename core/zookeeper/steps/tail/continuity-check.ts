@@ -9,7 +9,8 @@
  */
 import { defineProblem, Refusal } from "../../../engine/errors";
 import { formatZxid } from "../../protocol/files/file-name";
-import { classifyZxidOrder, findZxidGap } from "../../protocol/files/zxid-order";
+import { findProvenGap } from "../../protocol/files/zxid-gaps";
+import { classifyZxidOrder } from "../../protocol/files/zxid-order";
 
 interface SeedEnd {
   /** The seed's last transaction. */
@@ -54,7 +55,7 @@ export class ContinuityCheck {
    * @param nextZxid omitted at the end of the tail
    */
   requireEpochComplete(nextZxid?: bigint): void {
-    const gap = findZxidGap(this.lastZxid, nextZxid, { snapshotZxids: this.snapshotZxids });
+    const gap = findProvenGap(this.lastZxid, nextZxid, { snapshotZxids: this.snapshotZxids });
     if (gap !== undefined) throw new Refusal([tailIncompleteProblem(this.where, this.lastZxid, gap)]);
   }
 

@@ -14,7 +14,7 @@ describe("a log of each version", () => {
   ] as const)("%s %s ends clean", async (version, name, firstZxid, lastZxid, records) => {
     for (const size of [1 << 16, 333]) {
       const verdict = await validateLogBytes(readRecordedFile(version, name), size);
-      expect(verdict).toMatchObject({ firstZxid, lastZxid, records, end: { kind: "clean" }, steps: [] });
+      expect(verdict).toMatchObject({ firstZxid, lastZxid, records, end: { kind: "clean" }, jumps: [] });
     }
   });
 
@@ -108,7 +108,7 @@ it("reports gaps, repeats and new epochs", async () => {
   const verdict = await validateLogBytes(
     encodeLog(1n, 2n, 5n, 5n, 0x1_0000_0001n, 0x3_0000_0001n, 0x4_0000_0002n),
   );
-  expect(verdict.steps.map(({ kind, found }) => [kind, found])).toEqual([
+  expect(verdict.jumps.map(({ kind, to }) => [kind, to])).toEqual([
     ["gap", 5n],
     ["backwards", 5n],
     ["new-epoch", 0x1_0000_0001n],

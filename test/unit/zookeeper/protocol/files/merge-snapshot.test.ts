@@ -7,6 +7,7 @@ import { computeExpectedTree } from "../../../../../core/zookeeper/protocol/file
 import { parseFileZxid } from "../../../../../core/zookeeper/protocol/files/file-name";
 import { createEmptyVerdict, walkLog } from "../../../../../core/zookeeper/protocol/files/log";
 import { LogChanges, type LogChangesOptions } from "../../../../../core/zookeeper/protocol/files/log-changes";
+import type { MergeCorrections } from "../../../../../core/zookeeper/protocol/files/merge-corrections";
 import {
   repeatMergeIfNeeded,
   walkMergedSnapshot,
@@ -57,10 +58,10 @@ async function decodeTree(snapshot: Buffer): Promise<Tree> {
 }
 
 function mergeToBytes(snapshot: Buffer | undefined, changes: LogChanges): Promise<Buffer> {
-  const mergeOnce = () => {
+  const mergeOnce = (corrections: MergeCorrections) => {
     const input = snapshot && { file: "snapshot", bytes: streamInChunks(snapshot, 700) };
     return collectBytes(
-      rewriteTree("snapshot", (visitor) => walkMergedSnapshot(input, changes, visitor), {}).bytes,
+      rewriteTree("snapshot", (visitor) => walkMergedSnapshot({ snapshot: input, changes, corrections }, visitor), {}).bytes,
     );
   };
   return repeatMergeIfNeeded(mergeOnce, () => undefined).finally(() => changes.close());
