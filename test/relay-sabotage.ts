@@ -9,9 +9,6 @@ import { TxnApplier } from "../core/zookeeper/relay/txn-applier";
 export const SABOTAGES = ["skip", "repeat", "alter"] as const;
 export type Sabotage = (typeof SABOTAGES)[number];
 
-/** The method is private. Its type is derived, so that the compiler notices a change of its signature. */
-type Send = TxnApplier["send"];
-
 /**
  * A skipped or altered transaction is changed before the relay sees it, so the relay's own check cannot notice.
  * @param isChosen is asked once for each transaction that has not failed. `index` counts them from 0.
@@ -22,7 +19,6 @@ export function sabotageRelay(
   isChosen: (payload: Buffer, index: number) => boolean,
 ): { readonly count: number } {
   const submit = Reflect.get(TxnApplier.prototype, "submit");
-  const send = Reflect.get(TxnApplier.prototype, "send") as Send;
   const seen = { count: 0, zxid: 0n };
   jest.spyOn(TxnApplier.prototype, "submit").mockImplementation(async function (this: TxnApplier, payloads) {
     for (const payload of payloads) {
@@ -32,7 +28,7 @@ export function sabotageRelay(
       const applied = isNew && isChosen(payload, seen.count++) ? sabotage : undefined;
       if (applied === "skip") await submit.call(this, [toFailedTxn(payload)]);
       else await submit.call(this, [applied === "alter" ? alterTxn(payload) : payload]);
-      if (applied === "repeat") await send.call(this, [payload], { isDue: () => true });
+      if (applied === "repeat") await this["sender"].send([payload], "send repeated zxids");
     }
   });
   return seen;

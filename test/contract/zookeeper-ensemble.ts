@@ -258,7 +258,7 @@ export async function stopAndDrain(ensemble: Ensemble, relay: Relay): Promise<bi
       return tail.drain({ logs: logs.map(({ name }) => name), epoch }, epoch);
     }),
   );
-  const tail = mergeLogTails(drained, epoch, verified.from);
+  const tail = mergeLogTails(drained, epoch, verified.originalZxid);
   await relay.replayTail(tail);
   await relay.verifyTail(tail);
   return relay.lastSubmitted;

@@ -663,7 +663,7 @@ const CUTOVER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "rule 10: the target keeps a tail that an election has dropped",
-    file: "core/zookeeper/relay/relay.ts",
+    file: "core/zookeeper/relay/replication-loop.ts",
     text: "getEpoch(next) > getEpoch(lastSubmitted)",
     instead: "getEpoch(next) < 0n",
     caughtBy: RULE_TESTS,
@@ -718,8 +718,8 @@ const EQUAL_DATA_MUTANTS: readonly Mutant[] = [
   {
     name: "equal data: a repeated request that fails goes unnoticed",
     file: "core/zookeeper/relay/log-comparison.ts",
-    text: "isRelayed(header) && !isLateRequestCode(code)",
-    instead: "isRelayed(header) && isLateRequestCode(code)",
+    text: "isRelayed(header) && !isLateRequestCode(errorCode)",
+    instead: "isRelayed(header) && isLateRequestCode(errorCode)",
     caughtBy: EQUAL_DATA_TESTS,
     title: "repeat one",
   },
@@ -733,9 +733,10 @@ const EQUAL_DATA_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "equal data: the comparison trusts the position of an earlier relay",
-    file: "core/zookeeper/relay/relay.ts",
+    file: "core/zookeeper/relay/relay-verifier.ts",
     text: "new LogComparison(options, start,",
-    instead: "new LogComparison(options, { ...start, from: this.applier.position, to: this.applier.zxid },",
+    instead:
+      "new LogComparison(options, { ...start, originalZxid: this.applier.position, destinationZxid: this.applier.destinationZxid },",
     caughtBy: EQUAL_DATA_TESTS,
     title: "unnoticed divergence",
   },
@@ -1408,16 +1409,16 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "the bodies of a transaction and its echo are not compared",
-    file: "core/zookeeper/relay/txn-applier.ts",
-    text: "compareTxns(txn, replayed)",
-    instead: "compareTxns(txn, txn)",
+    file: "core/zookeeper/relay/commit-checker.ts",
+    text: "compareTxns(original, committed)",
+    instead: "compareTxns(original, original)",
     caughtBy: "test/unit/zookeeper/relay/relay.test.ts",
   },
   {
     name: "a leader that is behind the relay is accepted",
-    file: "core/zookeeper/relay/log-tailer.ts",
-    text: "if (!leader || this.isLeaderBehind(leader)) return",
-    instead: "if (!leader || (this.last < 0n && this.isLeaderBehind(leader))) return",
+    file: "core/zookeeper/relay/log-source-chooser.ts",
+    text: "if (leader.zxid < lastRead) {",
+    instead: "if (lastRead < 0n && leader.zxid < lastRead) {",
     caughtBy: "test/unit/zookeeper/relay/log-tailer.test.ts",
   },
   {

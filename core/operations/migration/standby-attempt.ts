@@ -16,7 +16,8 @@ import { formatActivateCommand } from "../../engine/remedy";
 import type { MigrationSession } from "../../migration/session/open";
 import type { OperationRun } from "../../migration/state/operation-run";
 import { isDivergence } from "../../zookeeper/relay/diverged";
-import { VERIFY_INTERVAL_MS, type Relay } from "../../zookeeper/relay/relay";
+import type { Relay } from "../../zookeeper/relay/relay";
+import { VERIFY_INTERVAL_MS } from "../../zookeeper/relay/relay-verifier";
 import { formatProgress } from "../../zookeeper/steps/cutover/replicate";
 import { getRunningRelay } from "../../zookeeper/steps/cutover/running-relay";
 import { restoreReplicas } from "./replicas";
@@ -106,7 +107,7 @@ async function watchRelayUntilNextLog(
     await Promise.race([relayEnded, pauseUnlessAborted(VERIFY_INTERVAL_MS, runtime.ending)]);
     lost.throwIfAborted();
     await relay.verifyIfDue();
-    await relay.guardExpiryIfDue(progress.log);
+    await relay.expiryGuard.checkIfDue(progress.log);
   }
 }
 

@@ -15,7 +15,7 @@ import type { Move } from "../../engine/operation";
 import { isAppendedStep } from "../../engine/undo";
 import type { OperationRun } from "../../migration/state/operation-run";
 import { isDivergence } from "../../zookeeper/relay/diverged";
-import { logGapProblem } from "../../zookeeper/relay/log-reader";
+import { logGapProblem } from "../../zookeeper/relay/zxid-sequence";
 import { digestDiffersProblem } from "../../zookeeper/server/digest-agreement";
 import { cutover } from "../../zookeeper/steps/cutover/cutover";
 import { keepSessions } from "../../zookeeper/steps/cutover/keep-sessions";

@@ -35,8 +35,8 @@ const BARRIER_CXID = MILESTONE_CXID - 1;
 export const RESTORED_AT_CUTOVER_CXID = MILESTONE_CXID - 2;
 /** The cxids of the three requests that record a {@link VerifiedPosition}, in the order in which they are sent. */
 export const VERIFIED_CXIDS = {
-  from: MILESTONE_CXID - 3,
-  to: MILESTONE_CXID - 4,
+  originalZxid: MILESTONE_CXID - 3,
+  destinationZxid: MILESTONE_CXID - 4,
   transactions: MILESTONE_CXID - 5,
 };
 
@@ -119,21 +119,21 @@ export function createBarrierRequest(): FailingRequest {
 /** A point up to which the logs of both ensembles are known to be equal. */
 export interface VerifiedPosition {
   /** The zxid on the ensemble that is replicated. */
-  readonly from: bigint;
+  readonly originalZxid: bigint;
   /** The zxid on the destination. */
-  readonly to: bigint;
+  readonly destinationZxid: bigint;
   /** The number of transactions between the seed and this point. */
   readonly transactions: number;
 }
 
 export function createVerifiedPositionRequests({
-  from,
-  to,
+  originalZxid,
+  destinationZxid,
   transactions,
 }: VerifiedPosition): FailingRequest[] {
   return [
-    { session: from, cxid: VERIFIED_CXIDS.from },
-    { session: to, cxid: VERIFIED_CXIDS.to },
+    { session: originalZxid, cxid: VERIFIED_CXIDS.originalZxid },
+    { session: destinationZxid, cxid: VERIFIED_CXIDS.destinationZxid },
     { session: BigInt(transactions), cxid: VERIFIED_CXIDS.transactions },
   ];
 }

@@ -62,20 +62,24 @@ export class RelayPositionReader {
 export class VerifiedPositionReader {
   position: VerifiedPosition | undefined;
   /** The first two parts of a position, whose three parts arrive in separate transactions. */
-  private from: bigint | undefined;
-  private to: bigint | undefined;
+  private originalZxid: bigint | undefined;
+  private destinationZxid: bigint | undefined;
 
   add(payload: Buffer): void {
     const { clientId: value, cxid, type } = parseTxnHeader(payload);
     if (type !== OpCode.error) return;
-    const { from, to } = this;
-    if (cxid === VERIFIED_CXIDS.from) {
-      this.from = value;
-      this.to = undefined;
-    } else if (cxid === VERIFIED_CXIDS.to) {
-      this.to = value;
-    } else if (cxid === VERIFIED_CXIDS.transactions && from !== undefined && to !== undefined) {
-      this.position = { from, to, transactions: Number(value) };
+    const { originalZxid, destinationZxid } = this;
+    if (cxid === VERIFIED_CXIDS.originalZxid) {
+      this.originalZxid = value;
+      this.destinationZxid = undefined;
+    } else if (cxid === VERIFIED_CXIDS.destinationZxid) {
+      this.destinationZxid = value;
+    } else if (
+      cxid === VERIFIED_CXIDS.transactions &&
+      originalZxid !== undefined &&
+      destinationZxid !== undefined
+    ) {
+      this.position = { originalZxid, destinationZxid, transactions: Number(value) };
     }
   }
 }

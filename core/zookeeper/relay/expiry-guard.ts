@@ -26,6 +26,7 @@ export class ExpiryGuard {
   hasExpiringZnodes = false;
   /** When the last restarts ended, on the clock of `performance.now()`. */
   private restartedAt = 0;
+  /** Whether replication is paused while servers of the destination restart. */
   isRestarting = false;
   private isEnabled = true;
   private nextCheckAt = 0;
@@ -45,6 +46,7 @@ export class ExpiryGuard {
     return this.isRestarting || this.restartedAt > moment;
   }
 
+  /** Call this regularly during a long wait, so that the destination's leader never reaches its first check for expiry. */
   async checkIfDue(log?: (line: string) => void): Promise<void> {
     if (performance.now() >= this.nextCheckAt) await this.check(log);
   }
@@ -57,7 +59,7 @@ export class ExpiryGuard {
     });
   }
 
-  /** Begins no further restart. */
+  /** Begins no further restart. If the destination then deletes a container or TTL znode before the cutover, the relay fails. */
   disable(): void {
     this.isEnabled = false;
   }

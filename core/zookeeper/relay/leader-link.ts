@@ -1,6 +1,6 @@
 /**
  * The state of the relay's connection to the destination's leader, and a way to wait for news from that leader.
- * `txn-applier.ts` changes the state. It and `session-keeper.ts` wait in loops such as
+ * `txn-applier.ts` and `join-handshake.ts` change the state. Whoever needs an answer waits in a loop such as
  * `while (!isDone()) await link.waitForEvent()`.
  */
 import { Refusal } from "../../engine/errors";
@@ -12,7 +12,7 @@ import { LEADER_SILENCE_TIMEOUT_MS, leaderSilentProblem, type Peer } from "./pee
 /**
  * A new connection passes through these states in order. The barrier and the milestone are two requests that are made
  * to fail, and so change nothing. Once both are committed, no request from an earlier connection can still take effect,
- * and it is safe to send again (`txn-applier.ts`).
+ * and it is safe to send again (`join-handshake.ts`).
  */
 export type LinkState =
   | { readonly kind: "disconnected" }

@@ -1,6 +1,10 @@
 /**
  * Reads records from the middle of a transaction log on a host, one small byte range at a time. The relay polls a log
  * with these functions (`log-reader.ts`), and a cutover drains the end of a log (`log-tail.ts`).
+ *
+ * A log is a short header, then the records, and then zeros, with which the server pads the file in advance. Each record
+ * begins with a *frame*, which has its checksum and length. A `LogPosition` is the name of a log and, in `bytes`, an offset
+ * in that file: either 0 or the start of a record.
  */
 import { Readable } from "node:stream";
 import { drainGenerator } from "../protocol/files/drain";
@@ -16,79 +20,95 @@ import { getDataFilePath } from "../server/data/data-directory";
 import type { LogPosition } from "../server/data/walk-logs";
 import type { Server } from "../server/ensemble";
 
-/** The bounds of one read. A log is padded with zeros after the last record, so reads are barely larger than expected. */
-export const READ_WINDOW_BYTES = { least: 8 * 1024, most: 1024 * 1024 };
+/** The sizes of one read. A read that is too long only fetches padding, so callers ask for little more than they expect. */
+export const READ_SIZE_BYTES = { min: 8 * 1024, usual: 256 * 1024, max: 1024 * 1024 };
 
 export interface LogRecord {
   readonly payload: Buffer;
-  /** The file offset of the end of the record. */
-  readonly bytes: number;
+  /** The offset in the file at which the record ends, and the next one begins. */
+  readonly endOffset: number;
 }
 
-export interface LogRecords {
-  readonly records: readonly LogRecord[];
-  /** What follows the last record in the range. */
-  readonly end: LogEnd;
-  /** Whether the range has shown that the file has no further record. */
-  readonly isExhausted: boolean;
-}
+/** The outcome of one read. */
+export type LogRead =
+  | { readonly kind: "file missing" }
+  /** The range has at least one record, and further records may follow at `next`. */
+  | { readonly kind: "more may follow"; readonly records: readonly LogRecord[]; readonly next: LogPosition }
+  /** The file has no valid record after these, of which there may be none. `end` says what it has instead. */
+  | { readonly kind: "end of log"; readonly records: readonly LogRecord[]; readonly end: LogEnd };
 
-interface ReadRange {
+export interface ReadRequest {
   /** The number of bytes to read. */
   readonly length: number;
-  /** The content of the range, if the caller has read it already. */
-  readonly window?: Buffer;
+  /** The result of exactly this read, if the caller has it already. It is shorter than `length` only if the file ends there. */
+  readonly alreadyRead?: Buffer;
 }
 
-/**
- * Reads one log from `start` up to its end or its first damaged record. Yields undefined if the file does not exist.
- * @param firstRange the first read. @default one of the usual size
- */
+const USUAL_READ: ReadRequest = { length: READ_SIZE_BYTES.usual };
+
+/** Reads one log from `start` up to its end or its first damaged record. */
 export async function* streamLogRecords(
   server: Server,
   start: LogPosition,
-  firstRange?: ReadRange,
-): AsyncGenerator<LogRecords | undefined, void, void> {
-  const usualRange = { length: READ_WINDOW_BYTES.most / 4 };
-  let read = await readLogRecords(server, start, firstRange ?? usualRange);
-  for (;;) {
+  firstRead: ReadRequest = USUAL_READ,
+): AsyncGenerator<LogRead, void, void> {
+  let read = await readLogRecords(server, start, firstRead);
+  yield read;
+  while (read.kind === "more may follow") {
+    read = await readLogRecords(server, read.next, USUAL_READ);
     yield read;
-    if (!read || read.isExhausted) return;
-    const lastRecord = read.records.at(-1);
-    if (!lastRecord) return;
-    read = await readLogRecords(server, { log: start.log, bytes: lastRecord.bytes }, usualRange);
   }
 }
 
-/**
- * Reads the records within `length` bytes from `position`, or one record if that is larger.
- * @returns undefined if the file does not exist
- */
+/** Reads the records within `length` bytes from `start`. If the first record is larger, it reads enough for that one. */
 export async function readLogRecords(
   server: Server,
-  position: LogPosition,
-  { length, window }: ReadRange,
-): Promise<LogRecords | undefined> {
-  const { log, bytes: start } = position;
-  window ??= await server.host.readRange(getDataFilePath(server.ensemble.dataLogDir, log), { start, length });
-  if (!window) return undefined;
+  start: LogPosition,
+  { length, alreadyRead }: ReadRequest,
+): Promise<LogRead> {
+  const path = getDataFilePath(server.ensemble.dataLogDir, start.log);
+  const content = alreadyRead ?? (await server.host.readRange(path, { start: start.bytes, length }));
+  if (!content) return { kind: "file missing" };
+
+  const { records, end, parsedBytes } = await parseRecords(content, start);
+  const isEndOfFile = content.length < length;
+  if (isEndOfFile) return { kind: "end of log", records, end };
+
+  if (records.length === 0) {
+    // Either the log ends here, or its next record is larger than the range. A full range always has that record's frame.
+    const neededBytes = parsedBytes + measureRecordAt(content, parsedBytes);
+    const isRangeTooSmall = neededBytes > length && neededBytes <= MAX_FIELD_BYTES;
+    if (isRangeTooSmall) return readLogRecords(server, start, { length: neededBytes + READ_SIZE_BYTES.min });
+    return { kind: "end of log", records, end };
+  }
+
+  // If a whole frame of zeros follows the last record, no further record has been written.
+  const hasReachedPadding = end.kind === "clean" && content.length - parsedBytes >= FRAME_BYTES;
+  if (hasReachedPadding) return { kind: "end of log", records, end };
+  return { kind: "more may follow", records, next: { log: start.log, bytes: start.bytes + parsedBytes } };
+}
+
+interface ParsedRange {
+  readonly records: readonly LogRecord[];
+  /** What follows the records, judged as if the file ended with the range. */
+  readonly end: LogEnd;
+  /** How much of the range the records take, together with the file's header if the range begins at offset 0. */
+  readonly parsedBytes: number;
+}
+
+/** @param content the bytes of the file from `start` on */
+async function parseRecords(content: Buffer, start: LogPosition): Promise<ParsedRange> {
   const records: LogRecord[] = [];
   const addRecord = (payload: Buffer, offset: number) =>
-    records.push({ payload, bytes: offset + measureRecordBytes(payload.length) });
-  const walk = walkLog(createEmptyVerdict(log, start), Readable.from([window]), addRecord);
-  const { end, usedBytes } = await drainGenerator(walk);
+    records.push({ payload, endOffset: offset + measureRecordBytes(payload.length) });
+  // `walkLog` continues after an earlier result. An empty one makes it begin at our offset.
+  const nothingReadYet = createEmptyVerdict(start.log, start.bytes);
+  const walk = walkLog(nothingReadYet, Readable.from([content]), addRecord);
+  const { end, usedBytes: endOffset } = await drainGenerator(walk);
+  return { records, end, parsedBytes: endOffset - start.bytes };
+}
 
-  const parsedBytes = usedBytes - start;
-  const unparsed = window.subarray(parsedBytes);
-  const isEndOfFile = window.length < length;
-  if (records.length === 0 && !isEndOfFile) {
-    // Either the log ends here, or its next record is larger than the range. The length in the record's frame tells which.
-    const neededBytes = parsedBytes + measureRecordBytes(unparsed.readInt32BE(RECORD_LENGTH_OFFSET));
-    const isRangeTooSmall = neededBytes > length && neededBytes <= MAX_FIELD_BYTES;
-    if (isRangeTooSmall)
-      return readLogRecords(server, position, { length: neededBytes + READ_WINDOW_BYTES.least });
-  }
-  // A server pads its log with zeros. If a whole frame of them follows the last record, no further record has been written.
-  const hasPadding = end.kind === "clean" && unparsed.length >= FRAME_BYTES;
-  return { records, end, isExhausted: records.length === 0 || isEndOfFile || hasPadding };
+/** Returns the size of the record whose frame begins at `index`. */
+function measureRecordAt(content: Buffer, index: number): number {
+  return measureRecordBytes(content.readInt32BE(index + RECORD_LENGTH_OFFSET));
 }

@@ -2,65 +2,54 @@
  * Reads the last transactions of a frozen voter: those that a move may not have copied yet.
  *
  * Any voter may hold an acknowledged write that the others lack, the leader included, because a leader commits as soon as
- * a quorum has logged a transaction. A live cutover locates the end of each voter's log before the write pause, so that
- * during the pause only the few bytes after it are read.
+ * a quorum has logged a transaction. So a move reads the tails of several voters, and joins them with
+ * {@link mergeLogTails}. A `LogTail` is the place in one voter's logs from which to read, and is used in one of two ways:
+ * - A live cutover calls `locate` and `prefetch` while the server is running, and `drain` once it is frozen. Only the few
+ *   bytes that were written in between are then read during the write pause.
+ * - A move by snapshot calls `seek` and `drain` when the server is already frozen.
  */
 import { MigrationError } from "../../engine/errors";
-import { defineScript } from "../../host/script";
+import type { BrokenFileError } from "../protocol/files/broken-file";
 import { formatZxid } from "../protocol/files/file-name";
-import { findValidRecordOffset } from "../protocol/files/log-end";
 import { readTxnZxid } from "../protocol/files/txn";
-import { getEpoch } from "../protocol/files/zxid-order";
-import {
-  getDataFilePath,
-  listServerFiles,
-  selectLogsToReplay,
-  type NamedFile,
-} from "../server/data/data-directory";
+import { getEpoch, maxZxid } from "../protocol/files/zxid-order";
+import { listServerFiles, selectLogsToReplay, type NamedFile } from "../server/data/data-directory";
 import { seekLog } from "../server/data/seek-log";
 import type { LogPosition } from "../server/data/walk-logs";
 import type { Server } from "../server/ensemble";
 import { FREEZE_WINDOW_BYTES, type FrozenFiles } from "../server/fence/fence";
-import { READ_WINDOW_BYTES, readLogRecords, streamLogRecords } from "./log-records";
+import { locateLogEnd } from "./locate-log-end";
+import { streamLogRecords, type LogRecord } from "./log-records";
 
-/** How far before the end of a log to look for the beginning of a record. */
-const SEARCH_WINDOW_BYTES = 64 * 1024;
-/** `measure-log.sh` may count this much of the padding as data. */
-const MEASURE_TOLERANCE_BYTES = 64;
+/** The records that one read has found. */
+interface RecordBatch {
+  readonly log: string;
+  readonly records: readonly LogRecord[];
+  /** Set if the log is corrupt after these records. A partial last record does not count, because it was never acknowledged. */
+  readonly corruption?: BrokenFileError;
+}
 
-export const measureLogScript = defineScript<{ path: string }>(__dirname, "measure-log.sh").returning(
-  (output) => Number(output.first("bytes")),
-);
-
-/**
- * A position near the end of one server's logs. A live cutover calls {@link locate} and {@link prefetch} while the server
- * is running, and {@link drain} once it is frozen.
- */
 export class LogTail {
-  /** The highest zxid that has been read from this server, or 0. */
-  lastZxid = 0n;
-
   /**
-   * @param position the beginning of a record. Undefined if the server has no log yet.
-   * @param prefetched transactions before `position` that belong to the tail
+   * The highest zxid that was seen in this server's logs, or 0. The cutover compares it with a committed zxid, to make sure
+   * that these are the logs which the server writes.
    */
+  lastZxid = 0n;
+  /** The transactions before {@link position} that belong to the tail. */
+  private readonly prefetched: Buffer[] = [];
+
   private constructor(
     readonly server: Server,
-    readonly position: LogPosition | undefined,
-    private readonly prefetched: readonly Buffer[] = [],
+    /** Where reading continues: a log, and an offset in it. Undefined means at the beginning of the oldest log. */
+    public position: LogPosition | undefined,
   ) {}
 
-  /** Finds a record near the end of a running server's logs. */
+  /** Begins at a record near the end of a running server's logs. */
   static async locate(server: Server): Promise<LogTail> {
-    const { logs } = await listServerFiles(server.host, server.ensemble);
-    for (const { name } of logs.toReversed()) {
-      const position = await findRecordNearEnd(server, name);
-      if (position) return new LogTail(server, position);
-    }
-    return new LogTail(server, undefined);
+    return new LogTail(server, await locateLogEnd(server));
   }
 
-  /** Finds a position from which reading yields every transaction after `zxid`, and perhaps some earlier ones. */
+  /** Begins early enough to include every transaction after `zxid`, and perhaps some earlier ones. */
   static async seek(server: Server, logs: readonly NamedFile[], zxid: bigint): Promise<LogTail> {
     const [name] = selectLogsToReplay(logs, zxid);
     const log = logs.find((file) => file.name === name);
@@ -70,25 +59,28 @@ export class LogTail {
   }
 
   /**
-   * Reads ahead while the server is running, so that little is left for the pause.
-   * @param range.after transactions up to this zxid are not needed
-   * @param range.upTo a zxid that the relay has replayed
-   * @returns a tail that continues after `range.upTo`
+   * Reads ahead while the server is running, so that little is left for the pause. It returns a new tail and leaves this
+   * one unchanged, because the cutover drains this one instead if the prefetch fails or takes too long.
+   * @param range.after the logs of both ensembles have been compared up to this zxid. Later transactions are kept even if
+   *   the relay has replayed them, because the cutover must still compare them.
+   * @param range.upTo a zxid that the relay has replayed. The new tail continues after it.
    */
   async prefetch({ after, upTo }: { readonly after: bigint; readonly upTo: bigint }): Promise<LogTail> {
     const { logs } = await listServerFiles(this.server.host, this.server.ensemble);
-    const files = { logs: logs.map(({ name }) => name) };
-    const prefetched: Buffer[] = [];
-    let { position } = this;
-    for await (const record of this.readRecords(files, { isFrozen: false })) {
-      const zxid = readTxnZxid(record.payload);
-      if (zxid > upTo) break;
-      if (zxid > after) prefetched.push(record.payload);
-      position = record.position;
+    const advanced = new LogTail(this.server, this.position);
+    advanced.lastZxid = this.lastZxid;
+    for await (const { log, records, corruption } of this.readToEnd(logs.map(({ name }) => name))) {
+      for (const { payload, endOffset } of records) {
+        const zxid = readTxnZxid(payload);
+        advanced.noteSeen(zxid);
+        if (zxid > upTo) return advanced;
+        if (zxid > after) advanced.prefetched.push(payload);
+        advanced.position = { log, bytes: endOffset };
+      }
+      // On a running server this is no error, because the last record may look corrupt while it is being written.
+      if (corruption) break;
     }
-    const tail = new LogTail(this.server, position, prefetched);
-    tail.lastZxid = this.lastZxid;
-    return tail;
+    return advanced;
   }
 
   /**
@@ -104,43 +96,54 @@ export class LogTail {
    */
   async drain(files: FrozenFiles, epoch: bigint): Promise<Buffer[]> {
     // A standalone server has no epochs.
-    if (this.server.ensemble.quorum > 1 && files.epoch !== epoch)
-      throw new MigrationError(
-        "drain-epoch-differs",
-        `${this.server.name}: this server is in epoch ${files.epoch ?? "none"}, but epoch ${epoch} was being copied. ` +
-          "A leader election has probably interrupted this cutover attempt, which is aborted. " +
-          "If that recurs, look for the cause in the servers' logs.",
-      );
+    if (this.server.ensemble.quorum > 1 && files.epoch !== epoch) throw this.createEpochError(files, epoch);
     const transactions = [...this.prefetched];
-    for await (const { payload } of this.readRecords(files, { isFrozen: true })) transactions.push(payload);
+    for await (const { records, corruption } of this.readToEnd(files.logs, files.window)) {
+      for (const { payload } of records) {
+        this.noteSeen(readTxnZxid(payload));
+        transactions.push(payload);
+      }
+      if (corruption) throw corruption;
+    }
     return transactions;
   }
 
-  /** Yields every record from {@link position} to the end of the last log, each with the position after it. */
-  private async *readRecords({ logs, window }: FrozenFiles, { isFrozen }: { readonly isFrozen: boolean }) {
+  private noteSeen(zxid: bigint): void {
+    if (zxid > this.lastZxid) this.lastZxid = zxid;
+  }
+
+  /**
+   * Yields the records from {@link position} to the end of the last log.
+   * @param logs the names of all the server's logs, oldest first
+   * @param bytesAtPosition the first `FREEZE_WINDOW_BYTES` to read, if the host has sent them with its answer to the freeze
+   */
+  private async *readToEnd(logs: readonly string[], bytesAtPosition?: Buffer): AsyncGenerator<RecordBatch> {
     const start = this.position;
     if (start && !logs.includes(start.log)) throw this.createMissingLogError(start.log);
     const remainingLogs = start ? logs.slice(logs.indexOf(start.log)) : logs;
+    // Usually little follows the position, so the first read is small even if we have to make it ourselves.
+    const firstRead = { length: FREEZE_WINDOW_BYTES, alreadyRead: bytesAtPosition };
     for (const log of remainingLogs) {
       const reads =
         log === start?.log
-          ? streamLogRecords(this.server, start, { length: FREEZE_WINDOW_BYTES, window })
+          ? streamLogRecords(this.server, start, firstRead)
           : streamLogRecords(this.server, { log, bytes: 0 });
       for await (const read of reads) {
-        if (!read) throw this.createMissingLogError(log);
-        for (const { payload, bytes } of read.records) {
-          const zxid = readTxnZxid(payload);
-          if (zxid > this.lastZxid) this.lastZxid = zxid;
-          yield { payload, position: { log, bytes } };
-        }
-        // A log that ends in a partial record is fine, because that record was never acknowledged. A corrupt end is an
-        // error only on a frozen server: on a running one, the last record may look corrupt while it is being written.
-        if (read.isExhausted && read.end.kind === "corrupt") {
-          if (isFrozen) throw read.end.broken;
-          return;
-        }
+        if (read.kind === "file missing") throw this.createMissingLogError(log);
+        if (read.kind === "end of log" && read.end.kind === "corrupt")
+          yield { log, records: read.records, corruption: read.end.broken };
+        else yield { log, records: read.records };
       }
     }
+  }
+
+  private createEpochError(files: FrozenFiles, epoch: bigint): MigrationError {
+    return new MigrationError(
+      "drain-epoch-differs",
+      `${this.server.name}: this server is in epoch ${files.epoch ?? "none"}, but epoch ${epoch} was being copied. ` +
+        "A leader election has probably interrupted this cutover attempt, which is aborted. " +
+        "If that recurs, look for the cause in the servers' logs.",
+    );
   }
 
   private createMissingLogError(log: string): MigrationError {
@@ -161,11 +164,11 @@ export class LogTail {
  */
 export function mergeLogTails(tails: Iterable<readonly Buffer[]>, epoch: bigint, after: bigint): Buffer[] {
   const byZxid = new Map([...tails].flat().map((payload) => [readTxnZxid(payload), payload]));
-  const count = [...byZxid.keys()].filter((zxid) => zxid > after && getEpoch(zxid) === epoch).length;
+  const highestZxid = maxZxid([...byZxid.keys()].filter((zxid) => zxid > after && getEpoch(zxid) === epoch));
   const startOfEpoch = epoch << 32n;
   const firstZxid = (getEpoch(after) === epoch ? after : startOfEpoch) + 1n;
   const merged: Buffer[] = [];
-  for (let zxid = firstZxid; merged.length < count; zxid++) {
+  for (let zxid = firstZxid; zxid <= highestZxid; zxid++) {
     const payload = byZxid.get(zxid);
     if (!payload) throw createLogGapError(zxid);
     merged.push(payload);
@@ -178,37 +181,4 @@ function createLogGapError(missingZxid: bigint): MigrationError {
     "drain-log-gap",
     `the frozen servers' logs lack ${formatZxid(missingZxid)}, but hold later transactions. The cutover cannot copy the last writes across this gap. Check the ensemble being left for deleted or damaged transaction logs, and run the same command again.`,
   );
-}
-
-/** Falls back to the beginning of the log if no later record is found. @returns undefined if the log has no record */
-async function findRecordNearEnd(server: Server, log: string): Promise<LogPosition | undefined> {
-  const position = await searchLastBytesForRecord(server, log);
-  if (position) return position;
-  const beginning = { log, bytes: 0 };
-  const read = await readLogRecords(server, beginning, { length: READ_WINDOW_BYTES.least });
-  return read?.records.length ? beginning : undefined;
-}
-
-/** Records have no index, so this scans the bytes before the log's padding for one with a valid checksum. */
-async function searchLastBytesForRecord(server: Server, log: string): Promise<LogPosition | undefined> {
-  const path = getDataFilePath(server.ensemble.dataLogDir, log);
-  const end = await server.host.query(measureLogScript, { path });
-  const start = end - SEARCH_WINDOW_BYTES;
-  // The condition is negated so that it also holds if the script has printed no number.
-  const isShortLog = !(start > 0);
-  if (isShortLog) return undefined;
-  const length = 2 * SEARCH_WINDOW_BYTES;
-  const window = await server.host.readRange(path, { start, length });
-  if (!window) return undefined;
-  const offset = findValidRecordOffset(window);
-  if (offset < 0) return undefined;
-
-  const position = { log, bytes: start + offset };
-  const read = await readLogRecords(server, position, {
-    length: length - offset,
-    window: window.subarray(offset),
-  });
-  // Trust the match only if records continue to the end, because data inside a znode can look like a record.
-  const endOfRecords = read?.records.at(-1)?.bytes ?? 0;
-  return endOfRecords >= end - MEASURE_TOLERANCE_BYTES ? position : undefined;
 }

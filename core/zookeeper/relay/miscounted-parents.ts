@@ -1,5 +1,5 @@
 /**
- * Tells the relay (`txn-applier.ts`) which deletes must wait until the destination's leader has applied an earlier
+ * Tells the relay (`request-sender.ts`) which deletes must wait until the destination's leader has applied an earlier
  * closeSession.
  *
  * A leader checks each request against its tree plus the requests that it has not applied yet. A closeSession removes

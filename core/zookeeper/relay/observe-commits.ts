@@ -57,7 +57,7 @@ async function* readLeaderCommits(
     // If the leader no longer has the missing transactions in memory (3.4 keeps only 500), read them from its log.
     // Nothing writes while the relay is disconnected, so the log has all of them.
     if (error instanceof TransactionGapError) {
-      yield* new LogReader(leader.peer.server, error.after).upTo(leader.zxid, signal);
+      yield* new LogReader(leader.peer.server, error.after).readUpTo(leader.zxid, signal);
       return;
     }
     // The handshake said that the leader lacks our last transaction, but its answer to `srvr` shows that it has it. The

@@ -1,6 +1,6 @@
 /**
- * The relayed requests that were sent to the destination's leader and are not committed yet. `txn-applier.ts` matches each
- * commit with its request here, and sends all of them again after a lost connection.
+ * The relayed requests that were sent to the destination's leader and are not committed yet. `commit-checker.ts` matches each
+ * commit with its request here, and `join-handshake.ts` sends all of them again after a lost connection.
  */
 import type { Txn } from "../protocol/files/txn";
 import { encodeZxidAsCxid, type TxnHeader } from "../protocol/mark";

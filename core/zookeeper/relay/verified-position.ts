@@ -1,60 +1,62 @@
 /**
- * Finds the point from which a new relay continues the comparison of the two ensembles' logs (`log-comparison.ts`).
- * Earlier processes have recorded their progress in the destination's log (`mark.ts`). Without such a record, the
- * comparison begins at the seed, the snapshot that the destination started with.
+ * Finds the point from which a new relay continues the comparison of the two ensembles' logs (`log-comparison.ts`). That
+ * point is a *verified position*: one zxid of each ensemble, up to which their logs were found equal. Earlier processes have
+ * recorded such positions in the destination's log (`mark.ts`). We take the first of these that exists:
+ * 1. The last position in the newest part of that log, which the relay has already searched when it started.
+ * 2. The last position in the older logs of the destination's leader.
+ * 3. The seed.
+ *
+ * A recorded position is true whichever server has it, and even if the record itself was never committed.
  */
-import { askEach, listEvidence, RETHROW_FAILED, selectUnconfirmed } from "../../engine/ask";
+import { askEach, isConfirmed, listEvidence, RETHROW_FAILED } from "../../engine/ask";
 import { waitFor } from "../../engine/wait";
 import { parseFileZxid } from "../protocol/files/file-name";
 import { readTxnZxid } from "../protocol/files/txn";
 import { getZxidCounter } from "../protocol/files/zxid-order";
 import type { VerifiedPosition } from "../protocol/mark";
 import { VerifiedPositionReader } from "../protocol/read-marks";
-import { listServerFiles } from "../server/data/data-directory";
+import { listServerFiles, type DataFiles } from "../server/data/data-directory";
 import type { Server } from "../server/ensemble";
 import { streamLogRecords } from "./log-records";
 import { findLeaderPeer, LEADER_SILENCE_TIMEOUT_MS, noLeaderError, type Peer } from "./peers";
 
-/**
- * A starting relay reads the end of the destination's log anyway. This is what that part says about the comparison.
- */
-export interface RecordedComparison {
-  /** The last point up to which the logs were found equal. Absent if the part that was read records none. */
-  readonly verified?: VerifiedPosition;
-  /**
-   * The destination's zxid before the first record that was read. Everything up to it has not been searched yet.
-   */
-  readonly unreadUpTo: bigint;
+/** The outcome of searching only the newest part of the destination's log for a verified position. */
+export interface PartialSearch {
+  /** The last position in that part, if it has one. */
+  readonly found?: VerifiedPosition;
+  /** The search has covered the transactions after this zxid of the destination. */
+  readonly searchedAfter: bigint;
 }
 
-/**
- * Finds out how far earlier processes have compared the logs. A recorded position is true whichever server has it, and
- * even if the record itself was never committed.
- *
- * Takes the position that the relay has already read, else the last one in the rest of the leader's logs, and else begins
- * at the seed.
- * @param seedZxid the zxid of the old ensemble's last transaction in the seed snapshot
- */
+/** @param seedZxid the zxid of the old ensemble's last transaction in the seed snapshot */
 export async function findVerifiedPosition(
   peers: readonly Peer[],
-  { verified, unreadUpTo }: RecordedComparison,
+  { found, searchedAfter }: PartialSearch,
   seedZxid: bigint,
 ): Promise<VerifiedPosition> {
-  if (verified) return verified;
+  if (found) return found;
+
   const leader = await awaitLeader(peers);
-  const { logs, snapshots } = await listServerFiles(leader.host, leader.ensemble);
-  for (const { name } of logs.toReversed().filter((log) => parseFileZxid(log.name) <= unreadUpTo)) {
-    const position = await readLastPosition(leader, name, unreadUpTo);
+  const leaderFiles = await listServerFiles(leader.host, leader.ensemble);
+  const olderLogs = leaderFiles.logs.filter(({ name }) => parseFileZxid(name) <= searchedAfter);
+  for (const { name } of olderLogs.toReversed()) {
+    const position = await readLastPosition(leader, name, searchedAfter);
     if (position) return position;
   }
-  // No progress is recorded, so the comparison begins at the seed. `from` and `to` are zxids of the two ensembles.
-  const to = snapshots.some(isSnapshotOfEmptyEpoch) ? await skipEmptyEpochs(peers, seedZxid) : seedZxid;
-  return { from: seedZxid, to, transactions: 0 };
+
+  const destinationZxid = await findDestinationStartZxid(peers, leaderFiles, seedZxid);
+  return { originalZxid: seedZxid, destinationZxid, transactions: 0 };
 }
 
-/** A zxid's counter is 0 until its epoch has a transaction. {@link skipEmptyEpochs} explains why such a snapshot matters. */
-function isSnapshotOfEmptyEpoch({ name }: { readonly name: string }): boolean {
-  return getZxidCounter(parseFileZxid(name)) === 0n;
+/** Waits for a leader instead of failing at once, because an election on the destination must not end replication. */
+async function awaitLeader(peers: readonly Peer[]): Promise<Server> {
+  const observe = async () => {
+    const leader = await findLeaderPeer(peers);
+    return { done: leader !== undefined, found: leader ? "a leader" : "no leader", leader };
+  };
+  const lastObservation = await waitFor(observe, { timeoutMs: LEADER_SILENCE_TIMEOUT_MS });
+  if (!lastObservation.leader) throw noLeaderError(peers);
+  return lastObservation.leader.peer.server;
 }
 
 /** Returns the last position that one log file records up to the zxid `upTo`. */
@@ -66,7 +68,8 @@ async function readLastPosition(
   const reader = new VerifiedPositionReader();
   // Unlike `LogReader`, this tolerates gaps and damage, which only make the comparison begin earlier.
   for await (const read of streamLogRecords(server, { log, bytes: 0 })) {
-    const records = read?.records ?? [];
+    if (read.kind === "file missing") break;
+    const { records } = read;
     const earlier = records.filter(({ payload }) => readTxnZxid(payload) <= upTo);
     for (const { payload } of earlier) reader.add(payload);
     if (earlier.length < records.length) break;
@@ -74,38 +77,48 @@ async function readLastPosition(
   return reader.position;
 }
 
-/** Waits for a leader instead of failing at once, because an election on the destination must not end replication. */
-async function awaitLeader(peers: readonly Peer[]): Promise<Server> {
-  const observe = async () => {
-    const leader = await findLeaderPeer(peers);
-    return { done: leader !== undefined, found: "no leader", leader };
-  };
-  const { leader } = await waitFor(observe, { timeoutMs: LEADER_SILENCE_TIMEOUT_MS });
-  if (!leader) throw noLeaderError(peers);
-  return leader.peer.server;
+/**
+ * Returns the zxid after which the destination's log is read if nothing has been compared yet.
+ *
+ * The destination's first snapshot is the seed, under the old ensemble's zxid, so normally we begin at that zxid. But a
+ * server that joins an epoch without transactions is sent a snapshot whose counter is 0, and then has files such as:
+ *
+ *     snapshot.100000005 (the seed)    snapshot.3ea00000000    log.3eb00000001
+ *
+ * `LogReader` takes a snapshot between two transactions for a sign that the log lacks some, and after an election every
+ * server may have such a snapshot. So we begin just before the destination's first transaction, here at 0x3eb00000000,
+ * provided that we can tell which transaction that is.
+ */
+async function findDestinationStartZxid(
+  peers: readonly Peer[],
+  leaderFiles: DataFiles,
+  seedZxid: bigint,
+): Promise<bigint> {
+  const hasSnapshotOfEmptyEpoch = listSnapshotZxids(leaderFiles).some((zxid) => getZxidCounter(zxid) === 0n);
+  if (!hasSnapshotOfEmptyEpoch) return seedZxid;
+  const firstZxid = await findFirstLoggedZxid(peers, seedZxid);
+  const beginsLaterEpoch =
+    firstZxid !== undefined && firstZxid > seedZxid && getZxidCounter(firstZxid) === 1n;
+  return beginsLaterEpoch ? firstZxid - 1n : seedZxid;
 }
 
 /**
- * Advances from the seed past the epochs in which the destination had no transaction yet.
- *
- * A server that joins such an epoch is sent a snapshot. A reader that starts at the seed would take that snapshot for a
- * gap in the log, and after an election every server may have one. Skipping it is safe if all servers still have the
- * seed: none has purged a log then, so the oldest log among them begins with the destination's first transaction.
- * @returns the zxid before that transaction, or `seedZxid` if it is unknown
+ * Finds the destination's first transaction. If all servers still have the seed, none has purged a log, so the oldest log
+ * among them begins with that transaction.
+ * @returns undefined if there is no log, or if a server lacks the seed or is unreachable
  */
-async function skipEmptyEpochs(peers: readonly Peer[], seedZxid: bigint): Promise<bigint> {
-  const listings = await askEach(
-    peers,
-    ({ server }) => listServerFiles(server.host, server.ensemble),
-    RETHROW_FAILED,
-  );
-  const isSeed = ({ name }: { readonly name: string }) => parseFileZxid(name) === seedZxid;
-  const mayLackSeed = selectUnconfirmed(listings, ({ snapshots }) => snapshots.some(isSeed));
-  if (mayLackSeed.length > 0) return seedZxid;
-  const [oldestLogZxid] = listEvidence(listings)
-    .flatMap(({ logs }) => logs.map(({ name }) => parseFileZxid(name)))
-    .sort((a, b) => (a < b ? -1 : 1));
-  if (oldestLogZxid === undefined) return seedZxid;
-  const beginsLaterEpoch = oldestLogZxid > seedZxid && getZxidCounter(oldestLogZxid) === 1n;
-  return beginsLaterEpoch ? oldestLogZxid - 1n : seedZxid;
+async function findFirstLoggedZxid(peers: readonly Peer[], seedZxid: bigint): Promise<bigint | undefined> {
+  const listFiles = ({ server }: Peer) => listServerFiles(server.host, server.ensemble);
+  // An unreachable host yields an unknown answer, whereas a command that fails on a reachable host throws.
+  const answers = await askEach(peers, listFiles, RETHROW_FAILED);
+  const hasSeed = (files: DataFiles) => listSnapshotZxids(files).includes(seedZxid);
+  const allHaveSeed = answers.every(([, answer]) => isConfirmed(answer, hasSeed));
+  if (!allHaveSeed) return undefined;
+  const allLogs = listEvidence(answers).flatMap(({ logs }) => logs);
+  const [oldestZxid] = allLogs.map(({ name }) => parseFileZxid(name)).sort((a, b) => (a < b ? -1 : 1));
+  return oldestZxid;
+}
+
+function listSnapshotZxids({ snapshots }: DataFiles): bigint[] {
+  return snapshots.map(({ name }) => parseFileZxid(name));
 }

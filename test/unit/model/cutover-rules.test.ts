@@ -13,7 +13,8 @@ import type { ActiveSide } from "../../../core/engine/operation";
 import type { Script } from "../../../core/host/contract";
 import { RemoteJournal } from "../../../core/journal/remote-journal";
 import { OpCode } from "../../../core/zookeeper/protocol/files/txn-types";
-import { LogTail, measureLogScript } from "../../../core/zookeeper/relay/log-tail";
+import { measureLogScript } from "../../../core/zookeeper/relay/locate-log-end";
+import { LogTail } from "../../../core/zookeeper/relay/log-tail";
 import {
   armScript,
   commitScript,

@@ -24,7 +24,8 @@ export class InputDigest {
     const replaced = this.replaced.result();
     const replacements = this.replacements.result();
     const sumUp = (key: keyof TreeDigests) => {
-      const sum = BigInt(written[key]) + BigInt(omitted[key]) + BigInt(replaced[key]) - BigInt(replacements[key]);
+      const sum =
+        BigInt(written[key]) + BigInt(omitted[key]) + BigInt(replaced[key]) - BigInt(replacements[key]);
       return BigInt.asIntN(64, sum).toString();
     };
     return { digest: sumUp("digest"), asciiDigest: sumUp("asciiDigest") };

@@ -142,11 +142,7 @@ export class ReplayedTree implements SnapshotVisitor {
     if (this.trackedZnodes.has(path))
       throw this.mismatchError(`${formatZxid(zxid)} creates ${path}, which is there`);
     this.updateZnode(getParentPath(path), ({ stat }) =>
-      recordChildCreation(
-        stat,
-        { cversion, zxid },
-        this.snapshotSums.childCounter ?? "saturates",
-      ),
+      recordChildCreation(stat, { cversion, zxid }, this.snapshotSums.childCounter ?? "saturates"),
     );
     const pathBytes = Buffer.from(path);
     const znode = {

@@ -103,7 +103,7 @@ export async function prepareAttempt(options: AttemptOptions): Promise<PreparedA
       abortedMs,
     );
   await awaitDestinationCommit(relay.confirmCommitted());
-  const { from: verifiedZxid } = await relay.verify({ atLeast: checkpoint.zxid });
+  const { originalZxid: verifiedZxid } = await relay.verify({ atLeast: checkpoint.zxid });
 
   // Read ahead now, so that the pause has only the newest transactions to fetch.
   const prefetch = async ({ name }: Server) =>

@@ -4,7 +4,7 @@
  * cutover.
  *
  * The relay also guards against expiry: it restarts servers of `to` before they would delete container or TTL znodes by
- * their own clock (`server/expiry.ts`). Replication is paused during such a restart (`isSuspendingExpiry`).
+ * their own clock (`server/expiry.ts`). Replication is paused during such a restart (`expiryGuard.isRestarting`).
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { z } from "zod";
@@ -77,14 +77,14 @@ export const replicate = defineMoveStep({
 
 function observeLag(relay: Relay): Observation<never> {
   const { behind } = relay.progress();
-  const done = behind <= MAX_CUTOVER_LAG_TXNS && !relay.isSuspendingExpiry;
+  const done = behind <= MAX_CUTOVER_LAG_TXNS && !relay.expiryGuard.isRestarting;
   return { done, found: `${behind} transactions behind` };
 }
 
 /** Once the step is done, the freeze is next, so from then on the relay keeps its lag as small as it can. */
 function observeLagBeforeFreeze(relay: Relay): Observation<never> {
   const observation = observeLag(relay);
-  if (observation.done) relay.speedUpPolling();
+  if (observation.done) relay.prepareForCutover();
   return observation;
 }
 
@@ -96,7 +96,7 @@ async function beginReplicating(context: Context): Promise<void> {
 async function catchUpBeforeFreeze(context: Context): Promise<void> {
   const relay = await ensureRelay(context, { guardsExpiry: true });
   // No server of `to` may be restarted this close to the cutover.
-  await relay.endExpiryGuard();
+  await relay.expiryGuard.disableAfterChecks();
   await catchUpAndCompareLogs(relay, context);
 }
 
@@ -121,13 +121,13 @@ async function awaitCaughtUp(
   for (;;) {
     await Promise.race([relayEnd, pause(POLL_INTERVAL_MS)]);
     await relay.verifyIfDue();
-    await relay.guardExpiryIfDue();
+    await relay.expiryGuard.checkIfDue();
     const now = performance.now();
     const progress = relay.progress();
-    const isReplaying = relay.hasFoundStart && !relay.isSuspendingExpiry;
+    const isReplaying = relay.hasFoundStart && !relay.expiryGuard.isRestarting;
     if (isReplaying && progress.behind <= CAUGHT_UP_LAG_TXNS) return;
     // The lag grows while the destination restarts, which is no sign of a slow relay.
-    if (progress.behind < smallestLag.behind || relay.hasRestartedServersSince(smallestLag.at))
+    if (progress.behind < smallestLag.behind || relay.expiryGuard.hasRestartedSince(smallestLag.at))
       smallestLag = { behind: progress.behind, at: now };
     const isStalled = now > smallestLag.at + STALL_TIMEOUT_MS;
     if (isStalled) throw relay.isReady ? buildTooSlowRefusal(progress) : buildNoLeaderRefusal(from);
@@ -146,7 +146,7 @@ function createComparisonLogger(log: (line: string) => void): (transactions: num
   };
 }
 
-type ProgressSample = Pick<RelayProgress, "behind" | "verified"> & {
+type ProgressSample = Pick<RelayProgress, "behind" | "replayed"> & {
   /** The time of the sample, in milliseconds. */
   readonly at: number;
 };
@@ -160,7 +160,7 @@ type ProgressSample = Pick<RelayProgress, "behind" | "verified"> & {
 export function formatProgress(before: ProgressSample, now: ProgressSample, smallestLag = Infinity): string {
   const seconds = (now.at - before.at) / 1000;
   const catchUpRate = (before.behind - now.behind) / seconds;
-  const replayRate = Math.round((now.verified - before.verified) / seconds);
+  const replayRate = Math.round((now.replayed - before.replayed) / seconds);
   const timeLeft =
     catchUpRate > 0 && now.behind <= smallestLag
       ? `, about ${Math.ceil(now.behind / catchUpRate)} s left`

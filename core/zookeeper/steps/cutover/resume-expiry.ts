@@ -28,7 +28,7 @@ export const resumeFollowerExpiry = defineEnsembleStep({
   observe: createAlwaysApplyObserver("restarted", "not restarted yet"),
   async apply({ runtime, ensemble, log, warn }) {
     const relay = getRunningRelay(runtime);
-    await relay?.endExpiryGuard();
+    await relay?.expiryGuard.disableAfterChecks();
     await waitForLeader(ensemble);
     const leader = await findLeader(ensemble);
     if (!leader) return warn(`no leader has answered, so ${describeSlowExpiry(formatServers(ensemble))}`);

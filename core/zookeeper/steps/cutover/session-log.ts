@@ -32,7 +32,7 @@ export class SessionLog {
     if (this.reader?.server.name !== leader.server.name)
       this.reader = new LogReader(leader.server, this.reader?.last ?? this.cutoverZxid);
     try {
-      for await (const transactions of this.reader.upTo(leader.answer.zxid, signal)) {
+      for await (const transactions of this.reader.readUpTo(leader.answer.zxid, signal)) {
         for (const { clientId, cxid, type } of transactions.map(parseTxnHeader)) {
           if (cxid > 0) this.active.add(`${clientId}`);
           else if (type === OpCode.closeSession) this.expired.add(`${clientId}`);

@@ -28,7 +28,11 @@ export interface Merge {
  * @param corrections what an earlier stream of the same merge has found out too late (`repeatMergeIfNeeded`)
  * @param adaptations how the tree is changed for the servers that will load it
  */
-export function streamMergedSnapshot(merge: Merge, corrections: MergeCorrections, adaptations: RewriteOptions): SnapshotRewrite {
+export function streamMergedSnapshot(
+  merge: Merge,
+  corrections: MergeCorrections,
+  adaptations: RewriteOptions,
+): SnapshotRewrite {
   const walk = (visitor: SnapshotVisitor) => walkMergedTree(merge, corrections, visitor);
   const check = (tree: RewriteResult) => {
     requireLogsCoverSnapshot(merge, tree);
@@ -37,7 +41,11 @@ export function streamMergedSnapshot(merge: Merge, corrections: MergeCorrections
   return rewriteTree(merge.donor.name, walk, { ...adaptations, check });
 }
 
-function walkMergedTree({ donor, base, changes, log }: Merge, corrections: MergeCorrections, visitor: SnapshotVisitor) {
+function walkMergedTree(
+  { donor, base, changes, log }: Merge,
+  corrections: MergeCorrections,
+  visitor: SnapshotVisitor,
+) {
   const snapshot =
     base === NO_SNAPSHOT ? undefined : { file: base.name, bytes: streamSnapshot(donor, base, log) };
   return walkMergedSnapshot({ snapshot, changes, corrections }, visitor);

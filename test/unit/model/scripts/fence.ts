@@ -7,7 +7,7 @@ import { beginForwardingScript, stopForwardingScript } from "../../../../core/ho
 import { unmarkClosedScript } from "../../../../core/zookeeper/server/closed";
 import { finishScript } from "../../../../core/zookeeper/server/fence/agent";
 import { openScript } from "../../../../core/zookeeper/server/fence/open";
-import { measureLogScript } from "../../../../core/zookeeper/relay/log-tail";
+import { measureLogScript } from "../../../../core/zookeeper/relay/locate-log-end";
 import { disableServerScript, enableServerScript } from "../../../../core/zookeeper/server/disable";
 import {
   armScript,

@@ -36,7 +36,13 @@ export function readFakeReplicationStatus(seed: bigint) {
   }
   if (checkpoints.foreign.length > 0)
     throw new Error("the relay takes one of its own transactions for a foreign one");
-  return { zxid: BigInt(leader.log.length), sessions, position: checkpoints.position ?? seed };
+  const zxid = BigInt(leader.log.length);
+  return {
+    zxid,
+    sessions,
+    position: checkpoints.position ?? seed,
+    comparisonSearch: { searchedAfter: zxid },
+  };
 }
 
 async function* observeFakeLeader({ signal, onReady }: ObserveCommitsOptions): AsyncGenerator<Buffer[]> {

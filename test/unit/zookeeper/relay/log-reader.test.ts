@@ -63,11 +63,11 @@ test("reads across several logs and an election, and stops at the committed zxid
     "log.600000001": encodeLogRange(E6, 1, 5),
   };
   const reader = createReader(files, E5 + 8n);
-  expect(await collectZxids(reader.upTo(E6 + 2n))).toEqual([
+  expect(await collectZxids(reader.readUpTo(E6 + 2n))).toEqual([
     ...listZxidRange(E5, 9, 12),
     ...listZxidRange(E6, 1, 2),
   ]);
-  expect(await collectZxids(reader.upTo(E6 + 5n))).toEqual(listZxidRange(E6, 3, 5));
+  expect(await collectZxids(reader.readUpTo(E6 + 5n))).toEqual(listZxidRange(E6, 3, 5));
   expect(reader.position).toEqual({ log: "log.600000001", bytes: files["log.600000001"].length });
 });
 
@@ -80,7 +80,9 @@ test("reads a log that grows by a few bytes at a time and rolls between two poll
     fake.files = { "log.500000001": whole.subarray(0, written) };
     if (written >= whole.length) fake.files["log.500000005"] = encodeLogRange(E5, 5, 6);
   };
-  expect(await collectZxids(new LogReader(fake.server, E5).upTo(E5 + 6n))).toEqual(listZxidRange(E5, 1, 6));
+  expect(await collectZxids(new LogReader(fake.server, E5).readUpTo(E5 + 6n))).toEqual(
+    listZxidRange(E5, 1, 6),
+  );
 });
 
 test("reads a log and a record that are each longer than one read", async () => {
@@ -91,7 +93,7 @@ test("reads a log and a record that are each longer than one read", async () => 
   frame.writeInt32BE(payload.length, 8);
   const long = Buffer.concat([encodeLogRange(E5, 1, 30_000), frame, payload, Buffer.from([0x42])]);
   const reader = createReader({ "log.500000001": long }, E5 + 29_999n);
-  expect(await collectZxids(reader.upTo(E5 + 30_001n))).toEqual(listZxidRange(E5, 30_000, 30_001));
+  expect(await collectZxids(reader.readUpTo(E5 + 30_001n))).toEqual(listZxidRange(E5, 30_000, 30_001));
 });
 
 test("transactions that are logged twice are read once", async () => {
@@ -99,15 +101,15 @@ test("transactions that are logged twice are read once", async () => {
     { "log.500000001": encodeLog(...listZxidRange(E5, 1, 4), ...listZxidRange(E5, 3, 6)) },
     E5 + 1n,
   );
-  expect(await collectZxids(reader.upTo(E5 + 6n))).toEqual(listZxidRange(E5, 2, 6));
+  expect(await collectZxids(reader.readUpTo(E5 + 6n))).toEqual(listZxidRange(E5, 2, 6));
 });
 
 test("uncommitted transactions are not read, so the server may truncate them", async () => {
   const fake = new FakeServer({ "log.500000001": encodeLogRange(E5, 1, 9) });
   const reader = new LogReader(fake.server, E5);
-  expect(await collectZxids(reader.upTo(E5 + 3n))).toEqual(listZxidRange(E5, 1, 3));
+  expect(await collectZxids(reader.readUpTo(E5 + 3n))).toEqual(listZxidRange(E5, 1, 3));
   fake.files = { "log.500000001": encodeLog(...listZxidRange(E5, 1, 4), ...listZxidRange(E6, 1, 2)) };
-  expect(await collectZxids(reader.upTo(E6 + 2n))).toEqual([E5 + 4n, ...listZxidRange(E6, 1, 2)]);
+  expect(await collectZxids(reader.readUpTo(E6 + 2n))).toEqual([E5 + 4n, ...listZxidRange(E6, 1, 2)]);
 });
 
 test("reading up to an empty epoch stops at the end of the previous epoch", async () => {
@@ -116,23 +118,23 @@ test("reading up to an empty epoch stops at the end of the previous epoch", asyn
       { "log.500000001": encodeLog(...listZxidRange(E5, 1, 3), ...later) },
       E5 + 2n,
     );
-    expect(await collectZxids(reader.upTo(E6))).toEqual([E5 + 3n]);
+    expect(await collectZxids(reader.readUpTo(E6))).toEqual([E5 + 3n]);
   }
 });
 
 test("continues with the next log if a fully read log is purged", async () => {
   const fake = new FakeServer({ "log.500000001": encodeLogRange(E5, 1, 3) });
   const reader = new LogReader(fake.server, E5);
-  await collectZxids(reader.upTo(E5 + 3n));
+  await collectZxids(reader.readUpTo(E5 + 3n));
   fake.files = { "log.500000004": encodeLogRange(E5, 4, 5) };
-  expect(await collectZxids(reader.upTo(E5 + 5n))).toEqual(listZxidRange(E5, 4, 5));
+  expect(await collectZxids(reader.readUpTo(E5 + 5n))).toEqual(listZxidRange(E5, 4, 5));
 });
 
 test("a bookmark saves reading what comes before", async () => {
   const damaged = Buffer.from(encodeLogRange(E5, 1, 9)).fill(1, 16, 100);
   const known = { log: "log.500000001", bytes: encodeLogRange(E5, 1, 6).length };
   const reader = new LogReader(new FakeServer({ [known.log]: damaged }).server, E5 + 7n, known);
-  expect(await collectZxids(reader.upTo(E5 + 9n))).toEqual(listZxidRange(E5, 8, 9));
+  expect(await collectZxids(reader.readUpTo(E5 + 9n))).toEqual(listZxidRange(E5, 8, 9));
 });
 
 const AROUND_ELECTION = {
@@ -174,7 +176,7 @@ describe.each([
   ],
 ])("transactions that were %s", (_, files, found) => {
   test("are reported as missing", () =>
-    expect(collectZxids(createReader(files, E5 + 2n).upTo(E7 + 3n))).rejects.toThrow(found));
+    expect(collectZxids(createReader(files, E5 + 2n).readUpTo(E7 + 3n))).rejects.toThrow(found));
 });
 
 describe("an ensemble", () => {

@@ -24,7 +24,7 @@ async function findStart(...listings: string[]): Promise<bigint> {
   });
   const { servers } = fakeEnsemble("target", names).withHosts(runtime);
   const peers = servers.map((server) => ({ server, quorum: { address: server.address, port: 2888 } }));
-  return (await findVerifiedPosition(peers, { unreadUpTo: 0x3eb_0000_0001n }, SEED)).to;
+  return (await findVerifiedPosition(peers, { searchedAfter: 0x3eb_0000_0001n }, SEED)).destinationZxid;
 }
 
 test.each([

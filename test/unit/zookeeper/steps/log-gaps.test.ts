@@ -110,7 +110,7 @@ async function readLastZxidViaRelay(host: FakeDiskHost): Promise<bigint> {
   } as unknown as Server;
   let last = AFTER;
   // Read up to a later, empty epoch, which makes the reader prove that it has seen the end of the logs.
-  for await (const payloads of new LogReader(server, AFTER).upTo(9n * EPOCH))
+  for await (const payloads of new LogReader(server, AFTER).readUpTo(9n * EPOCH))
     last = readTxnZxid(payloads.at(-1)!);
   return last;
 }

@@ -61,7 +61,11 @@ function mergeToBytes(snapshot: Buffer | undefined, changes: LogChanges): Promis
   const mergeOnce = (corrections: MergeCorrections) => {
     const input = snapshot && { file: "snapshot", bytes: streamInChunks(snapshot, 700) };
     return collectBytes(
-      rewriteTree("snapshot", (visitor) => walkMergedSnapshot({ snapshot: input, changes, corrections }, visitor), {}).bytes,
+      rewriteTree(
+        "snapshot",
+        (visitor) => walkMergedSnapshot({ snapshot: input, changes, corrections }, visitor),
+        {},
+      ).bytes,
     );
   };
   return repeatMergeIfNeeded(mergeOnce, () => undefined).finally(() => changes.close());

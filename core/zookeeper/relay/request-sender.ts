@@ -1,0 +1,147 @@
+/**
+ * Turns transactions of the old ensemble into requests, and sends them to the destination's leader (`txn-applier.ts`).
+ *
+ * Requests are pipelined, in as few writes as possible. Each stays *pending* until `commit-checker.ts` has seen its commit.
+ * Sending waits in two cases:
+ * - The link is busy: it is paused or disconnected, or too many requests are pending.
+ * - The request deletes a *miscounted parent*. A leader wrongly refuses to delete the parent of an ephemeral until it has
+ *   applied the end of that ephemeral's session to its tree (`miscounted-parents.ts`).
+ *
+ * Now and then the sender adds a *milestone*, a failing request that records in the destination's log which zxid of the old
+ * ensemble has been reached (`mark.ts`).
+ */
+import { setTimeout as pause } from "node:timers/promises";
+import { findTxnErrorCode, type Txn } from "../protocol/files/txn";
+import { createMilestoneRequest, type FailingRequest } from "../protocol/mark";
+import { normalizeTxn, RELAYED_TXN_LOCATION } from "../protocol/transaction";
+import type { LeaderLink } from "./leader-link";
+import { MiscountedParents } from "./miscounted-parents";
+import { RECONNECT_DELAY_MS } from "./observe-commits";
+import { findLeaderPeer, type Peer } from "./peers";
+import type { PendingRequests } from "./pending-requests";
+import { encodeAlwaysFailingRequest, encodeTxnPacket } from "./request-packets";
+
+interface SenderOptions {
+  readonly peers: readonly Peer[];
+  readonly link: LeaderLink;
+  readonly pending: PendingRequests;
+  /** Whether the destination runs 3.5 or later. */
+  readonly supportsContainers: boolean;
+  /** Returns the zxid of the destination's last commit. */
+  readonly getDestinationZxid: () => bigint;
+}
+
+/** What to do with a transaction whose zxid has been submitted before. */
+type RepeatedZxids = "skip repeated zxids" | "send repeated zxids";
+
+type NextAction = "skip" | "only advance" | "wait for link" | "wait until applied" | "send";
+
+const APPLIED_POLL_MS = 2;
+/** Well below the default of 100 000 transactions per log file, so that a full log contains a milestone. */
+const REQUESTS_PER_MILESTONE = 20_000;
+
+export class RequestSender {
+  private readonly link: LeaderLink;
+  private readonly pending: PendingRequests;
+  private readonly miscountedParents = new MiscountedParents();
+  /** Asking only this server avoids waiting for a follower that is down. */
+  private lastKnownLeader: Peer | undefined;
+  private requestsSinceMilestone = 0;
+  private isPaused = false;
+
+  constructor(
+    private readonly options: SenderOptions,
+    /** The old ensemble's zxid of the last transaction that was sent, or passed over because it had failed there. */
+    public lastSubmitted: bigint,
+  ) {
+    this.link = options.link;
+    this.pending = options.pending;
+  }
+
+  /** Resolves once the requests have been sent. @throws the error that has ended the link */
+  async send(transactions: readonly Buffer[], repeatedZxids: RepeatedZxids): Promise<void> {
+    const unsent: Buffer[] = [];
+    for (const payload of transactions) {
+      const txn = normalizeTxn(this.options.supportsContainers, payload);
+      let action = this.chooseAction(txn, repeatedZxids);
+      while (action === "wait for link" || action === "wait until applied") {
+        this.flush(unsent);
+        if (action === "wait for link") await this.link.waitForEvent();
+        else await this.waitUntilLeaderHasApplied();
+        // Decide afresh, also because a concurrent call may have sent this transaction during the wait.
+        action = this.chooseAction(txn, repeatedZxids);
+      }
+      if (action === "skip") continue;
+      if (action === "send") this.queueRequest(txn, unsent);
+      this.lastSubmitted = txn.zxid;
+    }
+    this.flush(unsent);
+  }
+
+  /** Sends requests that only leave a record in the destination's log. Without a connection, they are dropped. */
+  sendRecords(requests: readonly FailingRequest[]): void {
+    this.link.connection?.send(Buffer.concat(requests.map(encodeAlwaysFailingRequest)));
+    this.requestsSinceMilestone += requests.length;
+  }
+
+  /** While paused, {@link send} waits. */
+  setPaused(isPaused: boolean): void {
+    this.isPaused = isPaused;
+    this.link.wakeWaiters();
+  }
+
+  /** Resolves once the destination has committed everything that was sent. @throws the error that has ended the link */
+  async waitUntilNonePending(): Promise<void> {
+    while (!this.pending.isEmpty) await this.link.waitForEvent();
+  }
+
+  private chooseAction(txn: Txn, repeatedZxids: RepeatedZxids): NextAction {
+    const hasFailed = findTxnErrorCode(RELAYED_TXN_LOCATION, txn) !== undefined;
+    if (txn.zxid <= this.lastSubmitted && repeatedZxids === "skip repeated zxids") return "skip";
+    // A request that has failed on the old ensemble has changed nothing, so it only advances `lastSubmitted`.
+    if (hasFailed) return "only advance";
+    const isLinkBusy = this.isPaused || this.link.connection === undefined || this.pending.isFull;
+    if (isLinkBusy) return "wait for link";
+    if (this.miscountedParents.isAnyDeletedBy(txn)) return "wait until applied";
+    return "send";
+  }
+
+  /** Registers the request as pending, and appends its packet to `unsent`, followed by a milestone if one is due. */
+  private queueRequest(txn: Txn, unsent: Buffer[]): void {
+    const packet = encodeTxnPacket(txn);
+    this.pending.add({ txn, packet });
+    this.miscountedParents.add(txn);
+    unsent.push(packet);
+    this.requestsSinceMilestone++;
+    if (this.requestsSinceMilestone >= REQUESTS_PER_MILESTONE) {
+      unsent.push(encodeAlwaysFailingRequest(createMilestoneRequest(txn.zxid)));
+      this.requestsSinceMilestone = 0;
+    }
+  }
+
+  /** Sends the packets in one write, and empties the array. */
+  private flush(unsent: Buffer[]): void {
+    if (unsent.length > 0) this.link.connection?.send(Buffer.concat(unsent));
+    unsent.length = 0;
+  }
+
+  /**
+   * Waits until the leader has applied to its tree everything that was sent. A leader announces a commit before it
+   * applies the transaction, so this polls `srvr`, whose zxid is that of the last applied one.
+   */
+  private async waitUntilLeaderHasApplied(): Promise<void> {
+    const submittedBeforeWait = this.lastSubmitted;
+    await this.waitUntilNonePending();
+    const committedZxid = this.options.getDestinationZxid();
+    for (;;) {
+      const leader = await findLeaderPeer(this.lastKnownLeader ? [this.lastKnownLeader] : this.options.peers);
+      this.lastKnownLeader = leader?.peer;
+      if (leader && leader.zxid >= committedZxid) break;
+      this.link.throwIfEnded();
+      await pause(leader ? APPLIED_POLL_MS : RECONNECT_DELAY_MS);
+    }
+    // The leader's child counts are right again, unless more was sent in the meantime. That can happen, because the
+    // tailer and a cutover may both be submitting transactions.
+    if (this.lastSubmitted === submittedBeforeWait) this.miscountedParents.clear();
+  }
+}
