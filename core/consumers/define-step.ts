@@ -33,11 +33,11 @@ export type ConsumerStepContext<Args, Params = unknown> = StepContext<Params> & 
  */
 export function createConsumerStepDefiner<Args extends ConsumerArgs>(schema: ConsumerSchema<Args>) {
   return createStepDefiner({
-    names: z.object({ consumer: nameParam, to: sideParam }),
+    keySchema: z.object({ consumer: nameParam, to: sideParam }),
     // From the subject to the names that the plan stores.
-    name: ({ consumer, to }: Subject<Args>) => ({ consumer: consumer.name, to: to.side }),
+    toKeys: ({ consumer, to }: Subject<Args>) => ({ consumer: consumer.name, to: to.side }),
     // From those names back to the subject.
-    find({ consumer: name, to }, args): Subject<Args> {
+    fromKeys({ consumer: name, to }, args): Subject<Args> {
       const consumer = args.consumer(name);
       const { value: kind } = schema.shape.kind;
       if (consumer.kind !== kind) {

@@ -135,7 +135,7 @@ const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: "a replacement takes the id of a member that could not be disabled",
     file: "core/zookeeper/steps/install/assign-ids.ts",
-    text: "chooseUnusedId([after, ...ids.values(), ...Object.values(myIds ?? {})], records);\n    const rival = findOtherHolder(holders, id, address);",
+    text: "chooseUnusedId([...skippedIds, ...ids.values(), ...Object.values(myIds ?? {})], records);\n    const rival = findOtherHolder(holders, id, address);",
     instead: "1;\n    const rival = findOtherHolder([], id, address);",
     caughtBy: "test/unit/model/ensemble-changes.test.ts",
     title: "whenever it returns",
@@ -175,8 +175,8 @@ const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: "a new installation reuses a former member's id",
     file: "core/zookeeper/steps/install/roster.ts",
-    text: "=> !findOtherHolder(records, id, getHostAddress(args.hosts, name))",
-    instead: "=> !findOtherHolder([], id, getHostAddress(args.hosts, name))",
+    text: "!findOtherHolder(records, id, getHostAddress(args.hosts, name))",
+    instead: "!findOtherHolder([], id, getHostAddress(args.hosts, name))",
     caughtBy: "test/unit/model/ensemble-changes.test.ts",
     title: "a new installation avoids",
   },
@@ -893,8 +893,8 @@ const EXISTING_TARGET_MUTANTS: readonly Mutant[] = [
   {
     name: "existing target: an undo stops an empty server that its owner has opened",
     file: "core/zookeeper/steps/fence/reclaimed.ts",
-    text: "if (!isShutOff) return false;",
-    instead: "if (!isShutOff && !host) return false;",
+    text: "(await isShutOffFromClients(server)) &&",
+    instead: "((await isShutOffFromClients(server)) || true) &&",
     caughtBy: EXISTING_TARGET_TESTS,
     title: "still empty",
   },
@@ -960,7 +960,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a newcomer keeps the list of an abandoned change until the others count its vote",
-    file: "core/zookeeper/steps/install/plan-restarts.ts",
+    file: "core/zookeeper/steps/install/select-restarts.ts",
     text: " || isUnlisted(context, state)",
     instead: " || (isUnlisted(context, state) && !state)",
     caughtBy: "test/unit/model/ensemble-changes.test.ts",
@@ -1009,8 +1009,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a resumed move starts servers that have lost their copy",
     file: "core/zookeeper/steps/fence/close-port.ts",
-    text: "context.has(step.id) &&",
-    instead: 'context.has("") &&',
+    text: "isDoneInJournal(step.id)",
+    instead: "isDoneInJournal(step.id.slice(0, 0))",
     caughtBy: "test/unit/model/stack-operations.test.ts",
     title: "copies the data again if all have lost it",
   },
@@ -1304,9 +1304,9 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a change sends its test write to a closed server",
-    file: "core/zookeeper/steps/install/plan.ts",
+    file: "core/zookeeper/steps/install/round-context.ts",
     text: "testsWrites: !leaveDown",
-    instead: "testsWrites: !(leaveDown && members.some(isDead))",
+    instead: "testsWrites: !(leaveDown && liveMembers.some(isDead))",
     caughtBy: "test/unit/zookeeper/install/plan.test.ts",
     title: "a replica would diverge",
   },
@@ -1344,9 +1344,9 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "kept and ended sessions are swapped",
-    file: "core/zookeeper/steps/cutover/keep-sessions.ts",
-    text: "!ended.has(session) && (keepsOthers || kept.has(session))",
-    instead: "ended.has(session) || !(keepsOthers || kept.has(session))",
+    file: "core/zookeeper/steps/cutover/session-answers.ts",
+    text: "!ended.has(session) && (keepsAll || kept.has(session))",
+    instead: "ended.has(session) || !(keepsAll || kept.has(session))",
     caughtBy: "test/unit/zookeeper/steps/kept-sessions.test.ts",
   },
   {

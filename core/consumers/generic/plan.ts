@@ -12,7 +12,7 @@
  */
 import { listHostNames } from "../../arguments/hosts";
 import { buildStages, type Stage, type Step } from "../../engine/step";
-import { findSessionsClosedOnRestart } from "../../zookeeper/steps/cutover/keep-sessions";
+import { findSessionsClosedOnRestart } from "../../zookeeper/steps/cutover/session-answers";
 import type { RestartOptions } from "../steps/service-restart";
 import type { ProgramArgs } from "./args";
 import { chooseBatchSize, sortHostsForRestart, splitIntoBatches } from "./batches";

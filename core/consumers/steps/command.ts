@@ -53,9 +53,9 @@ export function commandSteps(subject: CommandSubject, occasion: Occasion): Step[
 }
 
 const defineCommandStep = createStepDefiner({
-  names: z.object({ consumer: nameParam }),
-  name: ({ consumer }: CommandSubject) => ({ consumer: consumer.name }),
-  find: ({ consumer }, args) => ({
+  keySchema: z.object({ consumer: nameParam }),
+  toKeys: ({ consumer }: CommandSubject) => ({ consumer: consumer.name }),
+  fromKeys: ({ consumer }, args) => ({
     consumer: args.consumer(consumer),
     verify: args.verifyCommands(consumer),
   }),

@@ -7,9 +7,9 @@ import { assignServerIds, getHostAddress } from "../../zookeeper/config/args";
 import { hasTransactions } from "../../zookeeper/server/member-data";
 import { isServing } from "../../zookeeper/steps/install/drift";
 import type { ServerState } from "../../zookeeper/steps/install/observe";
-import { listRollingRestarts } from "../../zookeeper/steps/install/plan-restarts";
 import { selectMembers, type Roster } from "../../zookeeper/steps/install/roster";
 import type { Round } from "../../zookeeper/steps/install/rounds";
+import { listRollingRestarts } from "../../zookeeper/steps/install/select-restarts";
 
 const JOINT_RESTART_TEXT =
   "together, to stop counting the dead member's vote. Clients cannot read or write until they are back";

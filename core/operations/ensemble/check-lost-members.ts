@@ -17,7 +17,8 @@ import type { Hosts } from "../../host/contract";
 import { listServersThatReach } from "../../migration/preflight/members/former-members";
 import { getHostAddress } from "../../zookeeper/config/args";
 import type { Server } from "../../zookeeper/server/ensemble";
-import type { Roster, Sighting } from "../../zookeeper/steps/install/roster";
+import type { Sighting } from "../../zookeeper/steps/install/authoritative-lists";
+import type { Roster } from "../../zookeeper/steps/install/roster";
 
 interface LostMemberFacts {
   /** The leaving members that Pulumi's state has. Any other leaving member is known only from the servers' zoo.cfg. */

@@ -13,13 +13,13 @@ import { getEnsembleId, type EnsembleArgs } from "../../zookeeper/config/args";
 import { hasLeader, type SrvrAnswer } from "../../zookeeper/protocol/srvr";
 import type { Server } from "../../zookeeper/server/ensemble";
 import { readIdRecords, type IdRecord } from "../../zookeeper/server/id-records";
+import type { Sighting } from "../../zookeeper/steps/install/authoritative-lists";
 import { inspectInstallation } from "../../zookeeper/steps/install/installation";
 import {
   buildFirstRoster,
   buildRoster,
   listLeavingHosts,
   type Roster,
-  type Sighting,
 } from "../../zookeeper/steps/install/roster";
 import { requireLostMembersStopped } from "./check-lost-members";
 import { withQuickEnsembleRuntime } from "./ensemble-runtime";

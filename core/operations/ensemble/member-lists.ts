@@ -6,9 +6,10 @@
  */
 import { listHostNames } from "../../arguments/hosts";
 import { getHostAddress, type EnsembleArgs } from "../../zookeeper/config/args";
+import { selectAuthoritative } from "../../zookeeper/steps/install/authoritative-lists";
 import type { Voter } from "../../zookeeper/steps/install/installation";
 import type { ServerState } from "../../zookeeper/steps/install/observe";
-import { selectAuthoritative, type Roster } from "../../zookeeper/steps/install/roster";
+import type { Roster } from "../../zookeeper/steps/install/roster";
 import type { Round } from "../../zookeeper/steps/install/rounds";
 
 /** Returns the lists that count, one for each server. There is none before the first installation. */

@@ -6,7 +6,7 @@ import { Refusal, type Problem } from "../../engine/errors";
 import { checkOperation } from "../../migration/state/allowed-operations";
 import { restoreDuringMigration } from "../../migration/state/operation-refusals";
 import { getHostAddress, type RestoreFrom } from "../../zookeeper/config/args";
-import { isMajorityLost } from "../../zookeeper/steps/install/roster";
+import { isMajorityLost } from "../../zookeeper/steps/install/authoritative-lists";
 import type { OlderData } from "../../zookeeper/steps/older-data/older-data";
 import { findInterruptedRestart } from "./interrupted-restart";
 import { listMemberLists } from "./member-lists";

@@ -61,7 +61,7 @@ async function reviewChange(
   const members = servers.filter(({ name }) => roster.wanted.includes(name));
 
   if (members.some(lacksAnyRelease)) await requireOpenPorts(runtime, roster, wantedArgs);
-  const plan = planEnsemble(roster.args, { servers, round: rounds[0] }, mustStayStopped);
+  const plan = planEnsemble(roster.args, { servers, round: rounds[0], leaveDown: mustStayStopped });
   const { problems, leftToUp } = await runPreviewChecks(runtime, plan);
   requireNoProblems(problems);
 

@@ -47,7 +47,7 @@ export async function runRound(
 
   // An id is recorded before a host gets it. A round that only restores the quorum adds and removes no member, so it records none.
   if (!round.restoresQuorum) await saveIdRecords(runtime, roster, progress.log);
-  const plan = planEnsemble(roster.args, { servers, round }, reasonToStayStopped !== undefined);
+  const plan = planEnsemble(roster.args, { servers, round, leaveDown: reasonToStayStopped !== undefined });
   logServersLeftStopped(progress, change);
 
   // Even a round without work is journaled, unless the journal already shows a finished change with these members.

@@ -26,7 +26,7 @@ import type { MigrationSession } from "../../migration/session/open";
 import type { MigrationContext } from "../../migration/state/context";
 import { isDivergence } from "../../zookeeper/relay/diverged";
 import type { Relay } from "../../zookeeper/relay/relay";
-import { tryCutover } from "../../zookeeper/steps/cutover/prepare-attempt";
+import { tryCutover } from "../../zookeeper/steps/cutover/try-cutover";
 import { removeForwardingStep } from "../../zookeeper/steps/forwarding/steps";
 import { previewMigration } from "./preview";
 

@@ -3,8 +3,8 @@ import { getHostAddress, type EnsembleArgs } from "../../../zookeeper/config/arg
 import { formatReleaseWarning } from "../../../zookeeper/config/releases";
 import { formatDisableCommand } from "../../../zookeeper/server/disable";
 import type { ServerState } from "../../../zookeeper/steps/install/observe";
-import { listRollingRestarts } from "../../../zookeeper/steps/install/plan-restarts";
 import { selectMembers, type Roster } from "../../../zookeeper/steps/install/roster";
+import { listRollingRestarts } from "../../../zookeeper/steps/install/select-restarts";
 
 /** Returns the warnings that follow from the arguments alone. */
 export function collectEnsembleWarnings({ version, service }: EnsembleArgs): string[] {

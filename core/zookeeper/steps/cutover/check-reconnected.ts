@@ -19,9 +19,8 @@ import {
 import { commit } from "./commit";
 import { listSessions } from "./connected-sessions";
 import { cutover } from "./cutover";
-import { buildKeptSessionFilter, collectSessionQueryResults, keepSessions } from "./keep-sessions";
+import { listKeptClients, type KeptClient } from "./kept-clients";
 import { SessionLog } from "./session-log";
-import { detachSessions } from "./timeout-steps";
 
 /**
  * How long to wait for clients to reconnect. Some libraries pause for a third of their session timeout before they try
@@ -64,6 +63,8 @@ type ReconnectResult = z.output<typeof resultSchema>;
 export function checkReconnectedStep(move: Run, ensemble: Ensemble): Step | undefined {
   const clients = listKeptClients(move);
   if (clients.length === 0) return undefined;
+  // Only requests after the destination's last zxid before it opened can come from clients. The commit records that zxid if it
+  // has ended sessions, which adds transactions. Otherwise the zxid at the end of the cutover step is used.
   const cutoverZxid = commit.findResult(move)?.zxid ?? cutover.findResult(move)?.zxid;
   if (cutoverZxid === undefined) return undefined;
   return checkReconnected.step({ ensemble }, { params: { clients, cutoverZxid } });
@@ -82,37 +83,41 @@ export const checkReconnected = defineEnsembleStep({
     action: `wait up to ${RECONNECT_TIMEOUT_MS / 1000} s for the clients that have kept their sessions`,
   }),
   observe: createAlwaysApplyObserver("checked", "not checked yet"),
-  async apply({ ensemble, params: { clients, cutoverZxid } }) {
-    const deadline = AbortSignal.timeout(RECONNECT_TIMEOUT_MS);
-    const log = new SessionLog(ensemble, BigInt(cutoverZxid));
-    const connected = new Set<string>();
-    const hasReconnected = (session: string) => connected.has(session) || log.active.has(session);
-    const isClientStillAwaited = ({ session }: { session: string }) =>
-      !hasReconnected(session) && !log.expired.has(session);
-    const pollReconnections = async () => {
-      const { clients: listed, silent } = await listSessions(ensemble);
-      for (const { session } of listed) connected.add(session);
-      if (clients.some(isClientStillAwaited)) await log.readNewTransactions(deadline);
-      // Stop waiting if no server answers `cons`, because a client that only reads could then never be seen.
-      return {
-        done: !clients.some(isClientStillAwaited) || silent.length === ensemble.servers.length,
-        found: "",
-        silent,
-      };
-    };
-    const { silent } = await waitFor(pollReconnections, {
-      timeoutMs: RECONNECT_TIMEOUT_MS,
-      everyMs: POLL_INTERVAL_MS,
-    });
-    const notReconnected = clients.filter(({ session }) => !hasReconnected(session));
-    return {
-      reconnected: clients.length - notReconnected.length,
-      expired: notReconnected.filter(({ session }) => log.expired.has(session)),
-      missing: notReconnected.filter(({ session }) => !log.expired.has(session)),
-      silent,
-    };
-  },
+  apply: ({ ensemble, params }) => awaitReconnections(ensemble, params.clients, BigInt(params.cutoverZxid)),
 });
+
+/** Polls until every client has reconnected or its session has expired, or until the time is up. */
+async function awaitReconnections(
+  ensemble: Ensemble,
+  clients: readonly KeptClient[],
+  cutoverZxid: bigint,
+): Promise<ReconnectResult> {
+  const deadline = AbortSignal.timeout(RECONNECT_TIMEOUT_MS);
+  const sessionLog = new SessionLog(ensemble, cutoverZxid);
+  const listedByCons = new Set<string>();
+  const hasReconnected = ({ session }: KeptClient) =>
+    listedByCons.has(session) || sessionLog.active.has(session);
+  const hasExpired = ({ session }: KeptClient) => sessionLog.expired.has(session);
+  const isAwaited = (client: KeptClient) => !hasReconnected(client) && !hasExpired(client);
+
+  async function poll() {
+    const { clients: connections, silent } = await listSessions(ensemble);
+    for (const { session } of connections) listedByCons.add(session);
+    if (clients.some(isAwaited)) await sessionLog.readNewTransactions(deadline);
+    // If no server answers `cons`, a client that only reads can never be seen, so waiting is pointless.
+    const isConsUnavailable = silent.length === ensemble.servers.length;
+    return { done: !clients.some(isAwaited) || isConsUnavailable, found: "", silent };
+  }
+  const { silent } = await waitFor(poll, { timeoutMs: RECONNECT_TIMEOUT_MS, everyMs: POLL_INTERVAL_MS });
+
+  const notReconnected = clients.filter((client) => !hasReconnected(client));
+  return {
+    reconnected: clients.length - notReconnected.length,
+    expired: notReconnected.filter(hasExpired),
+    missing: notReconnected.filter((client) => !hasExpired(client)),
+    silent,
+  };
+}
 
 /**
  * Returns the closing lines of a run: a warning for each group of clients that has not reconnected, or a confirmation
@@ -136,48 +141,11 @@ export function describeReconnected({ reconnected, expired, missing, silent }: R
   return warnings;
 }
 
-function formatClients(clients: ReconnectResult["missing"]): string {
+function formatClients(clients: readonly KeptClient[]): string {
   const named = clients.slice(0, MAX_NAMED_CLIENTS).map(({ session, address }) => {
     const name = `session ${formatZxid(BigInt(session))}`;
     return address === undefined ? name : `${address} (${name})`;
   });
   const more = clients.length - named.length;
   return `${named.join(", ")}${more > 0 ? ` and ${more} more` : ""}`;
-}
-
-/**
- * Lists the clients whose sessions were kept. Consumers and their writers are excluded, because they are restarted and
- * have their own checks.
- */
-function listKeptClients(move: Run): ReconnectResult["missing"] {
-  if (!detachSessions.isIn(move.plan)) return [];
-  const results: Parameters<typeof buildKeptSessionFilter>[0] = {
-    resultIfAny: (kind, id) => kind.findResult(move, id),
-  };
-  const answers = collectSessionQueryResults(results);
-  const addresses = new Map(answers.flatMap(({ connected = {} }) => Object.entries(connected)));
-  const consumerSessions = new Set(
-    answers.flatMap(({ ofConsumers = [] }) => ofConsumers.map(({ session }) => session)),
-  );
-  const writerAddresses = keepSessions.findParams(move.plan)?.writerAddresses ?? [];
-
-  // `keep-sessions.ts` has asked the servers for their connected sessions several times. The candidates come from the
-  // first of these that exists:
-  // 1. The last query that all servers answered. It omits the sessions that had no client, which cannot reconnect.
-  // 2. The sessions that have survived the cutover.
-  // 3. Every session that any query has listed.
-  const connectedInCompleteAnswer = answers.findLast(({ silent }) => silent?.length === 0)?.connected;
-  const survivors = detachSessions.findResult(move)?.sessions;
-  const candidates = connectedInCompleteAnswer
-    ? Object.keys(connectedInCompleteAnswer)
-    : (survivors ?? [...addresses.keys()]);
-
-  // The survivors are unknown if another process ran the cutover. The queries then tell which sessions were to be kept.
-  const survivorSet = new Set(survivors);
-  const isKept = buildKeptSessionFilter(results);
-  const hasSurvived = (session: string) => (survivors ? survivorSet.has(session) : isKept(BigInt(session)));
-  return candidates
-    .filter((session) => hasSurvived(session) && !consumerSessions.has(session))
-    .map((session) => ({ session, address: addresses.get(session) }))
-    .filter(({ address }) => address === undefined || !writerAddresses.includes(address));
 }

@@ -1,11 +1,17 @@
 /**
- * The commit of a move: opens the destination, and sends the clients of `from` there. It runs once enough servers of `from`
- * are pinned, that is, suspended with no lease that would resume them. The journal entry that announces this step is the
- * point of no return: from then on clients may have written to the destination, so `from` is never thawed again.
+ * The commit of a move, which ends the write pause. It runs once enough servers of `from` are pinned, that is, suspended with no
+ * lease that would resume them.
  *
- * The commit is unfinished until the destination has opened. Until then `from` stays pinned and alive, so that a recovery can
- * still withdraw it. Clients are waiting, so this step does not wait for hosts that are not needed. The steps after it check
- * every host, and are deferred for those that are unreachable.
+ * 1. In a live move, end the sessions that are not kept.
+ * 2. Open the destination to clients.
+ * 3. Have the hosts of `from` drop their clients, which then reconnect. A test write meanwhile measures when the pause ends.
+ * 4. Let the hosts finish the work that they have postponed, such as killing the pinned servers.
+ *
+ * The journal entry that announces this step is the point of no return: from then on clients may have written to the destination,
+ * so `from` is never thawed by an undo. Until the destination has opened, however, `from` stays pinned and alive, so that a
+ * recovery can still withdraw the commit.
+ *
+ * Clients are waiting, so this step does not wait for hosts that are not needed. The steps after it check every host.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { z } from "zod";
@@ -30,7 +36,7 @@ import {
 } from "../definition/define-step";
 import { isLiveMove, type MoveArgs, type MoveFacts } from "../definition/move";
 import { namesParam } from "../definition/params";
-import { EnsembleFence, STRAGGLER_TIMEOUT_MS, type ArmedFences } from "../fence/ensemble-fence";
+import { EnsembleFence, STRAGGLER_TIMEOUT_MS } from "../fence/ensemble-fence";
 import { cutover } from "./cutover";
 import { endSessions } from "./end-sessions";
 import { pin } from "./pin";
@@ -69,6 +75,7 @@ export class DestinationNotOpened extends MigrationError {
 }
 
 type Context = StepContextFor<typeof params, EnsemblePair>;
+type ClientPause = z.output<typeof clientPauseSchema>;
 
 export function commitStep(
   move: MoveArgs,
@@ -96,7 +103,7 @@ export const commit = defineMoveStep({
     /** The destination's last zxid before it was opened. Absent unless this step has ended sessions. */
     zxid: zxidParam.optional(),
     clientPause: clientPauseSchema,
-    /** From the pin until the clients were sent on, in milliseconds. Only in this window did the pause have no limit. */
+    /** From the pin until `from` has dropped its clients, in milliseconds. Only in this window did the pause have no limit. */
     pinnedMs: z.number(),
   }),
   describe({ from, to, params: { isLive, isClosed, forwards } }) {
@@ -108,110 +115,117 @@ export const commit = defineMoveStep({
     return { action: `commit: ${actions.join(", ")}` };
   },
   observe: createAlwaysApplyObserver("committed", "not committed yet"),
-  async apply(context) {
-    const { result, log } = context;
-    const { isLive } = context.params;
-    // A live move has frozen and pinned `from` in its cutover step. A move by snapshot has a pin step, and only one
-    // attempt.
-    const { fences, frozenAt, pinnedAt, abortedMs } = isLive
-      ? result(cutover)
-      : { ...result(pin), abortedMs: [] };
-
-    const zxid = isLive ? await endSessions(context) : undefined;
-
-    const { sentOnAt, confirmedAt } = await redirectClients(context, fences);
-
-    const pinnedMs = sentOnAt.getTime() - Date.parse(pinnedAt);
-    const clientPause = {
-      from: frozenAt,
-      to: (confirmedAt ?? new Date()).toISOString(),
-      abortedMs,
-      ...(!confirmedAt && { isUnconfirmed: true as const }),
-    };
-    log(formatPause(clientPause, pinnedMs));
-    return { zxid, clientPause, pinnedMs };
-  },
+  apply: commitMove,
 });
 
-function formatPause(
-  { from, to, isUnconfirmed }: z.output<typeof clientPauseSchema>,
-  pinnedMs: number,
-): string {
-  const measured = formatMs(Date.parse(to) - Date.parse(from));
-  const length = isUnconfirmed ? `more than ${measured}, and its return is not confirmed` : measured;
-  return `ZooKeeper was unavailable for ${length}. During ${formatMs(pinnedMs)} of that, the cutover could no longer time out`;
-}
+async function commitMove(context: Context) {
+  const { from, to, params, log } = context;
+  const { fences, frozenAt, pinnedAt, abortedMs } = readPinResult(context);
 
-/** Whether the move's commit is unfinished, or has not confirmed the end of the pause. False for a plan without a commit. */
-export function isCommitUnconfirmed(move: Run | undefined): boolean {
-  if (!move || !commit.isIn(move.plan)) return false;
-  const result = commit.findResult(move);
-  return !result || result.clientPause.isUnconfirmed === true;
-}
+  const zxid = params.isLive ? await endSessions(context) : undefined;
 
-/**
- * Opens the destination, sends the clients of `from` there, and waits until the destination confirms a test write.
- * @returns when the clients were sent on, and when the write pause ended, if its end could be confirmed
- */
-async function redirectClients(context: Context, fences: ArmedFences) {
-  const { from, to, params } = context;
   const { servers } = to.selectServers(params.servers);
   const openServers = await openDestination(context, servers);
 
   const fence = new EnsembleFence(from, fences);
-  const [{ committed, sentOnAt }, testWriteAt] = await Promise.all([
-    sendClientsOn(context, fence),
+  const [drop, testWriteAt] = await Promise.all([
+    dropClients(context, fence),
     awaitConfirmedWrite(servers, CONFIRM_TIMEOUT_MS),
   ]);
+  const pauseEnd = findPauseEnd(context, { fence, drop, testWriteAt });
+  if (pauseEnd) context.reportWrites?.("resumed", pauseEnd);
 
-  // The test write comes from the destination's own hosts. If too few hosts of `from` have let go of their clients, those
-  // clients are still waiting on frozen servers, and the write does not prove that their pause has ended.
-  const areClientsHeld = params.isLive && !fence.isEnough(committed);
-  const isConfirmed = testWriteAt !== undefined && !areClientsHeld;
-  const confirmedAt = isConfirmed ? new Date(Math.max(testWriteAt.getTime(), sentOnAt.getTime())) : undefined;
-  if (confirmedAt) context.reportWrites?.("resumed", confirmedAt);
+  await finishPostponedWork(context, { fence, drop, openServers });
 
-  // To leave the CPU to reconnecting clients, the hosts have put off killing the old servers and letting the new ones
-  // start at boot. They are now told to finish that work.
-  await sleep(RECONNECT_GRACE_MS);
-  const finishWork = ({ host }: Server) => finishDeferredWork(host);
-  await Promise.all([
-    fence.run(committed, finishWork),
-    params.isClosed ? runUntilQuorum(to, openServers, finishWork) : undefined,
-  ]);
-  return { sentOnAt, confirmedAt };
+  const pinnedMs = drop.finishedAt.getTime() - Date.parse(pinnedAt);
+  const clientPause: ClientPause = pauseEnd
+    ? { from: frozenAt, to: pauseEnd.toISOString(), abortedMs }
+    : { from: frozenAt, to: new Date().toISOString(), abortedMs, isUnconfirmed: true };
+  log(formatPause(clientPause, pinnedMs));
+  return { zxid, clientPause, pinnedMs };
+}
+
+/** A live move has pinned `from` in its cutover step. A move by snapshot has a pin step instead, and no aborted attempts. */
+function readPinResult({ params, result }: Context) {
+  return params.isLive ? result(cutover) : { ...result(pin), abortedMs: [] };
 }
 
 /**
- * Lets clients into the destination's servers, and returns the servers that have opened.
+ * Removes what keeps clients out of the destination's servers: the firewall rule if `isClosed`, and any forwarding that an earlier
+ * move has left on their hosts.
+ * @returns the servers that are open now
  * @throws DestinationNotOpened if they are too few to serve
  */
 async function openDestination(
-  { runtime, to, params }: Context,
+  { runtime, to, params: { isClosed } }: Context,
   servers: readonly Server[],
 ): Promise<Server[]> {
-  const { results, failures } = await runUntilQuorum(to, servers, (server) => admitClients(server, params));
+  const { results, failures } = await runUntilQuorum(to, servers, (server) =>
+    admitClients(server, { isClosed }),
+  );
   const openServers = [...results.keys()];
-  // A move that is finished only in order to be reversed must go on, so that a lost destination cannot block the rollback.
+  // A rollback first finishes an interrupted move. A lost destination must not block that rollback, so the commit goes on.
   if (runtime.state.isLeavingDestination) return openServers;
   if (!(await canServeClients(to, openServers))) throw new DestinationNotOpened(to, failures);
   return openServers;
 }
 
 /**
- * Tells each host of `from` to drop its clients' connections, and to forward its client port if the move forwards.
- * @returns the names of the hosts that have done so, and the time
+ * Whether enough servers are open to clients. A minority can be enough, because a server that could not be opened, for
+ * example since its host has lost SSH, may still vote. That case is proved by a write. The mode that a server reports
+ * would prove nothing, because a server keeps its mode for `syncLimit` after its peers were frozen.
  */
-async function sendClientsOn(context: Context, fence: EnsembleFence) {
-  const { results } = await fence.run(fence.names, (server, attempt) =>
-    commitFence(
-      server,
-      attempt,
-      context.params.forwards ? buildForwardingSpec(context, server.name) : undefined,
-    ),
-  );
+export async function canServeClients(to: Ensemble, open: readonly Server[]): Promise<boolean> {
+  if (to.includesQuorum(open)) return true;
+  return open.length > 0 && (await awaitConfirmedWrite(open, CONFIRM_TIMEOUT_MS)) !== undefined;
+}
+
+interface ClientDrop {
+  /** The names of the hosts of `from` that have dropped their clients. */
+  readonly hosts: readonly string[];
+  readonly finishedAt: Date;
+}
+
+/** Tells each host of `from` to reset its clients' connections, and to forward its client port if the move forwards. */
+async function dropClients(context: Context, fence: EnsembleFence): Promise<ClientDrop> {
+  const { results } = await fence.run(fence.names, (server, attempt) => {
+    const forwarding = context.params.forwards ? buildForwardingSpec(context, server.name) : undefined;
+    return commitFence(server, attempt, forwarding);
+  });
+  // Since the pin, an exit of this process would have left writes paused. From here on the provider need not delay its exit.
   context.runtime.state.isInPinWindow = false;
-  return { committed: [...results.keys()], sentOnAt: new Date() };
+  return { hosts: [...results.keys()], finishedAt: new Date() };
+}
+
+/**
+ * A client can write again once the destination accepts writes and `from` has dropped the client, whichever happens later.
+ * @returns undefined if the end of the pause is not confirmed
+ */
+function findPauseEnd(
+  { params }: Context,
+  { fence, drop, testWriteAt }: { fence: EnsembleFence; drop: ClientDrop; testWriteAt: Date | undefined },
+): Date | undefined {
+  if (testWriteAt === undefined) return undefined;
+  // A live move relies on the drop to make its clients reconnect. If too few hosts have dropped them, they still wait on frozen
+  // servers. The test write cannot show that, because it comes from the destination's own hosts.
+  if (params.isLive && !fence.isEnough(drop.hosts)) return undefined;
+  return new Date(Math.max(testWriteAt.getTime(), drop.finishedAt.getTime()));
+}
+
+/**
+ * To leave the CPU to reconnecting clients, the hosts of `from` have postponed killing their servers, and the hosts of the
+ * destination have postponed letting theirs start at boot. This tells them to do that work now, and waits for it.
+ */
+async function finishPostponedWork(
+  { to, params }: Context,
+  { fence, drop, openServers }: { fence: EnsembleFence; drop: ClientDrop; openServers: readonly Server[] },
+): Promise<void> {
+  await sleep(RECONNECT_GRACE_MS);
+  const finishOnHost = ({ host }: Server) => finishDeferredWork(host);
+  await Promise.all([
+    fence.run(drop.hosts, finishOnHost),
+    params.isClosed ? runUntilQuorum(to, openServers, finishOnHost) : undefined,
+  ]);
 }
 
 /** Runs `work` on the servers at once. As soon as a quorum of `to` is done, it waits only briefly for the others. */
@@ -226,12 +240,15 @@ function runUntilQuorum<Result>(
   });
 }
 
-/**
- * Whether enough servers are open to clients. A minority can be enough, because a server that could not be opened, for
- * example since its host has lost SSH, may still vote. That case is proved by a write. The mode that a server reports
- * would prove nothing, because a server keeps its mode for `syncLimit` after its peers were frozen.
- */
-export async function canServeClients(to: Ensemble, open: readonly Server[]): Promise<boolean> {
-  if (to.includesQuorum(open)) return true;
-  return open.length > 0 && (await awaitConfirmedWrite(open, CONFIRM_TIMEOUT_MS)) !== undefined;
+function formatPause({ from, to, isUnconfirmed }: ClientPause, pinnedMs: number): string {
+  const measured = formatMs(Date.parse(to) - Date.parse(from));
+  const length = isUnconfirmed ? `more than ${measured}, and its return is not confirmed` : measured;
+  return `ZooKeeper was unavailable for ${length}. During ${formatMs(pinnedMs)} of that, the cutover could no longer time out`;
+}
+
+/** Whether the move's commit is unfinished, or has not confirmed the end of the pause. False for a plan without a commit. */
+export function isCommitUnconfirmed(move: Run | undefined): boolean {
+  if (!move || !commit.isIn(move.plan)) return false;
+  const result = commit.findResult(move);
+  return !result || result.clientPause.isUnconfirmed === true;
 }

@@ -18,10 +18,10 @@ import { Deadline, formatMs } from "../../../host/deadline";
 import { formatZxid } from "../../protocol/files/file-name";
 import { getEpoch, getZxidCounter } from "../../protocol/files/zxid-order";
 import { mergeLogTails } from "../../relay/log-tail";
-import type { Ensemble, Server } from "../../server/ensemble";
+import type { Ensemble, EnsemblePair, Server } from "../../server/ensemble";
 import type { FrozenFiles } from "../../server/fence/fence";
 import { awaitConfirmedWrite } from "../../server/probe";
-import { createAlwaysApplyObserver, defineMoveStep } from "../definition/define-step";
+import { createAlwaysApplyObserver, defineMoveStep, type StepContextFor } from "../definition/define-step";
 import type { MoveArgs, MoveFacts } from "../definition/move";
 import type { SessionState } from "../definition/runtime";
 import { getArmedFence } from "../fence/arm";
@@ -37,6 +37,7 @@ export const MAX_CUTOVER_ATTEMPTS = 3;
  * reach the leader, which collects them once per half tick.
  */
 const RETRY_DELAY_MS = 3_000;
+
 /** An aborted attempt could not reach a quorum of the servers that it may have pinned. */
 export class PinNotReleased extends MigrationError {
   constructor({ side }: Ensemble, failures: readonly MigrationError[]) {
@@ -46,6 +47,20 @@ export class PinNotReleased extends MigrationError {
     });
   }
 }
+
+const paramsSchema = relayParams.extend({ forwards: z.boolean() });
+
+const resultSchema = tailResultSchema.extend({
+  ...pinResultSchema.shape,
+  /** How long each aborted attempt paused writes, from its freeze to a confirmed write, in milliseconds. */
+  abortedMs: z.array(z.number()),
+  /** How many transactions since the seed were compared in the logs of both ensembles. */
+  transactions: z.int(),
+  /** Set if the comparison found the difference that `protocol/compare-txns.ts` tolerates as `higher child version`. */
+  hasHigherChildVersions: z.literal(true).optional(),
+});
+
+type Context = StepContextFor<typeof paramsSchema, EnsemblePair>;
 
 export function cutoverStep(move: MoveArgs, { donor }: MoveFacts): Step {
   return cutover.step(move, {
@@ -59,64 +74,84 @@ export const cutover = defineMoveStep({
   // Later steps and runs thus find the last zxid in the same place, whichever strategy was used.
   id: tail.id,
   role: "copy",
-  params: relayParams.extend({ forwards: z.boolean() }),
-  result: tailResultSchema.extend({
-    ...pinResultSchema.shape,
-    /** How long each aborted attempt paused writes, from its freeze to a confirmed write, in milliseconds. */
-    abortedMs: z.array(z.number()),
-    /** How many transactions since the seed were compared in the logs of both ensembles. */
-    transactions: z.int(),
-    /** Set if the comparison found the difference that `protocol/compare-txns.ts` tolerates as `higher child version`. */
-    hasHigherChildVersions: z.literal(true).optional(),
-  }),
+  params: paramsSchema,
+  result: resultSchema,
   describe: ({ from }) => ({
     action: `run the last checks, then pause the ${from.side} and copy its last writes, within the time limit`,
     verifies:
       "the logs of both ensembles have the same transactions since the first copy, in order and with the same effect",
   }),
   observe: createAlwaysApplyObserver("nothing is missing", "no cutover yet"),
-  // Every failed attempt is aborted first. Another follows only if the failure may be transient, `from` has confirmed a
-  // write again, and attempts remain.
-  async apply(context) {
-    const { runtime, from, to, params, log } = context;
-    const limitMs = runtime.options.maxPauseSeconds * 1000;
-    const relay = await ensureRelay(context);
-    const abortedMs: number[] = [];
-    let fence = getArmedFence(from, context);
-    for (;;) {
-      const prepared = await prepareAttempt({
-        fence,
-        relay,
-        to,
-        forwards: params.forwards,
-        limitMs,
-        abortedMs,
-        log,
-      });
-      throwIfCancelled(context.cancelled);
-      const frozenAt = new Date();
-      const deadline = new Deadline(limitMs);
-      context.reportWrites?.("paused", frozenAt);
-      try {
-        const pinned = await freezeDrainAndPin(prepared, deadline, runtime.state);
-        return { ...pinned, frozenAt: frozenAt.toISOString(), abortedMs };
-      } catch (error) {
-        const resumedAt = await abortAttempt(prepared, runtime.state);
-        if (resumedAt) context.reportWrites?.("resumed", resumedAt);
-        const pausedMs = (resumedAt ?? new Date()).getTime() - frozenAt.getTime();
-        abortedMs.push(pausedMs);
-        // A refusal means that the ensembles have diverged, which another attempt cannot repair.
-        if (!(error instanceof MigrationError) || error instanceof Refusal) throw error;
-        if (!resumedAt) throw createNotResumedError(error, from, pausedMs);
-        if (abortedMs.length === MAX_CUTOVER_ATTEMPTS) throw createAbortedError(error, abortedMs);
-        const attempt = `attempt ${abortedMs.length} of ${MAX_CUTOVER_ATTEMPTS}`;
-        log(`cutover aborted (${attempt}) after a pause of ${formatMs(pausedMs)}: ${error.text}`);
-      }
-      await sleep(RETRY_DELAY_MS);
-      fence = await fence.rearm();
-    }
-  },
+  apply: attemptUntilPinned,
 });
+
+/** @throws CutoverGivenUp if all attempts were aborted */
+async function attemptUntilPinned(context: Context) {
+  const { runtime, from, to, params, log } = context;
+  const limitMs = runtime.options.maxPauseSeconds * 1000;
+  const relay = await ensureRelay(context);
+  const abortedMs: number[] = [];
+  let fence = getArmedFence(from, context);
+  for (;;) {
+    const attempt = await prepareAttempt({
+      fence,
+      relay,
+      to,
+      forwards: params.forwards,
+      limitMs,
+      abortedMs,
+      log,
+    });
+    const outcome = await runAttempt(context, attempt, limitMs);
+    if (outcome.kind === "pinned") return { ...outcome.result, abortedMs };
+
+    const { cause, pausedMs } = outcome;
+    abortedMs.push(pausedMs);
+    if (abortedMs.length === MAX_CUTOVER_ATTEMPTS) throw createAbortedError(cause, abortedMs);
+    const count = `attempt ${abortedMs.length} of ${MAX_CUTOVER_ATTEMPTS}`;
+    log(`cutover aborted (${count}) after a pause of ${formatMs(pausedMs)}: ${cause.text}`);
+
+    await sleep(RETRY_DELAY_MS);
+    // The abort has released the fences on the hosts, so the next attempt needs new ones.
+    fence = await fence.rearm();
+  }
+}
+
+type AttemptOutcome =
+  | { readonly kind: "pinned"; readonly result: Omit<z.output<typeof resultSchema>, "abortedMs"> }
+  /** `from` accepts writes again, and another attempt may succeed. */
+  | { readonly kind: "aborted"; readonly cause: MigrationError; readonly pausedMs: number };
+
+/**
+ * Pauses writes for one attempt. If anything fails, it first resumes the servers of `from`.
+ * @throws if another attempt is pointless: the failure is permanent, or `from` has not confirmed a write again
+ */
+async function runAttempt(
+  context: Context,
+  attempt: PreparedAttempt,
+  limitMs: number,
+): Promise<AttemptOutcome> {
+  const { runtime, from } = context;
+  throwIfCancelled(context.cancelled);
+  const frozenAt = new Date();
+  const deadline = new Deadline(limitMs);
+  context.reportWrites?.("paused", frozenAt);
+  try {
+    const pinResult = await freezeDrainAndPin(attempt, deadline, runtime.state);
+    return { kind: "pinned", result: { ...pinResult, frozenAt: frozenAt.toISOString() } };
+  } catch (error) {
+    const resumedAt = await abortAttempt(attempt, runtime.state);
+    if (resumedAt) context.reportWrites?.("resumed", resumedAt);
+    if (!mayBeTransient(error)) throw error;
+    if (!resumedAt) throw createNotResumedError(error, from, new Date().getTime() - frozenAt.getTime());
+    return { kind: "aborted", cause: error, pausedMs: resumedAt.getTime() - frozenAt.getTime() };
+  }
+}
+
+/** A refusal means that the ensembles have diverged, and an error of another class is a bug. No further attempt cures either. */
+function mayBeTransient(error: unknown): error is MigrationError {
+  return error instanceof MigrationError && !(error instanceof Refusal);
+}
 
 /** Runs the part of an attempt during which writes are paused. @throws MigrationError if it has to be aborted */
 async function freezeDrainAndPin(attempt: PreparedAttempt, deadline: Deadline, state: SessionState) {

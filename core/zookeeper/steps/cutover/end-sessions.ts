@@ -11,7 +11,6 @@ import type { Ensemble, EnsemblePair } from "../../server/ensemble";
 import { isPortClosed } from "../../server/port-rule";
 import type { StepContextFor } from "../definition/define-step";
 import { cutover } from "./cutover";
-import { buildKeptSessionFilter } from "./keep-sessions";
 import {
   endRelay,
   ensureRelay,
@@ -19,6 +18,7 @@ import {
   retireRelayAfterCutover,
   type relayParams,
 } from "./running-relay";
+import { buildKeptSessionFilter, listEarlierAnswers } from "./session-answers";
 
 /** How long the sessions may take to end before the destination's hosts are probed. */
 const PROBE_AFTER_MS = 1_000;
@@ -36,7 +36,8 @@ export async function endSessions(context: Context): Promise<string | undefined>
   if (await mayClientsUseSessions(context)) return undefined;
   try {
     const relay = await ensureRelay(context);
-    const ended = await failEarlyIfUnreachable(to, relay.endSessions(buildKeptSessionFilter(context)));
+    const isKept = buildKeptSessionFilter(listEarlierAnswers(context));
+    const ended = await failEarlyIfUnreachable(to, relay.endSessions(isKept));
     log(
       `${context.result(cutover).transactions} transactions replicated and verified; ${ended.sessions} sessions ended as planned`,
     );

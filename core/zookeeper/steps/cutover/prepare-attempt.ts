@@ -1,6 +1,12 @@
 /**
- * Does everything for an attempt at a live cutover (`cutover.ts`) that can be done while `from` still serves: it checks the
- * destination, compares the logs so far, prepares the hosts, and lets the relay catch up. Nothing here pauses writes.
+ * Does everything for an attempt at a live cutover (`cutover.ts`) that can be done while `from` still serves. Nothing here pauses
+ * writes. The aim is a short pause: whatever can fail should fail now, and whatever can be read or compared is done now.
+ *
+ * The relay keeps replaying the transactions of `from` on the destination meanwhile. So three zxids of `from` are reached one
+ * after the other, and none is lower than the one before:
+ * 1. The _checkpoint_: the relay has sent the destination everything that `from` had committed at one moment.
+ * 2. The _verified zxid_: the logs of both ensembles were compared up to here. The pause compares the rest.
+ * 3. The relay's _last submitted_ zxid: the logs of `from` are read ahead up to here. The pause reads the rest.
  */
 import { runUntilEnough } from "../../../engine/enough";
 import { MigrationError } from "../../../engine/errors";
@@ -11,11 +17,10 @@ import type { Checkpoint } from "../../relay/log-tailer";
 import type { Relay } from "../../relay/relay";
 import { requireDigestsAgree } from "../../server/digest-agreement";
 import { formatServers, type Ensemble, type Server } from "../../server/ensemble";
-import { prepareCutover, releaseFence } from "../../server/fence/fence";
+import { prepareCutover } from "../../server/fence/fence";
 import { prepareAdmission } from "../../server/fence/open";
 import { buildForwardingSpec } from "../../server/forwarding-pairs";
-import { replaceFence } from "../fence/arm";
-import { EnsembleFence, STRAGGLER_TIMEOUT_MS } from "../fence/ensemble-fence";
+import { STRAGGLER_TIMEOUT_MS, type EnsembleFence } from "../fence/ensemble-fence";
 import { estimatePause } from "../fence/estimate-pause";
 
 /** How long to wait before an attempt for a leader on both sides and a small lag. Fenced consumers are waiting. */
@@ -32,17 +37,14 @@ export class CutoverGivenUp extends MigrationError {}
 export interface PreparedAttempt {
   readonly fence: EnsembleFence;
   readonly relay: Relay;
-  /**
-   * The leader of `from`, and a zxid up to which the relay has replayed everything. The pause copies only that epoch.
-   */
+  /** The checkpoint's zxid, and the server that led `from` then. The attempt is aborted if `from` has elected a leader since. */
   readonly checkpoint: Checkpoint;
-  /** The logs of both ensembles are equal up to this zxid of `from`, which is not before the checkpoint's last transaction. */
   readonly verifiedZxid: bigint;
   /** Where to go on reading each server's log, by name. A server without an entry is frozen, but not read or pinned. */
   readonly tails: ReadonlyMap<string, LogTail>;
 }
 
-interface AttemptOptions extends Pick<PreparedAttempt, "fence" | "relay"> {
+export interface AttemptOptions extends Pick<PreparedAttempt, "fence" | "relay"> {
   readonly to: Ensemble;
   /** Whether the hosts of `from` forward their client port after the cutover. */
   readonly forwards: boolean;
@@ -53,64 +55,47 @@ interface AttemptOptions extends Pick<PreparedAttempt, "fence" | "relay"> {
   readonly log: (line: string) => void;
 }
 
-/** Prepares an attempt as the cutover does, and stops short of the freeze. @throws MigrationError if the cutover would not begin */
-export async function tryCutover(
-  from: Ensemble,
-  options: Omit<AttemptOptions, "fence" | "abortedMs">,
-): Promise<void> {
-  const graceMs = STRAGGLER_TIMEOUT_MS.serving;
-  // Arm every server that can be armed: no subset counts as enough to stop waiting for the others.
-  const { results } = await runUntilEnough(from.servers, replaceFence, { isEnough: () => false, graceMs });
-  const fence = new EnsembleFence(
-    from,
-    Object.fromEntries([...results].map(([{ name }, armed]) => [name, armed])),
-  );
-  try {
-    await prepareAttempt({ ...options, fence, abortedMs: [] });
-  } finally {
-    await fence.run(fence.names, ({ endpoint }, attempt) => releaseFence(endpoint, attempt), { graceMs });
-  }
-}
-
-/** Does everything that can be done while `from` serves, and makes sure that the destination commits and agrees on its tree. */
+/** @throws MigrationError if the attempt must not begin */
 export async function prepareAttempt(options: AttemptOptions): Promise<PreparedAttempt> {
-  const { fence, relay, to, abortedMs, log } = options;
-  const awaitDestinationCommit = <Result>(commit: Promise<Result>) =>
-    new Deadline(READY_TIMEOUT_MS).race(commit, () =>
-      createNotReadyError(`the ${to.side} (${formatServers(to)}) commits no transactions`, abortedMs),
-    );
-  // With replication paused, check that the destination can commit, and that its servers agree on the digest of their
-  // tree.
-  await relay.whilePaused(async () => {
-    await awaitDestinationCommit(relay.confirmCommitted());
-    const afterZxid = relay.destinationZxid;
-    await requireDigestsAgree(to.servers, () => awaitDestinationCommit(relay.commitDigest()), {
-      log,
-      afterZxid,
-    });
-  });
-  // The logs of both ensembles are compared here, which may take long, and again below. The write pause is then left to
-  // compare only what clients write during the second, short pass.
+  const { fence, relay } = options;
+  await relay.whilePaused(() => requireHealthyDestination(options));
+
+  // The first comparison of the logs may take long. The second, below, covers only what clients have written meanwhile, and so
+  // leaves little for the pause.
   await relay.verify();
 
-  const tails = await prepareHosts(options);
+  const logEnds = await prepareHosts(options);
   await requireEstimatedPauseWithinLimit(options);
 
-  const checkpoint = await relay.catchUp(new Deadline(READY_TIMEOUT_MS));
-  if (!checkpoint)
-    throw createNotReadyError(
-      `the ${fence.ensemble.side} has no leader whose log can be followed`,
-      abortedMs,
-    );
-  await awaitDestinationCommit(relay.confirmCommitted());
-  const { originalZxid: verifiedZxid } = await relay.verify({ atLeast: checkpoint.zxid });
+  const checkpoint = await catchUpToCheckpoint(options);
+  const verifiedPosition = await relay.verify({ atLeast: checkpoint.zxid });
+  const verifiedZxid = verifiedPosition.originalZxid;
 
-  // Read ahead now, so that the pause has only the newest transactions to fetch.
-  const prefetch = async ({ name }: Server) =>
-    tails.get(name)?.prefetch({ after: verifiedZxid, upTo: relay.lastSubmitted });
-  const { results } = await fence.run([...tails.keys()], prefetch, { graceMs: STRAGGLER_TIMEOUT_MS.serving });
-  for (const [name, prefetched] of results) if (prefetched) tails.set(name, prefetched);
+  const tails = await readLogsAhead(options, logEnds, verifiedZxid);
   return { fence, relay, checkpoint, verifiedZxid, tails };
+}
+
+/**
+ * Checks that the destination can commit, and that all its servers have the same tree. For the latter, the relay commits one
+ * transaction that carries the leader's digest, and no server may report a new mismatch. Replication must be paused, because
+ * other transactions would disturb that test.
+ */
+async function requireHealthyDestination(options: AttemptOptions): Promise<void> {
+  const { relay, to, log } = options;
+  await awaitDestinationCommit(options, relay.confirmCommitted());
+  const commitDigest = () => awaitDestinationCommit(options, relay.commitDigest());
+  // Mismatches up to the destination's current zxid do not count.
+  await requireDigestsAgree(to.servers, commitDigest, { log, afterZxid: relay.destinationZxid });
+}
+
+/** Waits for a commit that the relay has requested. @throws MigrationError if the destination does not commit in time */
+function awaitDestinationCommit<Result>(
+  { to, abortedMs }: AttemptOptions,
+  commit: Promise<Result>,
+): Promise<Result> {
+  return new Deadline(READY_TIMEOUT_MS).race(commit, () =>
+    createNotReadyError(`the ${to.side} (${formatServers(to)}) commits no transactions`, abortedMs),
+  );
 }
 
 /**
@@ -161,6 +146,39 @@ async function requireEstimatedPauseWithinLimit({
     `the cutover did not begin, because it would pause writes for more than ${formatMs(limitMs)}. ${found}.` +
       `${formatEarlierPauses(abortedMs)}\nRaise maxPauseSeconds, wait until the disks are less busy, or run Pulumi nearer to the hosts.`,
   );
+}
+
+/** Waits until the destination has committed everything that `from` has committed by now. */
+async function catchUpToCheckpoint(options: AttemptOptions): Promise<Checkpoint> {
+  const { fence, relay, abortedMs } = options;
+  const checkpoint = await relay.catchUp(new Deadline(READY_TIMEOUT_MS));
+  if (!checkpoint)
+    throw createNotReadyError(
+      `the ${fence.ensemble.side} has no leader whose log can be followed`,
+      abortedMs,
+    );
+  // The relay has only sent those transactions so far. They can be compared once the destination has committed them.
+  await awaitDestinationCommit(options, relay.confirmCommitted());
+  return checkpoint;
+}
+
+/**
+ * Reads the logs of `from` ahead, so that the pause has only the newest transactions to fetch. A `LogTail` is a position in one
+ * server's log, together with the transactions that were read up to that position.
+ * @returns the advanced tails. A server that fails or is slow keeps its old tail, and has more to read in the pause
+ */
+async function readLogsAhead(
+  { fence, relay }: AttemptOptions,
+  tails: ReadonlyMap<string, LogTail>,
+  verifiedZxid: bigint,
+): Promise<Map<string, LogTail>> {
+  const readAhead = async ({ name }: Server) => {
+    const tail = tails.get(name) as LogTail;
+    return tail.prefetch({ after: verifiedZxid, upTo: relay.lastSubmitted });
+  };
+  const graceMs = STRAGGLER_TIMEOUT_MS.serving;
+  const { results: advancedTails } = await fence.run([...tails.keys()], readAhead, { graceMs });
+  return new Map([...tails, ...advancedTails]);
 }
 
 function formatEarlierPauses(abortedMs: readonly number[]): string {

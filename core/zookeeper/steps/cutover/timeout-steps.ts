@@ -10,8 +10,8 @@ import { defineProblem, Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { formatServers, type EnsemblePair } from "../../server/ensemble";
 import { createAlwaysApplyObserver, defineMoveStep, zxidParam } from "../definition/define-step";
-import { buildKeptSessionFilter } from "./keep-sessions";
 import { getRunningRelay, releaseSessions } from "./running-relay";
+import { buildKeptSessionFilter, listEarlierAnswers } from "./session-answers";
 
 const RESTORE_TIMEOUT_MS = 60_000;
 
@@ -31,7 +31,9 @@ export const restoreTimeouts = defineMoveStep({
   observe: createAlwaysApplyObserver("restored", "not restored yet"),
   async apply(context) {
     const relay = getRunningRelay(context.runtime);
-    if (relay && !(await relay.restoreTimeouts(buildKeptSessionFilter(context), RESTORE_TIMEOUT_MS)))
+    if (!relay) return;
+    const isKept = buildKeptSessionFilter(listEarlierAnswers(context));
+    if (!(await relay.restoreTimeouts(isKept, RESTORE_TIMEOUT_MS)))
       throw new Refusal([timeoutsNotRestoredProblem(formatServers(context.to))]);
   },
 });

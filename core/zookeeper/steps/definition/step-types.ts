@@ -1,6 +1,6 @@
 /**
  * The types with which a kind of step is defined. Begin with {@link StepDefinition}, which a step's author writes, and
- * {@link DefinedStep}, which `define-step.ts` makes of it.
+ * {@link DefinedStep}, which `step-definer.ts` makes of it.
  *
  * `Params` is what the planner stores in the step, and `Result` is what `apply` returns. `Subject` is what the step acts
  * on, such as `{ server }` or `{ from, to }`.
@@ -82,6 +82,8 @@ export interface ResultSource<Result> {
   findResult(run: Pick<Run, "results"> | undefined, id?: string): Result | undefined;
   /** Validates and returns the result in a journal entry of a step of this kind. */
   parseResult(done: { readonly result: JsonObject }): Result;
+  /** Like `parseResult`, but returns undefined for the empty result of a step that was observed as already done. */
+  parseResultIfAny(result: JsonObject): Result | undefined;
 }
 
 /** The texts that describe a step in a plan. */
@@ -100,19 +102,19 @@ export interface Description {
 
 /**
  * Defines how the subject of a step, such as a server, is stored in params and resolved again.
- * `Names` is the schema of the params that identify the subject, such as `{ side }`.
+ * `Keys` is the schema of the params that identify the subject, such as `{ side }`.
  */
-export interface Scope<Names extends z.ZodRawShape, Subject> {
-  readonly names: z.ZodObject<Names>;
+export interface Scope<Keys extends z.ZodRawShape, Subject> {
+  readonly keySchema: z.ZodObject<Keys>;
   /** Returns the params that identify the subject. */
-  name(subject: Subject): z.output<z.ZodObject<Names>>;
-  /** The default host of a step on this subject. */
-  host?(subject: Subject): string | undefined;
+  toKeys(subject: Subject): z.output<z.ZodObject<Keys>>;
   /**
-   * Resolves the subject without contacting a host.
+   * Finds the subject in the arguments, without contacting a host.
    * @throws MigrationError if the arguments no longer contain the subject
    */
-  find(names: z.output<z.ZodObject<Names>>, args: Arguments, host: string): Subject;
+  fromKeys(keys: z.output<z.ZodObject<Keys>>, args: Arguments, host: string): Subject;
+  /** The host of a step on this subject, unless the planner names another. */
+  defaultHost?(subject: Subject): string | undefined;
   /** Called before a step uses its host. @throws UnknownHost if the host does not belong to the subject */
   checkHost?(subject: Subject, host: string): void;
 }
@@ -130,7 +132,7 @@ export interface PreviewCheck {
 }
 
 /** The fields of a step that a planner sets. The definition supplies the rest. */
-type StepOptions<Params> = Omit<Step, "id" | "kind" | "host" | "params" | keyof StepTexts> & {
+export type StepOptions<Params> = Omit<Step, "id" | "kind" | "host" | "params" | keyof StepTexts> & {
   readonly id?: string;
   readonly host?: string;
   readonly params: Params;

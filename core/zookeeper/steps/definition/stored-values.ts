@@ -1,5 +1,5 @@
 /**
- * Reads a step's params and results back from the journal, for `define-step.ts`. Root on any host can write the journal, so
+ * Reads a step's params and results back from the journal. Root on any host can write the journal, so
  * each value is validated against the schema in the step's definition.
  */
 import type { z } from "zod";
@@ -16,16 +16,19 @@ export function createResultSource<Result>(definition: {
   const { kind, id, result: schema } = definition;
   const parseResult = ({ result }: { readonly result: JsonObject }) =>
     schema ? parseJournalValue(schema, result, `a result of ${kind}`) : (result as Result);
+  const parseResultIfAny = (result: JsonObject) => {
+    // A step that was observed as already done has an empty result, which its schema need not allow.
+    if (isEmptyResult(result) && schema?.safeParse(result).error) return undefined;
+    return parseResult({ result });
+  };
   return {
     kind,
     id,
     parseResult,
+    parseResultIfAny,
     findResult(run, stepId = requireStepId({ kind, id })) {
       const result = run?.results.get(stepId);
-      if (!result) return undefined;
-      // A step that was observed as already done has an empty result, which its schema need not allow.
-      if (isEmptyResult(result) && schema?.safeParse(result).error) return undefined;
-      return parseResult({ result });
+      return result && parseResultIfAny(result);
     },
   };
 }

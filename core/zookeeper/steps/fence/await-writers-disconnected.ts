@@ -24,10 +24,10 @@ const consumerWritersSchema = z.object({
 });
 
 const defineWritersStep = createStepDefiner({
-  names: z.object({ side: sideParam, consumer: nameParam }),
-  name: ({ ensemble, consumer }: Writers) => ({ side: ensemble.side, consumer: consumer.name }),
-  host: ({ ensemble }) => ensemble.servers[0]?.name,
-  find: ({ side, consumer }, args) => ({
+  keySchema: z.object({ side: sideParam, consumer: nameParam }),
+  toKeys: ({ ensemble, consumer }: Writers) => ({ side: ensemble.side, consumer: consumer.name }),
+  defaultHost: ({ ensemble }) => ensemble.servers[0]?.name,
+  fromKeys: ({ side, consumer }, args) => ({
     ensemble: args.ensemble(side),
     consumer: consumerWritersSchema.parse(args.consumer(consumer)),
   }),

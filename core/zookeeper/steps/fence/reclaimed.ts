@@ -25,21 +25,48 @@ export function isReclaimed(
 
 /** Like {@link isReclaimed}, outside a step. @param seedName undefined until the seed has been distributed */
 export async function isReclaimedSinceSeed(server: Server, seedName: string | undefined): Promise<boolean> {
-  // A profile (the discovered release and settings) marks an existing target. No other ensemble has another owner.
+  // Only an existing target has another owner, and only it has a profile, which is its discovered release and settings.
   if (!server.ensemble.profile) return false;
   return !(await hasFilesOfMove(server, seedName));
 }
 
-/** @param seedName undefined until the seed has been distributed */
+/** Looks for one of three proofs that the server's files are still those of the move. */
 async function hasFilesOfMove(server: Server, seedName: string | undefined): Promise<boolean> {
-  const { host, ensemble, endpoint } = server;
-  // The move keeps this marker in `version-2` until it opens the server to clients. A reset would have removed it.
-  if (await pathExists(host, getStartBlockingTxnLogPath(ensemble.dataLogDir))) return true;
+  // 1. The move's marker is still among the files.
+  if (await hasStartBlockingLog(server)) return true;
+
+  // 2. The server has the seed's own file, or a snapshot in the much later epoch that only a replicating server reaches.
   if (seedName !== undefined && (await hasReplicatedCopy(server, seedName))) return true;
-  const isShutOff = (await server.isDisabled()) || (await isPortClosed(endpoint));
-  if (!isShutOff) return false;
-  // The marker is gone, but the server still cannot start or is still behind the move's firewall rule. So no client has
-  // used it, and it is the move's if it has received the copy again from its leader, or has no znodes at all.
+
+  // 3. No client can have used the server, and it holds nothing that could be its owner's.
+  return (await isShutOffFromClients(server)) && (await holdsCopyOrNothing(server, seedName));
+}
+
+/**
+ * The move keeps an invalid transaction log in `version-2` until it opens the server to clients. An owner who has reset the server
+ * has removed that file with the rest.
+ */
+function hasStartBlockingLog({ host, ensemble }: Server): Promise<boolean> {
+  return pathExists(host, getStartBlockingTxnLogPath(ensemble.dataLogDir));
+}
+
+/** Whether the server still cannot start, because the move has renamed its `myid`, or is still behind the move's firewall rule. */
+async function isShutOffFromClients(server: Server): Promise<boolean> {
+  return (await server.isDisabled()) || (await isPortClosed(server.endpoint));
+}
+
+/**
+ * Whether the server has a snapshot that is at least as new as the seed, or has no znodes at all. On an open server, such a
+ * snapshot could be of the owner's tree. On a server that is shut off, it is the copy, received again from the leader.
+ */
+async function holdsCopyOrNothing(server: Server, seedName: string | undefined): Promise<boolean> {
   if (seedName !== undefined && (await hasSnapshotSince(server, seedName))) return true;
-  return (await readForeignZnodes(host, ensemble, []))?.length === 0;
+  return isKnownToBeEmpty(server);
+}
+
+async function isKnownToBeEmpty({ host, ensemble }: Server): Promise<boolean> {
+  const ignoredTrees: never[] = [];
+  // The result is undefined if a corrupt file may hide znodes.
+  const znodes = await readForeignZnodes(host, ensemble, ignoredTrees);
+  return znodes !== undefined && znodes.length === 0;
 }

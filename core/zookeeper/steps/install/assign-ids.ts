@@ -9,23 +9,31 @@ import type { IdRecord } from "../../server/id-records";
 import type { Voter } from "./installation";
 
 const MAX_SERVER_ID = 255;
+/**
+ * If a majority of the hosts is lost, an unfinished change may have issued ids that no surviving host has a record of.
+ * New members skip this many ids, so that they do not get one of those.
+ */
+const IDS_SKIPPED_AFTER_LOST_MAJORITY = 10;
 
 /**
- * Gives an id to each host that has none in `ids`, and adds it there. The first of these that exists is used:
+ * Returns `knownIds`, with an id added for each host that has none. The first of these that exists is used:
  *
  * 1. the id that the user has set in `myIds`
  * 2. the id that an interrupted change has already issued to the host's address, so that the ids stay as reviewed
  * 3. an id that was never used
  *
  * @param options.records the ids that were ever used, with their addresses
- * @param options.after an id that counts as used, so that the ids up to it are skipped. 0 skips none
  * @throws Refusal if `myIds` has an id that belongs to another address
  */
-export function assignNewIds(
+export function addNewIds(
   { hosts, myIds }: EnsembleArgs,
-  ids: Map<string, number>,
-  { records, after }: { readonly records: readonly IdRecord[]; readonly after: number },
-): void {
+  knownIds: ReadonlyMap<string, number>,
+  { records, hasLostMajority }: { readonly records: readonly IdRecord[]; readonly hasLostMajority: boolean },
+): Map<string, number> {
+  const highestId = Math.max(...knownIds.values(), ...records.map(({ id }) => id));
+  // New ids follow the highest id that counts as taken, so the last of the skipped ids stands for them all.
+  const skippedIds = hasLostMajority ? [highestId + IDS_SKIPPED_AFTER_LOST_MAJORITY] : [];
+  const ids = new Map(knownIds);
   const members = [...ids]
     .filter(([name]) => name in hosts)
     .map(([name, id]) => ({ id, address: getHostAddress(hosts, name) }));
@@ -35,11 +43,12 @@ export function assignNewIds(
     const id =
       myIds?.[name] ??
       findIssuedId(address, records, holders) ??
-      chooseUnusedId([after, ...ids.values(), ...Object.values(myIds ?? {})], records);
+      chooseUnusedId([...skippedIds, ...ids.values(), ...Object.values(myIds ?? {})], records);
     const rival = findOtherHolder(holders, id, address);
     if (rival) throw new Refusal([idOfFormerMemberProblem(name, rival)]);
     ids.set(name, id);
   }
+  return ids;
 }
 
 /** Finds a server that has, or has had, the id at another address. */

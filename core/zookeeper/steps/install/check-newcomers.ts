@@ -1,4 +1,7 @@
-/** Refuses to add a host that already has a ZooKeeper server or data, which could replace the ensemble's in an election. Pure. */
+/**
+ * Refuses to add a host that already has a ZooKeeper server or data, because that data could replace the ensemble's in an election.
+ * The exception is a host whose data came from this ensemble, during a run that was interrupted while it added the host. Pure.
+ */
 import { defineProblem, type Problem } from "../../../engine/errors";
 import { advise, OR, replaceHost, unset, UP } from "../../../engine/remedy";
 import { assignServerIds, getHostAddress, type EnsembleArgs } from "../../config/args";
@@ -10,35 +13,47 @@ import type { ServerState } from "./observe";
 import type { Roster } from "./roster";
 import { includesLeader } from "./situation";
 
-/**
- * A host that no other member lists must be empty, unless an interrupted run has already joined it to the ensemble.
- * @param lists each server's list of members, by its name
- */
-export function checkNewcomersEmpty(
-  { args, wanted, admitted = [] }: Roster,
-  servers: readonly ServerState[],
-  lists: ReadonlyMap<string, readonly string[]>,
-): Problem[] {
-  return servers.flatMap((state) => {
-    const { name } = state;
-    const peersLists = [...lists].filter(([peer]) => peer !== name).map(([, list]) => list);
-    if (!wanted.includes(name) || !isUnknownToPeers(name, peersLists) || isEmptyAndStopped(state)) return [];
-    // An earlier run found an admitted host empty and gave it an id, so its data came from this ensemble. It may rejoin if
-    // there is a leader, because a separate check (`checkNoMemberAheadOfLeader`) then keeps its copy from winning an
-    // election.
-    if (admitted.includes(name) && includesLeader(servers)) return [];
-    if (runsWithCurrentIds(args, state, peersLists)) return [];
+/** The names in one server's `server.N` lines. */
+type MemberList = readonly string[];
 
-    // If the arguments drop a member that the peers list, this host was probably meant to replace it.
-    const [dropped] = subtract(peersLists.flat(), wanted);
-    const droppedAddress = dropped === undefined ? undefined : getHostAddress(args.hosts, dropped);
-    return [newcomerHasDataProblem(name, listVersionDirs(args), droppedAddress)];
-  });
+/** A wanted host that no other server has in its list of members. */
+interface Newcomer {
+  readonly state: ServerState;
+  /** The lists of all other servers. */
+  readonly peersLists: readonly MemberList[];
 }
 
-/** Whether other servers have lists of members, and none has this host. Without any list, nothing shows that the host is new. */
-function isUnknownToPeers(name: string, peersLists: readonly (readonly string[])[]): boolean {
-  return peersLists.length > 0 && !peersLists.flat().includes(name);
+/** @param lists each server's list of members, by the server's name */
+export function checkNewcomersEmpty(
+  roster: Roster,
+  servers: readonly ServerState[],
+  lists: ReadonlyMap<string, MemberList>,
+): Problem[] {
+  const problems: Problem[] = [];
+  for (const newcomer of listNewcomers(roster, servers, lists)) {
+    const { state } = newcomer;
+    if (isEmptyAndStopped(state)) continue;
+    // An interrupted addition is recognized by the record that it has left, or else by the server that it has started.
+    if (wasAdmittedEarlier(roster, state, servers) || runsWithCurrentIds(roster.args, newcomer)) continue;
+    const replacedAddress = findReplacedAddress(roster, newcomer);
+    problems.push(newcomerHasDataProblem(state.name, listVersionDirs(roster.args), replacedAddress));
+  }
+  return problems;
+}
+
+function listNewcomers(
+  { wanted }: Roster,
+  servers: readonly ServerState[],
+  lists: ReadonlyMap<string, MemberList>,
+): Newcomer[] {
+  const newcomers: Newcomer[] = [];
+  for (const state of servers.filter(({ name }) => wanted.includes(name))) {
+    const peersLists = [...lists].filter(([peer]) => peer !== state.name).map(([, list]) => list);
+    // If no other server has a list, nothing shows that the host is new.
+    const isNew = peersLists.length > 0 && !peersLists.flat().includes(state.name);
+    if (isNew) newcomers.push({ state, peersLists });
+  }
+  return newcomers;
 }
 
 function isEmptyAndStopped({ data, mode }: ServerState): boolean {
@@ -46,18 +61,36 @@ function isEmptyAndStopped({ data, mode }: ServerState): boolean {
 }
 
 /**
- * Whether the server runs with its own id and those of its peers as they are now, as after an interrupted run that
- * joined it. A former member that has come back follows the leader too, but its zoo.cfg has outdated ids.
+ * Whether an earlier run has found the host empty and issued its id, so that its data came from this ensemble. That counts only
+ * while there is a leader. `checkNoMemberAheadOfLeader` can then compare the host's data with the leader's, and refuses a host
+ * that would win the next election.
  */
-function runsWithCurrentIds(
-  args: EnsembleArgs,
-  { name, mode, voters = [] }: ServerState,
-  peersLists: readonly (readonly string[])[],
+function wasAdmittedEarlier(
+  { admitted = [] }: Roster,
+  { name }: ServerState,
+  servers: readonly ServerState[],
 ): boolean {
-  const ids = assignServerIds(args);
-  const hasOwnId = findServerId([voters], getHostAddress(args.hosts, name)) === ids.get(name);
-  const listsIdOf = (member: string) => voters.some(({ id }) => id === ids.get(member));
-  return mode !== "down" && hasOwnId && peersLists.some((list) => list.every(listsIdOf));
+  return admitted.includes(name) && includesLeader(servers);
+}
+
+/**
+ * Whether the server runs with a zoo.cfg that has the current ids, both its own and those of the members. A former member that has
+ * come back runs too, but its zoo.cfg has outdated ids.
+ */
+function runsWithCurrentIds(args: EnsembleArgs, { state, peersLists }: Newcomer): boolean {
+  const { name, mode, voters: ownConfig = [] } = state;
+  const currentIds = assignServerIds(args);
+  const hasOwnId = findServerId([ownConfig], getHostAddress(args.hosts, name)) === currentIds.get(name);
+  const isInOwnConfig = (member: string) => ownConfig.some(({ id }) => id === currentIds.get(member));
+  // The peers' lists differ after an interrupted round, so agreeing with one of them is enough.
+  const hasMembersIds = peersLists.some((members) => members.every(isInOwnConfig));
+  return mode !== "down" && hasOwnId && hasMembersIds;
+}
+
+/** If the arguments drop a member that the peers still list, the newcomer was probably meant to replace that member. */
+function findReplacedAddress({ args, wanted }: Roster, { peersLists }: Newcomer): string | undefined {
+  const [droppedMember] = subtract(peersLists.flat(), wanted);
+  return droppedMember === undefined ? undefined : getHostAddress(args.hosts, droppedMember);
 }
 
 const newcomerHasDataProblem = defineProblem(

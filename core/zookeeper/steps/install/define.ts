@@ -2,14 +2,14 @@
  * Creates `defineInstallStep`, the counterpart of `defineServerStep` for the steps that install, change or remove a server.
  *
  * Such a step gets the ensemble's arguments as `installed`. Nothing about them is stored in the journal, hence the empty
- * `names`: paths, files and users always come from the current arguments.
+ * `keySchema`: paths, files and users always come from the current arguments.
  */
 import { z } from "zod";
 import type { EnsembleArgs } from "../../config/args";
 import { createStepDefiner } from "../definition/define-step";
 
 export const defineInstallStep = createStepDefiner({
-  names: z.object({}),
-  name: (_: { readonly installed: EnsembleArgs }) => ({}),
-  find: (_, args) => ({ installed: args.installed() }),
+  keySchema: z.object({}),
+  toKeys: (_: { readonly installed: EnsembleArgs }) => ({}),
+  fromKeys: (_, args) => ({ installed: args.installed() }),
 });

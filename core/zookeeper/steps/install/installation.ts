@@ -73,6 +73,11 @@ export function inspectInstallation(
   });
 }
 
+/** Whether one of a configuration's `server.N` lines has the address. */
+export function listsAddress(voters: readonly Voter[], address: string): boolean {
+  return voters.some((voter) => voter.address === address);
+}
+
 /** Returns the id that most of the configurations give to the address, or undefined if none lists it. */
 export function findServerId(
   configurations: readonly (readonly Voter[])[],

@@ -1,27 +1,22 @@
 /**
  * Plans the starts and restarts of one round (`plan.ts`), in an order that keeps the quorum. Pure.
  *
- * 1. Repairs. Servers that are down, hung or without a quorum are prepared concurrently. Those with data are started
- *    together, and the empty ones then join one at a time (`server/member-data.ts`).
- * 2. Checks. The plan waits for all servers. If one cannot join, for example because an earlier run applied a setting only
- *    to that server, the change stops while the others still serve.
- * 3. Rolling restart. The serving servers are changed one at a time, the leader last. Each must be synced and pass a test
- *    write before the next is stopped.
+ * 1. Immediate restarts. The members that give the quorum no vote, such as new or stopped ones, are configured concurrently. So are
+ *    all members of a round that gives up the quorum. Those with data start together, and the empty ones then join one at a time.
+ * 2. Checks. The plan waits for all servers. If one cannot join, the change stops while the others still serve.
+ * 3. Rolling restart. The serving members are changed one at a time, the leader last.
  *
- * Three terms come from `RoundContext`. With `leaveDown`, stopped servers are prepared but not started, and `leftDown`
- * lists them. The `lateLeaver` is a removed member that runs until the followers are restarted, for the sake of its vote.
+ * A server's new files pass two tests. A _login trial_ logs in to a temporary server with those files, if clients log in. The
+ * _confirmation_ writes through the running server, and then discards its previous files. Until then the server is _unconfirmed_.
  *
- * If clients log in, a login is tried with each server's new files before that server starts (`try-login.ts`).
+ * The `lateLeaver` is a removed member that runs until the followers are restarted, because the leader needs its vote.
  */
 import type { Stage } from "../../../engine/step";
-import { getHostAddress, type EnsembleArgs } from "../../config/args";
-import { computeStartOrder, hasTransactions, type StartOrder } from "../../server/member-data";
-import { findRunningMembersWithoutData } from "../../server/start-order";
+import type { MemberData } from "../../server/member-data";
 import { planEmptyMemberJoins } from "../service/await-quorum";
 import { startStep } from "../service/start";
 import { checkMetricsStep } from "./check-metrics";
-import { describeDrift, isServing, listChangedFiles, needsChange } from "./drift";
-import { findServerId } from "./installation";
+import { describeDrift } from "./drift";
 import { retireStep, startUnchangedStep } from "./member-steps";
 import { isDead, type ServerState } from "./observe";
 import {
@@ -31,167 +26,95 @@ import {
   planLoginTrials,
   planStarts,
   planStops,
-  type RoundContext,
 } from "./plan-stages";
+import type { RoundContext } from "./round-context";
+import {
+  listRollingRestarts,
+  orderByData,
+  selectImmediateRestarts,
+  type ImmediateRestart,
+} from "./select-restarts";
 
 export function planRestarts(context: RoundContext): Stage[] {
-  const { args, members, round, lateLeaver } = context;
-  const repairs = selectRepairs(context);
-  const repairStages = planRepairs(context, repairs);
-  if (lateLeaver?.mode === "leader") return [...repairStages, ...planLeaderHandover(context, lateLeaver)];
+  const { args, liveMembers, round, lateLeaver } = context;
+  const immediate = selectImmediateRestarts(context);
+  const immediateStages = [
+    ...planJointStart(context, immediate),
+    ...planEmptyServerStarts(context, immediate),
+  ];
 
-  const rolling = listRollingRestarts(args, members, round.leavesLater).filter(
-    (state) => !repairs.servers.includes(state),
-  );
+  // The order of the rolling restart depends on who leads next. So the plan ends after the handover, and the round is planned again.
+  if (lateLeaver?.mode === "leader") return [...immediateStages, ...planLeaderHandover(context, lateLeaver)];
+
+  const restarted = listStates(immediate);
+  const outdated = listRollingRestarts(args, liveMembers, round.leavesLater);
+  const rolling = outdated.filter((state) => !restarted.includes(state));
   return [
-    ...repairStages,
-    ...planRepairChecks(context, repairs, rolling),
+    ...immediateStages,
+    ...planChecks(context, immediate, rolling),
     ...planRollingRestarts(context, rolling),
   ];
 }
 
-const RESTART_ORDER: readonly ServerState["mode"][] = ["no answer", "follower", "leader", "standalone"];
-
-/**
- * Lists the serving members that a plan restarts one at a time, in that order.
- * @param leavesLater see {@link Round.leavesLater}
- */
-export function listRollingRestarts(
-  args: EnsembleArgs,
-  members: readonly ServerState[],
-  leavesLater: readonly string[] = [],
-): ServerState[] {
-  // The mode decides the order. Among the servers of one mode, those that leave later come last.
-  const getRank = ({ name, mode }: ServerState) =>
-    2 * RESTART_ORDER.indexOf(mode) + Number(leavesLater.includes(name));
-  return members
-    .filter((state) => isServing(state) && needsChange(args, state))
-    .sort((a, b) => getRank(a) - getRank(b));
-}
-
-/** The members that are stopped and configured at the same time, rather than one after the other. */
-interface Repairs {
-  readonly servers: readonly ServerState[];
-  /** The `servers` that are started afterwards. The lists below are subsets of this one. */
-  readonly started: readonly ServerState[];
-  /** These have no data, and join one at a time. */
-  readonly joining: readonly ServerState[];
-  /** These keep their previous files until the change is confirmed. */
-  readonly restorable: readonly ServerState[];
-  /** These have a login tried before they start, rather than afterwards. */
-  readonly triedBeforeStart: readonly ServerState[];
-  readonly order: StartOrder;
-}
-
-function selectRepairs(context: RoundContext): Repairs {
-  const { args, members, voters, round, leftDown } = context;
-  const isStartable = (state: ServerState) => !leftDown.includes(state);
-  const order = computeStartOrder(voters.filter(isStartable).map(({ data }) => data));
-  // An empty server must not run before the servers with data, or empty servers could elect one of themselves.
-  const startedTooEarly = findRunningMembersWithoutData(order);
-  const servers = members.filter(
-    (state) =>
-      canStopAtOnce(context, state) && (needsRestart(context, state) || startedTooEarly.includes(state.data)),
-  );
-  const started = servers.filter(isStartable);
-  const joining = started.filter(({ data }) => order.later.includes(data));
-
-  const isEnsembleServing = members.some(isServing);
-  // A stopped member of a serving ensemble may be down only because a run was killed while it restarted that member.
-  // Its current files may be good, so they are kept to go back to.
-  const isRestorable = (state: ServerState) =>
-    isEnsembleServing && hasTransactions(state.data) && listChangedFiles(args, state).length > 0;
-  // A login trial takes time, and must not prolong an outage. Without a quorum, it therefore runs after the start.
-  const hasTimeForTrials = isEnsembleServing && !round.restartsTogether;
-  const hasUntriedFiles = (state: ServerState) =>
-    joining.includes(state) || state.isUnconfirmed || needsChange(args, state);
-  return {
-    servers,
-    started,
-    joining,
-    restorable: started.filter(isRestorable),
-    triedBeforeStart: hasTimeForTrials ? started.filter(hasUntriedFiles) : [],
-    order,
-  };
-}
-
-/** Whether the member may be stopped without waiting for its turn in the rolling restart. */
-function canStopAtOnce(context: RoundContext, state: ServerState): boolean {
-  if (context.round.restartsTogether) return true;
-  return !isServing(state) || isUnlisted(context, state);
-}
-
-/**
- * Whether the server is being added, and no other member lists it yet. It may still run with the list of members of an
- * abandoned change. It has no vote, so it can be stopped and reconfigured first.
- */
-function isUnlisted({ args, round, voters }: RoundContext, { name }: ServerState): boolean {
-  if (!round.added.includes(name)) return false;
-  const peersLists = voters.filter((peer) => peer.name !== name).map((peer) => peer.voters ?? []);
-  return findServerId(peersLists, getHostAddress(args.hosts, name)) === undefined;
-}
-
-function needsRestart(
-  { args, round, leaveDown, leftDown, testsWrites }: RoundContext,
-  state: ServerState,
-): boolean {
-  if (isDead(state) && !leftDown.includes(state)) return true;
-  // The members of an ensemble without data restart together even if their files are right, to force a new election
-  // (`mayRefuseEmptyLeader` in rounds.ts).
-  // Unless `leaveDown` is set, a round omits its test writes only if no member has data.
-  const restartsEmptyEnsemble = round.restartsTogether && !testsWrites && !leaveDown;
-  return restartsEmptyEnsemble || needsChange(args, state);
-}
-
-function planRepairs(context: RoundContext, repairs: Repairs): Stage[] {
+/** Stops all members of the immediate restart. Then configures all but the empty ones, and starts them unless they are left down. */
+function planJointStart(context: RoundContext, immediate: readonly ImmediateRestart[]): Stage[] {
   const { args, ensemble, lateLeaver } = context;
-  const isNotJoining = (state: ServerState) => !repairs.joining.includes(state);
-  const startedFirst = repairs.started.filter(isNotJoining);
-  const starts = planStarts(ensemble, startedFirst);
+  const configured = immediate.filter(({ start }) => start !== "alone");
+  const restorable = listStates(configured.filter(({ keepsPreviousFiles }) => keepsPreviousFiles));
+  const started = immediate.filter(({ start }) => start === "together");
+  const starts = planStarts(ensemble, listStates(started));
   if (lateLeaver && isDead(lateLeaver)) starts.push(startUnchangedStep(args, lateLeaver.name));
   return [
-    planStops(args, repairs.servers),
-    planConfiguration(args, repairs.servers.filter(isNotJoining), repairs.restorable),
-    planTrialsBeforeStart(context, repairs, startedFirst),
+    planStops(args, listStates(immediate)),
+    planConfiguration(args, listStates(configured), { restorable }),
+    planLoginTrials(context, listTriedBeforeStart(started)),
     { phase: "start", steps: starts },
-    ...planEmptyServerStarts(context, repairs),
   ];
 }
 
-function planTrialsBeforeStart(
-  context: RoundContext,
-  repairs: Repairs,
-  states: readonly ServerState[],
-): Stage {
-  const tried = states.filter((state) => repairs.triedBeforeStart.includes(state));
-  return planLoginTrials(context, tried);
+/** Starts the empty members one at a time. Before each start, the servers that run by then must have synced with a leader. */
+function planEmptyServerStarts(context: RoundContext, immediate: readonly ImmediateRestart[]): Stage[] {
+  const emptyMembers = immediate.filter(({ start }) => start === "alone");
+  if (emptyMembers.length === 0) return [];
+
+  // An empty server that this plan does not restart is running already, and counts as present like the servers with data.
+  const { first: withData, later: withoutData } = orderByData(context);
+  const isStartedHere = (data: MemberData) => emptyMembers.some(({ state }) => state.data === data);
+  const present = [...withData, ...withoutData.filter((data) => !isStartedHere(data))];
+  const joining = withoutData.filter(isStartedHere);
+
+  const planStart = (name: string) => planEmptyServerStart(context, name, emptyMembers);
+  return [
+    planWaitForLoadingServers(context),
+    ...planEmptyMemberJoins(context.ensemble, { first: present, later: joining }, planStart),
+  ];
 }
 
 /**
- * Plans the start of the servers without data. Each is configured only right before its start, because once it has a
- * `myid` and an enabled unit, systemd or a reboot could start it at any moment, even after this run is interrupted.
+ * A server that is still loading its data does not answer, and takes no part in an election, so the empty servers must wait for it.
+ * A start step does that: on a server that runs already, it only waits for an answer.
  */
-function planEmptyServerStarts(context: RoundContext, repairs: Repairs): Stage[] {
-  const { args, ensemble, members } = context;
-  const { joining, order } = repairs;
-  if (joining.length === 0) return [];
-  // Of the empty servers, only those that this plan starts have to join one at a time. The others count as already
-  // there.
-  const later = order.later.filter((member) => joining.some(({ data }) => data === member));
-  const first = [...order.first, ...order.later.filter((member) => !later.includes(member))];
-  // Wait for servers that are still loading their data, because they take no part in an election. Their start step
-  // waits until they answer.
-  const loading = members.filter(({ mode }) => mode === "no answer");
-  const waits = planStarts(ensemble, loading).map((step) => ({ ...step, id: `await ${step.host}` }));
-  const planStart = (name: string): Stage[] => {
-    const states = joining.filter((state) => state.name === name);
-    return [
-      planConfiguration(args, states),
-      planTrialsBeforeStart(context, repairs, states),
-      { phase: "start", steps: [startStep(ensemble, { name }, { withoutData: true })] },
-    ];
-  };
-  return [{ phase: "start", steps: waits }, ...planEmptyMemberJoins(ensemble, { first, later }, planStart)];
+function planWaitForLoadingServers({ ensemble, liveMembers }: RoundContext): Stage {
+  const loading = liveMembers.filter(({ mode }) => mode === "no answer");
+  const steps = planStarts(ensemble, loading).map((step) => ({ ...step, id: `await ${step.host}` }));
+  return { phase: "start", steps };
+}
+
+/**
+ * An empty server is configured only right before its start. Once it has a `myid` and an enabled unit, systemd or a reboot could
+ * start it at any moment, even after this run is interrupted.
+ */
+function planEmptyServerStart(
+  context: RoundContext,
+  name: string,
+  emptyMembers: readonly ImmediateRestart[],
+): Stage[] {
+  const thisMember = emptyMembers.filter(({ state }) => state.name === name);
+  return [
+    planConfiguration(context.args, listStates(thisMember)),
+    planLoginTrials(context, listTriedBeforeStart(thisMember)),
+    { phase: "start", steps: [startStep(context.ensemble, { name }, { withoutData: true })] },
+  ];
 }
 
 /**
@@ -199,44 +122,62 @@ function planEmptyServerStarts(context: RoundContext, repairs: Repairs): Stage[]
  * precede the restarts, because a server with the new list of members ignores a leader that is not on that list.
  */
 function planLeaderHandover(context: RoundContext, leader: ServerState): Stage[] {
-  const { args, members, voters } = context;
+  const { args, liveMembers, membersAndLeaver } = context;
   return [
     planStops(args, [leader]),
-    planJoin(context, members, { id: "joined without the leader" }),
+    planJoin(context, liveMembers, { id: "joined without the leader" }),
     { phase: "start", steps: [startUnchangedStep(args, leader.name)] },
-    planJoin(context, voters),
+    planJoin(context, membersAndLeaver),
   ];
 }
 
-/** @param rolling the members that are restarted afterwards, and confirmed then */
-function planRepairChecks(context: RoundContext, repairs: Repairs, rolling: readonly ServerState[]): Stage[] {
-  const { args, members, voters, leaveDown, lateLeaver } = context;
-  const hasNewFiles = (state: ServerState) =>
-    state.isUnconfirmed || repairs.joining.includes(state) || repairs.restorable.includes(state);
-  const unconfirmed = members.filter((state) => !rolling.includes(state) && hasNewFiles(state));
-  const untried = unconfirmed.filter((state) => !repairs.triedBeforeStart.includes(state));
-  // With `leaveDown`, a move is in charge of starting the servers and repairing them. The plan then waits for the
-  // quorum only if it has changed a server itself.
-  const hasWork = leaveDown
-    ? repairs.servers.length + rolling.length > 0
-    : describeDrift(args, { servers: members }).length > 0;
-
+/** Waits for the quorum, and tests the unconfirmed members. Those in `rolling` are tested after their own restarts instead. */
+function planChecks(
+  context: RoundContext,
+  immediate: readonly ImmediateRestart[],
+  rolling: readonly ServerState[],
+): Stage[] {
+  const { args, liveMembers, membersAndLeaver } = context;
   const stages: Stage[] = [];
-  if (lateLeaver || hasWork) stages.push(planJoin(context, voters));
-  if (args.metrics)
-    stages.push({ phase: "start", steps: repairs.started.map(({ name }) => checkMetricsStep(args, name)) });
+  if (mustAwaitQuorum(context, immediate.length + rolling.length))
+    stages.push(planJoin(context, membersAndLeaver));
+  if (args.metrics) {
+    const started = listStates(immediate.filter(({ start }) => start !== "never"));
+    stages.push({ phase: "start", steps: started.map(({ name }) => checkMetricsStep(args, name)) });
+  }
+
+  // An earlier run may have left a member unconfirmed, or the immediate restart has just done so.
+  const newlyUnconfirmed = listStates(immediate.filter(needsConfirmation));
+  const isUnconfirmed = (state: ServerState) => state.isUnconfirmed || newlyUnconfirmed.includes(state);
+  const unconfirmed = liveMembers.filter((state) => isUnconfirmed(state) && !rolling.includes(state));
+  const alreadyTried = listTriedBeforeStart(immediate);
+  const untried = unconfirmed.filter((state) => !alreadyTried.includes(state));
   return [...stages, planLoginTrials(context, untried), ...planConfirmations(context, unconfirmed)];
 }
 
-/** Restarts the followers, retires the leaving member whose vote they needed, and then restarts the leader. */
+function mustAwaitQuorum(
+  { args, liveMembers, lateLeaver, leaveDown }: RoundContext,
+  restartCount: number,
+): boolean {
+  if (lateLeaver) return true;
+  // With `leaveDown`, a move is in charge of the servers' health, so the plan waits only if it changes a server itself.
+  if (leaveDown) return restartCount > 0;
+  return describeDrift(args, { servers: liveMembers }).length > 0;
+}
+
+function needsConfirmation({ start, keepsPreviousFiles }: ImmediateRestart): boolean {
+  return start === "alone" || keepsPreviousFiles;
+}
+
+/** Restarts the followers while the late leaver still votes, then retires the late leaver, and then restarts the leader. */
 function planRollingRestarts(context: RoundContext, rolling: readonly ServerState[]): Stage[] {
-  const { args, members, voters, lateLeaver } = context;
+  const { args, liveMembers, membersAndLeaver, lateLeaver } = context;
   const followers = rolling.filter(({ mode }) => mode !== "leader");
   const leaders = rolling.filter(({ mode }) => mode === "leader");
   return [
-    ...followers.flatMap((state) => planRestart(context, state, voters)),
+    ...followers.flatMap((state) => planRestart(context, state, membersAndLeaver)),
     { phase: "install", steps: lateLeaver ? [retireStep(args, lateLeaver.name)] : [] },
-    ...leaders.flatMap((state) => planRestart(context, state, members)),
+    ...leaders.flatMap((state) => planRestart(context, state, liveMembers)),
   ];
 }
 
@@ -245,10 +186,18 @@ function planRestart(context: RoundContext, state: ServerState, peers: readonly 
   const { args, ensemble } = context;
   return [
     planStops(args, [state]),
-    planConfiguration(args, [state], [state]),
+    planConfiguration(args, [state], { restorable: [state] }),
     planLoginTrials(context, [state]),
     { phase: "start", steps: planStarts(ensemble, [state]) },
     planJoin(context, peers, { id: `joined after ${state.name}`, via: state }),
     ...planConfirmations(context, [state]),
   ];
+}
+
+function listStates(restarts: readonly ImmediateRestart[]): ServerState[] {
+  return restarts.map(({ state }) => state);
+}
+
+function listTriedBeforeStart(restarts: readonly ImmediateRestart[]): ServerState[] {
+  return listStates(restarts.filter(({ triesLoginBeforeStart }) => triesLoginBeforeStart));
 }

@@ -1,5 +1,5 @@
 /**
- * The stages from which `plan.ts` and `plan-restarts.ts` compose a round, which is one pass over the servers of a
+ * The stages from which `plan.ts` and its helpers compose a round, which is one pass over the servers of a
  * managed ensemble (`rounds.ts`). A stage without steps is dropped from the plan. Pure.
  */
 import type { Stage, Step } from "../../../engine/step";
@@ -11,31 +11,8 @@ import { startStep } from "../service/start";
 import { configureStep } from "./configure";
 import { confirmStep, stopMemberStep } from "./member-steps";
 import { listNames, type ServerState } from "./observe";
-import type { Round } from "./rounds";
+import type { RoundContext } from "./round-context";
 import { tryLoginSteps } from "./try-login";
-
-/** What the planning of one round starts from. */
-export interface RoundContext {
-  /** The arguments, with the members of this round. */
-  readonly args: EnsembleArgs;
-  /** The members of this round, and `lateLeaver`. */
-  readonly ensemble: Ensemble;
-  /** The members that run in this round, or are started in it. */
-  readonly members: readonly ServerState[];
-  /** `members`, and `lateLeaver`. */
-  readonly voters: readonly ServerState[];
-  readonly round: Round;
-  /** Whether servers that are down are only prepared, and not started. */
-  readonly leaveDown: boolean;
-  /** The members that `leaveDown` applies to. */
-  readonly leftDown: readonly ServerState[];
-  /** A leaving member that is stopped only after the followers' restarts, because the leader needs its vote. */
-  readonly lateLeaver?: ServerState;
-  /**
-   * Whether a changed server is tested with a write and a login. Not so if the ensemble is empty, or with `leaveDown`.
-   */
-  readonly testsWrites: boolean;
-}
 
 export function planStops(args: EnsembleArgs, states: readonly ServerState[]): Stage {
   const steps: Step[] = [];
@@ -45,12 +22,12 @@ export function planStops(args: EnsembleArgs, states: readonly ServerState[]): S
 
 /**
  * Plans writing the configuration files that are missing or different.
- * @param restorable the servers that keep their previous files until the change is confirmed
+ * @param options.restorable the servers that keep their previous files until the change is confirmed
  */
 export function planConfiguration(
   args: EnsembleArgs,
   states: readonly ServerState[],
-  restorable: readonly ServerState[] = [],
+  { restorable = [] }: { readonly restorable?: readonly ServerState[] } = {},
 ): Stage {
   const steps: Step[] = [];
   for (const state of states) {
@@ -94,10 +71,10 @@ export function planLoginTrials({ args, testsWrites }: RoundContext, states: rea
 
 /** Plans a test write through each server in turn, after which its previous files are discarded. */
 export function planConfirmations(
-  { args, members, testsWrites }: RoundContext,
+  { args, liveMembers, testsWrites }: RoundContext,
   states: readonly ServerState[],
 ): Stage[] {
   // The witnesses must apply the test write. A step without any writes nothing, and only discards the files.
-  const witnesses = testsWrites ? listNames(members) : [];
+  const witnesses = testsWrites ? listNames(liveMembers) : [];
   return states.map(({ name }) => ({ phase: "start", steps: [confirmStep(args, name, witnesses)] }));
 }

@@ -6,10 +6,11 @@
  */
 import { listHostNames } from "../../../arguments/hosts";
 import { getHostAddress } from "../../config/args";
+import { selectAuthoritative } from "./authoritative-lists";
 import type { Voter } from "./installation";
 import { hasMajority, isSameSet, MIN_ROLLING_MEMBERS, subtract } from "./member-lists";
 import { isDead, listNames, type ServerState } from "./observe";
-import { selectAuthoritative, type Roster } from "./roster";
+import type { Roster } from "./roster";
 
 /** A list of members for each server, by the server's name. */
 type MemberLists = ReadonlyMap<string, readonly string[]>;
@@ -41,7 +42,7 @@ export interface Situation {
 export function readSituation(
   roster: Roster,
   servers: readonly ServerState[],
-  { startsLeavers }: { readonly startsLeavers?: true },
+  { startsLeavers }: { readonly startsLeavers: boolean },
 ): Situation {
   const { wanted } = roster;
   const allLists = readMemberLists(roster, servers);

@@ -1,7 +1,7 @@
 /**
  * Chooses the sequence of member lists (the `server.N` lines of zoo.cfg) through which an ensemble passes on its way to
  * the wanted one. For example, replacing c with d goes from [a, b, c] through [a, b, c, d] to [a, b, d]. Each
- * transition from one list to the next becomes a round, for which `rounds.ts` then chooses how the servers restart.
+ * transition from one list to the next becomes a round, for which `restart-method.ts` then chooses how the servers restart.
  * Pure.
  *
  * A member is live if it runs or will be started, and otherwise dead. A leaver is a member that is not wanted any more.
@@ -10,7 +10,7 @@ import { getMajoritySize } from "../../config/members";
 import { doQuorumsOverlap, hasMajority, isSameSet, subtract } from "./member-lists";
 import { isLive, isRetired, type Situation } from "./situation";
 
-/** What a round has to achieve. `planRound` in rounds.ts decides how. */
+/** What a round has to achieve. `restart-method.ts` decides how. */
 export interface Transition {
   /** Set if the round introduces no new list, and only brings every server to the current one ({@link findCatchUp}). */
   readonly catchesUp?: true;

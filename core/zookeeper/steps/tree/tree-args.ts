@@ -33,14 +33,14 @@ type Subject = Omit<TreePart, "excluded">;
  * deletes the destination's extra znodes below them.
  */
 export const defineTreeStep = createStepDefiner({
-  names: z.object({ to: sideParam, fromServers: z.array(nameParam), toServers: z.array(nameParam) }),
-  name: ({ from, to }: Subject) => ({
+  keySchema: z.object({ to: sideParam, fromServers: z.array(nameParam), toServers: z.array(nameParam) }),
+  toKeys: ({ from, to }: Subject) => ({
     to: to.side,
     fromServers: listServerNames(from),
     toServers: listServerNames(to),
   }),
-  host: ({ to }) => to.servers[0]?.name,
-  find: ({ to, fromServers, toServers }, args) => ({
+  defaultHost: ({ to }) => to.servers[0]?.name,
+  fromKeys: ({ to, fromServers, toServers }, args) => ({
     from: args.ensemble(to === "target" ? "source" : "target").selectServers(fromServers),
     to: args.ensemble(to).selectServers(toServers),
     roots: requireTreeRoots(args.options),

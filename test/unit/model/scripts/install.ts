@@ -20,7 +20,7 @@ import { SERVER_LOG } from "../cluster";
 import { modelScript } from "../script-models";
 import { parseRelease, readMembers } from "../zookeeper";
 import { findForeignFilesScript } from "../../../../core/zookeeper/security/check-security";
-import { findExposedFilesScript } from "../../../../core/zookeeper/steps/install/observe";
+import { findExposedFilesScript } from "../../../../core/zookeeper/steps/install/observe-files";
 import { tryLoginScript } from "../../../../core/zookeeper/steps/install/try-login";
 
 modelScript(inspectHostScript, ({ machine, disk }, { home, dataDir }) => {

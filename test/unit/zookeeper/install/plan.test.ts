@@ -123,9 +123,10 @@ test("writes nothing to servers that a move controls, because a replica would di
   const observed = buildThreeServers((name) =>
     buildInstalledServer(name, name === "zk-new1" ? "leader" : "follower"),
   );
-  const steps = planEnsemble(buildEnsembleArgs({ tickTime: 3000 }), observed, true).stages.flatMap(
-    (stage) => stage.steps,
-  );
+  const steps = planEnsemble(buildEnsembleArgs({ tickTime: 3000 }), {
+    ...observed,
+    leaveDown: true,
+  }).stages.flatMap((stage) => stage.steps);
   expect(steps.filter(({ kind }) => kind === "zk.confirm").map(({ params }) => params["witnesses"])).toEqual([
     [],
     [],
@@ -310,7 +311,7 @@ test("prepares servers that are to stay down without starting or awaiting them",
   const getOverrides = buildEnsembleArgs({ tickTime: 3000 });
   const planWithoutStartingServers = (...modes: ServerState["mode"][]) => {
     const servers = modes.map((mode, index) => buildInstalledServer(`zk-new${index + 1}`, mode));
-    return planEnsemble(getOverrides, { servers }, true).stages.map(({ steps }) =>
+    return planEnsemble(getOverrides, { servers, leaveDown: true }).stages.map(({ steps }) =>
       steps.map(({ id }) => id).join(", "),
     );
   };
@@ -325,11 +326,10 @@ test("prepares servers that are to stay down without starting or awaiting them",
   ]);
   expect(planWithoutStartingServers("leader", "follower", "follower")).toContain("joined after zk-new1");
   expect(
-    planEnsemble(
-      buildEnsembleArgs(),
-      buildThreeServers((name) => buildInstalledServer(name, "down")),
-      true,
-    ).stages,
+    planEnsemble(buildEnsembleArgs(), {
+      ...buildThreeServers((name) => buildInstalledServer(name, "down")),
+      leaveDown: true,
+    }).stages,
   ).toEqual([]);
 });
 

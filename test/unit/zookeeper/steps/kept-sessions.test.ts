@@ -4,11 +4,11 @@ import { listSteps, type JsonObject } from "../../../../core/engine/step";
 import { readSocketsScript } from "../../../../core/host/sockets";
 import { toStepArguments } from "../../../../core/migration/inputs/step-arguments";
 import { planRepointStages } from "../../../../core/migration/plan/consumer-stages";
+import { keepSessions, keepSessionsStep } from "../../../../core/zookeeper/steps/cutover/keep-sessions";
 import {
-  keepSessions,
-  keepSessionsStep,
   buildKeptSessionFilter,
-} from "../../../../core/zookeeper/steps/cutover/keep-sessions";
+  listAnswersOfRun,
+} from "../../../../core/zookeeper/steps/cutover/session-answers";
 import type { MoveArgs, MoveFacts } from "../../../../core/zookeeper/steps/definition/move";
 import { parseMigration } from "../../inputs";
 import { createTestContext, FakeRuntime } from "../../runtime";
@@ -81,7 +81,7 @@ function setUpMove(options: object, side: ActiveSide = "target", sourceVersion =
       results.set(step.id, JSON.parse(JSON.stringify(result)) as JsonObject);
     },
     selectKeptSessions(...sessions: number[]) {
-      const isKept = buildKeptSessionFilter({ resultIfAny: (kind, id) => kind.findResult({ results }, id) });
+      const isKept = buildKeptSessionFilter(listAnswersOfRun({ results }));
       return sessions.filter((session) => isKept(BigInt(session)));
     },
   };
