@@ -59,7 +59,7 @@ test("copies every transaction after the last staged one to every server, as one
       firstZxid: 0x3an,
       lastZxid: tail.lastZxid,
       end: { kind: "clean" },
-      steps: [],
+      jumps: [],
     });
   }
 });
