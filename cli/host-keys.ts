@@ -26,7 +26,7 @@ export async function printStackHostKeys(
 function selectConnections(stack: string | undefined, hosts: readonly string[]): readonly NamedConnection[] {
   if (hosts.length > 0) {
     const resolver = new ConnectionResolver(createSshConfigLookup(), {});
-    return hosts.map((host) => ({ where: host, connection: resolver.complete(host, { host }) }));
+    return hosts.map((host) => ({ where: host, connection: resolver.complete(host, { host }).connection }));
   }
   if (runsPackagedProgram()) return readConfiguration(queryConfiguration(stack)).connections;
   // A user's own program names its hosts in code, so only the state has them.

@@ -39,12 +39,12 @@ import {
   type Resource,
 } from "./lifecycle/lifecycle";
 import { commonStateSchema, parseState, repointStateSchema } from "./lifecycle/state";
-import { acceptKnownInputs } from "./lifecycle/unknown-inputs";
+import { validateKnownInputs } from "./lifecycle/unknown-inputs";
 
 export const repointLifecycle: Lifecycle = {
   async check(olds, news) {
     // The migration has the same unknown inputs, and reports them.
-    if (hasUnknownValue(news)) return acceptKnownInputs(repointSchema, news);
+    if (hasUnknownValue(news)) return validateKnownInputs(repointSchema, news);
     const parsed = parseArgsForCheck(repointSchema, news);
     if ("answer" in parsed) return parsed.answer;
     const { args } = parsed;

@@ -24,11 +24,11 @@ import {
   type Lifecycle,
   type Properties,
 } from "./lifecycle/lifecycle";
-import { acceptKnownInputs } from "./lifecycle/unknown-inputs";
+import { validateKnownInputs } from "./lifecycle/unknown-inputs";
 
 export const monitoringLifecycle: Lifecycle = {
   async check(_olds, news) {
-    if (hasUnknownValue(news)) return acceptKnownInputs(monitoringSchema, news);
+    if (hasUnknownValue(news)) return validateKnownInputs(monitoringSchema, news);
     const read = parseArgsForCheck(monitoringSchema, news);
     if ("answer" in read) return read.answer;
     try {

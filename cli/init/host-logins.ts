@@ -114,12 +114,11 @@ export class HostLogins {
    * @throws Refusal if the connection is invalid
    */
   private buildHostArgs(address: string, overrides: PlainObject = {}): Hosts[string] {
-    const connection = this.connections.complete(address, { host: address, dialErrorLimit: 1, ...overrides });
+    const completion = this.connections.complete(address, { host: address, dialErrorLimit: 1, ...overrides });
+    const { connection } = completion;
     const { user = "root" } = connection as PlainObject;
     const read = readArguments(hostSchema, { connection, sudo: user !== "root" });
-    // The resolver collects its problems across calls. `splice` removes them, so that the next host does not inherit
-    // them.
-    const problems = [...this.connections.problems.splice(0), ...("problems" in read ? read.problems : [])];
+    const problems = [...completion.problems, ...("problems" in read ? read.problems : [])];
     if ("args" in read && problems.length === 0) return read.args;
     throw new Refusal(problems);
   }

@@ -5,8 +5,8 @@
  * By default a stack moves the whole ensemble, and forwards the old addresses. Where that is impossible, `choose-strategy.ts`
  * has made a *proposal* for a move without forwarding. If it has `options`, they select a copy of subtrees only.
  */
-import { setDefaultAtPath } from "../../core/configuration/configuration";
 import type { PlainObject } from "../../core/configuration/connections";
+import { setDefaultAtPath } from "../../core/configuration/stack-keys";
 import type { ChosenMove } from "./choose-strategy";
 import type { ChosenTarget } from "./choose-target";
 import { chooseTool } from "./choose-tool";

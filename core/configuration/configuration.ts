@@ -1,18 +1,18 @@
 /**
- * Turns the stack's configuration into the arguments of a `ZooKeeperMigration`. docs/reference/configuration.yaml explains every
- * key.
+ * Turns the stack's configuration into the arguments of a `ZooKeeperMigration`, in these stages:
+ *
+ * 1. Parse the configuration's keys, and rearrange their values as arguments (`stack-keys.ts`).
+ * 2. Expand each list of addresses into a map of hosts.
+ * 3. Complete each host's connection from the stack's `ssh` and from OpenSSH (`connections.ts`).
+ * 4. Validate the arguments and the logins.
  *
  * All mistakes that can be found without a host are reported here, together and only once. Otherwise each resource with
- * the wrong argument would report it again.
+ * the wrong argument would report it again. The stages before the last therefore work on values of any shape.
  */
-import { z } from "zod";
-import { secretText } from "../arguments/fields";
 import { expandHostLists } from "../arguments/host-lists";
-import { hostSchema, loginSchema } from "../arguments/hosts";
-import { moveOptionsSchema } from "../arguments/move-options";
+import { hostSchema } from "../arguments/hosts";
 import { readArguments } from "../arguments/read";
 import { getChildSchema, isMap } from "../arguments/schema-lookup";
-import { consumerSecrets } from "../consumers/drivers";
 import type { Problem } from "../engine/errors";
 import { mapValues, omitUndefined } from "../engine/json";
 import { componentSchema } from "../operations/monitoring/monitoring-args";
@@ -20,38 +20,15 @@ import { ConnectionResolver, type PlainObject } from "./connections";
 import { checkLogins, type CompletedConnection } from "./logins";
 import { createSshConfigLookup, type SshConfigLookup } from "./openssh";
 import { toPortableConnection } from "./portable-connections";
-
-/** Accepts any value for now. The value is validated with the other arguments once the connections are complete. */
-const checkedLaterSchema = z.unknown().optional();
-
-/** The keys of the stack's configuration. Keys without a description here are those of `ZooKeeperMigration`. */
-export const stackSchema = z.strictObject({
-  name: z.string().min(1).default("zookeeper").describe("the name of the migration in Pulumi"),
-  active: checkedLaterSchema,
-  finalized: checkedLaterSchema,
-  ssh: loginSchema.prefault({}).describe("the settings for all connections, unless a connection has its own"),
-  source: checkedLaterSchema,
-  target: checkedLaterSchema,
-  consumers: checkedLaterSchema,
-  verify: checkedLaterSchema,
-  monitoring: checkedLaterSchema,
-  reports: checkedLaterSchema,
-  onCall: checkedLaterSchema,
-  options: moveOptionsSchema.prefault({}).describe("the settings of the move itself"),
-  sshPrivateKey: secretText.optional().describe("the text of the private key for all hosts"),
-  sshPrivateKeyPassword: secretText.optional().describe("the passphrase of that key"),
-  sshPassword: secretText.optional().describe("the password for all hosts"),
-  sudoPassword: secretText.optional().describe("the password that sudo asks for on all hosts"),
-  ...Object.fromEntries(
-    consumerSecrets.map(({ key, description }) => [key, secretText.optional().describe(description)]),
-  ),
-});
+import { readSshSettings, readValidKeys, toComponentArguments } from "./stack-keys";
 
 export interface StackConfiguration {
+  /** The name of the migration in Pulumi. */
   readonly name: string;
+  /** The arguments, with complete connections. They are valid if there are no `problems`. */
   readonly args: PlainObject;
   readonly connections: readonly CompletedConnection[];
-  /** The settings for all connections, from the stack's `ssh` and its secrets. */
+  /** What a provider needs to complete the connections again: the defaults for all connections, and `ssh.configFile`. */
   readonly sharedLogin: PlainObject;
   readonly problems: readonly Problem[];
 }
@@ -65,80 +42,48 @@ export function readConfiguration(
   createLookup: (configFile?: string) => SshConfigLookup = createSshConfigLookup,
 ): StackConfiguration {
   const { stack, problems: keyProblems } = readValidKeys(texts);
-  const { sudo, configFile, ...sshSettings } = (stack["ssh"] ?? {}) as PlainObject;
-  const loginDefaults = { ...selectLoginSecrets(stack), ...sshSettings };
-  const resolver = new ConnectionResolver(createLookup(configFile as string | undefined), loginDefaults);
+  const { connectionDefaults, configFile, sudo } = readSshSettings(stack);
+  const resolver = new ConnectionResolver(createLookup(configFile), connectionDefaults);
+
   const writtenArgs = expandHostLists(componentSchema, toComponentArguments(stack)) as PlainObject;
-  const { args, connections } = completeHosts(writtenArgs, resolver, sudo);
+  const { args, connections, problems: openSshProblems } = completeHosts(writtenArgs, resolver, sudo);
   return {
     name: (stack["name"] ?? "zookeeper") as string,
     args,
     connections,
-    sharedLogin: omitUndefined({ ...loginDefaults, configFile }),
+    sharedLogin: omitUndefined({ ...connectionDefaults, configFile }),
     problems: [
       ...keyProblems,
       ...checkComponentArguments(args),
-      ...resolver.problems,
-      ...checkLogins(connections, loginDefaults),
+      ...openSshProblems,
+      ...checkLogins(connections, connectionDefaults),
     ],
   };
 }
 
-/** Keys with wrong values are reported and then left out, so that the rest can be checked too. */
-function readValidKeys(texts: Readonly<Record<string, string>>): {
-  stack: PlainObject;
-  problems: readonly Problem[];
-} {
-  const values = mapValues(texts, parseConfigValue);
-  const result = readArguments(stackSchema, values);
-  const problems = "problems" in result ? result.problems : [];
-  const invalidKeys = new Set(problems.map(({ where }) => where.split(".")[0]));
-  const stack = Object.fromEntries(Object.entries(values).filter(([key]) => !invalidKeys.has(key)));
-  return { stack, problems };
-}
-
-/** Returns the stack's secrets under the names that they have in a connection. */
-function selectLoginSecrets(stack: PlainObject): PlainObject {
-  return omitUndefined({
-    privateKey: stack["sshPrivateKey"],
-    privateKeyPassword: stack["sshPrivateKeyPassword"],
-    password: stack["sshPassword"],
-    sudoPassword: stack["sudoPassword"],
-  });
-}
-
-/** Gives every host its complete connection and the default for `sudo`, and lists those connections. */
+/** Gives every host its complete connection, and `sudo` unless the host sets that itself. */
 function completeHosts(
   writtenArgs: PlainObject,
   resolver: ConnectionResolver,
-  sudo: unknown,
-): Pick<StackConfiguration, "args" | "connections"> {
+  sudo: boolean | undefined,
+): Pick<StackConfiguration, "args" | "connections" | "problems"> {
   const connections: CompletedConnection[] = [];
+  const problems: Problem[] = [];
   const args = mapHosts(writtenArgs, (hostPath, host) => {
     const where = `${hostPath}.connection`;
     const written = host["connection"];
-    const connection = resolver.complete(where, written);
+    const { connection, problems: connectionProblems } = resolver.complete(where, written);
+    problems.push(...connectionProblems);
     if (isMap(written)) connections.push({ where, written, connection });
     return omitUndefined({ sudo, ...host, connection });
   });
-  return { args, connections };
+  return { args, connections, problems };
 }
 
 function checkComponentArguments(args: PlainObject): readonly Problem[] {
   // Without a source there is nothing to migrate, so the arguments are checked like those of a finalized migration.
   const result = readArguments(componentSchema, hasOnlyEnsemble(args) ? { ...args, finalized: true } : args);
   return "problems" in result ? result.problems : [];
-}
-
-/**
- * Returns the arguments without the logins that OpenSSH has supplied on this machine, so that they are the same for
- * every operator. See `portable-connections.ts`.
- */
-export function toPortableArguments({ args, connections, sharedLogin }: StackConfiguration): PlainObject {
-  return mapHosts(args, (hostPath, host) => {
-    const completed = connections.find((connection) => connection.where === `${hostPath}.connection`);
-    return completed ? { ...host, connection: toPortableConnection(completed, sharedLogin) } : host;
-  });
 }
 
 /**
@@ -155,58 +100,37 @@ export function hasOnlyEnsemble(args: PlainObject): boolean {
 /** The arguments that a stack without a source may have. */
 const ENSEMBLE_ONLY_KEYS = ["active", "finalized", "target", "consumers", "reports"];
 
-/** Pulumi stores `finalized: true` as text, and maps and lists as JSON. */
-export function parseConfigValue(text: string): unknown {
-  if (text === "true" || text === "false") return text === "true";
-  try {
-    return /^\s*[[{]/.test(text) ? (JSON.parse(text) as unknown) : text;
-  } catch {
-    return text;
-  }
-}
-
-/** Adds no defaults to what the user has written: the resources do that. */
-function toComponentArguments(stack: PlainObject): PlainObject {
-  const { active = "target", finalized = false, verify, reports, onCall, options, monitoring } = stack;
-  const { source, target, consumers } = stack;
-  const completeConsumer = (consumer: unknown, name: string) =>
-    isMap(consumer) ? addStackSecrets({ name, ...consumer }, stack) : consumer;
-  return omitUndefined({
-    ...(options as PlainObject | undefined),
-    ...{ active, finalized, verify, reports, onCall, source, target },
-    consumers: isMap(consumers) ? mapValues(consumers, completeConsumer) : consumers,
-    monitoring,
+/**
+ * Returns the arguments without the logins that OpenSSH has supplied on this machine, so that they are the same for
+ * every operator. See `portable-connections.ts`.
+ */
+export function toPortableArguments({ args, connections, sharedLogin }: StackConfiguration): PlainObject {
+  return mapHosts(args, (hostPath, host) => {
+    const completed = connections.find((connection) => connection.where === `${hostPath}.connection`);
+    return completed ? { ...host, connection: toPortableConnection(completed, sharedLogin) } : host;
   });
 }
 
-function addStackSecrets(consumer: PlainObject, stack: PlainObject): PlainObject {
-  let completed = consumer;
-  for (const { kind, key, path } of consumerSecrets) {
-    if (kind === consumer["kind"] && stack[key] !== undefined)
-      completed = setDefaultAtPath(completed, path, stack[key]);
-  }
-  return completed;
-}
-
-/** Sets the value at the path unless the user has set it. The input has not been validated yet. */
-export function setDefaultAtPath(written: PlainObject, path: readonly string[], value: unknown): PlainObject {
-  const [key = "", ...childPath] = path;
-  if (childPath.length === 0) return { [key]: value, ...written };
-  const child = { ...(written[key] as PlainObject | undefined) };
-  return { ...written, [key]: setDefaultAtPath(child, childPath, value) };
-}
-
-/** Applies `change` to every host in the arguments. The schema says where hosts are, also for a new kind of consumer. */
+/**
+ * Applies `change` to every host in the arguments. The schema says where hosts are, also for a new kind of consumer.
+ * @param change gets the host's path, such as `source.hosts.zk1`
+ */
 function mapHosts(
   args: PlainObject,
   change: (hostPath: string, host: PlainObject) => PlainObject,
 ): PlainObject {
-  const mapNestedHosts = (schema: unknown, map: PlainObject, path: readonly string[]): PlainObject =>
-    mapValues(map, (value, key) => {
-      if (!isMap(value)) return value;
-      const inner = getChildSchema(schema, map, key);
-      const place = [...path, key];
-      return inner === hostSchema ? change(place.join("."), value) : mapNestedHosts(inner, value, place);
+  function mapHostsIn(
+    parent: PlainObject,
+    parentSchema: unknown,
+    parentPath: readonly string[],
+  ): PlainObject {
+    return mapValues(parent, (child, key) => {
+      if (!isMap(child)) return child;
+      const childSchema = getChildSchema(parentSchema, parent, key);
+      const childPath = [...parentPath, key];
+      if (childSchema === hostSchema) return change(childPath.join("."), child);
+      return mapHostsIn(child, childSchema, childPath);
     });
-  return mapNestedHosts(componentSchema, args, []);
+  }
+  return mapHostsIn(args, componentSchema, []);
 }

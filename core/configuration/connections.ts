@@ -1,209 +1,192 @@
 /**
- * Completes the connections of a stack's hosts. Missing settings come from the stack's `ssh`, then from OpenSSH on this
- * machine. So if `ssh zk1` works for the user, `host: zk1` is enough.
+ * Completes the connection of a host from the settings that all hosts share, and from OpenSSH's configuration on this
+ * machine. So if `ssh zk1` works for the user, `host: zk1` is enough. A jump host is a connection too, under `proxy`, and is
+ * completed in the same way.
  *
- * Connections are normally made with the ssh2 library. One that the OpenSSH client could make alone also gets `systemSsh`: as a
- * fallback, or as a requirement if it needs a feature that ssh2 lacks. The key of a host comes only from its argument or from
- * known_hosts.
+ * The address is OpenSSH's, because the written name may be an alias. Any other setting comes from the first of these that
+ * has it:
+ *
+ * | setting                          | first      | then    | then                               |
+ * | -------------------------------- | ---------- | ------- | ---------------------------------- |
+ * | any, except the two below        | as written | shared  | OpenSSH                            |
+ * | the `proxy` of a jump host       | as written | OpenSSH |                                    |
+ * | the `user` of a ProxyJump's host | ProxyJump  | OpenSSH | shared, or else the operator's own |
+ *
+ * The built-in client, ssh2, normally makes the connection. If the `ssh` program could make it too, the connection also gets
+ * the field `systemSsh`, which marks `ssh` as either a fallback or a requirement.
  */
-import { existsSync } from "node:fs";
 import { userInfo } from "node:os";
 import { isMap } from "../arguments/schema-lookup";
 import { defineProblem, type Problem } from "../engine/errors";
-import { omitUndefined } from "../engine/json";
 import type { SystemSsh } from "../host/contract";
-import { resolveLocalPath, toPortablePath } from "../host/local-path";
-import { DEFAULT_SSH_PORT } from "./known-hosts";
 import type { SshConfigLookup, SshEntry } from "./openssh";
+import { addSshEntry, isPlainWord, lookUpSshEntry, toProxyChain } from "./ssh-entry";
 
 export type PlainObject = Readonly<Record<string, unknown>>;
 
-/** The place of a connection in the arguments and in a chain of jump hosts, and the settings that it inherits there. */
+export interface Completion {
+  /** Not validated yet. */
+  readonly connection: unknown;
+  /** Revoked host keys, and OpenSSH settings that are not supported, of the host and of its jump hosts. */
+  readonly problems: readonly Problem[];
+}
+
+/** Where a connection stands in a chain of jump hosts, and what it inherits there. */
 interface Scope {
   /** The connection's path in the arguments, for messages. */
   readonly where: string;
   /** The settings for a connection that does not have its own. */
   readonly shared: PlainObject;
-  /** The user, if neither an argument nor OpenSSH names one. */
+  /** The user, if neither the settings nor OpenSSH name one. */
   readonly fallbackUser?: unknown;
-  /** How many jump hosts were followed so far. */
+  /** 0 for the host itself, 1 for its jump host, and so on. */
   readonly jumpDepth: number;
 }
 
-/** A host as the user has named it, and what OpenSSH knows about it. */
+/** A host's name as it was written, and what OpenSSH knows about that name. */
 interface SshHost {
   readonly destination: string;
   readonly entry: SshEntry;
 }
 
-/**
- * Without a limit, a ProxyJump for all hosts would recurse forever, because it also applies to the jump host itself.
- */
+/** A connection whose own settings are complete, and the jump host that is yet to be completed for it. */
+interface Hop {
+  readonly connection: PlainObject;
+  readonly problems: readonly Problem[];
+  readonly jumpHost?: JumpHost;
+}
+
+interface JumpHost {
+  readonly written: unknown;
+  readonly namedBy: "arguments" | "ProxyJump";
+}
+
+/** Without a limit, jump hosts that name each other in their ProxyJump would be followed forever. */
 const MAX_JUMP_HOSTS = 5;
 
 export class ConnectionResolver {
-  /** Problems with OpenSSH settings that are not supported. */
-  readonly problems: Problem[] = [];
-
+  /** @param shared the settings for all connections, from the stack's `ssh` and its secrets */
   constructor(
     private readonly askOpenSsh: SshConfigLookup,
     private readonly shared: PlainObject,
   ) {}
 
   /**
-   * @param where its path in the arguments
-   * @param written as the user has written it. If it is not a map, it is returned as it is: the schema refuses
-   * it later.
+   * @param where the connection's path in the arguments
+   * @param written the connection as the user has written it. Anything but a map is left for the schema to refuse
    */
-  complete(where: string, written: unknown): unknown {
-    return this.completeInScope(written, { where, shared: this.shared, jumpDepth: 0 });
+  complete(where: string, written: unknown): Completion {
+    return this.completeChain(written, { where, shared: this.shared, jumpDepth: 0 });
   }
 
-  /** Merges the shared settings, the written ones and OpenSSH's, and then completes the jump host in the same way. */
-  private completeInScope(written: unknown, scope: Scope): unknown {
-    if (!isMap(written)) return written;
-    // A jump host inherits the shared settings, except for `proxy`, which would make it its own jump host.
-    const { proxy: sharedProxy, ...sharedSettings } = scope.shared;
-    const jumpScope = { ...scope, shared: sharedSettings };
-    const { proxy: writtenProxy, ...writtenSettings } = written;
-    const proxy = writtenProxy === undefined ? sharedProxy : writtenProxy;
-    const settings = { ...sharedSettings, ...writtenSettings };
+  /** Completes a connection, and then its jump hosts. */
+  private completeChain(written: unknown, scope: Scope): Completion {
+    if (!isMap(written)) return { connection: written, problems: [] };
+    const { connection, problems, jumpHost } = this.completeHop(written, scope);
+    if (!jumpHost) return { connection, problems };
+    const proxy = this.completeChain(jumpHost.written, toJumpScope(scope, jumpHost));
+    return {
+      connection: { ...connection, proxy: proxy.connection },
+      problems: [...problems, ...proxy.problems],
+    };
+  }
 
-    const entry = this.lookUpSshEntry(settings);
-    const connection = entry
-      ? { ...settings, ...toConnectionSettings(settings, entry, scope.fallbackUser) }
-      : settings;
-    if (entry?.revokedKeys?.some((key) => String(connection["hostKey"]).includes(key)))
-      this.problems.push(hostKeyRevokedProblem(scope.where));
+  private completeHop(written: PlainObject, scope: Scope): Hop {
+    const { settings, jumpHost } = mergeSettings(written, scope.shared);
+    const entry = lookUpSshEntry(this.askOpenSsh, settings);
+    if (!entry) return { connection: settings, problems: [], jumpHost };
 
+    const connection = addSshEntry(settings, entry, scope.fallbackUser);
+    const keyProblems = checkHostKeyNotRevoked(connection, entry, scope.where);
     // A jump host in the arguments takes precedence over OpenSSH's route to the host.
-    if (proxy !== undefined) return this.addJumpHost(connection, proxy, jumpScope);
-    if (!entry) return connection;
-    return this.applySshEntry(connection, { entry, destination: String(settings["host"]) }, jumpScope);
+    if (jumpHost) return { connection, problems: keyProblems, jumpHost };
+    const hop = this.followOpenSshRoute(connection, { entry, destination: String(settings["host"]) }, scope);
+    return { ...hop, problems: [...keyProblems, ...hop.problems] };
   }
 
-  /** Lets OpenSSH make the connection if ssh2 cannot. Otherwise follows ProxyJump, and keeps OpenSSH as a fallback. */
-  private applySshEntry(connection: PlainObject, sshHost: SshHost, scope: Scope): PlainObject {
-    const { where, jumpDepth } = scope;
+  /** Chooses between ssh2 and the `ssh` program for a host that is reached as OpenSSH's configuration says. */
+  private followOpenSshRoute(connection: PlainObject, sshHost: SshHost, { where, jumpDepth }: Scope): Hop {
     const { entry, destination } = sshHost;
-    const jumpHost = jumpDepth < MAX_JUMP_HOSTS ? toProxyChain(entry.jumps, destination) : undefined;
-    // OpenSSH makes either the whole connection or none of it. So it can be required for the final host, but not for a
-    // jump host.
-    const isRequired = jumpDepth === 0 && this.requiresOpenSsh(entry, jumpHost);
-    const systemSsh = toSystemSsh(connection, sshHost, { isRequired });
-    // A function, and not the object itself, so that no value from a stack's configuration or state can pose as it.
-    const completed = systemSsh ? { ...connection, systemSsh: () => systemSsh } : connection;
-    if (systemSsh?.isRequired) return completed;
-    if (entry.hasProxyCommand) this.problems.push(proxyCommandProblem(where));
-    if (jumpHost === undefined) return completed;
-    return this.addJumpHost(completed, jumpHost, demoteSharedUser(scope));
-  }
+    const proxyChain = jumpDepth < MAX_JUMP_HOSTS ? toProxyChain(entry, destination) : undefined;
+    // `ssh` makes either the whole connection or none of it, so only the host itself can require it, and no jump host.
+    const isRequired = jumpDepth === 0 && this.needsSshProgram(entry, proxyChain);
+    const sshProgram = findSshProgramSettings(connection, sshHost);
 
-  private addJumpHost(connection: PlainObject, jumpHost: unknown, scope: Scope): PlainObject {
-    const proxy = this.completeInScope(jumpHost, {
-      ...scope,
-      where: `${scope.where}.proxy`,
-      jumpDepth: scope.jumpDepth + 1,
-    });
-    return { ...connection, proxy };
+    // Only `ssh` can connect. It follows the jump hosts by itself.
+    if (sshProgram && isRequired)
+      return { connection: addSystemSsh(connection, { ...sshProgram, isRequired }), problems: [] };
+
+    // ssh2 connects, with `ssh` as a fallback if that is possible. ssh2 can follow a ProxyJump, but no ProxyCommand.
+    return {
+      connection: sshProgram ? addSystemSsh(connection, { ...sshProgram, isRequired }) : connection,
+      problems: entry.hasProxyCommand ? [proxyCommandProblem(where)] : [],
+      jumpHost: proxyChain && { written: proxyChain, namedBy: "ProxyJump" },
+    };
   }
 
   /** Whether the host or one of its jump hosts needs a feature that ssh2 lacks. */
-  private requiresOpenSsh(entry: SshEntry, jump: unknown): boolean {
+  private needsSshProgram(entry: SshEntry, proxyChain: unknown): boolean {
     if (entry.hasProxyCommand || entry.hasOpenSshLogin) return true;
-    if (!isMap(jump)) return false;
-    const jumpEntry = this.lookUpSshEntry(jump);
+    if (!isMap(proxyChain)) return false;
+    const jumpEntry = lookUpSshEntry(this.askOpenSsh, proxyChain);
     if (!jumpEntry) return false;
+    // `ssh` can trust a jump host by its certificate. That does not help the host itself, whose key must always be pinned.
     const hasOnlyCertificate = jumpEntry.hasHostAuthority === true && jumpEntry.hostKey === undefined;
-    return hasOnlyCertificate || this.requiresOpenSsh(jumpEntry, jump["proxy"]);
-  }
-
-  private lookUpSshEntry({ host, user, port }: PlainObject): SshEntry | undefined {
-    // OpenSSH is not asked about a host that the schema refuses later, such as `zk1:22` or `ops@zk1`.
-    if (!isPlainWord(host) || /^[^:]+:\d+$/.test(host) || host.includes("@")) return undefined;
-    return this.askOpenSsh(
-      omitUndefined({
-        host,
-        user: isPlainWord(user) ? user : undefined,
-        port: typeof port === "number" ? port : undefined,
-      }),
-    );
+    return hasOnlyCertificate || this.needsSshProgram(jumpEntry, proxyChain["proxy"]);
   }
 }
 
-/** For a jump host from OpenSSH's configuration: the user named there takes precedence, and the stack's is only a fallback. */
-function demoteSharedUser(scope: Scope): Scope {
-  const { user = userInfo().username, ...shared } = scope.shared;
-  return { ...scope, shared, fallbackUser: user };
+/** Lets the written settings override the shared settings, and takes the jump host out of them. */
+function mergeSettings(
+  written: PlainObject,
+  shared: PlainObject,
+): { readonly settings: PlainObject; readonly jumpHost?: JumpHost } {
+  const { proxy: sharedProxy, ...sharedSettings } = shared;
+  const { proxy = sharedProxy, ...writtenSettings } = written;
+  const settings = { ...sharedSettings, ...writtenSettings };
+  if (proxy === undefined) return { settings };
+  return { settings, jumpHost: { written: proxy, namedBy: "arguments" } };
 }
 
-/** Whether a name is safe to pass on. `ssh` pastes the host and the user into the operator's local commands (`%h`, `%r`), where a shell reads them. */
-export function isPlainWord(value: unknown): value is string {
-  return typeof value === "string" && /^[\w.:][\w.:%@-]*$/.test(value);
+/** Returns the scope of the jump host of the connection in `scope`. It implements the last two rows of the table above. */
+function toJumpScope(scope: Scope, { namedBy }: JumpHost): Scope {
+  const place = { where: `${scope.where}.proxy`, jumpDepth: scope.jumpDepth + 1 };
+  // With the shared `proxy`, a jump host would become its own jump host.
+  const { proxy: _sharedProxy, ...shared } = scope.shared;
+  if (namedBy === "arguments") return { ...place, shared, fallbackUser: scope.fallbackUser };
+  const { user: fallbackUser = userInfo().username, ...sharedWithoutUser } = shared;
+  return { ...place, shared: sharedWithoutUser, fallbackUser };
+}
+
+function checkHostKeyNotRevoked(
+  connection: PlainObject,
+  { revokedKeys = [] }: SshEntry,
+  where: string,
+): Problem[] {
+  const isRevoked = revokedKeys.some((key) => String(connection["hostKey"]).includes(key));
+  return isRevoked ? [hostKeyRevokedProblem(where)] : [];
 }
 
 /** The secrets that `ssh` could get only through a file or a prompt. */
 const SSH2_ONLY_KEYS = ["privateKey", "privateKeyPassword", "password"];
 
-/** Returns undefined if the OpenSSH client must not be used for this connection. */
-function toSystemSsh(
+/** Returns what the `ssh` program needs for this connection, or undefined if that program must not be used. */
+function findSshProgramSettings(
   connection: PlainObject,
-  { destination, entry: { host, configText } }: SshHost,
-  { isRequired }: Pick<SystemSsh, "isRequired">,
-): SystemSsh | undefined {
-  const hasSecret = SSH2_ONLY_KEYS.some((key) => connection[key] !== undefined);
-  if (configText === undefined || hasSecret || !isPlainWord(connection["user"] ?? "root")) return undefined;
-  return { destination, isRequired, configuredHost: host, configText };
+  { destination, entry }: SshHost,
+): Omit<SystemSsh, "isRequired"> | undefined {
+  // Without this text, `ssh` cannot be made to read the same configuration as the lookup.
+  if (entry.configText === undefined) return undefined;
+  if (SSH2_ONLY_KEYS.some((key) => connection[key] !== undefined)) return undefined;
+  // `ssh` may paste the user's name into a local shell command.
+  if (!isPlainWord(connection["user"] ?? "root")) return undefined;
+  return { destination, configuredHost: entry.host, configText: entry.configText };
 }
 
-/** Leaves out the defaults, so that the stack's state does not depend on the user who runs Pulumi. */
-function toConnectionSettings(settings: PlainObject, entry: SshEntry, fallbackUser: unknown): PlainObject {
-  const hasHostKey = settings["hostKey"] !== undefined || settings["insecureIgnoreHostKey"] === true;
-  const hasLogin = LOGIN_KEYS.some((key) => settings[key] !== undefined);
-  const endpoint = omitUndefined({
-    host: entry.host,
-    port: entry.port === DEFAULT_SSH_PORT ? undefined : entry.port,
-    user: settings["user"] ?? entry.user ?? fallbackUser,
-    hostKey: hasHostKey ? undefined : entry.hostKey,
-  });
-  return hasLogin ? endpoint : { ...endpoint, ...toLoginSettings(entry) };
+/** The field is a function, so that no value from a stack's configuration or state can pose as it. */
+function addSystemSsh(connection: PlainObject, systemSsh: SystemSsh): PlainObject {
+  return { ...connection, systemSsh: () => systemSsh };
 }
-
-/** With any of these settings, the user has chosen how to log in. */
-const LOGIN_KEYS = ["privateKey", "privateKeyFile", "password", "agentSocketPath"];
-
-/**
- * Matches the key files that `ssh -G` lists if the configuration names none. They are not copied into the connection.
- * Without `privateKeyFile`, the built-in client tries all default keys that it supports. With it, the client would try
- * only that file, which may be of a type that it cannot use.
- */
-const DEFAULT_KEY_FILE_PATTERN = /^~\/\.ssh\/id_(rsa|dsa|xmss|(ecdsa|ed25519)(_sk)?)$/;
-
-function toLoginSettings({ keyFiles, agent }: SshEntry): PlainObject {
-  const configuredFiles = keyFiles.filter((file) => !DEFAULT_KEY_FILE_PATTERN.test(file));
-  const keyFile = configuredFiles.find((file) => existsSync(resolveLocalPath(file)));
-  return omitUndefined({
-    privateKeyFile: keyFile === undefined ? undefined : toPortablePath(keyFile),
-    agentSocketPath: agent === undefined ? undefined : toPortablePath(agent),
-  });
-}
-
-/**
- * Converts ProxyJump entries such as `ops@first:2222` into nested `proxy` connections, with the last jump host
- * outermost.
- */
-function toProxyChain(jumps: readonly string[], destination: string): PlainObject | undefined {
-  let proxy: PlainObject | undefined;
-  for (const jump of jumps) {
-    const [, user, host, port] = JUMP_HOST_PATTERN.exec(jump) ?? [];
-    if (host === undefined || host === destination) continue;
-    proxy = omitUndefined({ host, user, port: port === undefined ? undefined : Number(port), proxy });
-  }
-  return proxy;
-}
-
-/** Captures the user, host and port of `bastion`, `ops@bastion:2222` or `ssh://ops@[2001:db8::1]:2222`. */
-const JUMP_HOST_PATTERN = /^(?:ssh:\/\/)?(?:(.+)@)?\[?([^\]]+?)\]?(?::(\d+))?$/;
 
 export const hostKeyRevokedProblem = defineProblem("host-key-revoked", (where: string) => ({
   where,

@@ -10,7 +10,7 @@ import { readArguments } from "../arguments/read";
 import { isMap } from "../arguments/schema-lookup";
 import { defineProblem, type Problem } from "../engine/errors";
 import { mapValues } from "../engine/json";
-import { parseConfigValue } from "./configuration";
+import { parseConfigValue } from "./stack-keys";
 
 /** A project's configuration by key, without the project's name. Maps and lists are JSON, as Pulumi gives them to a program. */
 export type ConfigTexts = Readonly<Record<string, string>>;

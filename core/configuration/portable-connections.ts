@@ -2,18 +2,30 @@
  * Keeps the operator's OpenSSH logins out of Pulumi's state and saved plans.
  *
  * `pulumi up --plan` refuses inputs that differ from those of the preview, so the inputs must be the same for everyone
- * who has the same stack file. The program therefore passes only what identifies a host and what the stack file says.
- * The provider looks up the user, key, agent and jump hosts on the machine where it runs. A user's own program passes
- * its connections as they are written, and `check` pins them in the same way.
+ * who has the same stack file. A connection therefore has three forms:
+ *
+ *     written    { host: zk1 }
+ *     portable   { host: 192.0.2.11, hostKey: …, openssh: { destination: zk1, shared: {…} } }
+ *     usable     { host: 192.0.2.11, hostKey: …, user: alice, privateKeyFile: …, proxy: {…} }
+ *
+ * Pulumi stores the portable form. That form *pins* the address, the port and the host key, so that a different
+ * ~/.ssh/config cannot redirect a later command to another machine.
+ *
+ * | from     | to       | function                       | called by                                        |
+ * | -------- | -------- | ------------------------------ | ------------------------------------------------ |
+ * | written  | portable | {@link toPortableConnection}   | the packaged Pulumi program                      |
+ * | written  | portable | {@link createConnectionPinner} | the provider's `check`, for a user's own program |
+ * | portable | usable   | {@link createLoginCompleter}   | the provider, on the machine where it runs       |
  */
 import { isDeepStrictEqual } from "node:util";
 import { isMap } from "../arguments/schema-lookup";
 import { hasUnknownValue } from "../arguments/unknown-values";
 import { MigrationError, Refusal } from "../engine/errors";
-import { omitUndefined } from "../engine/json";
-import { ConnectionResolver, hostKeyRevokedProblem, isPlainWord, type PlainObject } from "./connections";
+import { mapValues, omitUndefined } from "../engine/json";
+import { ConnectionResolver, hostKeyRevokedProblem, type PlainObject } from "./connections";
 import type { CompletedConnection } from "./logins";
 import { createSshConfigLookup, type SshConfigLookup } from "./openssh";
+import { isPlainWord } from "./ssh-entry";
 
 /** Stored under `openssh` in a portable connection. */
 interface StoredOpenSshLogin {
@@ -23,91 +35,55 @@ interface StoredOpenSshLogin {
   readonly shared: PlainObject;
 }
 
-/**
- * Pins the address, port and host key, so that a different ~/.ssh/config cannot redirect a later command to another
- * machine.
- */
+/** @param shared see {@link StoredOpenSshLogin.shared} */
 export function toPortableConnection(
   { written, connection }: Omit<CompletedConnection, "where">,
   shared: PlainObject,
 ): PlainObject {
-  const { host, port, hostKey } = connection as PlainObject;
   const openssh: StoredOpenSshLogin = { destination: String(written["host"]), shared };
-  return { ...written, host, ...omitUndefined({ port, hostKey }), openssh };
+  return { ...pinEndpoint(written, connection), openssh };
+}
+
+function pinEndpoint(written: PlainObject, completed: unknown): PlainObject {
+  const { host, port, hostKey } = completed as PlainObject;
+  return { ...written, host, ...omitUndefined({ port, hostKey }) };
 }
 
 /**
- * Returns a function that makes the connections of a user's own program portable. If OpenSSH changes neither the
- * address, the port nor the host key of a connection, the connection is left as it is. A plan may have been saved while
- * the host's address was still unknown, and Pulumi would refuse that plan if the connection gained a property.
- * The function throws a Refusal for a host key that known_hosts marks as revoked.
+ * Returns a function that makes every connection in a resource's properties portable. That function throws a Refusal for a
+ * host key that known_hosts marks as revoked.
  */
 export function createConnectionPinner(): (properties: PlainObject) => PlainObject {
-  let lookUp: SshConfigLookup | undefined;
-  return (properties) =>
-    mapConnections(properties, (written) => {
-      const isPortable = "openssh" in written;
-      if (isPortable) return written;
-      lookUp ??= createSshConfigLookup();
-      return pinConnection(written, lookUp);
-    });
+  const lookups = new SshLookups();
+  return (properties) => mapConnections(properties, (connection) => pinConnection(connection, lookups));
 }
 
-function pinConnection(written: PlainObject, lookUp: SshConfigLookup): PlainObject {
-  const resolver = new ConnectionResolver(lookUp, {});
-  const connection = resolver.complete(String(written["host"]), written);
-  const revocations = resolver.problems.filter(hostKeyRevokedProblem.matches);
+function pinConnection(written: PlainObject, lookups: SshLookups): PlainObject {
+  const isAlreadyPortable = "openssh" in written;
+  if (isAlreadyPortable) return written;
+  const resolver = new ConnectionResolver(lookups.get(), {});
+  const { connection, problems } = resolver.complete(String(written["host"]), written);
+  const revocations = problems.filter(hostKeyRevokedProblem.matches);
   if (revocations.length > 0) throw new Refusal(revocations);
-  const { openssh, ...pinned } = toPortableConnection({ written, connection }, {});
-  return isDeepStrictEqual(pinned, written) ? written : { ...pinned, openssh };
+
+  // A plan may have been saved while the host's address was still unknown, and Pulumi would refuse that plan if the
+  // connection gained a property. So a connection is changed only if OpenSSH has something to pin.
+  const hasNothingToPin = isDeepStrictEqual(pinEndpoint(written, connection), written);
+  return hasNothingToPin ? written : toPortableConnection({ written, connection }, {});
 }
 
 /**
- * Returns a function that adds the current operator's login to every connection in a resource's properties.
- * It asks OpenSSH about each host only once, because the lookup blocks the process, possibly while writes are paused.
+ * Returns a function that makes every connection in a resource's `properties` usable, with the current operator's login.
  *
- * The function's `properties` may come from Pulumi's state. Its `current` must be the program's present inputs, and
- * only those supply `ssh.configFile`. That file can name local commands, so whoever can edit the state must not be able
- * to choose it.
+ * The `properties` may come from Pulumi's state, so `ssh.configFile` is taken only from `programInputs`, the program's
+ * present inputs. That file can name local commands, and whoever can edit the state must not be able to choose it.
  */
-export function createLoginCompleter(): (properties: PlainObject, current: PlainObject) => PlainObject {
-  const lookupsByConfigFile = new Map<string | undefined, SshConfigLookup>();
-  const getSshConfigLookup = (configFile: string | undefined): SshConfigLookup => {
-    const lookUp = lookupsByConfigFile.get(configFile) ?? createSshConfigLookup(configFile);
-    lookupsByConfigFile.set(configFile, lookUp);
-    return lookUp;
+export function createLoginCompleter(): (properties: PlainObject, programInputs: PlainObject) => PlainObject {
+  const lookups = new SshLookups();
+  return (properties, programInputs) => {
+    const configFile = findConfigFile(programInputs);
+    return mapConnections(properties, (connection) => toUsableConnection(connection, lookups, configFile));
   };
-  const completeConnection = (connection: PlainObject, configFile: string | undefined): PlainObject => {
-    if (!isPlainWord(connection["host"])) return addLogin(connection, WITHOUT_OPENSSH);
-    try {
-      return addLogin(connection, getSshConfigLookup(configFile));
-    } catch (error) {
-      // An unusable file is reported when the configuration is read.
-      if (error instanceof MigrationError) return addLogin(connection, WITHOUT_OPENSSH);
-      throw error;
-    }
-  };
-  return (properties, current) => {
-    const configFile = findConfigFile(current);
-    return mapConnections(properties, (connection) => completeConnection(connection, configFile));
-  };
-}
-
-const WITHOUT_OPENSSH: SshConfigLookup = () => undefined;
-
-/** Looks up the login by the name that the user wrote, but keeps the pinned address and port. */
-function addLogin({ openssh, ...pinned }: PlainObject, lookUp: SshConfigLookup): PlainObject {
-  const { destination, shared } = (openssh ?? {
-    destination: pinned["host"],
-    shared: {},
-  }) as StoredOpenSshLogin;
-  const { configFile: _storedConfigFile, ...sharedLogin } = shared;
-  const resolver = new ConnectionResolver(lookUp, sharedLogin);
-  const completed = resolver.complete("", { ...pinned, host: destination }) as PlainObject;
-  // A connection without a port is pinned to the default one.
-  const { port: _lookedUpPort, ...withoutPort } = completed;
-  const connection = { ...withoutPort, host: pinned["host"] };
-  return "port" in pinned ? { ...connection, port: pinned["port"] } : connection;
 }
 
 /** All portable connections of a stack name the same file. */
@@ -119,7 +95,68 @@ function findConfigFile(value: unknown): string | undefined {
   return Object.values(value).map(findConfigFile).find(Boolean);
 }
 
-/** Applies `change` to every connection, at any depth. Skips one that is malformed or not known yet, which the resource reports. */
+function toUsableConnection(
+  portable: PlainObject,
+  lookups: SshLookups,
+  configFile: string | undefined,
+): PlainObject {
+  // `ssh` may paste the address into a local shell command, so a suspicious address must never reach it.
+  if (!isPlainWord(portable["host"])) return addLogin(portable, WITHOUT_OPENSSH);
+  try {
+    return addLogin(portable, lookups.get(configFile));
+  } catch (error) {
+    // An unusable configuration file is reported when the stack's configuration is read.
+    if (error instanceof MigrationError) return addLogin(portable, WITHOUT_OPENSSH);
+    throw error;
+  }
+}
+
+const WITHOUT_OPENSSH: SshConfigLookup = () => undefined;
+
+/** Looks the login up by the name that the user wrote, because ~/.ssh/config may know the host only by that name. */
+function addLogin(portable: PlainObject, lookUp: SshConfigLookup): PlainObject {
+  const { openssh, ...pinned } = portable;
+  // A connection that had nothing to pin has no `openssh`.
+  const { destination, shared } = (openssh ?? {
+    destination: pinned["host"],
+    shared: {},
+  }) as StoredOpenSshLogin;
+  const { configFile: _untrustedConfigFile, ...sharedLogin } = shared;
+  // The resolver's problems are ignored, because they are reported where a connection is made portable.
+  const { connection } = new ConnectionResolver(lookUp, sharedLogin).complete("", {
+    ...pinned,
+    host: destination,
+  });
+  return restorePinnedEndpoint(connection as PlainObject, pinned);
+}
+
+/** Replaces the address and the port that OpenSSH has just supplied. A pinned connection without a port uses the default port. */
+function restorePinnedEndpoint(completed: PlainObject, pinned: PlainObject): PlainObject {
+  const connection: Record<string, unknown> = { ...completed, host: pinned["host"] };
+  delete connection["port"];
+  if ("port" in pinned) connection["port"] = pinned["port"];
+  return connection;
+}
+
+/**
+ * Keeps one lookup for each configuration file. A lookup caches its answers, because asking OpenSSH blocks the
+ * process, possibly while writes are paused.
+ */
+class SshLookups {
+  private readonly byConfigFile = new Map<string | undefined, SshConfigLookup>();
+
+  /** @param configFile @default OpenSSH's own files */
+  get(configFile?: string): SshConfigLookup {
+    const lookUp = this.byConfigFile.get(configFile) ?? createSshConfigLookup(configFile);
+    this.byConfigFile.set(configFile, lookUp);
+    return lookUp;
+  }
+}
+
+/**
+ * Applies `change` to every connection, at any depth. Skips a connection that is malformed or not known yet, which the
+ * resource reports.
+ */
 function mapConnections(
   properties: PlainObject,
   change: (connection: PlainObject) => PlainObject,
@@ -131,5 +168,5 @@ function mapConnections(
     if (!isConnection) return mapConnections(value, change);
     return hasUnknownValue(value) ? value : change(value);
   };
-  return Object.fromEntries(Object.entries(properties).map(([key, value]) => [key, mapValue(value, key)]));
+  return mapValues(properties, mapValue);
 }

@@ -1,8 +1,10 @@
 /**
  * Determines which ensemble a consumer uses: which one a list of servers in its files refers to, and which one its host is
- * connected to. A server may be written as a name, an address or `localhost`, so names are resolved on the consumer's host.
+ * connected to.
+ *
+ * A server may be written as a name, an address or `localhost`, so servers are compared by their *aliases*: every
+ * `address:port` under which a program on the consumer's host may reach them. Names are resolved on that host.
  */
-import type { Observation } from "../engine/step";
 import { isLoopback, readOwnAddresses, resolveServers } from "../host/addresses";
 import type { Host } from "../host/contract";
 import { joinHostAndPort, splitHostAndPort } from "../host/host-and-port";
@@ -11,55 +13,34 @@ import { listTcpConnections } from "../host/sockets";
 import type { NamedSides } from "../journal/originals";
 import type { Ensemble } from "../zookeeper/server/ensemble";
 
-/** The addresses of the ensemble that a consumer leaves (`from`) and of its destination (`to`). */
+/** The `host:port` of each server of the ensemble that a consumer leaves (`from`), and of its destination (`to`). */
 export type Sides = Readonly<Record<"from" | "to", Pick<Ensemble, "addresses">>>;
 
 /** The canonical form of every loopback address. */
 const LOOPBACK = "127.0.0.1";
 
 /**
- * Returns a function that lists every `host:port` by which a program on `host` may know a server: the given name, its
- * resolved addresses, and {@link LOOPBACK} if the server runs on the same host.
- */
-async function createAliasResolver(
-  host: Host,
-  servers: readonly string[],
-): Promise<(server: string) => readonly string[]> {
-  const [addressesByServer, ownAddresses] = await Promise.all([
-    resolveServers(host, servers),
-    readOwnAddresses(host),
-  ]);
-  return (server) =>
-    (addressesByServer.get(server) ?? [server]).flatMap((resolved) => {
-      const [address, port] = splitHostAndPort(resolved);
-      return ownAddresses.has(address) || isLoopback(address)
-        ? [resolved, `${LOOPBACK}:${port}`]
-        : [resolved];
-    });
-}
-
-/**
- * Returns a function that reports whether a list of servers names `from`, `to`, or both.
- * @param servers every server that will be passed to the returned function. A server without a port matches the ports
- * of both ensembles, because some programs keep the port in a separate setting.
+ * Returns a function that reports whether a list of servers names a server of `from` (`isFrom`), and one of `to` (`isTo`).
+ * That function contacts no host, because all names are resolved here.
+ * @param allServers every server that will be passed to the returned function
  */
 export async function createServerClassifier(
   host: Host,
-  { from: { addresses: from }, to: { addresses: to } }: Sides,
-  servers: readonly string[],
-): Promise<(subset: readonly string[]) => NamedSides> {
-  const ports = [...new Set([...from, ...to].map((server) => splitHostAndPort(server)[1]))];
-  const expandWithKnownPorts = (server: string) =>
-    /:\d+$/.test(server) ? [server] : ports.map((port) => joinHostAndPort(server, port));
-  const getAliases = await createAliasResolver(host, [
-    ...servers.flatMap(expandWithKnownPorts),
-    ...from,
-    ...to,
-  ]);
-  return (subset) => {
-    const named = new Set(subset.flatMap(expandWithKnownPorts).flatMap(getAliases));
-    const isNamed = (side: readonly string[]) => side.flatMap(getAliases).some((alias) => named.has(alias));
-    return { isTo: isNamed(to), isFrom: isNamed(from) };
+  { from, to }: Sides,
+  allServers: readonly string[],
+): Promise<(servers: readonly string[]) => NamedSides> {
+  const ensembleServers = [...from.addresses, ...to.addresses];
+  const ports = listPorts(ensembleServers);
+  const book = await readAddressBook(host, [...addMissingPorts(allServers, ports), ...ensembleServers]);
+  const fromAliases = listAliases(book, from.addresses);
+  const toAliases = listAliases(book, to.addresses);
+
+  return (servers) => {
+    const aliases = new Set(listAliases(book, addMissingPorts(servers, ports)));
+    return {
+      isTo: toAliases.some((alias) => aliases.has(alias)),
+      isFrom: fromAliases.some((alias) => aliases.has(alias)),
+    };
   };
 }
 
@@ -68,74 +49,128 @@ export function namesEitherSide({ isFrom, isTo }: NamedSides): boolean {
   return isFrom || isTo;
 }
 
-/**
- * Observes which ensembles the host is connected to. The observation is `done` if that is a server of `to`, and no
- * server of `from`. Connections are read from the kernel, because a file says nothing about the running process.
- * @param owner considers only the connections of this user id, or of the processes that this function selects
- * @returns the observation, with the local ports of the connections to `to`
- */
+function listPorts(servers: readonly string[]): string[] {
+  return [...new Set(servers.map((server) => splitHostAndPort(server)[1]))];
+}
+
+/** Some programs keep the port in a separate setting, so a server without a port is tried with each of `ports`. */
+function addMissingPorts(servers: readonly string[], ports: readonly string[]): string[] {
+  return servers.flatMap((server) => {
+    const hasPort = /:\d+$/.test(server);
+    return hasPort ? [server] : ports.map((port) => joinHostAndPort(server, port));
+  });
+}
+
+/** What a host knows about some servers' names. */
+interface AddressBook {
+  /** For each server, its name as it was given and its resolved addresses, all with the port. */
+  readonly addressesByServer: ReadonlyMap<string, readonly string[]>;
+  readonly ownAddresses: ReadonlySet<string>;
+}
+
+async function readAddressBook(host: Host, servers: readonly string[]): Promise<AddressBook> {
+  const [addressesByServer, ownAddresses] = await Promise.all([
+    resolveServers(host, servers),
+    readOwnAddresses(host),
+  ]);
+  return { addressesByServer, ownAddresses };
+}
+
+/** A server that runs on the consumer's own host can also be reached at {@link LOOPBACK}. */
+function listAliases({ addressesByServer, ownAddresses }: AddressBook, servers: readonly string[]): string[] {
+  const aliases: string[] = [];
+  for (const resolved of servers.flatMap((server) => addressesByServer.get(server) ?? [server])) {
+    aliases.push(resolved);
+    const [address, port] = splitHostAndPort(resolved);
+    if (ownAddresses.has(address) || isLoopback(address)) aliases.push(`${LOOPBACK}:${port}`);
+  }
+  return aliases;
+}
+
+/** Which of a host's connections count as the consumer's. */
+type ConnectionOwner =
+  | { readonly kind: "anyone" }
+  | { readonly kind: "user"; readonly userId: number }
+  | { readonly kind: "programs"; readonly select: (programs: readonly Program[]) => readonly Program[] };
+
+/** A TCP connection. Its `own` end is on the consumer's host, and its `peer` is the remote end. */
+type Connection = Program["connections"][number];
+
+export interface EnsembleConnections {
+  /**
+   * Whether the consumer is connected to `to`, and no longer to `from`. With `found`, a step can return this as its
+   * observation.
+   */
+  readonly done: boolean;
+  /** Such as `connected to zk1:2181`, or `connected to no ZooKeeper server`. */
+  readonly found: string;
+  /** Whether there is a connection to a server of `to`. */
+  readonly isTo: boolean;
+  /** Whether there is a connection to a server of `from`. */
+  readonly isFrom: boolean;
+  readonly localPortsToDestination: readonly number[];
+}
+
+/** Reads from the kernel which ensembles the consumer is connected to, because a file says nothing about the running process. */
 export async function observeEnsembleConnections(
   host: Host,
-  { from: { addresses: from }, to: { addresses: to } }: Sides,
-  owner?: number | SelectPrograms,
-): Promise<Observation<never> & NamedSides & { readonly ports: readonly number[] }> {
-  const [connections, getAliases] = await Promise.all([
-    listConsumerConnections(host, [...from, ...to], owner),
-    createAliasResolver(host, [...from, ...to]),
+  { from, to }: Sides,
+  owner: ConnectionOwner = { kind: "anyone" },
+): Promise<EnsembleConnections> {
+  const ensembleServers = [...from.addresses, ...to.addresses];
+  const [connections, book] = await Promise.all([
+    listConnections(host, listPorts(ensembleServers).map(Number), owner),
+    readAddressBook(host, ensembleServers),
   ]);
-  const findConnections = (server: string) =>
-    connections.filter(({ peer }) => {
-      const peerAddress = isLoopback(peer.address) ? LOOPBACK : peer.address;
-      return getAliases(server).includes(joinHostAndPort(peerAddress, peer.port));
-    });
-  const isConnected = (server: string) => findConnections(server).length > 0;
-  const onFrom = from.filter(isConnected);
-  const onTo = to.filter(isConnected);
+  const findConnectionsTo = (server: string) => selectByPeer(connections, listAliases(book, [server]));
+  const fromServers = from.addresses.filter((server) => findConnectionsTo(server).length > 0);
+  const toServers = to.addresses.filter((server) => findConnectionsTo(server).length > 0);
   return {
-    done: onTo.length > 0 && onFrom.length === 0,
-    found: `connected to ${[...onTo, ...onFrom].join(", ") || "no ZooKeeper server"}`,
-    isTo: onTo.length > 0,
-    isFrom: onFrom.length > 0,
-    ports: onTo.flatMap(findConnections).map((connection) => connection.own.port),
+    done: toServers.length > 0 && fromServers.length === 0,
+    found: `connected to ${[...toServers, ...fromServers].join(", ") || "no ZooKeeper server"}`,
+    isTo: toServers.length > 0,
+    isFrom: fromServers.length > 0,
+    localPortsToDestination: toServers.flatMap(findConnectionsTo).map(({ own }) => own.port),
   };
 }
 
-type SelectPrograms = (programs: readonly Program[]) => readonly Program[];
-
-/** @param owner a function that selects programs, a user id, or undefined for every user */
-function listConsumerConnections(
-  host: Host,
-  servers: readonly string[],
-  owner: number | SelectPrograms | undefined,
-): Promise<Program["connections"]> {
-  const ports = [...new Set(servers.map((server) => Number(splitHostAndPort(server)[1])))];
-  if (typeof owner === "function") return listConnectionsOfPrograms(host, ports, owner);
-  return listConnectionsOfUser(host, ports, owner);
+function selectByPeer(connections: readonly Connection[], aliases: readonly string[]): Connection[] {
+  return connections.filter(({ peer }) => {
+    const address = isLoopback(peer.address) ? LOOPBACK : peer.address;
+    return aliases.includes(joinHostAndPort(address, peer.port));
+  });
 }
 
-async function listConnectionsOfPrograms(
+/** Lists at least the owner's connections to ZooKeeper's `clientPorts`. */
+async function listConnections(
   host: Host,
-  ports: number[],
-  select: SelectPrograms,
-): Promise<Program["connections"]> {
-  return select(await findConnectedPrograms(host, ports)).flatMap(({ connections }) => connections);
+  clientPorts: readonly number[],
+  owner: ConnectionOwner,
+): Promise<readonly Connection[]> {
+  if (owner.kind === "programs") {
+    const programs = owner.select(await findConnectedPrograms(host, clientPorts));
+    return programs.flatMap(({ connections }) => connections);
+  }
+  const all = await listTcpConnections(host);
+  const owned = owner.kind === "user" ? all.filter(({ uid }) => uid === owner.userId) : all;
+  return omitForwardingProxy(host, clientPorts, owned);
 }
 
-/** A connection's `own` end is the one on this host. @param userId undefined for every user */
-async function listConnectionsOfUser(
+/**
+ * A host that accepts ZooKeeper's clients may run the proxy that forwards the old port. The proxy's own connections to the
+ * destination would be mistaken for the consumer's. `findConnectedPrograms` leaves the proxy out, but is slow, so it runs only
+ * on such a host.
+ */
+async function omitForwardingProxy(
   host: Host,
-  ports: number[],
-  userId: number | undefined,
-): Promise<Program["connections"]> {
-  const userConnections = (await listTcpConnections(host)).filter(
-    ({ uid }) => userId === undefined || uid === userId,
+  clientPorts: readonly number[],
+  connections: readonly Connection[],
+): Promise<readonly Connection[]> {
+  const acceptsClients = connections.some(({ own }) => clientPorts.includes(own.port));
+  if (!acceptsClients) return connections;
+  const otherPrograms = await findConnectedPrograms(host, clientPorts);
+  const theirLocalPorts = new Set(
+    otherPrograms.flatMap((program) => program.connections).map(({ own }) => own.port),
   );
-  const acceptsClients = userConnections.some(({ own }) => ports.includes(own.port));
-  if (!acceptsClients) return userConnections;
-  // This host also accepts ZooKeeper's clients, so it may run the proxy that forwards the old port. The proxy's own
-  // connections to the destination would be mistaken for the consumer's. The slower scan by program leaves them out, so
-  // keep only the connections that it finds too.
-  const programConnections = await listConnectionsOfPrograms(host, ports, (programs) => programs);
-  const programPorts = new Set(programConnections.map(({ own }) => own.port));
-  return userConnections.filter(({ own }) => programPorts.has(own.port));
+  return connections.filter(({ own }) => theirLocalPorts.has(own.port));
 }

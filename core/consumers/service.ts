@@ -72,8 +72,11 @@ export function selectServicePrograms(
 export async function observeServiceConnections(context: HostContext<ServiceArgs>) {
   const { host, consumer } = context;
   if (consumer.process !== undefined || consumer.unit !== undefined)
-    return observeEnsembleConnections(host, context, (programs) => selectServicePrograms(programs, consumer));
+    return observeEnsembleConnections(host, context, {
+      kind: "programs",
+      select: (programs) => selectServicePrograms(programs, consumer),
+    });
   if (consumer.runAs === undefined) return observeEnsembleConnections(host, context);
   const { stdout: userId } = await host.run(["id", "-u", "--", consumer.runAs], { onlyReads: true });
-  return observeEnsembleConnections(host, context, Number(userId));
+  return observeEnsembleConnections(host, context, { kind: "user", userId: Number(userId) });
 }

@@ -86,7 +86,7 @@ export function warnUntilPrepared(
   const inputs = { olds: old.properties, news: desired.properties };
   return checkKnownInputs(managedEnsembleSchema, inputs, {
     checkHosts: checkEnsembleHosts,
-    deferred: problems,
+    warnings: problems,
   });
 }
 

@@ -5,20 +5,16 @@
 import { hasUnknownValue } from "../../core/arguments/unknown-values";
 import { checkKnownHosts, checkKnownMembers } from "../../core/operations/migration/known-hosts";
 import { ensembleSchema } from "../../core/zookeeper/config/args";
+import { selectKnownEnsembleHosts } from "../lifecycle/known-hosts";
 import { extractArguments, type Properties } from "../lifecycle/lifecycle";
-import {
-  awaitsPreparation,
-  getHosts,
-  selectKnownHosts,
-  type HostFindings,
-} from "../lifecycle/unknown-inputs";
+import { awaitsPreparation, type HostFindings } from "../lifecycle/unknown-inputs";
 
 /** Stands in for the hosts while the other arguments are parsed, because the schema demands at least one. */
 const PLACEHOLDER_HOSTS = { placeholder: { connection: { host: "placeholder.invalid" } } };
 
 /** Checks the members of an ensemble whose connections are known, unless other resources have yet to prepare them. */
 export async function checkEnsembleHosts(olds: Properties, news: Properties): Promise<HostFindings> {
-  const hosts = awaitsPreparation(news) ? {} : selectKnownHosts(getHosts(news));
+  const hosts = awaitsPreparation(news) ? {} : selectKnownEnsembleHosts(news);
   const checked = Object.keys(hosts);
   const settings = parseKnownSettings(news, hosts);
   const problems = await checkKnownHosts(hosts);

@@ -3,10 +3,10 @@
  * Pulumi CLI. It is for code that runs without the program, and so cannot use `pulumi.Config`.
  */
 import { isMap } from "../../core/arguments/schema-lookup";
-import { parseConfigValue, stackSchema } from "../../core/configuration/configuration";
 import type { ConfigTexts } from "../../core/configuration/operating-keys";
 import { parseStackFile } from "../../core/configuration/project";
 import { runPulumi } from "../../core/configuration/run-pulumi";
+import { parseConfigValue, stackSchema } from "../../core/configuration/stack-keys";
 import { mapValues } from "../../core/engine/json";
 import type { ActiveSide } from "../../core/engine/operation";
 import { resolveLocalPath } from "../../core/host/local-path";

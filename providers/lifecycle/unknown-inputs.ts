@@ -1,11 +1,16 @@
 /**
  * The `check` of a preview in which some inputs are not known yet, typically the addresses of machines that the same
- * update creates. It checks the values and hosts that are known, and lists the rest. The ensemble and the migration
- * each add their own checks, in their `unknown-inputs.ts`.
+ * update creates. Such a preview cannot make a plan. Instead, it does the following:
+ *
+ * 1. It validates the values that are known.
+ * 2. It checks the hosts that are known.
+ * 3. It tells the operator what it has checked, and what it could not check.
+ * 4. It refuses if `pulumi up` might go on to do risky work that nobody has reviewed.
+ *
+ * The ensemble and the migration supply their own checks for steps 2 and 4, in their `unknown-inputs.ts`.
  */
 import type { z } from "zod";
-import { connectionSchema, hostSchema } from "../../core/arguments/hosts";
-import { isMap } from "../../core/arguments/schema-lookup";
+import { connectionSchema } from "../../core/arguments/hosts";
 import {
   hasUnknownValue,
   listUnknownPaths,
@@ -13,7 +18,6 @@ import {
   validateKnownValues,
 } from "../../core/arguments/unknown-values";
 import { formatFinding, formatTruncatedList, type Problem } from "../../core/engine/errors";
-import type { Hosts } from "../../core/host/contract";
 import { checkConnection } from "../../core/host/ssh/login";
 import { createCaller } from "../../core/migration/session/progress";
 import type { Row } from "../../core/report/model";
@@ -30,16 +34,17 @@ import { commonStateSchema, parseState } from "./state";
 
 const MAX_LISTED_PATHS = 9;
 
-interface PartialCheck {
-  /** Observes the hosts that are known. @default no host is contacted */
-  readonly checkHosts?: (olds: Properties, news: Properties) => Promise<HostFindings>;
-  /** Problems that other resources may resolve before this one is created or updated. @default none */
-  readonly deferred?: readonly Problem[];
+/** What one type of resource adds to {@link checkKnownInputs}. */
+interface ResourceChecks {
+  /** Contacts the hosts that are known. */
+  readonly checkHosts: (olds: Properties, news: Properties) => Promise<HostFindings>;
+  /** Problems that are only shown, because other resources may resolve them earlier in the update. @default none */
+  readonly warnings?: readonly Problem[];
   /**
-   * Refuses work that is too risky for an incomplete preview, such as a cutover. Its parameter describes the unknown
-   * inputs, for the message. @default nothing is refused
+   * Returns a problem if the update might do work that needs a reviewed plan, such as a cutover. The parameter is a
+   * clause for the problem's message: `depends on values that are not known yet: …`. @default nothing is refused
    */
-  readonly checkMayPassIncomplete?: (unknownInputsText: string) => Promise<Problem[]>;
+  readonly refuseRiskyWork?: (dependsOnUnknowns: string) => Promise<Problem[]>;
 }
 
 export interface HostFindings {
@@ -48,91 +53,109 @@ export interface HostFindings {
   readonly problems: readonly Problem[];
 }
 
-/**
- * Checks the known values and hosts, and shows what was left unchecked.
- *
- * What is wrong on the hosts refuses only a new resource. For an existing one it is a warning, because the unknown
- * value may be the repair, as when a machine is replaced.
- */
 export async function checkKnownInputs(
   schema: z.ZodType,
   { olds, news }: { readonly olds: Properties; readonly news: Properties },
-  { checkHosts, deferred = [], checkMayPassIncomplete }: PartialCheck,
+  { checkHosts, warnings = [], refuseRiskyWork }: ResourceChecks,
 ): Promise<CheckResult> {
-  const validation = acceptKnownInputs(schema, news);
-  if (validation.failures.length > 0) return validation;
+  const invalidValues = findInvalidValues(schema, news);
+  if (invalidValues.length > 0) return refuseInputs(news, invalidValues);
 
-  const { checked = [], problems = [] } = (await checkHosts?.(olds, news)) ?? {};
-  const isNew = Object.keys(olds).length === 0;
-  const warnings = isNew ? deferred : [...deferred, ...problems];
-  const unknownInputsText = describeUnknownInputs(news);
-  const rows: Row[] = [
-    ["PREVIEW", "incomplete; pulumi up checks the rest before it changes this resource"],
-    ["Checked", ["the known arguments", ...checked].join(", ")],
-    ["Not checked", `whatever depends on ${unknownInputsText}`],
-    ...warnings.map((problem): Row => ["Warning", `${problem.where}: ${formatFinding(problem)}`]),
-  ];
-  createCaller(getSelfUrn(news)).log(formatFacts(rows));
+  const hosts = await checkHosts(olds, news);
+  const hostProblems = sortHostProblems(olds, hosts.problems);
+  logIncompletePreview(news, hosts.checked, [...warnings, ...hostProblems.warnings]);
 
-  const refusals = isNew ? [...problems] : [];
-  if (checkMayPassIncomplete) refusals.push(...(await checkMayPassIncomplete(unknownInputsText)));
-  return refusals.length > 0 ? refuseInputs(news, refusals) : validation;
+  const refusals = [...hostProblems.refusals];
+  if (refuseRiskyWork) refusals.push(...(await refuseRiskyWork(describeDependency(news))));
+  return refusals.length > 0 ? refuseInputs(news, refusals) : acceptWithUnknownPlan(news);
 }
 
-/** Validates the known values without contacting a host. */
-export function acceptKnownInputs(schema: z.ZodType, news: Properties): CheckResult {
+/** Runs only step 1, for a resource that has nothing to check on its hosts. */
+export function validateKnownInputs(schema: z.ZodType, news: Properties): CheckResult {
+  const invalidValues = findInvalidValues(schema, news);
+  return invalidValues.length > 0 ? refuseInputs(news, invalidValues) : acceptWithUnknownPlan(news);
+}
+
+/** An unknown `plan` lets `pulumi up --plan` accept whichever plan is made once the values are known. */
+function acceptWithUnknownPlan(news: Properties): CheckResult {
+  return acceptInputs(news, { plan: UNKNOWN_VALUE });
+}
+
+/** Contacts no host. */
+function findInvalidValues(schema: z.ZodType, news: Properties): readonly Problem[] {
   const args = extractArguments(news);
-  const invalid = validateKnownValues(schema, args);
-  const problems = invalid.length > 0 ? invalid : checkLoginsOfUnknownHosts(args);
-  // An unknown `plan` lets `pulumi up --plan` accept whichever plan is made once the values are known.
-  return problems.length > 0 ? refuseInputs(news, problems) : acceptInputs(news, { plan: UNKNOWN_VALUE });
+  const schemaProblems = validateKnownValues(schema, args);
+  if (schemaProblems.length > 0) return schemaProblems;
+  return listConnections(args, []).filter(lacksOnlyAddress).flatMap(checkLoginWithoutAddress);
 }
 
-function describeUnknownInputs(news: Properties): string {
-  const paths = listUnknownPaths(extractArguments(news));
-  const parts: string[] = [];
-  if (paths.length > 0)
-    parts.push(`values that are not known yet: ${formatTruncatedList(paths, MAX_LISTED_PATHS)}`);
-  if (awaitsPreparation(news)) parts.push("the target's hosts, which other resources have yet to prepare");
-  return parts.join(", and on ");
+interface LocatedConnection {
+  /** Such as `target.hosts.zk1.connection`. */
+  readonly path: string;
+  readonly connection: z.output<typeof connectionSchema>;
 }
 
-/** Finds the connections at any depth of the arguments, and checks those of which only the address is unknown. */
-function checkLoginsOfUnknownHosts(value: unknown, path: readonly string[] = []): Problem[] {
+/** Finds the connections at any depth of `value`, which is at `path` in the arguments. */
+function listConnections(value: unknown, path: readonly string[]): LocatedConnection[] {
   if (typeof value !== "object" || value === null) return [];
-  const connection = path.at(-1) === "connection" ? connectionSchema.safeParse(value).data : undefined;
-  if (!connection)
-    return Object.entries(value).flatMap(([key, inner]) => checkLoginsOfUnknownHosts(inner, [...path, key]));
-  const isOnlyAddressUnknown = listUnknownPaths(connection).join() === "host";
-  return isOnlyAddressUnknown ? checkLoginWithoutAddress(connection, path.join(".")) : [];
+  if (path.at(-1) === "connection") {
+    const parsed = connectionSchema.safeParse(value);
+    if (parsed.success) return [{ path: path.join("."), connection: parsed.data }];
+  }
+  return Object.entries(value).flatMap(([key, child]) => listConnections(child, [...path, key]));
+}
+
+function lacksOnlyAddress({ connection }: LocatedConnection): boolean {
+  const unknownFields = listUnknownPaths(connection);
+  return unknownFields.length === 1 && unknownFields[0] === "host";
 }
 
 /** The host key and the credentials of a connection can be judged without its address, so a placeholder stands in for it. */
-function checkLoginWithoutAddress(connection: z.output<typeof connectionSchema>, path: string): Problem[] {
+function checkLoginWithoutAddress({ path, connection }: LocatedConnection): Problem[] {
   const problems = checkConnection({ ...connection, host: "HOST" }, path);
   // Only the fields that are set count. A missing key or login may still come from OpenSSH, once the address is known.
   const setFields = Object.keys(connection).filter((key) => key !== "proxy");
   return problems.filter(({ where }) => setFields.some((key) => where.endsWith(`.connection.${key}`)));
 }
 
-/** Whether other resources have yet to prepare the target's hosts. */
+/**
+ * A problem on a host refuses only a new resource. For an existing resource it is a warning, because the unknown value
+ * may be the repair, as when a broken machine is replaced.
+ */
+function sortHostProblems(
+  olds: Properties,
+  problems: readonly Problem[],
+): Record<"warnings" | "refusals", readonly Problem[]> {
+  const isNewResource = Object.keys(olds).length === 0;
+  if (isNewResource) return { warnings: [], refusals: problems };
+  return { warnings: problems, refusals: [] };
+}
+
+function logIncompletePreview(
+  news: Properties,
+  checkedHosts: readonly string[],
+  warnings: readonly Problem[],
+): void {
+  const rows: Row[] = [
+    ["PREVIEW", "incomplete; pulumi up checks the rest before it changes this resource"],
+    ["Checked", ["the known arguments", ...checkedHosts].join(", ")],
+    ["Not checked", `whatever ${describeDependency(news)}`],
+    ...warnings.map((problem): Row => ["Warning", `${problem.where}: ${formatFinding(problem)}`]),
+  ];
+  createCaller(getSelfUrn(news)).log(formatFacts(rows));
+}
+
+/** Returns a clause such as `depends on values that are not known yet: target.hosts.zk1.connection.host`. */
+function describeDependency(news: Properties): string {
+  const paths = listUnknownPaths(extractArguments(news));
+  const unknowns: string[] = [];
+  if (paths.length > 0)
+    unknowns.push(`values that are not known yet: ${formatTruncatedList(paths, MAX_LISTED_PATHS)}`);
+  if (awaitsPreparation(news)) unknowns.push("the target's hosts, which other resources have yet to prepare");
+  return `depends on ${unknowns.join(", and on ")}`;
+}
+
+/** Whether other resources have yet to prepare the target's hosts. The input `preparedBy` is unknown until they have. */
 export function awaitsPreparation(news: Properties): boolean {
   return hasUnknownValue(parseState(commonStateSchema, news).preparedBy);
-}
-
-/** Returns the `hosts` of an ensemble's unvalidated arguments, or undefined if the whole ensemble is unknown or missing. */
-export function getHosts(ensemble: unknown): unknown {
-  return isMap(ensemble) ? ensemble["hosts"] : undefined;
-}
-
-/** Returns the entries that are hosts, and fully known. */
-export function selectKnownHosts(hosts: unknown): Hosts {
-  if (!isMap(hosts)) return {};
-  const knownHosts: Record<string, Hosts[string]> = {};
-  for (const [name, host] of Object.entries(hosts)) {
-    if (hasUnknownValue(host)) continue;
-    const parsed = hostSchema.safeParse(host);
-    if (parsed.success) knownHosts[name] = parsed.data;
-  }
-  return knownHosts;
 }

@@ -2,15 +2,21 @@
  * Everything that the provider process shows the operator: lines of progress, the status line, and errors.
  *
  * Pulumi prints each resource's lines as one block of diagnostics, in random order, so the most important lines could
- * scroll off the screen. A line of progress therefore passes through up to three stages before it reaches the engine's
- * log. The last two apply only on a terminal.
+ * scroll off the screen. A line of progress therefore passes through up to three stages before it reaches the engine's log:
  *
  * 1. `HeldVerdicts` holds back a summary that says `DONE`, until no other resource can fail any more.
  * 2. `ReviewBlock` gathers what `check` and `diff` print into one block.
  * 3. `ClosingBlock` holds back the other lines, and writes them as one block at the end.
+ *
+ * Which stages apply depends on the output:
+ *
+ * | output               | when                                                      | stages  | also                       |
+ * | -------------------- | --------------------------------------------------------- | ------- | -------------------------- |
+ * | `no engine`          | Pulumi has not started this process                       | none    | lines go to standard error |
+ * | `pipe`               | Pulumi prints into a file or a pipe                       | 1       |                            |
+ * | `scrolling terminal` | Pulumi prints line after line, as with `--diff`           | 1, 2    | lines are wrapped          |
+ * | `table`              | Pulumi draws its table of resources, which is its default | 1, 2, 3 | wrapped, and a status line |
  */
-import { MigrationError } from "../../core/engine/errors";
-import { toPrintable } from "../../core/engine/printable";
 import type { ProgressLine } from "../../core/migration/session/progress";
 import {
   getResourceName,
@@ -22,47 +28,64 @@ import {
 import { ClosingBlock } from "./closing-block";
 import { createEngineLog, type EngineLog } from "./engine-log";
 import { getEngineTerminalColumns } from "./engine-terminal";
+import { ErrorFormatter } from "./error-formatter";
 import { HeldVerdicts } from "./held-verdicts";
-import { createErrorDeduplicator, filterEchoedErrors } from "./report-once";
 import { ReviewBlock } from "./review-block";
-import { adviseWithoutSavedPlan } from "./saved-plan";
 import { StatusLine } from "./status-line";
 import { wrapLines } from "./wrap";
+
+type Output = { readonly kind: "no engine" | "pipe" } | Terminal;
+type Terminal =
+  | { readonly kind: "scrolling terminal"; readonly columns: number }
+  | { readonly kind: "table"; readonly columns: number; readonly statusLine: StatusLine };
 
 /** Pulumi indents its diagnostics by four columns, and one more stays free. */
 const MARGIN_COLUMNS = 5;
 
 export class Display {
   readonly log: EngineLog;
-  /** The width of the terminal. Undefined if the engine does not print on a terminal. */
-  private readonly columns: number | undefined;
-  private readonly statusLine: StatusLine | undefined;
-  private readonly deduplicateError = createErrorDeduplicator();
-  private readonly suppressEcho = filterEchoedErrors(console);
-  private readonly verdicts = new HeldVerdicts((line) => this.showLine(line));
+  private readonly output: Output;
+  private readonly errors = new ErrorFormatter((text) => layOutError(text, this.output));
+  private readonly verdicts = new HeldVerdicts((line) => this.showReleasedLine(line));
   private readonly reviews = new ReviewBlock();
   private readonly closing = new ClosingBlock((line) => this.log.write(line));
 
-  /** @param engineAddress undefined if Pulumi has not started this process. Lines then go to standard error. */
-  constructor(private readonly engineAddress: string | undefined) {
+  /** @param engineAddress undefined if Pulumi has not started this process */
+  constructor(engineAddress: string | undefined) {
     this.log = createEngineLog(engineAddress);
-    this.columns = engineAddress === undefined ? undefined : getEngineTerminalColumns();
-    this.statusLine = this.columns === undefined ? undefined : StatusLine.open(this.columns);
+    this.output = engineAddress === undefined ? { kind: "no engine" } : openEngineOutput();
   }
 
+  /** Stage 1. `verdicts` passes each line on to {@link showReleasedLine}, either at once or at the end. */
   showProgress(line: ProgressLine): void {
-    if (this.engineAddress === undefined) this.showLine(line);
+    if (this.output.kind === "no engine") this.showReleasedLine(line);
     else this.verdicts.show(line);
+  }
+
+  /** Stages 2 and 3. A line may also report that writes are paused or resumed, which the status line shows. */
+  private showReleasedLine({ isPausedFromNowOn, ...line }: ProgressLine): void {
+    const finishedLine = this.wrapAndAddToReview(line);
+    if (this.output.kind !== "table") return this.log.write(finishedLine);
+    this.closing.show(finishedLine);
+    if (isPausedFromNowOn !== undefined)
+      this.output.statusLine.update(line.urn, { isPaused: isPausedFromNowOn });
+  }
+
+  /** `reviews` changes only a line whose resource is within {@link collectReview}. */
+  private wrapAndAddToReview(line: ProgressLine): ProgressLine {
+    // A transient line shows only in the resource's row, and belongs to no block.
+    if (line.isTransient) return line;
+    return this.reviews.place({ ...line, text: wrapToTerminal(line.text, this.output) });
   }
 
   /** Shows in the status line what a resource is doing now. */
   showActivity(urn: string | undefined, activity: string): void {
-    this.statusLine?.update(urn, { activity });
+    if (this.output.kind === "table") this.output.statusLine.update(urn, { activity });
   }
 
   /** Shows a message that belongs to no resource, at once. */
   showNotice(text: string): void {
-    this.log.write({ text: this.wrapToTerminal(text) });
+    this.log.write({ text: wrapToTerminal(text, this.output) });
   }
 
   /** Writes the lines that were held back for the end. If work was interrupted, no summary says `DONE`. */
@@ -75,11 +98,7 @@ export class Display {
   /** Wraps a resource's methods, so that each shows the status line while it runs, and formats its errors. */
   attachTo(lifecycle: Lifecycle): Lifecycle {
     return {
-      check: (olds, news) =>
-        this.runMethod(news, async () => {
-          const result = await this.collectReview(news, () => lifecycle.check(olds, news));
-          return this.formatFailures(result, news);
-        }),
+      check: (olds, news) => this.runMethod(news, () => this.check(lifecycle, olds, news)),
       diff: (id, olds, news) =>
         this.runMethod(news, () => this.collectReview(news, () => lifecycle.diff(id, olds, news))),
       create: (inputs) => this.runMethod(inputs, () => lifecycle.create(inputs)),
@@ -89,55 +108,38 @@ export class Display {
     };
   }
 
-  /** The engine exits after the last response, so a method responds only once the engine has received all log lines. */
   private runMethod<Answer>(properties: Properties, method: () => Promise<Answer>): Promise<Answer> {
     const urn = getSelfUrn(properties);
-    const call = () =>
-      method()
-        .catch((error: unknown) => this.rethrowFormatted(error, urn))
-        .finally(() => this.log.flushed());
-    if (!this.statusLine) return call();
+    if (this.output.kind !== "table") return this.runAndFlush(urn, method);
     const activity = urn ? `checking the hosts of ${getResourceName(urn)}` : "checking the hosts";
-    return this.statusLine.showDuring(urn, activity, call);
+    return this.output.statusLine.showDuring(urn, activity, () => this.runAndFlush(urn, method));
   }
 
-  /** Without a terminal nothing scrolls away, so the lines stay with their resource. */
-  private collectReview<Answer>(properties: Properties, method: () => Promise<Answer>): Promise<Answer> {
-    if (this.columns === undefined) return method();
-    return this.reviews.collectDuring(getSelfUrn(properties), method);
-  }
-
-  private showLine({ isPausedFromNowOn: isPaused, ...line }: ProgressLine): void {
-    // A transient line shows only in the resource's row, and belongs to no block.
-    const placed = line.isTransient
-      ? line
-      : this.reviews.place({ ...line, text: this.wrapToTerminal(line.text) });
-    if (this.statusLine) this.closing.show(placed);
-    else this.log.write(placed);
-    if (isPaused !== undefined) this.statusLine?.update(line.urn, { isPaused });
-  }
-
-  private formatFailures({ inputs, failures }: CheckResult, news: Properties): CheckResult {
-    const urn = getSelfUrn(news);
-    if (failures.length > 0) this.releaseBeforeError(urn);
-    const reasons = new Set(failures.map(({ reason }) => this.formatError(reason, urn)));
-    return { inputs, failures: [...reasons].map((reason) => ({ property: "", reason })) };
-  }
-
-  private rethrowFormatted(error: unknown, urn: string | undefined): never {
-    this.releaseBeforeError(urn);
-    if (error instanceof MigrationError) {
-      error.message = this.formatError(error.message, urn);
-      error.stack = error.message;
-    } else if (error instanceof Error) {
-      // Only an error from `toPartialFailure` has reasons.
-      if ("reasons" in error) error.reasons = [this.formatError(error.message, urn)];
-      // The message of a `DOMException`, such as an `AbortError`, has no setter.
-      Object.defineProperty(error, "message", { value: toPrintable(error.message) });
-      error.stack &&= toPrintable(error.stack);
+  private async runAndFlush<Answer>(urn: string | undefined, method: () => Promise<Answer>): Promise<Answer> {
+    try {
+      return await method();
+    } catch (error) {
+      this.releaseBeforeError(urn);
+      this.errors.formatInPlace(error, urn);
+      throw error;
+    } finally {
+      // The engine exits after the last response, so a method responds only once the engine has received all log lines.
+      await this.log.flushed();
     }
-    this.suppressEcho(error);
-    throw error;
+  }
+
+  /** Unlike the other methods, `check` returns its failures instead of throwing them. */
+  private async check(lifecycle: Lifecycle, olds: Properties, news: Properties): Promise<CheckResult> {
+    const result = await this.collectReview(news, () => lifecycle.check(olds, news));
+    const urn = getSelfUrn(news);
+    if (result.failures.length > 0) this.releaseBeforeError(urn);
+    return this.errors.formatFailures(result, urn);
+  }
+
+  /** Turns stage 2 on while `method` runs. Without a terminal nothing scrolls away, so the lines stay with their resource. */
+  private collectReview<Answer>(properties: Properties, method: () => Promise<Answer>): Promise<Answer> {
+    if (!isTerminal(this.output)) return method();
+    return this.reviews.collectDuring(getSelfUrn(properties), method);
   }
 
   /** Writes the held lines into the block of the resource that has failed, so that its error comes last. */
@@ -145,14 +147,24 @@ export class Display {
     this.verdicts.fail();
     this.closing.flush(urn);
   }
+}
 
-  /** In a terminal, the text starts on a new line, because Pulumi prints its own prefix before a problem or an error. */
-  private formatError(text: string, urn: string | undefined): string {
-    const deduplicated = this.deduplicateError(toPrintable(adviseWithoutSavedPlan(text)), urn);
-    return this.columns === undefined ? deduplicated : `\n${this.wrapToTerminal(deduplicated)}`;
-  }
+function openEngineOutput(): Output {
+  const columns = getEngineTerminalColumns();
+  if (columns === undefined) return { kind: "pipe" };
+  const statusLine = StatusLine.open(columns);
+  return statusLine ? { kind: "table", columns, statusLine } : { kind: "scrolling terminal", columns };
+}
 
-  private wrapToTerminal(text: string): string {
-    return this.columns === undefined ? text : wrapLines(text, this.columns - MARGIN_COLUMNS);
-  }
+function isTerminal(output: Output): output is Terminal {
+  return output.kind === "scrolling terminal" || output.kind === "table";
+}
+
+/** In a terminal, the text starts on a new line, because Pulumi prints its own prefix before a problem or an error. */
+function layOutError(text: string, output: Output): string {
+  return isTerminal(output) ? `\n${wrapToTerminal(text, output)}` : text;
+}
+
+function wrapToTerminal(text: string, output: Output): string {
+  return isTerminal(output) ? wrapLines(text, output.columns - MARGIN_COLUMNS) : text;
 }

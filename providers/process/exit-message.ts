@@ -1,9 +1,11 @@
 /**
- * Prints the last message of this process: whether writes are paused, and which command to run next.
+ * Ends this process with a last message: whether writes are paused, and which command to run next. There are two ways out:
  *
- * The engine sends SIGINT when it is done, and when ^C was pressed twice. It still accepts a line then, and shows it
- * among the diagnostics. We do not write to the terminal ourselves, because the engine still draws on it and would
- * overwrite the line. If the Pulumi CLI was killed, it prints nothing more, and we write to the terminal.
+ * - The engine sends SIGINT when it is done, and when ^C was pressed twice. The message then goes to the engine's log,
+ *   because the engine still draws on the terminal, and would overwrite anything that we wrote there.
+ * - If the Pulumi CLI was killed, it prints nothing more, so we write to the terminal ourselves.
+ *
+ * In both cases, the exit waits for a cutover that is about to commit.
  */
 import { appendFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -20,7 +22,12 @@ const LOG_FLUSH_TIMEOUT_MS = 2_000;
 const COMMIT_TIMEOUT_MS = 120_000;
 const COMMIT_POLL_MS = 10;
 
-/** Called when the engine ends this process. */
+const STOPPED = "Stopped before the end.";
+
+/**
+ * Called when the engine ends this process. The message comes first, because the engine will not listen for long. The wait
+ * for the commit is only a best effort: if the engine kills this process first, the detached recovery process takes over.
+ */
 export async function logToEngineAndExit(log: EngineLog, code: number): Promise<never> {
   const message = formatExitMessage();
   if (message !== undefined) log.write({ text: adviseWithoutSavedPlan(message) });
@@ -29,7 +36,10 @@ export async function logToEngineAndExit(log: EngineLog, code: number): Promise<
   process.exit(code);
 }
 
-/** Called when the engine is gone. */
+/**
+ * Called when the engine is gone. Nothing limits the time then, so the message comes last, and tells how the commit
+ * has ended.
+ */
 export async function logToTerminalAndExit(code: number): Promise<never> {
   await waitForCommit();
   const message = formatExitMessage();
@@ -48,22 +58,35 @@ async function waitForCommit(): Promise<void> {
     await sleep(COMMIT_POLL_MS);
 }
 
-/** @returns undefined if all work has ended, and writes are not paused */
+/** @returns undefined if there is nothing to say, because all work has ended and writes are not paused */
 function formatExitMessage(): string | undefined {
-  const { sessions, waitingRecoveries } = getProcessState();
-  const { isBusy } = sessions;
-  const status = formatLastLines();
-  const hasWorkedOnMigration = status !== undefined;
-  const stopped = "Stopped before the end.";
-
-  if (hasWorkedOnMigration && status !== WRITES_NOT_PAUSED) {
-    const recoveries = [...waitingRecoveries.values()].map(({ pid }) => describeBackgroundRecovery(pid));
-    const pause = [status, ...recoveries].join("\n");
-    return isBusy ? `${stopped}\n${pause}` : pause;
+  const isInterrupted = getProcessState().sessions.isBusy;
+  const writes = getWriteStatus();
+  switch (writes.kind) {
+    case "no migration":
+      return isInterrupted ? `${STOPPED}\nNothing was changed.` : undefined;
+    case "not paused":
+      // There is no time to ask the servers, so this speaks only of the run itself.
+      return isInterrupted ? `${STOPPED}\nThis run has not left writes paused.` : undefined;
+    case "may be paused":
+      return isInterrupted ? `${STOPPED}\n${writes.advice}` : writes.advice;
   }
-  if (!isBusy) return undefined;
-  // There is no time to ask the servers, so this speaks only of the run itself.
-  return `${stopped}\n${hasWorkedOnMigration ? "This run has not left writes paused." : "Nothing was changed."}`;
+}
+
+/** What this process knows about the writes of the migrations that it has worked on. */
+type WriteStatus =
+  | { readonly kind: "no migration" }
+  | { readonly kind: "not paused" }
+  /** `advice` says who cannot write, what to run, and whether a background process is already recovering. */
+  | { readonly kind: "may be paused"; readonly advice: string };
+
+function getWriteStatus(): WriteStatus {
+  const statusText = formatLastLines();
+  if (statusText === undefined) return { kind: "no migration" };
+  if (statusText === WRITES_NOT_PAUSED) return { kind: "not paused" };
+  const recoveries = [...getProcessState().waitingRecoveries.values()];
+  const recoveryTexts = recoveries.map(({ pid }) => describeBackgroundRecovery(pid));
+  return { kind: "may be paused", advice: [statusText, ...recoveryTexts].join("\n") };
 }
 
 function writeToTerminal(message: string): void {

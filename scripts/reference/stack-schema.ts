@@ -1,5 +1,5 @@
 /** `docs/stack.schema.json`: the JSON Schema with which an editor completes and validates `Pulumi.*.yaml`. */
-import { stackSchema } from "../../core/configuration/configuration";
+import { stackSchema } from "../../core/configuration/stack-keys";
 import { formatFieldDescription } from "./format-field";
 import type { Field, Model, Shape } from "./model";
 

@@ -80,7 +80,7 @@ async function logIn(hostKey: string | undefined): Promise<string> {
   const resolver = new ConnectionResolver(createSshConfigLookup(path("ssh-config")), { dialErrorLimit: 1 });
   const written = { host: "127.0.0.1", port: sshd.port, user: "root", hostKey };
   const host = await openHost("zk1", {
-    connection: connectionSchema.parse(resolver.complete("zk1", written)),
+    connection: connectionSchema.parse(resolver.complete("zk1", written).connection),
   });
   return (await host.run(["id", "-un"]).finally(() => host.close())).stdout;
 }

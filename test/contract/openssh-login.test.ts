@@ -51,9 +51,9 @@ function resolveConnection(lines: readonly string[], written: Partial<Connection
   const common = ["HostName 127.0.0.1", `Port ${sshd.port}`, `UserKnownHostsFile ${path("known")}`];
   writeFileSync(config, ["Host zk1", ...lines, "Host *", "User root", ...common, ""].join("\n"));
   const resolver = new ConnectionResolver(createSshConfigLookup(config), { dialErrorLimit: 1 });
-  const connection = connectionSchema.parse(resolver.complete("zk1", { host: "zk1", ...written }));
-  expect(resolver.problems).toEqual([]);
-  return connection;
+  const { connection, problems } = resolver.complete("zk1", { host: "zk1", ...written });
+  expect(problems).toEqual([]);
+  return connectionSchema.parse(connection);
 }
 
 async function runOnce(connection: Connection, argv = ["id", "-un"]): Promise<string> {
@@ -115,7 +115,7 @@ test("a KnownHostsCommand that applies only to the default user does not replace
   writeFileSync(config, `IdentityFile ${path("signed")}\nMatch final user root\n${command}\n`);
   const resolver = new ConnectionResolver(createSshConfigLookup(config), { dialErrorLimit: 1 });
   const written = { host: "127.0.0.1", port: sshd.port, hostKey: readPublicKey(path("a.pub")) };
-  const connection = connectionSchema.parse(resolver.complete("zk1", written));
+  const connection = connectionSchema.parse(resolver.complete("zk1", written).connection);
   expect(await captureRejection(runOnce(connection))).toMatchObject({ code: "host-key-mismatch" });
 });
 
@@ -142,7 +142,7 @@ test("a user name with shell syntax never reaches the operator's local commands"
   const config = path("ssh-config-tokens");
   writeFileSync(config, `Match exec "true %r"\nHost *\nProxyCommand true %r\n`);
   const resolver = new ConnectionResolver(createSshConfigLookup(config), {});
-  const connection = resolver.complete("zk1", { host: "zk1", user: `$(touch ${path("injected")})` });
+  const { connection } = resolver.complete("zk1", { host: "zk1", user: `$(touch ${path("injected")})` });
   expect(connection).not.toHaveProperty("systemSsh");
   expect(existsSync(path("injected"))).toBe(false);
 });

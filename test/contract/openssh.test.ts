@@ -91,9 +91,11 @@ test("finds a host's key, hashed or plain and with or without a port, but never 
   expect(resolveHost({ host: "10.0.0.3" })).toMatchObject({ hostKey: undefined, hasHostAuthority: true });
 
   const resolver = new ConnectionResolver(resolveHost, {});
-  resolver.complete("trusted", { host: "10.0.0.1" });
-  resolver.complete("pinned", { host: "10.0.0.2", hostKey: `${revoked} a comment` });
-  expect(resolver.problems).toMatchObject([{ code: "host-key-revoked", where: "pinned" }]);
+  const trusted = resolver.complete("trusted", { host: "10.0.0.1" });
+  const pinned = resolver.complete("pinned", { host: "10.0.0.2", hostKey: `${revoked} a comment` });
+  expect([...trusted.problems, ...pinned.problems]).toMatchObject([
+    { code: "host-key-revoked", where: "pinned" },
+  ]);
 });
 
 test("reports an invalid or missing configuration", () => {

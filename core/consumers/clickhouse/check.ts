@@ -1,6 +1,11 @@
 /**
- * Decides whether a ClickHouse cluster may be moved or repointed, from the facts that `observe.ts` has gathered. The checks of
- * the configuration files are in `check-configuration.ts`. Pure.
+ * Decides whether a ClickHouse cluster may be moved or repointed, from the facts that `observe.ts` has gathered. Pure. There are
+ * two levels of strictness:
+ *
+ * - A migration should start only with a cluster that works. Its servers must use the source, their tables must be writable,
+ *   and all replicas must be declared.
+ * - A rollback or a repointing may be the very thing that repairs a broken or fenced cluster. It needs only files that can be
+ *   edited.
  */
 import { isDeepStrictEqual } from "node:util";
 import type { Problem } from "../../engine/errors";
@@ -10,121 +15,103 @@ import { checkSingleRoot } from "../single-root";
 import type { ClickHouseArgs } from "./args";
 import {
   checkFilesEditable,
-  checkFilesLoadable,
-  checkUsesSource,
+  checkOtherFilesLoadable,
   nodesNotFoundProblem,
+  type ConfiguredServer,
 } from "./check-configuration";
+import { checkUsesSource } from "./check-uses-source";
 import { toServerAddresses } from "./config-file";
 import type { Configuration } from "./configuration";
-import { findReplicaProblems } from "./health";
+import { isServerHealthy, type ClickHouseFacts, type ReplicaServerFacts } from "./facts";
+import { findReplicaProblems, type HealthProblem } from "./health";
 import { toElementPath } from "./loaded-config";
-import { isServerHealthy, type ClickHouseFacts, type ReplicaServerFacts } from "./observe";
 import type { Preflight } from "./observe-preflight";
+import type { UndeclaredReplica } from "./undeclared-replicas";
 
-/** @param healthMatters false when rescuing a broken or fenced cluster, for which only the files must be editable */
-export function checkClickHouse(
-  move: ConsumerEndpoints<ClickHouseArgs> & { readonly facts: ClickHouseFacts },
-  healthMatters: boolean,
-): Problem[] {
-  const { servers } = move.facts;
-  if (!healthMatters) return servers.flatMap((server) => checkRescuedServer(move, server));
-  const problems = servers.flatMap((server) => checkWorkingServer(move, server));
+type ObservedMove = ConsumerEndpoints<ClickHouseArgs> & { readonly facts: ClickHouseFacts };
+
+/** A server whose host could be read. */
+type ReadServer = ReplicaServerFacts & ConfiguredServer;
+
+/** @param healthMatters true for the first level above, and false for the second */
+export function checkClickHouse(move: ObservedMove, healthMatters: boolean): Problem[] {
+  const { servers, undeclared = [] } = move.facts;
+  const checkServer = healthMatters ? checkServerWorks : checkServerFiles;
+  const problems = servers.flatMap((server) =>
+    wasHostRead(server) ? checkServer(move, server) : [hostUnreachableProblem(server)],
+  );
+  if (!healthMatters) return problems;
   if (!isRollback(move)) problems.push(...checkSingleCluster(move));
-  problems.push(...checkUndeclaredReplicas(move.facts));
-  return problems;
+  return [...problems, ...undeclared.map(undeclaredReplicaProblem)];
 }
 
-/**
- * Refuses servers with different root znodes, which cannot replicate to each other. Both the canary, a temporary table
- * that tests replication, and the rolling restart assume that they can.
- */
-function checkSingleCluster({
-  consumer,
-  facts,
-}: ConsumerEndpoints<ClickHouseArgs> & { readonly facts: ClickHouseFacts }): Problem[] {
-  const movingEnsembles = new Set(facts.servers.flatMap(({ moving = [] }) => moving));
-  return [...movingEnsembles].flatMap((ensemble) => {
-    const roots = facts.servers.flatMap(({ name, configuration }) => {
-      const root = configuration?.loaded?.roots.get(ensemble);
-      return root === undefined ? [] : [{ host: name, root }];
-    });
-    return checkSingleRoot(consumer.name, `<root> in <${toElementPath(ensemble)}>`, roots);
-  });
+function wasHostRead(server: ReplicaServerFacts): server is ReadServer {
+  return server.configuration !== undefined;
 }
 
-/**
- * Checks a server of a cluster that is expected to work: its files, its settings, and the health of its tables. A server
- * that cannot be queried is refused for that alone. The checks that need the `preflight` facts run only if those were gathered.
- */
-function checkWorkingServer(move: ConsumerEndpoints<ClickHouseArgs>, server: ReplicaServerFacts): Problem[] {
-  const { consumer, from } = move;
-  const { name, configuration, preflight, queryProblem } = server;
-  if (!configuration) return [hostUnreachableProblem(server)];
-  if (queryProblem) return checkHealth(server);
-
-  const configured = { name, configuration };
-  const problems: Problem[] = [];
-  if (preflight)
-    problems.push(
-      ...checkUsesSource(configured, preflight),
-      ...checkCanaryDatabaseExists(name, consumer, preflight),
-      ...checkQueryClusterExists(name, consumer, preflight),
-    );
-  problems.push(...checkEditsPossible(move, server, configuration));
-  if (preflight) problems.push(...checkFilesLoadable(configured, preflight));
-  // If there is no file to edit, one of the problems above usually says why.
-  if (configuration.edited.length === 0 && problems.length === 0)
-    problems.push(nodesNotFoundProblem(configured, from.side));
-  return [...problems, ...checkHealth(server)];
-}
-
-/** Checks a server of a broken or fenced cluster, which need not answer. Only its files are checked. */
-function checkRescuedServer(move: ConsumerEndpoints<ClickHouseArgs>, server: ReplicaServerFacts): Problem[] {
-  const { name, configuration, preflight } = server;
-  if (!configuration) return [hostUnreachableProblem(server)];
-
-  const configured = { name, configuration };
-  const problems = checkEditsPossible(move, server, configuration);
-  // An unhealthy server must not block a rollback, so its other files are then not checked for errors.
-  if (preflight && isServerHealthy(server)) problems.push(...checkFilesLoadable(configured, preflight));
-  if (configuration.edited.length === 0 && problems.length === 0)
-    return [nodesNotFoundProblem(configured, move.from.side)];
-  return problems;
-}
-
-function checkEditsPossible(
-  move: EnsemblePair,
-  { name, obstacles }: ReplicaServerFacts,
-  configuration: Configuration,
-): Problem[] {
+/** The strict check of one server. */
+function checkServerWorks(move: ObservedMove, server: ReadServer): Problem[] {
+  const { name, queryProblem, replicas } = server;
+  if (queryProblem) return [unhealthyProblem(name, queryProblem)];
+  const setupProblems = checkSetup(move, server);
+  const healthProblems = replicas ? findReplicaProblems(replicas) : [NOT_ANSWERING];
   return [
-    ...checkFilesEditable({ name, configuration }),
-    ...listPathsToChange(configuration, move).flatMap((path) => obstacles?.get(path) ?? []),
+    ...requireFileToEdit(move, server, setupProblems),
+    ...healthProblems.map((problem) => unhealthyProblem(name, problem)),
   ];
 }
 
-/** For a server that has no `configuration`, because its host could not be read. */
-function hostUnreachableProblem({ name, unreachable }: ReplicaServerFacts): Problem {
-  return {
-    code: "clickhouse-host-unreachable",
-    where: name,
-    message: `there is no SSH connection: ${unreachable}. At least half of the consumer's hosts must be up, and those must accept the login.`,
-    fix: "Fix the host, or take it out of the consumer's hosts if it is gone for good.",
-  };
+function checkSetup(move: ObservedMove, server: ReadServer): Problem[] {
+  const { name, preflight } = server;
+  // There are no preflight facts if the consumer has not been repointed since an earlier move.
+  if (!preflight) return checkEditPossible(move, server);
+  return [
+    ...checkUsesSource(server, preflight),
+    ...checkCanaryDatabaseExists(name, move.consumer, preflight),
+    ...checkQueryClusterExists(name, move.consumer, preflight),
+    ...checkEditPossible(move, server),
+    ...checkOtherFilesLoadable(server, preflight),
+  ];
+}
+
+/** The lenient check of one server, which need not answer queries. */
+function checkServerFiles(move: ObservedMove, server: ReadServer): Problem[] {
+  const { preflight } = server;
+  const problems = checkEditPossible(move, server);
+  // A broken file that is not edited would make the repointing take a healthy server out of service. An unhealthy server
+  // has nothing to lose, and must not block a rollback.
+  if (preflight && isServerHealthy(server)) problems.push(...checkOtherFilesLoadable(server, preflight));
+  return requireFileToEdit(move, server, problems);
+}
+
+/** Returns the problems if there are any, because they usually explain a lack of files to edit. Otherwise reports such a lack. */
+function requireFileToEdit({ from }: EnsemblePair, server: ReadServer, problems: Problem[]): Problem[] {
+  if (problems.length > 0 || server.configuration.filesToEdit.length > 0) return problems;
+  return [nodesNotFoundProblem(server, from.side)];
+}
+
+/** Checks that the content of each file can be edited, and that each file which has to change can be replaced on disk. */
+function checkEditPossible(move: EnsemblePair, server: ReadServer): Problem[] {
+  const contentProblems = checkFilesEditable(server);
+  const paths = listPathsToChange(server.configuration, move);
+  return [...contentProblems, ...paths.flatMap((path) => server.replaceProblemsByPath?.get(path) ?? [])];
 }
 
 /**
- * Returns the paths of the edited files that have yet to change. A migration changes every element that does not list
- * exactly the target's servers, and a rollback only those that still name the ensemble that it leaves.
+ * A file to edit may have the right nodes already. A migration changes every element that does not list exactly the target's
+ * servers, and a rollback only those that still name the target.
  */
-function listPathsToChange({ edited, files, classifyNodes }: Configuration, { to }: EnsemblePair): string[] {
+function listPathsToChange(
+  { filesToEdit, files, classifyNodes }: Configuration,
+  { to }: EnsemblePair,
+): string[] {
   const mustElementChange = (path: string, element: string) => {
     const nodes = files.find((file) => file.path === path)?.elements.get(element) ?? [];
     return isRollback({ to })
       ? classifyNodes(nodes).isFrom
       : !isDeepStrictEqual(toServerAddresses(nodes), to.addresses);
   };
-  return edited
+  return filesToEdit
     .filter(({ path, elements }) => elements.some((element) => mustElementChange(path, element)))
     .map(({ path }) => path);
 }
@@ -132,9 +119,9 @@ function listPathsToChange({ edited, files, classifyNodes }: Configuration, { to
 function checkCanaryDatabaseExists(
   where: string,
   { canary, query }: ClickHouseArgs,
-  { engine }: Preflight,
+  { databaseEngine }: Preflight,
 ): Problem[] {
-  if (!canary || engine !== undefined) return [];
+  if (!canary || databaseEngine !== undefined) return [];
   return [
     {
       code: "clickhouse-database-missing",
@@ -148,42 +135,71 @@ function checkCanaryDatabaseExists(
 function checkQueryClusterExists(
   where: string,
   { query }: ClickHouseArgs,
-  { clusters }: Preflight,
+  { clusterNames }: Preflight,
 ): Problem[] {
-  if (query.cluster === undefined || !clusters || clusters.includes(query.cluster)) return [];
+  if (query.cluster === undefined || !clusterNames || clusterNames.includes(query.cluster)) return [];
+  const alternatives = clusterNames.length > 0 ? `, only ${clusterNames.join(", ")}` : "";
   return [
     {
       code: "clickhouse-cluster-missing",
       where,
-      message: `remote_servers has no cluster ${query.cluster}${clusters.length > 0 ? `, only ${clusters.join(", ")}` : ""}.`,
+      message: `remote_servers has no cluster ${query.cluster}${alternatives}.`,
       fix: "Name another one in query.cluster of the ClickHouse consumer, or remove that setting.",
     },
   ];
 }
 
-const NOT_ANSWERING = {
+/**
+ * Refuses servers with different root znodes in an ensemble that moves, because they cannot replicate to each other. Both the
+ * canary and the rolling restart assume that they can.
+ */
+function checkSingleCluster({ consumer, facts }: ObservedMove): Problem[] {
+  const movingEnsembles = new Set(facts.servers.flatMap(({ moving = [] }) => moving));
+  return [...movingEnsembles].flatMap((ensemble) =>
+    checkSingleRoot(consumer.name, `<root> in <${toElementPath(ensemble)}>`, listRoots(facts, ensemble)),
+  );
+}
+
+function listRoots({ servers }: ClickHouseFacts, ensemble: string): { host: string; root: string }[] {
+  return servers.flatMap(({ name, configuration }) => {
+    const root = configuration?.loaded?.roots.get(ensemble);
+    return root === undefined ? [] : [{ host: name, root }];
+  });
+}
+
+function hostUnreachableProblem({ name, unreachable }: ReplicaServerFacts): Problem {
+  return {
+    code: "clickhouse-host-unreachable",
+    where: name,
+    message: `there is no SSH connection: ${unreachable}. At least half of the consumer's hosts must be up, and those must accept the login.`,
+    fix: "Fix the host, or take it out of the consumer's hosts if it is gone for good.",
+  };
+}
+
+const NOT_ANSWERING: HealthProblem = {
   code: "clickhouse-not-answering",
   found: "ClickHouse does not answer",
   fix: "Start ClickHouse on this host, and run the same command again.",
-} as const;
+};
 
-function checkHealth({ name: where, replicas, queryProblem }: ReplicaServerFacts): Problem[] {
-  const problems = replicas ? findReplicaProblems(replicas) : [queryProblem ?? NOT_ANSWERING];
-  return problems.map(({ code, found, fix }) => ({
+function unhealthyProblem(where: string, { code, found, fix }: HealthProblem): Problem {
+  return {
     code,
     where,
     message: `${found}. Every replicated table must be writable before the move begins.`,
     fix,
-  }));
+  };
 }
 
-function checkUndeclaredReplicas({ undeclared = [] }: ClickHouseFacts): Problem[] {
-  return undeclared.map(({ table, replica, host }) => ({
+function undeclaredReplicaProblem(undeclared: UndeclaredReplica): Problem {
+  const { replica, host } =
+    undeclared.kind === "named" ? undeclared : { replica: `${undeclared.count} more`, host: "unknown" };
+  return {
     code: "clickhouse-replica-undeclared",
     where: host,
     message:
-      `${replica}, a replica of ${table}, is on a host that the consumer does not name. ` +
+      `${replica}, a replica of ${undeclared.table}, is on a host that the consumer does not name. ` +
       "A replica that is left behind would be split from the others.",
     fix: "Add its host to the consumer's hosts, or drop the replica if it is gone for good.",
-  }));
+  };
 }

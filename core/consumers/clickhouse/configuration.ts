@@ -1,19 +1,18 @@
 /**
- * Finds every element in a server's configuration files that names an ensemble of the migration. All such elements are
- * edited.
+ * Reads a ClickHouse server's configuration files, and finds the *locations* to edit. A location is an XML element in a
+ * file, such as `zookeeper-servers` in metrika.xml, that lists ZooKeeper servers (*nodes*).
  *
- * A running server reports which files it has loaded. Because the server may be down when it is repointed, the
- * preflight also records the locations on the server's host. No path is ever taken from the journal.
+ * 1. Ask the server which files it has loaded. If it cannot tell, take the files of the *expected* locations: those that the
+ *    preflight has recorded on the host, or else a default.
+ * 2. Search those files for every element that names a server of the source or of the target.
+ * 3. Add the expected locations that this search has missed, so that they are edited or reported, and not silently skipped.
  */
-import { z } from "zod";
 import { EditError } from "../../editors/errors";
 import { ask } from "../../engine/ask";
-import type { MigrationError } from "../../engine/errors";
-import { parseJson } from "../../engine/json";
+import { Refusal, type MigrationError } from "../../engine/errors";
 import type { Host } from "../../host/contract";
 import { readCurrentContent } from "../../journal/in-place";
 import { readOriginal } from "../../journal/originals";
-import { createMigrationDirectory, getMigrationDirectory } from "../../journal/state-directory";
 import { namesEitherSide } from "../connections";
 import type { HostContext } from "../driver";
 import type { ClickHouseArgs } from "./args";
@@ -27,7 +26,28 @@ import {
 } from "./config-file";
 import { readLoadedConfig, type LoadedConfig } from "./loaded-config";
 import type { ClickHouseServer } from "./query";
+import { loadConfigLocations } from "./recorded-locations";
 import { toClickHouseServer } from "./server";
+
+export interface Configuration {
+  /** The merged configuration that the running server has loaded. Either this or `loadFailure` is set. */
+  readonly loaded?: LoadedConfig;
+  readonly loadFailure?: LoadFailure;
+  /** The files of step 1. */
+  readonly files: readonly ParsedFile[];
+  /** The locations of steps 2 and 3, grouped by file. */
+  readonly filesToEdit: readonly EditedConfig[];
+  /** Reports which ensembles a list of nodes from these files names. Host names are resolved on the server's host. */
+  readonly classifyNodes: NodeClassifier;
+}
+
+/**
+ * Why the loaded configuration is unknown. The server is asked for its data directory, which has that configuration in
+ * a file.
+ */
+type LoadFailure =
+  | { readonly kind: "query failed"; readonly error: MigrationError }
+  | { readonly kind: "file unreadable"; readonly error: Refusal };
 
 export interface ParsedFile {
   readonly path: string;
@@ -39,107 +59,50 @@ export interface ParsedFile {
   readonly error?: EditError;
 }
 
-export interface Configuration {
-  /** Absent if the server's merged configuration cannot be read. */
-  readonly loaded?: LoadedConfig;
-  /** The reason why `loaded` is absent. */
-  readonly unread?: MigrationError;
-  /** The files that the server has loaded or, if those are unknown, the files recorded by the preflight. */
-  readonly files: readonly ParsedFile[];
-  /** The files and elements that the migration edits. */
-  readonly edited: readonly EditedConfig[];
-  /** Reports which ensembles a list of nodes from these files names. Host names are resolved on the server's host. */
-  readonly classifyNodes: NodeClassifier;
+interface ExpectedLocations {
+  readonly origin: "record" | "default";
+  readonly locations: readonly ConfigLocation[];
 }
 
 type ConfigContext = Omit<HostContext<ClickHouseArgs>, "facts">;
 
-/** Where the nodes are in a conventional installation. Used only if nothing better is known. */
+/** Where the nodes are in a conventional installation. */
 const DEFAULT_LOCATION: ConfigLocation = {
   path: "/etc/clickhouse-server/metrika.xml",
   element: "zookeeper-servers",
 };
 
-/**
- * Reads a server's configuration files, and finds the elements to edit.
- *
- * The files are those that the server has loaded. If it is down, they are the _expected_ locations: those that the
- * preflight has recorded, or else {@link DEFAULT_LOCATION}. Every element that names either ensemble is edited. An expected
- * location at which that search fails is added, unless it is the default one and merely a guess.
- */
 export async function readConfiguration(context: ConfigContext): Promise<Configuration> {
-  const { host } = context;
-  const { migration } = context.runtime;
-  const [{ loaded, unread }, recordedLocations] = await Promise.all([
+  const [{ loaded, loadFailure }, expected] = await Promise.all([
     tryReadLoadedConfig(toClickHouseServer(context)),
-    loadConfigLocations(context),
+    findExpectedLocations(context),
   ]);
-  const expectedLocations = recordedLocations ?? [DEFAULT_LOCATION];
-  const files = await readConfigFiles(
-    host,
-    migration,
-    loaded?.files ?? expectedLocations.map(({ path }) => path),
-  );
-  const nodesInFiles = files.flatMap(({ elements }) => [...elements.values()].flat());
-  const loadedNodes = [...(loaded?.ensembles.values() ?? [])].flat();
-  const classifyNodes = await createNodeClassifier(host, context, [...nodesInFiles, ...loadedNodes]);
-  const locations = findElementsNamingEitherSide(files, classifyNodes);
-  const missedLocations = listMissedLocations(expectedLocations, locations, files);
-  const wasRecorded = recordedLocations !== undefined;
-  if (missedLocations.length > 0 && (wasRecorded || (await wasDefaultLocationEdited(host, migration))))
-    locations.push(...missedLocations);
-  return { loaded, unread, files, classifyNodes, edited: groupByFile(locations, files) };
-}
+  const paths = loaded?.files ?? expected.locations.map(({ path }) => path);
+  const files = await readConfigFiles(context.host, context.runtime.migration, paths);
 
-/**
- * {@link findElementsNamingEitherSide} misses a file that is gone or does not parse, and an element that names neither ensemble
- * any more. Returns such locations, which must be edited or reported instead of being silently skipped.
- */
-function listMissedLocations(
-  expected: readonly ConfigLocation[],
-  found: readonly ConfigLocation[],
-  files: readonly ParsedFile[],
-): readonly ConfigLocation[] {
-  if (found.length === 0) return expected;
-  return expected.filter(({ path }) => files.some((file) => file.path === path && isMissingOrBroken(file)));
-}
+  const classifyNodes = await createNodeClassifier(context.host, context, listAllNodes(files, loaded));
+  const found = findElementsNamingEitherSide(files, classifyNodes);
 
-/** The default location is only a guess, unless an earlier edit has saved the original of that file. */
-async function wasDefaultLocationEdited(host: Host, migration: string): Promise<boolean> {
-  return (await readOriginal({ host, migration, path: DEFAULT_LOCATION.path })) !== undefined;
-}
-
-/** Finds the elements that name a server of the source or of the target. */
-function findElementsNamingEitherSide(
-  files: readonly ParsedFile[],
-  classifyNodes: NodeClassifier,
-): ConfigLocation[] {
-  const locations: ConfigLocation[] = [];
-  for (const { path, elements } of files) {
-    for (const [element, nodes] of elements) {
-      if (namesEitherSide(classifyNodes(nodes))) locations.push({ path, element });
-    }
-  }
-  return locations;
-}
-
-function isMissingOrBroken({ content, error }: ParsedFile): boolean {
-  return content === undefined || error !== undefined;
-}
-
-function groupByFile(locations: readonly ConfigLocation[], files: readonly ParsedFile[]): EditedConfig[] {
-  const listElements = (path: string) =>
-    locations.filter((location) => location.path === path).map(({ element }) => element);
-  return files
-    .map(({ path, content }) => ({ path, content, elements: [...new Set(listElements(path))] }))
-    .filter(({ elements }) => elements.length > 0);
+  const missed = listMissedLocations(expected.locations, found, files);
+  const addsMissed = missed.length > 0 && (await areLocationsReliable(context, expected));
+  const locations = addsMissed ? [...found, ...missed] : found;
+  return { loaded, loadFailure, files, classifyNodes, filesToEdit: groupByFile(locations, files) };
 }
 
 async function tryReadLoadedConfig(
   server: ClickHouseServer,
-): Promise<Pick<Configuration, "loaded" | "unread">> {
-  const config = await ask(readLoadedConfig(server));
-  return config.state === "known" ? { loaded: config.value } : { unread: config.error };
+): Promise<Pick<Configuration, "loaded" | "loadFailure">> {
+  const answer = await ask(readLoadedConfig(server));
+  if (answer.state === "known") return { loaded: answer.value };
+  const { error } = answer;
+  if (error instanceof Refusal) return { loadFailure: { kind: "file unreadable", error } };
+  return { loadFailure: { kind: "query failed", error } };
+}
+
+async function findExpectedLocations(context: ConfigContext): Promise<ExpectedLocations> {
+  const recorded = await loadConfigLocations(context);
+  if (recorded) return { origin: "record", locations: recorded };
+  return { origin: "default", locations: [DEFAULT_LOCATION] };
 }
 
 export function readConfigFiles(
@@ -159,28 +122,60 @@ export function readConfigFiles(
   return Promise.all([...new Set(paths)].map(readAndParseFile));
 }
 
-const recordSchema = z.array(z.object({ path: z.string().startsWith("/"), element: z.string() })).min(1);
+function listAllNodes(files: readonly ParsedFile[], loaded: LoadedConfig | undefined): Node[] {
+  const nodesInFiles = files.flatMap(({ elements }) => [...elements.values()].flat());
+  const loadedNodes = loaded ? [...loaded.ensembles.values()].flat() : [];
+  return [...nodesInFiles, ...loadedNodes];
+}
 
-/** Records on the host which elements are edited, for a time when the server cannot tell. */
-export async function saveConfigLocations(
-  context: ConfigContext,
-  edited: readonly EditedConfig[],
-): Promise<void> {
-  const locations = edited.flatMap(({ path, elements }) => elements.map((element) => ({ path, element })));
-  const { host, runtime } = context;
-  await createMigrationDirectory(host, runtime.migration);
-  await host.writeFile(getConfigLocationsPath(context), `${JSON.stringify(locations)}\n`, { mode: "0600" });
+/** Finds the elements that name a server of the source or of the target. */
+function findElementsNamingEitherSide(
+  files: readonly ParsedFile[],
+  classifyNodes: NodeClassifier,
+): ConfigLocation[] {
+  const locations: ConfigLocation[] = [];
+  for (const { path, elements } of files) {
+    for (const [element, nodes] of elements) {
+      if (namesEitherSide(classifyNodes(nodes))) locations.push({ path, element });
+    }
+  }
+  return locations;
+}
+
+function listMissedLocations(
+  expected: readonly ConfigLocation[],
+  found: readonly ConfigLocation[],
+  files: readonly ParsedFile[],
+): readonly ConfigLocation[] {
+  // No element names either ensemble any more, for example after somebody's edit. The expected elements are the best lead.
+  if (found.length === 0) return expected;
+  // Otherwise the search is trusted, except in the files that it could not look into.
+  const unsearchedPaths = files.filter(isMissingOrBroken).map(({ path }) => path);
+  return expected.filter(({ path }) => unsearchedPaths.includes(path));
+}
+
+function isMissingOrBroken({ content, error }: ParsedFile): boolean {
+  return content === undefined || error !== undefined;
+}
+
+/** The default location is only a guess, unless an earlier edit has saved the original of that file. */
+async function areLocationsReliable(
+  { host, runtime }: ConfigContext,
+  { origin }: ExpectedLocations,
+): Promise<boolean> {
+  if (origin === "record") return true;
+  const original = await readOriginal({ host, migration: runtime.migration, path: DEFAULT_LOCATION.path });
+  return original !== undefined;
 }
 
 /**
- * Reads the file locations that the preflight recorded on the host. A damaged record counts as missing, and the next
- * preflight rewrites it.
+ * Drops an expected location whose file is not among `files`. The running server does not load that file, so an edit
+ * would have no effect.
  */
-async function loadConfigLocations(context: ConfigContext): Promise<ConfigLocation[] | undefined> {
-  const file = await context.host.readFile(getConfigLocationsPath(context));
-  return file && parseJson(recordSchema, file.toString("utf8"));
-}
-
-function getConfigLocationsPath({ runtime, consumer }: ConfigContext): string {
-  return `${getMigrationDirectory(runtime.migration)}/${consumer.name}-config-files.json`;
+function groupByFile(locations: readonly ConfigLocation[], files: readonly ParsedFile[]): EditedConfig[] {
+  const listElements = (path: string) =>
+    locations.filter((location) => location.path === path).map(({ element }) => element);
+  return files
+    .map(({ path, content }) => ({ path, content, elements: [...new Set(listElements(path))] }))
+    .filter(({ elements }) => elements.length > 0);
 }

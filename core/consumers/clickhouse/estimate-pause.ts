@@ -7,7 +7,7 @@
  */
 import type { SecondsRange } from "../../engine/interval";
 import { predictInsertDelaySeconds } from "./impact";
-import { isRolling, listServerFacts, reloadsAllServers, type Move } from "./method";
+import { keepsServingUntilRepointed, listServerFacts, reloadsAllServers, type Move } from "./method";
 
 const ACTIVATION_SECONDS_PER_TABLE = { low: 0.001, high: 0.03 };
 /** From ZooKeeper's first confirmed write until the server has a new session, through the old addresses or a reload. */
@@ -23,7 +23,7 @@ export function estimateClickHousePause(move: Move, outage?: SecondsRange): stri
   const { name } = move.consumer;
   const areTablesKnown = listServerFacts(move).some(({ replicas }) => replicas !== undefined);
   if (!areTablesKnown) return undefined;
-  const isForwarded = isRolling(move);
+  const isForwarded = keepsServingUntilRepointed(move);
   if (outage && reloadsAllServers(move)) {
     const { low, high } = estimateTotalSeconds(move, outage);
     const again = isForwarded ? ", again as each replica is repointed" : "";
@@ -38,7 +38,7 @@ export function estimateClickHousePause(move: Move, outage?: SecondsRange): stri
 /** Adds up the outage, the reconnection, the activation of the tables and an insert's retry. Rounds outwards. */
 function estimateTotalSeconds(move: Move, outage: SecondsRange): SecondsRange {
   const activation = estimateActivationSeconds(move);
-  const reconnection = RECONNECTION_SECONDS[isRolling(move) ? "forwarded" : "repointed"];
+  const reconnection = RECONNECTION_SECONDS[keepsServingUntilRepointed(move) ? "forwarded" : "repointed"];
   const low = outage.low + reconnection.low + activation.low;
   const readOnlySeconds = outage.high + reconnection.high + activation.high;
   // An insert that is waiting does not notice that its table is writable again until its next retry.

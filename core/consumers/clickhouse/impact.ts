@@ -3,7 +3,7 @@
  *
  * The server retries an insert that cannot reach ZooKeeper. Statements that depend on a single session cannot be
  * protected, because the session always ends. Only those statements need `writers.pause`, and are called *at risk*.
- * `describe-impact.ts` words the findings for the preview.
+ * `describe-statements.ts` words the findings for the preview.
  */
 import { MigrationError } from "../../engine/errors";
 import { query, QueryFailed, type ClickHouseServer } from "./query";
@@ -33,15 +33,15 @@ interface ProfileRetries {
 /** For each key of {@link AT_RISK_CONDITIONS} that was logged, the users that have sent such a statement. */
 type UsersByKind = ReadonlyMap<string, readonly string[]>;
 
-export const RETRIES = "insert_keeper_max_retries";
-const FIRST_BACKOFF = "insert_keeper_retry_initial_backoff_ms";
-const MAX_BACKOFF = "insert_keeper_retry_max_backoff_ms";
-export const ASYNC_TIMEOUT = "wait_for_async_insert_timeout";
+export const MAX_RETRIES_SETTING = "insert_keeper_max_retries";
+const FIRST_BACKOFF_SETTING = "insert_keeper_retry_initial_backoff_ms";
+const MAX_BACKOFF_SETTING = "insert_keeper_retry_max_backoff_ms";
+export const ASYNC_TIMEOUT_SETTING = "wait_for_async_insert_timeout";
 
 /** The statements that fail when the session ends, and how `system.query_log` shows them. */
 export const AT_RISK_CONDITIONS: Readonly<Record<string, string>> = {
   "quorum inserts": "query_kind = 'Insert' AND Settings['insert_quorum'] NOT IN ('', '0', '1')",
-  "inserts without retries": `query_kind = 'Insert' AND Settings['${RETRIES}'] = '0'`,
+  "inserts without retries": `query_kind = 'Insert' AND Settings['${MAX_RETRIES_SETTING}'] = '0'`,
   // Match the SQL comment that ClickHouse puts before every distributed DDL statement, also in a Replicated database.
   "ON CLUSTER": "startsWith(query, '/* ddl_entry=')",
   "ALTER of replicated tables":
@@ -55,7 +55,9 @@ export const AT_RISK_CONDITIONS: Readonly<Record<string, string>> = {
  * Reads a server's retry settings and its recent at-risk statements. Call this only for a version that retries inserts.
  */
 export async function observeImpact(server: ClickHouseServer): Promise<Impact> {
-  const names = [RETRIES, FIRST_BACKOFF, MAX_BACKOFF, ASYNC_TIMEOUT].map((name) => `'${name}'`).join(", ");
+  const names = [MAX_RETRIES_SETTING, FIRST_BACKOFF_SETTING, MAX_BACKOFF_SETTING, ASYNC_TIMEOUT_SETTING]
+    .map((name) => `'${name}'`)
+    .join(", ");
   const [settings, profiles, atRisk] = await Promise.all([
     query(server, `SELECT name, value FROM system.settings WHERE name IN (${names})`),
     toTableReading(readProfileRetries(server)),
@@ -68,7 +70,7 @@ async function readProfileRetries(server: ClickHouseServer): Promise<ProfileRetr
   const rows = await query(
     server,
     "SELECT coalesce(profile_name, user_name, role_name), value FROM system.settings_profile_elements " +
-      `WHERE setting_name = '${RETRIES}' AND value IS NOT NULL`,
+      `WHERE setting_name = '${MAX_RETRIES_SETTING}' AND value IS NOT NULL`,
   );
   return rows.map(([name = "", value]) => ({ name, retries: Number(value) }));
 }
@@ -106,8 +108,8 @@ async function toTableReading<Value>(pending: Promise<Value>): Promise<TableRead
 
 /** The total time for which an insert is retried. The backoff doubles up to its limit (ZooKeeperRetriesControl). */
 export function computeRetrySeconds({ settings }: Impact, retries: number): number {
-  const maxBackoffMs = settings.get(MAX_BACKOFF) ?? 0;
-  let backoffMs = settings.get(FIRST_BACKOFF) ?? 0;
+  const maxBackoffMs = settings.get(MAX_BACKOFF_SETTING) ?? 0;
+  let backoffMs = settings.get(FIRST_BACKOFF_SETTING) ?? 0;
   let totalMs = 0;
   let retriesLeft = retries;
   while (retriesLeft > 0 && backoffMs > 0 && backoffMs < maxBackoffMs) {
@@ -132,5 +134,5 @@ export function predictInsertDelaySeconds(impact: Impact, outageSeconds: number)
 }
 
 export function getMaxRetries({ settings }: Impact): number {
-  return settings.get(RETRIES) ?? 0;
+  return settings.get(MAX_RETRIES_SETTING) ?? 0;
 }

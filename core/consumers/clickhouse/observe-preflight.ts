@@ -1,6 +1,6 @@
 /**
- * Observes what the checks before a move need to know about one running ClickHouse server, beyond its tables: whether it is
- * connected to the ensemble that it leaves, and whether a reload and the canary can work. `observe.ts` calls this.
+ * Observes what the checks before a move need to know about one running ClickHouse server, beyond its tables. Each field of
+ * {@link Preflight} answers one question, and all are asked concurrently. `observe.ts` calls this.
  */
 import { dirname, extname } from "node:path";
 import { askEach, listEvidence, RETHROW_FAILED } from "../../engine/ask";
@@ -9,37 +9,31 @@ import type { Host } from "../../host/contract";
 import { joinHostAndPort } from "../../host/host-and-port";
 import { defineScript } from "../../host/script";
 import { listClientPorts } from "../../zookeeper/config/client-ports";
-import { observeEnsembleConnections } from "../connections";
 import { isRollback, type ConsumerContext } from "../driver";
 import type { ClickHouseArgs } from "./args";
 import { readDatabaseEngine } from "./canary";
 import { createNodeClassifier, type Node } from "./config-file";
-import { readConfigFiles, type Configuration, type ParsedFile } from "./configuration";
-import { MAIN_ENSEMBLE, readZooKeeperSessions, type Session } from "./loaded-config";
-import { query, QueryFailed, type ClickHouseServer } from "./query";
+import { readConfigFiles, type ParsedFile } from "./configuration";
+import { observeSourceConnection, type SourceConnection } from "./observe-connection";
+import { query, type ClickHouseServer } from "./query";
+import type { ServerSetup } from "./server-setup";
 
-export interface Preflight {
-  /** Files that the next reload or start would merge, but that are not loaded. */
-  readonly unloaded: readonly ParsedFile[];
-  /** `isOnFrom` marks the sessions with the ensemble `from`. Empty in a rollback, and for versions that do not report sessions. */
-  readonly sessions: readonly (Session & { readonly isOnFrom: boolean })[];
-  /** Set to an explanation if the server's connection to `from` could not be confirmed. */
-  readonly unconnected?: string;
-  /** Ensembles that appear unrelated to the migration, but name a server of `from` by an alternative address. */
-  readonly aliased: readonly string[];
-  /** The engine of `query.database`. Absent if the database does not exist. */
-  readonly engine?: string;
-  /** The cluster names in `remote_servers`. Read only if `query.cluster` is set. */
-  readonly clusters?: readonly string[];
+export interface Preflight extends SourceUse {
+  /** Files that were added since the server loaded its configuration. If one is broken, the next reload or start fails. */
+  readonly filesMergedAtNextReload: readonly ParsedFile[];
+  /** The engine of `query.database`, in which the canary is created. Absent if the database does not exist. */
+  readonly databaseEngine?: string;
+  /** The cluster names in `remote_servers`. Read only if `query.cluster` is set, which must be among them. */
+  readonly clusterNames?: readonly string[];
 }
 
-/** What has been read from a server before its tables are queried. */
-export interface ServerSetup {
-  readonly configuration: Configuration;
-  readonly version?: string;
-  /** ClickHouse's names for the ensembles that belong to the migration (`moving`) and for all others (`staying`). */
-  readonly moving: readonly string[];
-  readonly staying: readonly string[];
+interface SourceUse {
+  readonly sourceConnection: SourceConnection;
+  /**
+   * ClickHouse's names for the ensembles that seem unrelated to the migration, but name a server of the source by another of
+   * its addresses or ports. The repointing would miss them.
+   */
+  readonly ensemblesNamingSourceByAlias: readonly string[];
 }
 
 type Context = ConsumerContext<ClickHouseArgs>;
@@ -49,35 +43,29 @@ export async function observePreflight(
   setup: ServerSetup,
   context: Context,
 ): Promise<Preflight> {
-  const { host } = server;
   const { runtime, consumer } = context;
-  const loadedPaths = setup.configuration.loaded?.files ?? [];
-  const [mergeablePaths, connection, aliased, engine, clusters] = await Promise.all([
-    listMergeableFiles(host, loadedPaths[0]),
-    // Skip these two queries in a rollback, because they would wait for a target that may be gone.
-    isRollback(context) ? { sessions: [] } : observeConnection(server, setup, context),
-    isRollback(context) ? [] : findAliasedEnsembles(host, setup, context),
+  const [newPaths, sourceUse, databaseEngine, clusterNames] = await Promise.all([
+    listNewConfigFiles(server.host, setup),
+    observeSourceUse(server, setup, context),
     readDatabaseEngine(server, consumer.query.database),
-    consumer.query.cluster === undefined
-      ? undefined
-      : query(server, "SELECT DISTINCT cluster FROM system.clusters"),
+    readClusterNames(server, consumer),
   ]);
-  const unloadedPaths = mergeablePaths.filter((path) => !loadedPaths.includes(path));
-  return {
-    unloaded: await readConfigFiles(host, runtime.migration, unloadedPaths),
-    ...connection,
-    aliased,
-    engine,
-    clusters: clusters?.flat(),
-  };
+  const filesMergedAtNextReload = await readConfigFiles(server.host, runtime.migration, newPaths);
+  return { filesMergedAtNextReload, ...sourceUse, databaseEngine, clusterNames };
 }
 
-/** Lists the files that ClickHouse would merge into its main configuration (ConfigProcessor::getConfigMergeFiles). */
-async function listMergeableFiles(host: Host, main: string | undefined): Promise<string[]> {
-  if (main === undefined) return [];
-  const directories = [`${main.slice(0, main.length - extname(main).length)}.d`, `${dirname(main)}/conf.d`];
+/**
+ * Lists the files that ClickHouse would merge into its main configuration, but has not loaded. For `/etc/ck/config.xml`, it
+ * merges the files in `/etc/ck/config.d` and `/etc/ck/conf.d` (ConfigProcessor::getConfigMergeFiles).
+ */
+async function listNewConfigFiles(host: Host, { configuration }: ServerSetup): Promise<string[]> {
+  const loadedPaths = configuration.loaded?.files ?? [];
+  const [mainPath] = loadedPaths;
+  if (mainPath === undefined) return [];
+  const mainPathWithoutExtension = mainPath.slice(0, mainPath.length - extname(mainPath).length);
+  const directories = [`${mainPathWithoutExtension}.d`, `${dirname(mainPath)}/conf.d`];
   const paths = await host.query(listFiles, { args: directories });
-  return paths.filter((path) => /\.(xml|conf|ya?ml)$/.test(path));
+  return paths.filter((path) => /\.(xml|conf|ya?ml)$/.test(path) && !loadedPaths.includes(path));
 }
 
 export const listFiles = defineScript<{ args: readonly string[] }>(
@@ -85,70 +73,53 @@ export const listFiles = defineScript<{ args: readonly string[] }>(
   "scripts/list-files.sh",
 ).returning(({ stdout }) => stdout.split("\n").filter(Boolean));
 
-type ConnectionFacts = Pick<Preflight, "sessions" | "unconnected">;
-
-/** Finds out whether the server is connected to `from`: from its sessions or, in versions that report none, from its host's sockets. */
-async function observeConnection(
+async function observeSourceUse(
   server: ClickHouseServer,
-  { moving }: ServerSetup,
+  setup: ServerSetup,
   context: Context,
-): Promise<ConnectionFacts> {
-  try {
-    const sessions = await readZooKeeperSessions(server);
-    if (sessions) return { sessions: await markSessionsOnFrom(server, sessions, context) };
-    // The query that forces a connection uses the main ensemble, so it says nothing if only other ensembles move.
-    if (!moving.includes(MAIN_ENSEMBLE)) return { sessions: [] };
-    return { sessions: [], unconnected: await explainMissingSocket(server, context) };
-  } catch (error) {
-    // A missing grant says nothing about the connection.
-    const showsMissingSession = error instanceof QueryFailed && !error.is("ACCESS_DENIED");
-    if (!showsMissingSession) throw error;
-    return { sessions: [], unconnected: `ClickHouse has no session with its main ensemble: ${error.reason}` };
-  }
+): Promise<SourceUse> {
+  // In a rollback, these questions would concern the target, and would wait for servers that may be gone.
+  if (isRollback(context))
+    return { sourceConnection: { kind: "not checked" }, ensemblesNamingSourceByAlias: [] };
+  const [sourceConnection, ensemblesNamingSourceByAlias] = await Promise.all([
+    observeSourceConnection(server, setup, context),
+    findEnsemblesNamingSourceByAlias(server.host, setup, context),
+  ]);
+  return { sourceConnection, ensemblesNamingSourceByAlias };
 }
 
-async function markSessionsOnFrom(
-  { host }: ClickHouseServer,
-  sessions: readonly Session[],
-  context: Context,
-): Promise<Preflight["sessions"]> {
-  const nodes = sessions.map(({ node }) => node);
-  const classifyNodes = await createNodeClassifier(host, context, nodes);
-  return sessions.map((session) => ({ ...session, isOnFrom: classifyNodes([session.node]).isFrom }));
-}
-
-/** @returns undefined if the server's host has a connection to `from` */
-async function explainMissingSocket(server: ClickHouseServer, context: Context): Promise<string | undefined> {
-  // A server without replicated tables connects to ZooKeeper lazily, so force a connection.
-  await query(server, "SELECT count() FROM system.zookeeper WHERE path = '/'");
-  const { isFrom, found } = await observeEnsembleConnections(server.host, context);
-  return isFrom ? undefined : `ClickHouse is ${found} of the migration`;
-}
-
-/** Finds the staying ensembles that name a server of `from` by another of its addresses or ports. */
-async function findAliasedEnsembles(
+async function findEnsemblesNamingSourceByAlias(
   host: Host,
-  { configuration, staying }: ServerSetup,
-  { runtime, from }: Context,
+  { configuration, staying: unrelatedEnsembles }: ServerSetup,
+  context: Context,
 ): Promise<string[]> {
-  if (staying.length === 0) return [];
-  const getNodes = (name: string): readonly Node[] => configuration.loaded?.ensembles.get(name) ?? [];
+  if (unrelatedEnsembles.length === 0) return [];
+  const getNodes = (ensemble: string): readonly Node[] => configuration.loaded?.ensembles.get(ensemble) ?? [];
+  // The classifier compares nodes with two lists of addresses. Here it gets all aliases of the source as its list `from`.
+  const sides = { from: { addresses: await listSourceAliases(context) }, to: { addresses: [] } };
+  const classifyNodes = await createNodeClassifier(host, sides, unrelatedEnsembles.flatMap(getNodes));
+  return unrelatedEnsembles.filter((ensemble) => classifyNodes(getNodes(ensemble)).isFrom);
+}
+
+/** Combines every address of the source's hosts, except loopback, with each of the source's client ports. */
+async function listSourceAliases({ runtime, from: source }: Context): Promise<string[]> {
   const answers = await askEach(
-    from.servers,
+    source.servers,
     ({ name }) => readOwnAddresses(runtime.host(name)),
     RETHROW_FAILED,
   );
-  const addresses = listEvidence(answers)
-    .flatMap((hostAddresses) => [...hostAddresses])
-    .filter((address) => !isLoopback(address));
-  // Classify the nodes against a made-up `from` that has every address of the source's hosts, with each client port.
-  const aliases = addresses.flatMap((address) =>
-    listClientPorts(from).map((port) => joinHostAndPort(address, port)),
-  );
-  const classifyNodes = await createNodeClassifier(
-    host,
-    { from: { addresses: aliases }, to: { addresses: [] } },
-    staying.flatMap(getNodes),
-  );
-  return staying.filter((name) => classifyNodes(getNodes(name)).isFrom);
+  const addresses = listEvidence(answers).flatMap((hostAddresses) => [...hostAddresses]);
+  const ports = listClientPorts(source);
+  return addresses
+    .filter((address) => !isLoopback(address))
+    .flatMap((address) => ports.map((port) => joinHostAndPort(address, port)));
+}
+
+async function readClusterNames(
+  server: ClickHouseServer,
+  consumer: ClickHouseArgs,
+): Promise<string[] | undefined> {
+  if (consumer.query.cluster === undefined) return undefined;
+  const rows = await query(server, "SELECT DISTINCT cluster FROM system.clusters");
+  return rows.flat();
 }

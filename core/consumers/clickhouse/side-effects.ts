@@ -1,11 +1,16 @@
 /**
- * Looks for damage that the verification of the tables cannot see. After a new ZooKeeper session, bugs in ClickHouse have
- * crashed a server, which its supervisor then restarted, and have dropped a member from `system.clusters`.
+ * Looks, after a repointing, for damage that the verification of the tables cannot see. After a new ZooKeeper session, bugs in
+ * ClickHouse have had two effects:
+ *
+ * - A server has crashed, and its supervisor has restarted it. We notice that by an uptime that is too short.
+ * - A member has dropped out of `system.clusters`. We notice that by comparing with the server's *baseline*, which the move
+ *   has recorded before the write pause (`steps/record-servers.ts`).
  */
 import { askEach } from "../../engine/ask";
 import { formatHostList, formatTruncatedList, MAX_LISTED_HOSTS } from "../../engine/errors";
 import { groupBy } from "../../engine/group-by";
 import { createInterval } from "../../engine/interval";
+import type { Run } from "../../engine/journal";
 import { listSteps } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import type { FinishedRepointing } from "../driver";
@@ -14,11 +19,11 @@ import type { ClickHouseServer } from "./query";
 import { listServers } from "./server";
 import { readClusterMembers, readUptimeSeconds } from "./server-state";
 import { getReconnectStepId, reconnect } from "./steps/reconnect";
-import { getRecordServersStepId, recordServers } from "./steps/record-servers";
+import { readBaselines, type Baseline } from "./steps/record-servers";
 import { stopServer } from "./steps/stop-server";
 
+/** Its `move` and `repointing` are two runs from the journal, each with its plan and the results of its steps. */
 type Context = FinishedRepointing<ClickHouseArgs>;
-type ServersRecord = NonNullable<ReturnType<typeof recordServers.findResult>>;
 
 /** `uptime()` is rounded down to whole seconds. */
 const UPTIME_TOLERANCE_SECONDS = 2;
@@ -31,71 +36,65 @@ const RESTART_WARNING =
 
 /** @returns one warning for each finding, with the servers that share it */
 export async function findSideEffects(context: Context): Promise<string[]> {
-  const { runtime, consumer, move } = context;
-  const record = recordServers.findResult(move, getRecordServersStepId(consumer.name));
+  const { runtime, consumer, move: moveRun } = context;
+  const baselines = readBaselines(moveRun, consumer.name);
   const servers = listServers(context).filter(({ host }) => !runtime.state.downHosts.has(host.name));
-  const answers = await askEach(servers, (server) => inspectServer(context, server, record));
-  const findings = answers.flatMap(([{ host }, answer]) => {
-    const warnings =
-      answer.state === "known"
-        ? answer.value
-        : [`ClickHouse could not be checked for a restart or lost cluster members: ${answer.reason}`];
-    return warnings.map((warning) => ({ host: host.name, warning }));
-  });
+  const answers = await askEach(servers, (server) =>
+    inspectServer(context, server, baselines.get(server.host.name)),
+  );
+
+  const findings: Finding[] = [];
+  for (const [{ host }, answer] of answers) {
+    const warnings = answer.state === "known" ? answer.value : [describeFailedInspection(answer.reason)];
+    for (const warning of warnings) findings.push({ host: host.name, warning });
+  }
   return groupBy(findings, ({ warning }) => warning).map(
     (group) => `${formatHostList(group.map(({ host }) => host))}: ${group[0].warning}`,
   );
 }
 
-/** What the step `ck.recordServers` saw on one server before the write pause. */
-interface Baseline {
-  readonly recordedAt: string | undefined;
-  readonly members: readonly string[];
+interface Finding {
+  readonly host: string;
+  readonly warning: string;
 }
 
-/** @returns undefined if the move has no record of this host */
-function findBaseline(record: ServersRecord | undefined, host: string): Baseline | undefined {
-  if (!record) return undefined;
-  const view = record.views.find(({ hosts }) => hosts.includes(host));
-  return view && { recordedAt: record.recordedAt, members: view.members };
-}
-
-/** Without a baseline, there are no members to compare, and only a restart after the repointing's own can be noticed. */
+/** @param baseline undefined if the move has no record of this server, for example because it did not answer */
 async function inspectServer(
   context: Context,
   server: ClickHouseServer,
-  record: ServersRecord | undefined,
+  baseline: Baseline | undefined,
 ): Promise<string[]> {
-  const { name } = server.host;
-  const baseline = findBaseline(record, name);
-  const runningSince = findExpectedRunningTime(context, name, baseline?.recordedAt);
+  const upSince = findExpectedUpSince(context, server.host.name, baseline);
   const lostMembers = baseline ? await findLostMembers(server, baseline.members) : [];
 
   const warnings: string[] = [];
-  if (runningSince !== undefined && (await hasRestartedSince(server, runningSince)))
-    warnings.push(RESTART_WARNING);
+  if (upSince !== undefined && (await hasRestartedSince(server, upSince))) warnings.push(RESTART_WARNING);
   if (lostMembers.length > 0) warnings.push(describeLostMembers(lostMembers));
   return warnings;
 }
 
-/**
- * Returns the time since which the server should have been running without a break. If the repointing has restarted
- * it, that is the time of the restart. If it was only reloaded, it is `recordedAt`, from before the write pause.
- * @returns undefined if an interrupted run may have restarted it without recording when
- */
-function findExpectedRunningTime(
-  { move, repointing }: Context,
+/** Returns the instant since which the server should have been running without a break, or undefined if that is unknown. */
+function findExpectedUpSince(
+  { move: moveRun, repointing: repointRun }: Context,
   host: string,
-  recordedAt: string | undefined,
+  baseline: Baseline | undefined,
 ): string | undefined {
-  const stepId = getReconnectStepId(host);
-  const restartedAt = reconnect.findResult(repointing, stepId)?.restartedAt;
+  const restartedAt = reconnect.findResult(repointRun, getReconnectStepId(host))?.restartedAt;
   if (restartedAt !== undefined) return restartedAt;
-  const wasStopped = listSteps(move.plan).some((step) => step.kind === stopServer.kind && step.host === host);
-  const wasReloaded = listSteps(repointing.plan).some(
-    ({ id, params }) => id === stepId && params["canReload"] === true,
+  // We may have restarted the server ourselves, in a process that was interrupted before it could record the time.
+  if (plansToStop(moveRun, host) || !plansToReload(repointRun, host)) return undefined;
+  // The server was only reloaded, so it should have been running since before the write pause.
+  return baseline?.recordedAt;
+}
+
+function plansToStop({ plan }: Run, host: string): boolean {
+  return listSteps(plan).some((step) => step.kind === stopServer.kind && step.host === host);
+}
+
+function plansToReload({ plan }: Run, host: string): boolean {
+  return listSteps(plan).some(
+    ({ id, params }) => id === getReconnectStepId(host) && params["canReload"] === true,
   );
-  return wasReloaded && !wasStopped ? recordedAt : undefined;
 }
 
 /** Compares two durations, so that the server's clock does not matter. */
@@ -118,4 +117,8 @@ function describeLostMembers(members: readonly string[]): string {
     `system.clusters has lost ${formatTruncatedList(members, MAX_LISTED_HOSTS)} since the move began, so distributed ` +
     "queries leave that out. Unless you have removed it, restart ClickHouse on the missing server, and check system.clusters again"
   );
+}
+
+function describeFailedInspection(reason: string): string {
+  return `ClickHouse could not be checked for a restart or lost cluster members: ${reason}`;
 }

@@ -1,6 +1,6 @@
 /** Decides which ClickHouse servers can be repointed at the same time without taking a table out of service. Pure. */
 import { groupBy } from "../../engine/group-by";
-import type { ReplicaServerFacts } from "./observe";
+import type { ReplicaServerFacts } from "./facts";
 
 /** The names of the servers that stand in for a server while it is repointed. `all` if its tables are unknown. */
 export type Peers = readonly string[] | "all";
@@ -13,17 +13,17 @@ export interface WaveMember {
 /**
  * Groups the servers into waves, each with at most one replica of every shard. A server whose tables are unknown may share
  * one with any other server, so it gets a wave of its own.
- * @param servers those to repoint. Each joins the first wave that has none of its peers
- * @param cluster all servers of the consumer
+ * @param servers.toRepoint each of these joins the first wave that has none of its peers
+ * @param servers.cluster all servers of the consumer
  */
-export function groupIntoWaves(
-  servers: readonly ReplicaServerFacts[],
-  cluster: readonly ReplicaServerFacts[],
-): WaveMember[][] {
+export function groupIntoWaves({
+  toRepoint,
+  cluster,
+}: Record<"toRepoint" | "cluster", readonly ReplicaServerFacts[]>): WaveMember[][] {
   const replicaSets = listReplicaSets(cluster);
   const unobserved = cluster.filter(({ tablePaths }) => tablePaths === undefined).map(({ name }) => name);
   const waves: WaveMember[][] = [];
-  for (const server of servers) {
+  for (const server of toRepoint) {
     const peers = server.tablePaths ? [...listShardPeers(server.name, replicaSets), ...unobserved] : "all";
     const member: WaveMember = { server, peers };
     const wave = waves.find((members) => !members.some((other) => areInConflict(member, other)));

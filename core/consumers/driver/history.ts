@@ -8,38 +8,39 @@ import type { JsonObject, Plan } from "../../engine/step";
 
 /** What the journal records about one consumer. */
 export interface ConsumerHistory {
-  /** The side on which the consumer has last worked. */
-  readonly worked: ConsumerPlacement;
-  /**
-   * The id of the move that has cut the consumer off from ZooKeeper, without forwarding. Absent once a repointing has
-   * finished.
-   */
-  readonly fencedBy?: string;
-  /**
-   * Whether the writers are running, because no move has left them paused. That is possible even with `fencedBy`.
-   * @default false
-   */
-  readonly hasRunningWriters?: boolean;
-  /**
-   * Whether the last finished move forwarded the consumer, and no repointing has finished since. Its servers then work
-   * with the active side, although their files may name the side in `worked`.
-   * @default false
-   */
-  readonly isForwarded?: boolean;
-  /** Whether no repointing to the target has ever begun, not even one that was undone. @default false */
-  readonly knowsOnlySource?: boolean;
-  /** The hosts that the last finished repointing has deferred, so that their files may name either side. @default none */
-  readonly deferredHosts?: readonly string[];
-  /** The plan of the last finished move, unless a repointing has followed. It may predate the consumer's declaration. */
-  readonly precedingMove?: Plan;
-  /** Returns the most recent result of a step, from any run. */
-  readonly findLastResult: (step: string) => LastStepResult | undefined;
+  /** Whether the consumer is between a move and its repointing. */
+  readonly precedingMove: PrecedingMove;
+  readonly placement: ConsumerPlacement;
+  /** False while a move or a repointing has left the writers paused, or the servers stopped. */
+  readonly hasRunningWriters: boolean;
+  /** Whether no repointing to the target has ever begun, not even one that was undone. */
+  readonly knowsOnlySource: boolean;
+  /** The hosts that were down during the last finished repointing, so that their files may name either side. */
+  readonly deferredHosts: readonly string[];
+  /** Returns the most recent result of the step with this id, from any run. */
+  readonly findLastResult: (stepId: string) => LastStepResult | undefined;
 }
 
-/** The side that a consumer's servers last used. Their data on the other side is older. */
+/**
+ * The last finished move, as long as the consumer still awaits its repointing after that move. The user may have declared the
+ * consumer only after the move, whose `plan` then has no steps for it.
+ */
+export type PrecedingMove =
+  /** No move has finished yet, or the consumer has been repointed since. */
+  | { readonly kind: "none" }
+  /** The consumer's files still name the old addresses, but it reaches the active side through them. */
+  | { readonly kind: "forwarded"; readonly plan: Plan }
+  /** The move has cut the consumer off from ZooKeeper. `id` identifies the move's run in the journal. */
+  | { readonly kind: "fenced"; readonly id: string; readonly plan: Plan };
+
+/** Which side the consumer's servers last used directly. Their data on the other side is older. */
 export interface ConsumerPlacement {
+  /** The destination of the last finished repointing, or the source if there was none. */
   readonly on: ActiveSide;
-  /** The destination of an unfinished repointing, which the servers may have used since. */
+  /**
+   * The destination of a later repointing that has passed its point of no return, but has not finished. Some servers
+   * may have used that side too.
+   */
   readonly perhapsOn?: ActiveSide;
 }
 

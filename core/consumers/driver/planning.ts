@@ -3,9 +3,15 @@ import { listSteps, type Stage, type Step } from "../../engine/step";
 import type { Hosts } from "../../host/contract";
 import type { EnsemblePair } from "../../zookeeper/server/ensemble";
 import type { ConsumerMove, ConsumerState } from "./context";
+import type { ConsumerHistory } from "./history";
 
 export function isRollback({ to }: Pick<EnsemblePair, "to">): boolean {
   return to.side === "source";
+}
+
+/** Returns the id of the move that has cut the consumer off from ZooKeeper, if no repointing has finished since. */
+export function getFencingMoveId({ precedingMove }: ConsumerHistory): string | undefined {
+  return precedingMove.kind === "fenced" ? precedingMove.id : undefined;
 }
 
 /**
@@ -16,8 +22,8 @@ export function isRollback({ to }: Pick<EnsemblePair, "to">): boolean {
 export function canJoinDestinationEarly({ past, facts, to, deferral }: ConsumerMove<unknown>): boolean {
   if (!facts || !past) return false;
   const stillDown = deferral?.downHosts ?? [];
-  const hasReturnedHost = (past.deferredHosts ?? []).some((host) => !stillDown.includes(host));
-  const mayHaveUsedDestination = past.worked.on === to.side || past.worked.perhapsOn === to.side;
+  const hasReturnedHost = past.deferredHosts.some((host) => !stillDown.includes(host));
+  const mayHaveUsedDestination = past.placement.on === to.side || past.placement.perhapsOn === to.side;
   return hasReturnedHost || mayHaveUsedDestination;
 }
 

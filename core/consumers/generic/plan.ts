@@ -59,7 +59,7 @@ function planChangeWhileForwarded(move: ProgramMove, steps: StepFactories): Stag
  * closes the sessions of the process that it replaces.
  */
 function listSessionsToClose({ past }: ProgramMove): RestartOptions["oldSessions"] {
-  if (!past?.isForwarded) return [];
+  if (past?.precedingMove.kind !== "forwarded") return [];
   return findSessionsClosedOnRestart(past.findLastResult);
 }
 
@@ -122,7 +122,7 @@ function listBatches(move: ProgramMove, hosts: readonly string[], batchSize: num
 
 /** Whether a host was down during the last repointing, and has come back with files that lead to no ZooKeeper. */
 function isStranded({ staleHosts, past, facts }: ProgramMove, host: string): boolean {
-  const wasDown = past?.deferredHosts?.includes(host) ?? false;
+  const wasDown = past?.deferredHosts.includes(host) ?? false;
   // A host that was down need not have stale files. If it has missed both a move and its rollback, they are right again.
   const hasStaleFiles = staleHosts?.includes(host) ?? false;
   const isDisconnected = facts?.disconnected?.includes(host) ?? false;

@@ -46,5 +46,5 @@ function cannotRunThroughMove({ consumer, route, needsZooKeeperToStop }: Program
 
 /** Whether a move has already stopped or cut off the program, and no repointing has finished since. */
 function hasLostZooKeeper({ past }: ProgramMove): boolean {
-  return past?.fencedBy !== undefined;
+  return past?.precedingMove.kind === "fenced";
 }

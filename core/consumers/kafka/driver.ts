@@ -106,7 +106,7 @@ async function readClusterFacts(context: ConsumerContext<KafkaArgs>): Promise<Ki
     if (effect) restartRisks.push(toRestartRisk(broker.host, effect, downHosts));
   }
   // Once a move has stopped the brokers, a refusal would only prolong their outage.
-  const isBeforeStop = context.operation === "move" && context.past.fencedBy === undefined;
+  const isBeforeStop = context.operation === "move" && context.past.precedingMove.kind !== "fenced";
   const isStopUnsafe = isBeforeStop && downHosts.length > 0 && mayElectStaleReplica(brokers, cluster);
   return {
     restartRisks,
@@ -122,8 +122,8 @@ async function readClusterFacts(context: ConsumerContext<KafkaArgs>): Promise<Ki
  */
 function getServingEnsemble({ operation, past, from, to }: ConsumerContext<KafkaArgs>): Ensemble {
   if (operation === "move") return from;
-  const wasCutOffByMove = past.fencedBy !== undefined;
-  const usesDestination = past.isForwarded || past.worked.on === to.side;
+  const wasCutOffByMove = past.precedingMove.kind === "fenced";
+  const usesDestination = past.precedingMove.kind === "forwarded" || past.placement.on === to.side;
   return wasCutOffByMove || usesDestination ? to : from;
 }
 

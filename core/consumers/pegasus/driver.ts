@@ -5,7 +5,7 @@
  * metadata in ZooKeeper, so only they are repointed. Read on in `facts.ts` (what is observed), `check.ts` (what is
  * refused) and `plan.ts` (the order of the steps).
  */
-import type { ConsumerContext, ConsumerDriver, ConsumerMove } from "../driver";
+import { getFencingMoveId, type ConsumerContext, type ConsumerDriver, type ConsumerMove } from "../driver";
 import { pegasusSchema, type PegasusArgs } from "./args";
 import { checkPegasus } from "./check";
 import {
@@ -133,7 +133,7 @@ async function hasPossibleWrites(context: ConsumerContext<PegasusArgs>): Promise
   const metasOnDestination = await findMetasOnDestination(runtime, metas, {
     repointing: toRepointing(context),
     consumer: consumer.name,
-    fencedBy: past.fencedBy,
+    fencedBy: getFencingMoveId(past),
   });
   return metasOnDestination.length > 0;
 }

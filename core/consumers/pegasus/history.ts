@@ -8,7 +8,12 @@
 import type { Route } from "../../engine/route";
 import { listSteps } from "../../engine/step";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
-import type { ConsumerContext, ConsumerHistory, ConsumerPlacement } from "../driver";
+import {
+  getFencingMoveId,
+  type ConsumerContext,
+  type ConsumerHistory,
+  type ConsumerPlacement,
+} from "../driver";
 import type { PegasusArgs } from "./args";
 import type { ClusterRecord } from "./record";
 import { getRecordStepId, recordCluster } from "./steps/record-cluster";
@@ -29,24 +34,24 @@ export interface JournalFacts {
 export function readJournalFacts({ consumer, from, to, past }: ConsumerContext<PegasusArgs>): JournalFacts {
   const unfencedMove = findUnfencedMove(consumer, past);
   // Forwarded metas have worked on the move's destination since its cutover, whatever their files say.
-  const placement = unfencedMove?.forwards ? { on: unfencedMove.to } : past.worked;
+  const placement = unfencedMove?.forwards ? { on: unfencedMove.to } : past.placement;
   return {
     from,
     newest: locateNewestMetadata(placement, to.side),
     record: findLastClusterRecord(consumer, past),
-    // `past.fencedBy` names any move without forwarding, even a move that did not know this cluster and so stopped no meta.
-    fencedBy: unfencedMove ? undefined : past.fencedBy,
+    // Any move without forwarding counts as `fenced`, even a move that did not know this cluster and so stopped no meta.
+    fencedBy: unfencedMove ? undefined : getFencingMoveId(past),
     unfencedMove,
   };
 }
 
-/** `precedingMove` is the plan of the last finished move, unless a repointing has followed it. */
+/** `precedingMove` is the last finished move, unless a repointing has followed it. */
 function findUnfencedMove({ name }: PegasusArgs, { precedingMove }: ConsumerHistory): Route | undefined {
-  if (!precedingMove) return undefined;
-  const hasStoppedMetas = listSteps(precedingMove).some(
+  if (precedingMove.kind === "none") return undefined;
+  const hasStoppedMetas = listSteps(precedingMove.plan).some(
     ({ kind, params }) => kind === stopMeta.kind && params["consumer"] === name,
   );
-  return hasStoppedMetas ? undefined : precedingMove.route;
+  return hasStoppedMetas ? undefined : precedingMove.plan.route;
 }
 
 function locateNewestMetadata(
@@ -80,8 +85,8 @@ export function findLastClusterRecord(
  * `isDamaged` says that neither ensemble has metadata on which a meta may be started. A finished repointing has rebuilt
  * the metadata, so the mark no longer applies. If the metadata is damaged again, the next move finds that out for itself.
  */
-function forgetDamageOnceRepointed(record: ClusterRecord, { fencedBy }: ConsumerHistory): ClusterRecord {
-  const isRepointed = fencedBy === undefined;
+function forgetDamageOnceRepointed(record: ClusterRecord, { precedingMove }: ConsumerHistory): ClusterRecord {
+  const isRepointed = precedingMove.kind !== "fenced";
   return isRepointed ? { ...record, isDamaged: undefined } : record;
 }
 

@@ -98,7 +98,7 @@ async function findStrayMetas(
   const hasLedOnDestination = journal.newest === "destination";
   // Every move of the cluster makes a record, so a cluster without a record has never been moved.
   const hasBeenMoved = facts.record !== undefined;
-  const awaitsRepointing = context.past.precedingMove !== undefined;
+  const awaitsRepointing = context.past.precedingMove.kind !== "none";
   const isAlreadyRepointed = hasLedOnDestination && hasBeenMoved && !awaitsRepointing;
   if (context.operation !== "repoint" || !isAlreadyRepointed) return undefined;
   return findMetasOnOrigin(context.runtime, facts.metas.filter(isReachable), toRepointing(context));

@@ -49,8 +49,8 @@ export function defineEditStep<Args extends ConsumerArgs>(kind: string, files: F
     role: "edit",
     params: z.object({ loads: loadTimeSchema }),
     result: editResultSchema.extend(configLoadedSchema.shape),
-    describe: ({ consumer, to, shown = files.formatFiles(consumer), params }) =>
-      describeEdit(shown, { restores: isRollback({ to }), loads: params.loads }),
+    describe: ({ consumer, to, descriptionDetail: paths = files.formatFiles(consumer), params }) =>
+      describeEdit(paths, { restores: isRollback({ to }), loads: params.loads }),
     async observe(context) {
       // Before the first attempt, report "not done" without reading the files: clients are waiting, and `apply` leaves
       // correct files untouched.
@@ -88,8 +88,8 @@ export function defineTrialWriteStep<Args extends ConsumerArgs>(kind: string, fi
     kind,
     role: "check",
     preview: { name: "a trial write of the consumers' files", runs: "never" },
-    describe: ({ consumer, shown = files.formatFiles(consumer) }) => ({
-      action: `rewrite ${shown} unchanged, to test write access`,
+    describe: ({ consumer, descriptionDetail: paths = files.formatFiles(consumer) }) => ({
+      action: `rewrite ${paths} unchanged, to test write access`,
     }),
     observe: createAlwaysApplyObserver("it was written", "not tried yet"),
     async apply(context) {

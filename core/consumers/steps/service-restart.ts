@@ -156,10 +156,14 @@ async function runAndAwaitReconnect(
   command: string,
   timeoutMs: number,
 ): Promise<Observation<never>> {
-  const { ports: localPortsBefore } = await observeServiceConnections(context);
+  const { localPortsToDestination: localPortsBefore } = await observeServiceConnections(context);
   await runServiceCommand(context.host, command);
   const observeNewConnection = async () => {
-    const { done: isOnDestinationOnly, found, ports: localPorts } = await observeServiceConnections(context);
+    const {
+      done: isOnDestinationOnly,
+      found,
+      localPortsToDestination: localPorts,
+    } = await observeServiceConnections(context);
     if (!isOnDestinationOnly) return { done: false, found };
     const hasNewConnection = localPorts.some((port) => !localPortsBefore.includes(port));
     return hasNewConnection ? { done: true, found } : { done: false, found: `${found}, as before` };

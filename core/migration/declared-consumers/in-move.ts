@@ -81,7 +81,14 @@ export function listConsumersOnTarget(
   { consumers }: Pick<MigrationArgs, "consumers">,
   { findLastResult }: History,
 ): ConsumerState[] {
-  const past: ConsumerHistory = { worked: { on: "target" }, findLastResult };
+  const past: ConsumerHistory = {
+    precedingMove: { kind: "none" },
+    placement: { on: "target" },
+    hasRunningWriters: true,
+    knowsOnlySource: false,
+    deferredHosts: [],
+    findLastResult,
+  };
   return consumers.map((consumer) => ({ consumer, past }));
 }
 

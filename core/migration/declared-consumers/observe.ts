@@ -11,6 +11,7 @@ import type {
   ConsumerHistory,
   ConsumerState,
   Deferral,
+  PrecedingMove,
 } from "../../consumers/driver";
 import { getConsumerDeclaration, getConsumerDriver, type Consumer } from "../../consumers/drivers";
 import { selectPlainOrTlsEnsembles } from "../../consumers/secure";
@@ -18,6 +19,7 @@ import { askEach, listEvidence } from "../../engine/ask";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide, Move, Repointing } from "../../engine/operation";
 import { getMoveEnsembles } from "../inputs/sides";
+import type { ConsumerStateName } from "../state/consumer-state";
 import type { MigrationContext } from "../state/context";
 import { getDeferralLimit, omitHosts, readDeferredHosts } from "../state/deferred-hosts";
 import type { History } from "../state/history";
@@ -80,7 +82,7 @@ export async function observeConsumer(
 
   // A driver observes by running some of the consumer's commands, so their programs must be trustworthy. If a move has
   // cut the consumer off, checking the same commands again would prolong its write pause.
-  const isCutOffByMove = past.fencedBy !== undefined;
+  const isCutOffByMove = past.precedingMove.kind === "fenced";
   await requireTrustedCommands(context, reachablePart, { skipsAlreadyChecked: isCutOffByMove });
 
   const [facts, meetsOlderData] = await Promise.all([
@@ -154,20 +156,21 @@ export function buildConsumerContext(
 function getConsumerHistory(history: History, consumer: Consumer): ConsumerHistory {
   const { name } = consumer;
   const state = history.getConsumerState(name);
-  const isForwarded = CONSUMER_STATES[state].reachesData === "by forwarding";
-  const moveAwaitingRepointing = isRepointed(state) ? undefined : history.findLastMoveTo(history.active);
   return {
-    // The side on which the consumer has last worked.
-    worked: history.getPlacement(name),
-    // The id of the move that has cut the consumer off from ZooKeeper. There is none if its connections are forwarded.
-    fencedBy: isForwarded ? undefined : moveAwaitingRepointing?.id,
+    precedingMove: findPrecedingMove(history, state),
+    placement: history.getPlacement(name),
     hasRunningWriters: state !== "stopped" && state !== "paused",
-    isForwarded,
     knowsOnlySource: !history.runs.some((run) => isRepointingToTarget(run, name)),
     deferredHosts: readDeferredHosts(history, consumer).declared,
-    precedingMove: moveAwaitingRepointing?.plan,
     findLastResult: history.findLastResult,
   };
+}
+
+function findPrecedingMove(history: History, state: ConsumerStateName): PrecedingMove {
+  const move = history.findLastMoveTo(history.active);
+  if (!move || isRepointed(state)) return { kind: "none" };
+  if (CONSUMER_STATES[state].reachesData === "by forwarding") return { kind: "forwarded", plan: move.plan };
+  return { kind: "fenced", id: move.id, plan: move.plan };
 }
 
 function isRepointingToTarget({ plan: { operation } }: Run, consumerName: string): boolean {

@@ -73,7 +73,7 @@ function planConsumerFence(move: ConsumerMove): Stage[] {
     ...getConsumerDriver(move.consumer).planFence(move),
   ];
   const { past } = move;
-  const isFencedByEarlierMove = past?.fencedBy !== undefined;
+  const isFencedByEarlierMove = past?.precedingMove.kind === "fenced";
   return isFencedByEarlierMove ? keepFencedOnUndo(stages, past) : stages;
 }
 

@@ -16,7 +16,7 @@ import type { Row } from "../../report/model";
 export type Preview = PlannedPreview | RefusedPreview | SettledPreview;
 
 /** `up` has work to do, which `summary` describes for the terminal. */
-type PlannedPreview = ShownPlan & {
+export type PlannedPreview = ShownPlan & {
   /** What the operator has reviewed. `up` compares its own plan with it. */
   readonly plan: object;
   /** What the preview has chosen for a move that has yet to begin, and `up` keeps. */
@@ -28,7 +28,7 @@ interface RefusedPreview {
 }
 
 /** There is nothing to do. */
-interface SettledPreview {
+export interface SettledPreview {
   readonly isSettled: true;
   /** The status of the migration, for the terminal. */
   readonly found: readonly Row[];

@@ -22,7 +22,5 @@ function buildShards(...totals: number[]) {
 test("a host that is down explains one missing replica of a table, in one shard", () => {
   expect(countUnexplainedReplicas(buildShards(2, 1), 1)).toEqual([]);
   expect(countUnexplainedReplicas(buildShards(2, 2), 2)).toEqual([]);
-  expect(countUnexplainedReplicas(buildShards(2, 2), 1)).toMatchObject([
-    { table: "db.events", replica: "1 more" },
-  ]);
+  expect(countUnexplainedReplicas(buildShards(2, 2), 1)).toMatchObject([{ table: "db.events", count: 1 }]);
 });

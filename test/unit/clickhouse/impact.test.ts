@@ -1,5 +1,5 @@
 /** Tests the preview's description of the impact on writers. */
-import { formatBriefImpact, formatImpact } from "../../../core/consumers/clickhouse/describe-impact";
+import { describeStatements } from "../../../core/consumers/clickhouse/describe-statements";
 import type { Impact } from "../../../core/consumers/clickhouse/impact";
 
 function buildImpact(retries: number, more: Partial<Impact> = {}): Impact {
@@ -15,10 +15,12 @@ function buildImpact(retries: number, more: Partial<Impact> = {}): Impact {
 const known = <Value>(value: Value) => ({ state: "known", value }) as const;
 const DENIED = { state: "unreadable", reason: "no grant" } as const;
 
-const formatImpacts = (...impacts: Impact[]) =>
-  formatImpact(new Map(impacts.map((serverImpact, index) => [`ck${index + 1}`, serverImpact])), false).join(
-    "\n",
-  );
+function describeServers(...impacts: Impact[]) {
+  const impactByHost = new Map(impacts.map((impact, index) => [`ck${index + 1}`, impact]));
+  return describeStatements(impactByHost, { hasPauseCommands: false });
+}
+
+const formatImpacts = (...impacts: Impact[]) => describeServers(...impacts).details.join("\n");
 
 test.each([
   [20, "inserts are retried, and fail only after 143 s (async: 120 s)"],
@@ -56,6 +58,6 @@ test.each<[Impact["atRisk"], string]>([
   [known(new Map([["ON CLUSTER", ["etl"]]])), "ON CLUSTER (etl). Stop them with writers.pause"],
   [DENIED, "cannot be read on ck1 (no grant). Stop them with writers.pause"],
 ])("the brief form says whether writers must be paused (%#)", (atRisk, expected) => {
-  const lines = formatBriefImpact(new Map([["ck1", buildImpact(20, { atRisk })]]), false);
+  const lines = describeServers(buildImpact(20, { atRisk })).brief;
   expect(lines.join("; ")).toContain(expected);
 });

@@ -1,6 +1,6 @@
 /** Tests how ClickHouse's pause is estimated, and how its end is observed. */
 import { estimateClickHousePause } from "../../../core/consumers/clickhouse/estimate-pause";
-import type { ReplicaServerFacts } from "../../../core/consumers/clickhouse/observe";
+import type { ReplicaServerFacts } from "../../../core/consumers/clickhouse/facts";
 import { observeResumed, observeResumedStep } from "../../../core/consumers/clickhouse/steps/observe-resumed";
 import { writableSchema } from "../../../core/engine/timeline";
 import { fakeConsumerMove, fakeConsumerRuntime } from "../consumers/fake-move";

@@ -47,7 +47,9 @@ async function runPreview({ files = { [FILE]: buildConfigXml(MAIN_XML) }, args, 
   });
   const refused = checkClickHouse({ ...fakeConsumerMove(consumer), facts }, true).map(formatProblem);
   const [found] = facts.servers;
-  const edited = found?.configuration?.edited.map(({ path, elements }) => `${path} ${elements.join(" ")}`);
+  const edited = found?.configuration?.filesToEdit.map(
+    ({ path, elements }) => `${path} ${elements.join(" ")}`,
+  );
   return { ...found, refused, edited };
 }
 

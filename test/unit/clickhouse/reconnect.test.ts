@@ -1,8 +1,8 @@
 /** Tests whether a server is reloaded or restarted, how the reconnection is verified, and how the server is fenced. */
 import { PassThrough } from "node:stream";
 import { readConfiguration } from "../../../core/consumers/clickhouse/configuration";
+import type { ReplicaServerFacts } from "../../../core/consumers/clickhouse/facts";
 import type { Move } from "../../../core/consumers/clickhouse/method";
-import type { ReplicaServerFacts } from "../../../core/consumers/clickhouse/observe";
 import { planFence, planRepoint } from "../../../core/consumers/clickhouse/plan";
 import { reconnect, reconnectStep } from "../../../core/consumers/clickhouse/steps/reconnect";
 import { ask } from "../../../core/engine/ask";
@@ -176,7 +176,7 @@ test.each<[string, string, Partial<Move>, string[]]>([
   [
     "the servers might join an unverified ensemble",
     "readOnly",
-    { past: { ...NEVER_MOVED, worked: { on: "source", perhapsOn: "target" } } },
+    { past: { ...NEVER_MOVED, placement: { on: "source", perhapsOn: "target" } } },
     ["stop clickhouse ck1", "stop clickhouse ck2"],
   ],
 ])("plans the fence for the case that %s", (_, pauseMode, how, expected) => {

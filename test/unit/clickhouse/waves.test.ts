@@ -1,6 +1,6 @@
 /** Tests which ClickHouse servers are repointed together, and which others they wait for. */
+import type { ReplicaServerFacts } from "../../../core/consumers/clickhouse/facts";
 import type { Move } from "../../../core/consumers/clickhouse/method";
-import type { ReplicaServerFacts } from "../../../core/consumers/clickhouse/observe";
 import { planRepoint } from "../../../core/consumers/clickhouse/plan";
 import { awaitWritable, awaitWritableStep } from "../../../core/consumers/clickhouse/steps/await-writable";
 import { listSteps } from "../../../core/engine/step";
@@ -87,7 +87,8 @@ describe("with writers.pause", () => {
   test("a consumer that was declared after the move goes in waves, because its writers are running", () => {
     const move = buildMove(TWO_SHARDS, WRITERS);
     const operation = { kind: "move", to: "target" } as const;
-    const precedingMove = { title: "move", operation, route: move.route, stages: [] };
+    const plan = { title: "move", operation, route: move.route, stages: [] };
+    const precedingMove = { kind: "forwarded", plan } as const;
     expect(formatWaves({ ...move, past: { ...NEVER_MOVED, precedingMove, hasRunningWriters: true } })).toBe(
       "ac bd e",
     );

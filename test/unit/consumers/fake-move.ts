@@ -1,5 +1,10 @@
 /** Fixtures for testing a consumer's plans and steps, with one server in each ensemble. */
-import type { ConsumerEndpoints, ConsumerArgs, ConsumerHistory } from "../../../core/consumers/driver";
+import type {
+  ConsumerEndpoints,
+  ConsumerArgs,
+  ConsumerHistory,
+  PrecedingMove,
+} from "../../../core/consumers/driver";
 import type { ActiveSide } from "../../../core/engine/operation";
 import type { Route } from "../../../core/engine/route";
 import type { Ensemble } from "../../../core/zookeeper/server/ensemble";
@@ -28,7 +33,23 @@ export function fakeConsumerMove<Args>(
   };
 }
 
-export const NEVER_MOVED: ConsumerHistory = { worked: { on: "source" }, findLastResult: () => undefined };
+export const NEVER_MOVED: ConsumerHistory = {
+  precedingMove: { kind: "none" },
+  placement: { on: "source" },
+  hasRunningWriters: false,
+  knowsOnlySource: false,
+  deferredHosts: [],
+  findLastResult: () => undefined,
+};
+
+/** A finished move to the target with this id, which has cut the consumer off. */
+export function fakeFencingMove(id: string): PrecedingMove {
+  return {
+    kind: "fenced",
+    id,
+    plan: { title: "move", operation: { kind: "move", to: "target" }, stages: [] },
+  };
+}
 
 /** Returns a runtime with fake hosts that resolves the consumer and the ensembles of the given move. */
 export function fakeConsumerRuntime(

@@ -7,7 +7,7 @@ import { generic } from "../../../core/consumers/generic/driver";
 import { CommandFailed } from "../../../core/engine/errors";
 import type { Route } from "../../../core/engine/route";
 import { listSteps, type Stage } from "../../../core/engine/step";
-import { fakeConsumerMove, NEVER_MOVED, fakeConsumerRuntime } from "./fake-move";
+import { fakeConsumerMove, fakeConsumerRuntime, fakeFencingMove, NEVER_MOVED } from "./fake-move";
 import { fakeNameResolution, fakeSockets } from "../sockets";
 import { createTestContext } from "../runtime";
 
@@ -185,13 +185,13 @@ describe("the order of the steps", () => {
   });
 
   test("with forwarding, stops a program that an earlier move has left fenced", () => {
-    const past = { ...NEVER_MOVED, fencedBy: "run-1" };
+    const past = { ...NEVER_MOVED, precedingMove: fakeFencingMove("run-1") };
     expect(listPlannedStepIds({}, FORWARDING, { past })).toEqual(["stop a, stop b", ...AT_ONCE]);
   });
 
   test("stops all hosts if the user asks for it, or if a host might join an unverified ensemble", () => {
     expect(listPlannedStepIds({ stopDuringPause: true }, {})).toEqual(["stop a, stop b", ...AT_ONCE]);
-    const past = { ...NEVER_MOVED, fencedBy: "run-1" };
+    const past = { ...NEVER_MOVED, precedingMove: fakeFencingMove("run-1") };
     expect(listPlannedStepIds({}, { to: "source" }, { past })).toEqual(["stop a, stop b", ...AT_ONCE]);
   });
 });

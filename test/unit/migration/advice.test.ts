@@ -64,7 +64,7 @@ beforeEach(() => {
   // Report possible consumer writes on the target, so that returning to the source needs a rollback rather than an undo.
   jest
     .spyOn(toy, "hasPossibleWrites")
-    .mockImplementation(async ({ to, past }) => to.side === "target" && past.worked.on === "source");
+    .mockImplementation(async ({ to, past }) => to.side === "target" && past.placement.on === "source");
   jest
     .spyOn(toy, "planFence")
     .mockImplementation((move) => [buildToyStage(move, "fence", ["pause", "resume"])]);

@@ -1,5 +1,5 @@
 /** Tests that the preview's figures for the write pause include the consumers' hosts and the operator's link. */
-import type { ClickHouseFacts } from "../../../core/consumers/clickhouse/observe";
+import type { ClickHouseFacts } from "../../../core/consumers/clickhouse/facts";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { formatExpectedPauses } from "../../../core/migration/preview/expected-pause";
 import { getRequestedRoute } from "../../../core/migration/inputs/route";

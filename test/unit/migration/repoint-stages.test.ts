@@ -6,6 +6,7 @@ import { planRepointStages } from "../../../core/migration/plan/consumer-stages"
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { buildEnsembleInput, EXISTING_ENSEMBLE, buildHostArgs } from "../zookeeper/samples";
 import { getRequestedRoute } from "../../../core/migration/inputs/route";
+import { NEVER_MOVED } from "../consumers/fake-move";
 import { parseMigration } from "../inputs";
 
 const CLICKHOUSE = { kind: "clickhouse", hosts: buildHostArgs(["ck1"], "10.0.0.31") };
@@ -44,7 +45,7 @@ test("in a rolling restart, the abandoned ensemble must stay stopped until the l
 });
 
 test("the target may serve beside a consumer that was never given its addresses", () => {
-  const past = { worked: { on: "source" }, findLastResult: () => undefined, knowsOnlySource: true } as const;
+  const past = { ...NEVER_MOVED, knowsOnlySource: true };
   expect(findFenceCheckStep("source", {}, { past })).toBeUndefined();
   expect(findFenceCheckStep("source", {}, { past: { ...past, knowsOnlySource: false } })).toBeDefined();
   expect(findFenceCheckStep("target", {}, { past })).toBeDefined();

@@ -6,7 +6,7 @@ import type { ConsumerHistory } from "../../../core/consumers/driver";
 import { listSteps, type JsonObject } from "../../../core/engine/step";
 import { DialFailed } from "../../../core/host/contract";
 import { createFixedHttpStream } from "../clickhouse/fake-server";
-import { fakeConsumerMove, NEVER_MOVED } from "../consumers/fake-move";
+import { fakeConsumerMove, fakeFencingMove, NEVER_MOVED } from "../consumers/fake-move";
 import { FakeRuntime } from "../runtime";
 import { fakeNameResolution } from "../sockets";
 import { CONFIG_PATH, fakeMeta, type FakeShell } from "./fake-meta";
@@ -223,7 +223,10 @@ test("no meta server is started on the damaged metadata, by an undo or by a roll
 
   const listRollbackKinds = async (record: object) => {
     const findLastResult = findRecord(record);
-    const back = await observeMove(DECLARED, { to: "source", past: { fencedBy: "move-2", findLastResult } });
+    const back = await observeMove(DECLARED, {
+      to: "source",
+      past: { precedingMove: fakeFencingMove("move-2"), findLastResult },
+    });
     return listSteps({ stages: pegasus.planRepoint(back) }).map(({ kind }) => kind);
   };
   expect(await listRollbackKinds(move.facts.record!)).toContain("pg.recover");
@@ -232,7 +235,7 @@ test("no meta server is started on the damaged metadata, by an undo or by a roll
 
 test("after a finished recovery, the undo of a rollback restarts the meta servers", async () => {
   const findLastResult = findRecord((await observeMove(DECLARED)).facts.record);
-  const past = { worked: { on: "target" }, findLastResult } as const;
+  const past = { placement: { on: "target" }, findLastResult } as const;
   const back = await observeMove(DECLARED, { to: "source", shell: () => "", past });
   const stops = listSteps({ stages: pegasus.planFence(back) }).filter(({ kind }) => kind === "pg.stop");
   expect(stops.map(({ undo }) => undo)).toEqual(["start: start-meta", "start: start-meta"]);

@@ -77,13 +77,15 @@ async function observeMove(route: Partial<Route>, options: MoveOptions = {}) {
 
 /** The history after a finished move in which the cluster took no part. */
 function buildPastWithoutFence(route: Partial<Route>): Partial<ConsumerHistory> {
-  const precedingMove: Plan = {
+  const plan: Plan = {
     title: "move",
     operation: { kind: "move", to: "target" },
     route: fakeConsumerMove({}, route).route,
     stages: [],
   };
-  return { precedingMove };
+  return {
+    precedingMove: route.forwards ? { kind: "forwarded", plan } : { kind: "fenced", id: "move-1", plan },
+  };
 }
 
 const listStepIds = (stages: readonly Stage[]) => listSteps({ stages }).map(({ id }) => id);
@@ -119,7 +121,7 @@ describe("the plan", () => {
   test("a repair is refused while a meta runs on an abandoned ensemble that still serves", async () => {
     const { runtime } = fakeCluster();
     const past: Partial<ConsumerHistory> = {
-      worked: { on: "target" },
+      placement: { on: "target" },
       findLastResult: () => ({ result: RECORD as unknown as JsonObject, stands: true }),
     };
     const checkRepair = async (route: Partial<Route>, allowIncompleteMetadata = false) => {

@@ -1,49 +1,69 @@
 /**
  * Runs before ZooKeeper is restarted on older data, for example from a backup. ClickHouse's replicated tables must then get new
- * metadata (see `steps.ts`), so this refuses the restart if any table cannot be rebuilt safely. Changes nothing.
+ * metadata, in a *rebuild* (`steps.ts`): they are detached before the restart. Afterwards their znodes are dropped, the tables
+ * are attached again, and their metadata is restored from the data parts on the replicas' disks.
+ *
+ * This file changes nothing. It refuses the restart if:
+ * - a server cannot be asked, or an earlier rebuild is unfinished
+ * - a server has a Replicated database, is too old, or uses this ensemble other than as its main one
+ * - a table has state that only ZooKeeper knows, or receives inserts from a Buffer table
+ * - the user lacks a grant for the statements of the rebuild
+ * - the parts on the replicas' disks cannot be combined into one complete table
  */
 import { listHostNames } from "../../../arguments/hosts";
 import { pairByPosition } from "../../../engine/concurrently";
-import {
-  defineProblem,
-  formatHostList,
-  formatTruncatedList,
-  getFailureReason,
-  MigrationError,
-  type Problem,
-} from "../../../engine/errors";
-import { groupBy } from "../../../engine/group-by";
+import { getFailureReason, MigrationError, type Problem } from "../../../engine/errors";
 import type { ConsumerContext, HostContext } from "../../driver";
 import type { ClickHouseArgs } from "../args";
 import { ignoreUnknownIdentifier, query, QueryFailed, type ClickHouseServer } from "../query";
 import { toClickHouseServer } from "../server";
 import { canRebuildTables, readVersion } from "../version";
 import { mapTablesByShard } from "./batches";
-import { getHeldTablesPath, isStoppedWhileDetached, readHeldTables } from "./held-tables";
+import { isStoppedWhileDetached, readHeldTables } from "./held-tables";
 import { listAttachedTables } from "./list-tables";
 import { checkPartNamesUnused } from "./locate-parts";
 import { planShares } from "./plan-shares";
+import {
+  bufferAttachedProblem,
+  grantsMissingProblem,
+  manualRebuildProblem,
+  rebuildUnfinishedProblem,
+  replicatedDatabaseProblem,
+  tablesUnknownProblem,
+} from "./rebuild-problems";
 import { formatTable, groupReplicasByTable, quoteTable, type Replica, type TableReplicas } from "./tables";
 
-export async function checkTablesRebuildable(context: ConsumerContext<ClickHouseArgs>): Promise<Problem[]> {
-  const inspect = (name: string) =>
-    inspectServer({ ...context, host: context.runtime.host(name) }).catch((error: unknown) => {
-      if (!(error instanceof MigrationError)) throw error;
-      return { replicas: [], problems: [tablesUnknownProblem(name, getFailureReason(error))] };
-    });
-  const servers = await Promise.all(listHostNames(context.consumer.hosts).map(inspect));
-  const problems = servers.flatMap((server) => server.problems);
-  if (problems.length > 0) return problems;
-  const tables = groupReplicasByTable(servers.flatMap(({ replicas }) => replicas));
-  return (await mapTablesByShard(tables, checkParts)).flat();
+interface Inspection {
+  /** The server's tables that need a rebuild. */
+  readonly replicas: readonly Replica[];
+  readonly problems: readonly Problem[];
 }
 
-async function inspectServer(
-  context: HostContext<ClickHouseArgs>,
-): Promise<{ readonly replicas: readonly Replica[]; readonly problems: readonly Problem[] }> {
+export async function checkTablesRebuildable(context: ConsumerContext<ClickHouseArgs>): Promise<Problem[]> {
+  const hostNames = listHostNames(context.consumer.hosts);
+  const inspections = await Promise.all(
+    hostNames.map((name) => tryInspectServer({ ...context, host: context.runtime.host(name) })),
+  );
+  const serverProblems = inspections.flatMap(({ problems }) => problems);
+  if (serverProblems.length > 0) return serverProblems;
+
+  const tables = groupReplicasByTable(inspections.flatMap(({ replicas }) => replicas));
+  // This checks every table. The shards matter only because they limit how many queries a server gets at a time.
+  const problemsByTable = await mapTablesByShard(tables, checkParts);
+  return problemsByTable.flat();
+}
+
+async function tryInspectServer(context: HostContext<ClickHouseArgs>): Promise<Inspection> {
+  try {
+    return await inspectServer(context);
+  } catch (error) {
+    if (!(error instanceof MigrationError)) throw error;
+    return { replicas: [], problems: [tablesUnknownProblem(context.host.name, getFailureReason(error))] };
+  }
+}
+
+async function inspectServer(context: HostContext<ClickHouseArgs>): Promise<Inspection> {
   const server = toClickHouseServer(context);
-  // A second rebuild must not begin, because a table's replicas number their blocks differently until they are all
-  // restored.
   if (await isRebuildUnfinished(server))
     return { replicas: [], problems: [rebuildUnfinishedProblem(server)] };
   // A stopped server whose tables are already detached is harmless. Any other server that is down fails the queries
@@ -56,15 +76,19 @@ async function inspectServer(
 }
 
 /**
- * The host keeps a file of the tables that an earlier run has detached. When their rebuild begins, each entry gets a
- * `share`: the data parts that this replica contributes to the rebuilt table.
+ * Each host has a file that lists the tables which an earlier run has detached. An entry there has a `share` once its rebuild has
+ * begun. Restoring a replica renumbers its parts, so until all replicas are restored, a second rebuild could not tell which
+ * parts of different replicas hold the same rows.
  */
 async function isRebuildUnfinished(server: ClickHouseServer): Promise<boolean> {
-  const detached = await readHeldTables(server);
-  return detached?.tables.some(({ share }) => share) ?? false;
+  const file = await readHeldTables(server);
+  return file !== undefined && file.tables.some(({ share }) => share !== undefined);
 }
 
-/** @param options.usesOnlyMain whether the ensemble is the server's main one, and not an auxiliary one */
+/**
+ * @param options.usesOnlyMain whether the server has this ensemble as its main `<zookeeper>`, and not also as an
+ * auxiliary one
+ */
 async function checkServerCanRebuild(
   server: ClickHouseServer,
   replicas: readonly Replica[],
@@ -81,7 +105,7 @@ async function checkServerCanRebuild(
   return [
     ...(await checkUnrecoverableState(server, replicas)),
     ...(await checkBuffers(server, replicas)),
-    ...(await checkGrants(replicas)),
+    ...(await checkGrants(server, replicas)),
   ];
 }
 
@@ -114,40 +138,44 @@ async function checkUnrecoverableState(
 
 /** A Buffer table discards the rows that it has acknowledged if their destination is detached (`StorageBuffer.cpp`). */
 async function checkBuffers(server: ClickHouseServer, replicas: readonly Replica[]): Promise<Problem[]> {
-  const buffers = await query(
-    server,
-    "SELECT database, name, engine_full FROM system.tables WHERE engine = 'Buffer'",
-  );
-  const names = buffers
-    .filter(([, , engine = ""]) => replicas.some(({ table }) => engine.includes(table)))
-    .map(([database = "", table = ""]) => formatTable({ database, table }));
+  const sql = "SELECT database, name, engine_full FROM system.tables WHERE engine = 'Buffer'";
+  const names: string[] = [];
+  for (const [database = "", table = "", engineArguments = ""] of await query(server, sql)) {
+    // The destination is among the engine's arguments, as in `Buffer('db', 'events', 16, …)`.
+    const mayFeedReplica = replicas.some((replica) => engineArguments.includes(replica.table));
+    if (mayFeedReplica) names.push(formatTable({ database, table }));
+  }
   return names.length > 0 ? [bufferAttachedProblem(server.host.name, names)] : [];
 }
 
 /**
- * Tests the user's grants by running the statements of the rebuild on a table that does not exist. ClickHouse checks
- * the grants before it looks for the table, so a missing grant is reported, and nothing is changed.
+ * Tests the user's grants in each database, by running the statements of the rebuild on a table that does not exist. ClickHouse
+ * checks the grants before it looks for the table, so a missing grant is reported, and nothing is changed.
  */
-async function checkGrants(replicas: readonly Replica[]): Promise<Problem[]> {
-  for (const [{ server, database }] of groupBy(replicas, (replica) => replica.database)) {
-    const table = quoteTable({ database, table: "pulumi_zookeeper_none" });
-    const statements = [
-      `DETACH TABLE ${table}`,
-      `SYSTEM DROP REPLICA 'none' FROM TABLE ${table}`,
-      `ATTACH TABLE ${table}`,
-      `SYSTEM WAIT LOADING PARTS ${table}`,
-      `SYSTEM RESTORE REPLICA ${table}`,
-      `ALTER TABLE ${table} ATTACH PART 'none'`,
-      `ALTER TABLE ${table} DROP DETACHED PART 'none'`,
-      `SYSTEM SYNC REPLICA ${table}`,
-      `SYSTEM START REPLICATION QUEUES ${table}`,
-    ];
-    for (const sql of statements) {
+async function checkGrants(server: ClickHouseServer, replicas: readonly Replica[]): Promise<Problem[]> {
+  const databases = new Set(replicas.map(({ database }) => database));
+  for (const database of databases) {
+    const missingTable = quoteTable({ database, table: "pulumi_zookeeper_none" });
+    for (const sql of listRebuildStatements(missingTable)) {
       const denial = await findDenial(server, sql);
       if (denial) return [grantsMissingProblem(server, denial)];
     }
   }
   return [];
+}
+
+function listRebuildStatements(table: string): string[] {
+  return [
+    `DETACH TABLE ${table}`,
+    `SYSTEM DROP REPLICA 'none' FROM TABLE ${table}`,
+    `ATTACH TABLE ${table}`,
+    `SYSTEM WAIT LOADING PARTS ${table}`,
+    `SYSTEM RESTORE REPLICA ${table}`,
+    `ALTER TABLE ${table} ATTACH PART 'none'`,
+    `ALTER TABLE ${table} DROP DETACHED PART 'none'`,
+    `SYSTEM SYNC REPLICA ${table}`,
+    `SYSTEM START REPLICATION QUEUES ${table}`,
+  ];
 }
 
 /** Runs the statement, and returns ClickHouse's error only if it is about missing rights. */
@@ -161,7 +189,11 @@ async function findDenial(server: ClickHouseServer, sql: string): Promise<QueryF
   }
 }
 
-/** Checks that each replica's share, the data parts that it contributes to the rebuilt table, can be chosen and attached. */
+/**
+ * Each replica of a table may have inserts that the others had not fetched yet. So the rebuild takes a *share* of the parts
+ * from each, such that every row appears exactly once. This checks that there is such a division, and that no old part in a
+ * replica's `detached/` directory has the name of a part in its share.
+ */
 async function checkParts(replicas: TableReplicas): Promise<Problem[]> {
   const plan = await planShares(replicas);
   if (plan.kind === "manual") return [manualRebuildProblem(replicas, plan.obstacle)];
@@ -170,77 +202,3 @@ async function checkParts(replicas: TableReplicas): Promise<Problem[]> {
   );
   return (await Promise.all(checks)).flat();
 }
-
-const MAX_LISTED_TABLES = 5;
-const REBUILD_REASON =
-  "This update puts ZooKeeper back on older data. Without a rebuild of its tables, ClickHouse loses acknowledged inserts on older metadata.";
-const STOP_INSTEAD =
-  "stop ClickHouse on every replica, remove it from consumers, and rebuild its metadata before it takes writes again";
-
-const manualRebuildProblem = defineProblem(
-  "clickhouse-rebuild-by-hand",
-  (replicas: readonly Replica[], reason: string) => ({
-    where: formatHostList([...new Set(replicas.map(({ server }) => server.host.name))]),
-    message:
-      `${formatTruncatedList([...new Set(replicas.map(formatTable))].sort(), MAX_LISTED_TABLES)} must be ` +
-      `rebuilt by hand, because ${reason}. ${REBUILD_REASON}`,
-    fix:
-      "On every replica, save the output of SELECT database, table, zookeeper_path, replica_name FROM system.replicas, and run " +
-      "DETACH TABLE … PERMANENTLY for these tables. Run the same command again. Afterwards, for each of them, run SYSTEM DROP REPLICA " +
-      "'NAME' FROM ZKPATH 'PATH' for every replica, and then ATTACH TABLE and SYSTEM RESTORE REPLICA on each, first on the one with the most rows. " +
-      "docs/guides/backup.md has the statements.",
-  }),
-);
-
-const bufferAttachedProblem = defineProblem(
-  "clickhouse-buffer-attached",
-  (where: string, names: readonly string[]) => ({
-    where,
-    message:
-      `the Buffer tables ${formatTruncatedList(names, MAX_LISTED_TABLES)} would discard inserts while their ` +
-      `destinations are detached. ${REBUILD_REASON}`,
-    fix:
-      "Stop their writers, and flush them with OPTIMIZE TABLE. If ZooKeeper is down, that fails, so copy their recent rows to a local table. " +
-      "Then run DETACH TABLE … PERMANENTLY for each, run the same command again, and attach them afterwards.",
-  }),
-);
-
-const grantsMissingProblem = defineProblem(
-  "clickhouse-rebuild-not-granted",
-  ({ host, user }: ClickHouseServer, { reason }: QueryFailed) => ({
-    where: host.name,
-    message: `${user} may not rebuild the tables: ${reason}. ${REBUILD_REASON}`,
-    fix: `Run GRANT SELECT, INSERT, CREATE TABLE, DROP TABLE, ALTER DELETE, SYSTEM DROP REPLICA, SYSTEM RESTORE REPLICA, SYSTEM SYNC REPLICA, SYSTEM REPLICATION QUEUES, SYSTEM WAIT LOADING PARTS ON *.* TO ${user}, or name another query.user.`,
-  }),
-);
-
-const rebuildUnfinishedProblem = defineProblem(
-  "clickhouse-rebuild-unfinished",
-  (server: ClickHouseServer) => ({
-    where: server.host.name,
-    message:
-      "an earlier run put ZooKeeper back on older data, and has not finished rebuilding the replicated tables of this ClickHouse server. " +
-      "This update would put ZooKeeper on older data again (a restore, or a recovery or rollback that loses writes), which is unsafe until then.",
-    fix:
-      "If ZooKeeper has a quorum, set the settings back to those of that earlier run, run pulumi up to finish the rebuild, and then repeat this update. " +
-      `If it has none, run DETACH TABLE … PERMANENTLY for the tables that ${getHeldTablesPath(server)} lists, ` +
-      "delete that file, run the same command again, and rebuild them by hand (docs/guides/backup.md).",
-  }),
-);
-
-const replicatedDatabaseProblem = defineProblem(
-  "clickhouse-database-replicated",
-  (where: string, databases: readonly string[]) => ({
-    where,
-    message: `there is no safe way to rebuild the Replicated databases ${databases.join(", ")}. ${REBUILD_REASON}`,
-    fix: `Bring back the newest ZooKeeper data if you can. Otherwise ${STOP_INSTEAD}.`,
-  }),
-);
-
-const tablesUnknownProblem = defineProblem("clickhouse-tables-unknown", (where: string, reason: string) => ({
-  where,
-  message: `this ClickHouse server's tables cannot be listed: ${reason}. ${REBUILD_REASON}`,
-  fix:
-    "Start or repair that server, which needs no ZooKeeper to start, and run the same command again. " +
-    `If it is gone for good, take it out of the consumer's hosts. Or ${STOP_INSTEAD}.`,
-}));

@@ -10,8 +10,8 @@ import type { ClickHouseArgs } from "../args";
 import { readConfiguration } from "../configuration";
 import { checkSeesAllTables, selectMovingReplicas } from "../health";
 import { MAIN_ENSEMBLE } from "../loaded-config";
-import { splitMovingAndStayingEnsembles } from "../observe";
 import { toClickHouseServer } from "../server";
+import { splitMovingAndStayingEnsembles } from "../server-setup";
 import type { Table } from "./held-tables";
 
 interface AttachedTables {

@@ -13,7 +13,7 @@
 import type { Step } from "../../../engine/step";
 import { mergeObservations, writableSchema } from "../../../engine/timeline";
 import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
-import type { ReplicaServerFacts } from "../observe";
+import type { ReplicaServerFacts } from "../facts";
 import type { Peers } from "../waves";
 import { defineClickHouseStep, type Subject } from "./define";
 import { awaitWritablePeers, peersParam } from "./peers";

@@ -11,7 +11,7 @@ import { clickhouseSchema, type ClickHouseArgs } from "../args";
 import { checkFilesEditable, nodesNotFoundProblem } from "../check-configuration";
 import { toConfigFile } from "../config-file";
 import { readConfiguration } from "../configuration";
-import type { ClickHouseFacts, ReplicaServerFacts } from "../observe";
+import type { ClickHouseFacts, ReplicaServerFacts } from "../facts";
 import { reloadConfig } from "../query";
 import { toClickHouseServer } from "../server";
 import { canReloadZooKeeperConfig } from "../version";
@@ -64,18 +64,23 @@ export async function listConfigFiles(
 ): Promise<ConfigFile[]> {
   const { name } = context.host;
   const observed = context.facts?.servers.find((server) => server.name === name);
-  if (observed) return observed.configuration?.edited.map(toConfigFile) ?? [];
+  if (observed) return observed.configuration?.filesToEdit.map(toConfigFile) ?? [];
   const configured = { name, configuration: await readConfiguration(context) };
-  const { edited } = configured.configuration;
+  const { filesToEdit } = configured.configuration;
   const problems =
-    edited.length === 0 ? [nodesNotFoundProblem(configured, "migration")] : checkFilesEditable(configured);
+    filesToEdit.length === 0
+      ? [nodesNotFoundProblem(configured, "migration")]
+      : checkFilesEditable(configured);
   if (problems.length > 0) throw new Refusal(problems);
-  return edited.map(toConfigFile);
+  return filesToEdit.map(toConfigFile);
 }
 
 /** Adds the observed paths to the step's description. They are not stored in its params. */
 export function addDisplayedConfigPaths(subject: Subject, { configuration }: ReplicaServerFacts) {
-  return { ...subject, shown: configuration?.edited.map(({ path }) => path).join(", ") || undefined };
+  return {
+    ...subject,
+    descriptionDetail: configuration?.filesToEdit.map(({ path }) => path).join(", ") || undefined,
+  };
 }
 
 /** What a description calls the files if their paths are unknown. */

@@ -88,9 +88,10 @@ async function classifyEnsembles(
 }
 
 async function observeTcpConnections(context: Context): Promise<Observation<never>> {
-  const { done, found } = await observeEnsembleConnections(context.host, context, (programs) =>
-    programs.filter(isClickHouse),
-  );
+  const { done, found } = await observeEnsembleConnections(context.host, context, {
+    kind: "programs",
+    select: (programs) => programs.filter(isClickHouse),
+  });
   return { done, found };
 }
 

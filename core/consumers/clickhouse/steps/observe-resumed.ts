@@ -13,7 +13,7 @@ import type { Step } from "../../../engine/step";
 import { writableSchema } from "../../../engine/timeline";
 import { Deadline } from "../../../host/deadline";
 import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
-import type { ReplicaServerFacts } from "../observe";
+import type { ReplicaServerFacts } from "../facts";
 import { defineClickHouseStep, type Subject } from "./define";
 import { classifyHealth, stayingParams, waitForHealth } from "./verify-healthy";
 

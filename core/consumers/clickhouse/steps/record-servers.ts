@@ -5,9 +5,10 @@
 import { z } from "zod";
 import { askEach } from "../../../engine/ask";
 import { groupBy } from "../../../engine/group-by";
+import type { Run } from "../../../engine/journal";
 import type { Step } from "../../../engine/step";
 import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
-import type { ReplicaServerFacts } from "../observe";
+import type { ReplicaServerFacts } from "../facts";
 import { listServers } from "../server";
 import { readClusterMembers } from "../server-state";
 import { defineClickHouseStep, type Subject } from "./define";
@@ -17,8 +18,26 @@ export function recordServersStep(subject: Subject, servers: readonly ReplicaSer
   return recordServers.step(subject, { id, host: servers[0]?.name, params: {} });
 }
 
-export function getRecordServersStepId(consumer: string): string {
+function getRecordServersStepId(consumer: string): string {
   return `record servers of ${consumer}`;
+}
+
+/** What the step saw on one server. */
+export interface Baseline {
+  readonly recordedAt: string;
+  /** The members of its `system.clusters`. */
+  readonly members: readonly string[];
+}
+
+/** Reads the step's result from a move's run, by host. A server that did not answer has no entry. */
+export function readBaselines(moveRun: Run, consumer: string): ReadonlyMap<string, Baseline> {
+  const baselines = new Map<string, Baseline>();
+  const record = recordServers.findResult(moveRun, getRecordServersStepId(consumer));
+  if (!record) return baselines;
+  for (const { hosts, members } of record.views) {
+    for (const host of hosts) baselines.set(host, { recordedAt: record.recordedAt, members });
+  }
+  return baselines;
 }
 
 export const recordServers = defineClickHouseStep({

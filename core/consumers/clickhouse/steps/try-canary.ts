@@ -9,8 +9,8 @@ import type { Step } from "../../../engine/step";
 import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import { countDeferrableHosts, findDownHosts } from "../../down-hosts";
 import { runClickHouseCanary } from "../canary";
+import type { ReplicaServerFacts } from "../facts";
 import { MAIN_ENSEMBLE } from "../loaded-config";
-import type { ReplicaServerFacts } from "../observe";
 import { listServers } from "../server";
 import { defineClickHouseStep, type Subject } from "./define";
 

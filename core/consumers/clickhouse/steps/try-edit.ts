@@ -8,8 +8,9 @@ import type { Step } from "../../../engine/step";
 import { readEditedFile, rewriteFile } from "../../../journal/originals";
 import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import { nodesNotFoundProblem } from "../check-configuration";
-import { readConfiguration, saveConfigLocations } from "../configuration";
-import type { ReplicaServerFacts } from "../observe";
+import { readConfiguration } from "../configuration";
+import type { ReplicaServerFacts } from "../facts";
+import { saveConfigLocations } from "../recorded-locations";
 import { defineClickHouseStep, type Subject } from "./define";
 import { addDisplayedConfigPaths, formatFiles } from "./edit-config";
 
@@ -25,21 +26,21 @@ export const tryEdit = defineClickHouseStep({
   kind: "ck.tryEdit",
   role: "check",
   preview: { name: "a trial write of the consumers' files", runs: "never" },
-  describe: ({ shown = formatFiles() }) => ({
-    action: `rewrite ${shown} unchanged, to test write access`,
+  describe: ({ descriptionDetail: paths = formatFiles() }) => ({
+    action: `rewrite ${paths} unchanged, to test write access`,
   }),
   observe: createAlwaysApplyObserver("it was written", "not tried yet"),
   async apply(context) {
     const { host, runtime } = context;
     const configuration = await readConfiguration(context);
-    const { unread, edited } = configuration;
-    if (unread) throw unread;
-    if (edited.length === 0)
+    const { loadFailure, filesToEdit } = configuration;
+    if (loadFailure) throw loadFailure.error;
+    if (filesToEdit.length === 0)
       throw new Refusal([nodesNotFoundProblem({ name: host.name, configuration }, "migration")]);
-    for (const { path } of edited) {
+    for (const { path } of filesToEdit) {
       const file = { host, migration: runtime.migration, path };
       await rewriteFile(file, await readEditedFile(file, "ClickHouse's configuration"));
     }
-    await saveConfigLocations(context, edited);
+    await saveConfigLocations(context, filesToEdit);
   },
 });

@@ -5,7 +5,7 @@
 import { getErrorText, Refusal, type MigrationError } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import { isRollback } from "../../driver";
-import type { ReplicaServerFacts } from "../observe";
+import type { ReplicaServerFacts } from "../facts";
 import { QueryFailed, reloadConfig } from "../query";
 import { toClickHouseServer } from "../server";
 import { defineClickHouseStep, type Context, type Subject } from "./define";

@@ -11,6 +11,7 @@ import { Deadline } from "../../../host/deadline";
 import type { ConsumerStepContext } from "../../define-step";
 import { isHostDownError } from "../../down-hosts";
 import type { ClickHouseArgs } from "../args";
+import type { ReplicaServerFacts } from "../facts";
 import {
   findReplicaProblems,
   hasProblem,
@@ -18,7 +19,6 @@ import {
   readLocalReplicaStates,
   readReplicas,
 } from "../health";
-import type { ReplicaServerFacts } from "../observe";
 import { toClickHouseServer } from "../server";
 import { defineClickHouseStep, type Subject } from "./define";
 

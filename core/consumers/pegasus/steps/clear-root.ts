@@ -30,8 +30,8 @@ type ClearRootContext = Context<typeof recordedParams>;
 
 export function clearRootStep(pegasus: PegasusMove): Step {
   const { consumer, facts } = pegasus;
-  // `shown` is passed to `describe`, for the text of the plan, and is not stored.
-  const subject = { ...pegasus, shown: getClusterRoot(consumer, facts) };
+  // `descriptionDetail` is passed to `describe`, for the text of the plan, and is not stored.
+  const subject = { ...pegasus, descriptionDetail: getClusterRoot(consumer, facts) };
   return clearRoot.step(subject, {
     id: `empty root of ${consumer.name}`,
     // Run on a meta's host, because those hosts must be reachable while a ZooKeeper host need not be.
@@ -44,7 +44,7 @@ export const clearRoot = definePegasusStep({
   kind: "pg.clearRoot",
   role: "copy",
   params: recordedParams,
-  describe({ consumer, shown: observedRoot }) {
+  describe({ consumer, descriptionDetail: observedRoot }) {
     const root = observedRoot ?? consumer.clusterRoot ?? "the cluster's root";
     return { action: `back up what ${root} holds there as a dump beside the journal, and empty it` };
   },

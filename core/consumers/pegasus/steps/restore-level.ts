@@ -13,7 +13,7 @@ import { recordedParams, toParamsWithClusterRecord } from "./params";
 export function restoreLevelStep(pegasus: PegasusMove): Step {
   const { consumer, facts } = pegasus;
   return restoreLevel.step(
-    { ...pegasus, shown: facts.cluster?.info.level },
+    { ...pegasus, descriptionDetail: facts.cluster?.info.level },
     { id: `level of ${consumer.name}`, host: facts.shell.on, params: toParamsWithClusterRecord(pegasus) },
   );
 }
@@ -22,8 +22,8 @@ export const restoreLevel = definePegasusStep({
   kind: "pg.restoreLevel",
   role: "resume",
   params: recordedParams,
-  describe: ({ params, shown = "as before" }) => ({
-    action: `set_meta_level ${params.record?.level ?? shown}, unless it starts with that`,
+  describe: ({ params, descriptionDetail: level = "as before" }) => ({
+    action: `set_meta_level ${params.record?.level ?? level}, unless it starts with that`,
   }),
   async observe(context) {
     const { level } = requireRecord(context.params);

@@ -17,6 +17,7 @@ import { createFakeServerSocket } from "../fake-client-port";
 import { CONS_DENIED, formatConsResponse } from "../fake-cons";
 import { buildEnsembleInput, EXISTING_ENSEMBLE, buildHostArgs, NEW_HOSTS, OLD_HOSTS } from "../samples";
 import { fakeClickHouse } from "../../clickhouse/fake-server";
+import { NEVER_MOVED } from "../../consumers/fake-move";
 import { FakeHost } from "../../fake-host";
 import { fakeEmptyFirewall } from "../../firewall";
 import { listForwardedClientsScript } from "../../../../core/host/firewall/forwarding";
@@ -246,7 +247,15 @@ describe("with forwarding", () => {
         move.args,
         {
           consumer: move.args.consumers[0]!,
-          past: { worked: { on: "target" }, isForwarded: true, findLastResult: findRecordedResult },
+          past: {
+            ...NEVER_MOVED,
+            precedingMove: {
+              kind: "forwarded",
+              plan: { title: "move", operation: { kind: "move", to: "source" }, stages: [] },
+            },
+            placement: { on: "target" },
+            findLastResult: findRecordedResult,
+          },
         },
         { to: "source", strategy: "live", forwards: true },
       );

@@ -1,0 +1,133 @@
+/**
+ * The keys of a stack's configuration, and how they map to the arguments of a `ZooKeeperMigration`.
+ * docs/reference/configuration.yaml explains every key, and `configuration.ts` uses these functions.
+ *
+ * Most keys are arguments as they are. The keys under `options` become arguments of their own. Secrets have top-level keys,
+ * so that `pulumi config set --secret` can set them, and are copied to the consumers or connections that need them.
+ */
+import { z } from "zod";
+import { secretText } from "../arguments/fields";
+import { loginSchema } from "../arguments/hosts";
+import { moveOptionsSchema } from "../arguments/move-options";
+import { readArguments } from "../arguments/read";
+import { isMap } from "../arguments/schema-lookup";
+import { consumerSecrets } from "../consumers/drivers";
+import type { Problem } from "../engine/errors";
+import { mapValues, omitUndefined } from "../engine/json";
+import type { PlainObject } from "./connections";
+
+/** Accepts any value for now. The value is validated with the other arguments once the connections are complete. */
+const checkedLaterSchema = z.unknown().optional();
+
+/** The keys of the stack's configuration. Keys without a description here are those of `ZooKeeperMigration`. */
+export const stackSchema = z.strictObject({
+  name: z.string().min(1).default("zookeeper").describe("the name of the migration in Pulumi"),
+  active: checkedLaterSchema,
+  finalized: checkedLaterSchema,
+  ssh: loginSchema.prefault({}).describe("the settings for all connections, unless a connection has its own"),
+  source: checkedLaterSchema,
+  target: checkedLaterSchema,
+  consumers: checkedLaterSchema,
+  verify: checkedLaterSchema,
+  monitoring: checkedLaterSchema,
+  reports: checkedLaterSchema,
+  onCall: checkedLaterSchema,
+  options: moveOptionsSchema.prefault({}).describe("the settings of the move itself"),
+  sshPrivateKey: secretText.optional().describe("the text of the private key for all hosts"),
+  sshPrivateKeyPassword: secretText.optional().describe("the passphrase of that key"),
+  sshPassword: secretText.optional().describe("the password for all hosts"),
+  sudoPassword: secretText.optional().describe("the password that sudo asks for on all hosts"),
+  ...Object.fromEntries(
+    consumerSecrets.map(({ key, description }) => [key, secretText.optional().describe(description)]),
+  ),
+});
+
+/**
+ * Parses each key's value. A key with a wrong value is reported and then left out, so that the rest can be checked too.
+ * @param texts the configuration by key, as Pulumi stores it
+ */
+export function readValidKeys(texts: Readonly<Record<string, string>>): {
+  readonly stack: PlainObject;
+  readonly problems: readonly Problem[];
+} {
+  const values = mapValues(texts, parseConfigValue);
+  const result = readArguments(stackSchema, values);
+  const problems = "problems" in result ? result.problems : [];
+  const invalidKeys = new Set(problems.map(({ where }) => where.split(".")[0]));
+  const stack = Object.fromEntries(Object.entries(values).filter(([key]) => !invalidKeys.has(key)));
+  return { stack, problems };
+}
+
+/** Pulumi stores `finalized: true` as text, and maps and lists as JSON. */
+export function parseConfigValue(text: string): unknown {
+  if (text === "true" || text === "false") return text === "true";
+  try {
+    return /^\s*[[{]/.test(text) ? (JSON.parse(text) as unknown) : text;
+  } catch {
+    return text;
+  }
+}
+
+/** What the stack's `ssh` and its secrets say about all hosts. The three parts are used in different places. */
+interface SshSettings {
+  /** The fields that every connection has, unless it sets them itself. */
+  readonly connectionDefaults: PlainObject;
+  /** The file that OpenSSH reads instead of ~/.ssh/config. */
+  readonly configFile: string | undefined;
+  /** The default for `sudo`, which is a field of a host and not of its connection. */
+  readonly sudo: boolean | undefined;
+}
+
+export function readSshSettings(stack: PlainObject): SshSettings {
+  const { sudo, configFile, ...connectionFields } = (stack["ssh"] ?? {}) as z.input<typeof loginSchema>;
+  const secrets = omitUndefined({
+    privateKey: stack["sshPrivateKey"],
+    privateKeyPassword: stack["sshPrivateKeyPassword"],
+    password: stack["sshPassword"],
+    sudoPassword: stack["sudoPassword"],
+  });
+  return { connectionDefaults: { ...secrets, ...connectionFields }, configFile, sudo };
+}
+
+/** Gives `active` and `finalized` their defaults, because `hasOnlyEnsemble` reads them. The resources add all other defaults. */
+export function toComponentArguments(stack: PlainObject): PlainObject {
+  const { active = "target", finalized = false } = stack;
+  return omitUndefined({
+    ...(stack["options"] as PlainObject | undefined),
+    active,
+    finalized,
+    verify: stack["verify"],
+    reports: stack["reports"],
+    onCall: stack["onCall"],
+    source: stack["source"],
+    target: stack["target"],
+    consumers: completeConsumers(stack),
+    monitoring: stack["monitoring"],
+  });
+}
+
+/** Names each consumer after its key, and adds its secrets. A value that is not a map is left for the schema to refuse. */
+function completeConsumers(stack: PlainObject): unknown {
+  const { consumers } = stack;
+  if (!isMap(consumers)) return consumers;
+  return mapValues(consumers, (consumer, name) =>
+    isMap(consumer) ? addStackSecrets({ name, ...consumer }, stack) : consumer,
+  );
+}
+
+function addStackSecrets(consumer: PlainObject, stack: PlainObject): PlainObject {
+  let completed = consumer;
+  for (const { kind, key, path } of consumerSecrets) {
+    if (kind === consumer["kind"] && stack[key] !== undefined)
+      completed = setDefaultAtPath(completed, path, stack[key]);
+  }
+  return completed;
+}
+
+/** Sets the value at the path unless the user has set it. The input has not been validated yet. */
+export function setDefaultAtPath(written: PlainObject, path: readonly string[], value: unknown): PlainObject {
+  const [key = "", ...childPath] = path;
+  if (childPath.length === 0) return { [key]: value, ...written };
+  const child = { ...(written[key] as PlainObject | undefined) };
+  return { ...written, [key]: setDefaultAtPath(child, childPath, value) };
+}
