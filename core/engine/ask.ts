@@ -1,11 +1,12 @@
 /**
  * The one way to ask hosts that may fail. A failure becomes an unknown fact that keeps its cause, so that the caller has to
  * decide what it means. A caller that cannot go on without the answer awaits the request itself, and lets it throw.
+ *
+ * `unknown-answers.ts` turns the failures into problems and warnings for the operator.
  */
 import { requestEach } from "./concurrently";
-import { getFailureReason, HostUnreachable, MigrationError, type FailureCause, type Problem } from "./errors";
+import { getFailureReason, MigrationError, type FailureCause } from "./errors";
 import type { Fact, KnownFact } from "./fact";
-import { advise, repair, SAME_COMMAND } from "./remedy";
 
 export interface FailedRequest {
   readonly state: "unknown";
@@ -104,53 +105,6 @@ export function assumeIfUnknown<T, Assumed>(answer: Answer<T>, assumed: Assumed)
   return answer.state === "known" ? answer.value : assumed;
 }
 
-/** Runs a check on each host. A host on which it cannot run gets an {@link unobservedProblem}. */
-export async function checkEach<Asked extends { readonly name: string }>(
-  hosts: readonly Asked[],
-  subject: string,
-  check: (host: Asked) => Promise<readonly Problem[]>,
-): Promise<Problem[]> {
-  const answers = await askEach(hosts, check);
-  return [...listEvidence(answers).flat(), ...reportUnknown(answers, subject)];
-}
-
-/** An {@link unobservedProblem} for each host whose answer is unknown. */
-export function reportUnknown(
-  answers: Answers<{ readonly name: string }, unknown>,
-  subject: string,
-): Problem[] {
-  return listFailures(answers).map(({ name, failure }) => unobservedProblem(name, subject, failure));
-}
-
-/**
- * Returns the problem that reports a failed request, with the advice that fits its cause. If the error brings a problem
- * of its own, as a failed login does, returns that problem instead.
- * @param subject a noun phrase, such as `its firewall rules`
- */
-export function unobservedProblem(host: string, subject: string, { reason, error }: FailedRequest): Problem {
-  const [specificProblem] = error.problems;
-  if (specificProblem) return specificProblem;
-  const fix =
-    error instanceof HostUnreachable ? error.fix : (error.advice[0]?.fix.trim() ?? "Fix that on the host.");
-  return {
-    code: "host-not-observed",
-    where: host,
-    message: `${subject} could not be checked: ${reason}.`,
-    ...advise`${repair([host], fix)} Then run ${SAME_COMMAND} again.`,
-  };
-}
-
-/** One warning for each host whose answer is unknown. @param subject as for {@link unobservedProblem} */
-export function warnOfUnknown(
-  answers: Answers<{ readonly name: string }, unknown>,
-  subject: string,
-): string[] {
-  return listFailures(answers).map(({ name, failure }) => {
-    const warning = `${name}: ${subject} could not be checked, because ${formatCause(failure)}.`;
-    return hasSpecificReason(failure) ? `${warning} ${failure.error.fix}` : warning;
-  });
-}
-
 /**
  * Awaits work that nothing depends on, or that a later run repeats. If it fails, logs that it was skipped, and why.
  * @param description a gerund phrase, such as `removing the forwarding on zk1`
@@ -162,38 +116,4 @@ export async function runOrSkip(
 ): Promise<void> {
   const outcome = await ask(work);
   if (outcome.state === "unknown") log(`Skipped ${description}: ${outcome.reason}.`);
-}
-
-/**
- * Formats the cause as a clause. `pulumi up` compares its warnings with those of the preview, so the clause must be the
- * same in both. It therefore quotes neither a command's output nor a network error, which differ from one attempt to the
- * next.
- */
-export function formatCause(failure: FailedRequest): string {
-  if (hasSpecificReason(failure)) return failure.reason;
-  return GENERAL_REASONS[failure.cause];
-}
-
-const GENERAL_REASONS: Readonly<Record<FailureCause, string>> = {
-  unreachable: "the host cannot be reached",
-  disconnected: "the connection to the host was lost",
-  login: "the login fails",
-  timeout: "the host answers too slowly",
-  server: "its server does not answer",
-  failed: "a command fails",
-};
-
-/** Whether the host has answered, and the error says in its own words what went wrong with the answer. */
-function hasSpecificReason(
-  failure: FailedRequest,
-): failure is FailedRequest & { readonly error: HostUnreachable } {
-  return failure.error instanceof HostUnreachable && !mayBeDown(failure) && failure.cause !== "timeout";
-}
-
-function listFailures(answers: Answers<{ readonly name: string }, unknown>) {
-  const failures: { name: string; failure: FailedRequest }[] = [];
-  for (const [{ name }, answer] of answers) {
-    if (answer.state === "unknown") failures.push({ name, failure: answer });
-  }
-  return failures;
 }

@@ -1,11 +1,77 @@
 /**
- * Turns a plan into numbered rows, and formats them for review. The same step on several hosts takes one row:
- * `02 ck1, ck2  restart`.
+ * Turns a plan into numbered rows, and formats them for review. Within a stage, the steps of one kind share a number, and those
+ * that also have the same description share a row:
+ *
+ *     02 ck1, ck2  edit /etc/clickhouse-server/config.xml
+ *     02 ck3       edit /etc/metrika.xml
+ *     03 ck1       restart
  */
 import { formatHostList } from "./errors";
 import { groupBy } from "./group-by";
 import type { Run } from "./journal";
 import { blocksWrites, type Phase, type Plan, type Stage, type Step } from "./step";
+
+/** A step on one host, or the same step on several hosts at the same time. */
+export interface PlanRow {
+  readonly phase: Phase;
+  readonly kind: string;
+  readonly hosts: readonly string[];
+  readonly description: string;
+  readonly undo?: string;
+  readonly pointOfNoReturn: boolean;
+  /** See {@link blocksWrites}. */
+  readonly blocksWrites?: true;
+  /** The row is the same kind of step as the previous one, with another description on these hosts. */
+  readonly sharesNumber?: true;
+}
+
+export function toPlanRows(plan: Pick<Plan, "stages">): PlanRow[] {
+  return plan.stages.flatMap(toStageRows);
+}
+
+function toStageRows(stage: Stage): PlanRow[] {
+  const rows: PlanRow[] = [];
+  for (const sameKind of groupStepsByKind(stage)) {
+    const stepsByDescription = groupBy(sameKind, ({ description }) => description);
+    for (const [index, steps] of stepsByDescription.entries()) {
+      const row = toRow(stage, steps);
+      rows.push(index === 0 ? row : { ...row, sharesNumber: true });
+    }
+  }
+  return rows;
+}
+
+/**
+ * Groups the steps that share a number, both in the plan and in the report. Numbers follow kinds and not descriptions, because
+ * the report's descriptions may differ from the plan's: they lack what was observed during planning, such as a file's path.
+ */
+export function groupStepsByKind({ steps }: Stage): Step[][] {
+  return groupBy(steps, ({ kind }) => kind);
+}
+
+/** @param steps have the same kind and description */
+function toRow(stage: Stage, steps: readonly [Step, ...Step[]]): PlanRow {
+  const [{ kind, description, undo, pointOfNoReturn = false }] = steps;
+  const hosts = steps.map(({ host }) => host);
+  const row = { phase: stage.phase, kind, hosts, description, undo, pointOfNoReturn };
+  return blocksWrites(stage) ? { ...row, blocksWrites: true } : row;
+}
+
+/** Returns the number of each row, from 1. */
+export function numberRows(rows: readonly PlanRow[]): number[] {
+  return addRowNumbers(rows).map(({ number }) => number);
+}
+
+/** Returns each row with its number, from 1. */
+export function addRowNumbers(rows: readonly PlanRow[]): (PlanRow & { readonly number: number })[] {
+  const numberedRows = [];
+  let number = 0;
+  for (const row of rows) {
+    if (!row.sharesNumber) number++;
+    numberedRows.push({ ...row, number });
+  }
+  return numberedRows;
+}
 
 const POINT_OF_NO_RETURN_LINE = "-- from here on, rolling back means copying the data back --";
 
@@ -27,6 +93,7 @@ function formatRows(
   noReturn: string,
   formatHosts: (hosts: readonly string[]) => string,
 ): string[] {
+  // The width always comes from the shortened lists, so that a row that names a whole fleet does not widen all the others.
   const hostWidth = Math.max(0, ...rows.map(({ hosts }) => formatHostList(hosts).length));
   const numberedRows = addRowNumbers(rows);
   const digits = Math.max(2, String(numberedRows.at(-1)?.number ?? 0).length);
@@ -59,68 +126,4 @@ export function describeUndo({ plan, begunSteps }: Pick<Run, "plan" | "begunStep
 /** Returns a step that is described by the text of the given step's undo. */
 function toUndoStep(step: Step): Step {
   return { ...step, description: step.undo ?? "", undo: undefined };
-}
-
-/** A step on one host, or the same step on several hosts at the same time. */
-export interface PlanRow {
-  readonly phase: Phase;
-  readonly kind: string;
-  readonly hosts: readonly string[];
-  readonly description: string;
-  readonly undo?: string;
-  readonly pointOfNoReturn: boolean;
-  /** See {@link blocksWrites}. */
-  readonly blocksWrites?: true;
-  /** The row is the same kind of step as the previous one, with another description on these hosts. */
-  readonly sharesNumber?: true;
-}
-
-export function toPlanRows(plan: Pick<Plan, "stages">): PlanRow[] {
-  return plan.stages.flatMap(toStageRows);
-}
-
-/** Returns the number of each row, from 1. */
-export function numberRows(rows: readonly PlanRow[]): number[] {
-  return addRowNumbers(rows).map(({ number }) => number);
-}
-
-/** Returns each row with its number, from 1. */
-export function addRowNumbers(rows: readonly PlanRow[]): (PlanRow & { readonly number: number })[] {
-  const numberedRows = [];
-  let number = 0;
-  for (const row of rows) {
-    if (!row.sharesNumber) number++;
-    numberedRows.push({ ...row, number });
-  }
-  return numberedRows;
-}
-
-/**
- * Groups the steps of a stage that share a number in the plan and in the report, which are the steps of one kind.
- *
- * Grouping by description would number the plan and the report differently. Descriptions are not journaled, so the report
- * regenerates them, and without what was observed during planning, such as a file's path on each host.
- */
-export function groupStepsByNumber({ steps }: Stage): Step[][] {
-  return groupBy(steps, ({ kind }) => kind);
-}
-
-/** Gives the steps of one kind a number, and a row for each distinct description. */
-function toStageRows(stage: Stage): PlanRow[] {
-  return groupStepsByNumber(stage).flatMap((sameKind) =>
-    groupBy(sameKind, ({ description }) => description).map((steps, index): PlanRow => {
-      const [{ kind, description, undo, pointOfNoReturn = false }] = steps;
-      const hosts = steps.map(({ host }) => host);
-      return {
-        phase: stage.phase,
-        kind,
-        hosts,
-        description,
-        undo,
-        pointOfNoReturn,
-        ...(blocksWrites(stage) && { blocksWrites: true }),
-        ...(index > 0 && { sharesNumber: true }),
-      };
-    }),
-  );
 }

@@ -1,7 +1,10 @@
 /**
- * Decides whether the failed steps of a stage fail the run. By default any failure does. A stage with a `quorum` tolerates
- * hosts that are unreachable or _broken_ (reachable, but the step fails there). A stage with `maxDownHosts` tolerates only hosts
- * that are down. `run-stage.ts` defers the steps of the tolerated hosts.
+ * Decides whether the failed steps of a stage fail the run. By default any failure does, but two kinds of stage can do without
+ * some hosts, whose steps `run-stage.ts` then defers:
+ *
+ * - A stage with `maxDownHosts` tolerates only hosts that are down.
+ * - A stage with a `quorum` tolerates hosts that are _unreachable_, _broken_ (reachable, but the step fails there) or _skipped_
+ *   (not tried, because an earlier step on them was deferred). Enough hosts must succeed, and not too many may be broken.
  */
 import { filterConcurrently } from "./concurrently";
 import { HostUnreachable, MigrationError } from "./errors";
@@ -26,7 +29,6 @@ export async function findFatalFailure(
   return failures[0];
 }
 
-/** The stage passes if only steps have failed, few enough hosts are broken, and enough hosts have succeeded. */
 function checkQuorumStage(
   { deferredHosts, toleratedFailures }: PassHistory,
   { steps, quorum }: Stage & { readonly quorum: StageQuorum },
@@ -34,48 +36,68 @@ function checkQuorumStage(
 ): Error | undefined {
   const unexpectedError = failures.find((error) => !(error instanceof StepFailed));
   if (unexpectedError) return unexpectedError;
-  const stepFailures = failures.filter((error) => error instanceof StepFailed);
 
-  // A host whose step was deferred in an earlier stage is skipped in this one.
   const skippedHosts = steps.map(({ host }) => host).filter((host) => deferredHosts.has(host));
-  const earlierFailures = toleratedFailures.filter(({ failed }) => skippedHosts.includes(failed.host));
-  const missingHosts = new Set([...skippedHosts, ...listFailedHosts(stepFailures)]);
-  return (
-    checkBrokenHostLimit(quorum, skippedHosts, [...stepFailures, ...earlierFailures]) ??
-    checkEnoughSucceeded(quorum, missingHosts, stepFailures[0])
-  );
+  const shortfall: Shortfall = {
+    failures: failures.filter((error) => error instanceof StepFailed),
+    skippedHosts,
+    reasonsForSkipping: toleratedFailures.filter(({ failed }) => skippedHosts.includes(failed.host)),
+  };
+  return checkBrokenHostLimit(quorum, shortfall) ?? checkEnoughSucceeded(quorum, shortfall);
+}
+
+/** The hosts that have not done a stage's work. */
+interface Shortfall {
+  /** The failures in this stage, on unreachable and on broken hosts. */
+  readonly failures: readonly StepFailed[];
+  readonly skippedHosts: readonly string[];
+  /** The earlier failures of the skipped hosts. A resumed run lacks those from before its interruption. */
+  readonly reasonsForSkipping: readonly StepFailed[];
 }
 
 /**
- * At most `maxBroken` hosts may be broken. A skipped host has not done this stage's work either, so it counts too. The
- * limit applies only if at least one host really is broken, and is not merely unreachable.
- * @param failures those of this stage, and those for which hosts are skipped
- * @returns the failure of the first broken host, if there are too many
+ * Once any host is known to be broken, the broken and the skipped hosts together may be at most `maxBroken`. Every skipped host
+ * counts, because a resumed run no longer knows whether it was skipped as broken or as unreachable. With `maxBroken: 1`:
+ *
+ * | zk1                    | zk2         | the limit is |
+ * | ---------------------- | ----------- | ------------ |
+ * | unreachable            | broken      | kept         |
+ * | skipped as unreachable | broken      | exceeded     |
+ * | skipped as unreachable | unreachable | not applied  |
+ *
+ * @returns the failure of the first broken host, if the limit is exceeded
  */
 function checkBrokenHostLimit(
-  quorum: StageQuorum,
-  skippedHosts: readonly string[],
-  failures: readonly StepFailed[],
+  { maxBroken }: StageQuorum,
+  { failures, skippedHosts, reasonsForSkipping }: Shortfall,
 ): StepFailed | undefined {
-  const brokenHostFailures = failures.filter(isOnReachableHost);
+  const brokenHostFailures = [...failures, ...reasonsForSkipping].filter(isHostBroken);
   if (brokenHostFailures.length === 0) return undefined;
-  const countedHosts = new Set([...skippedHosts, ...listFailedHosts(brokenHostFailures)]);
-  return countedHosts.size > (quorum.maxBroken ?? Infinity) ? brokenHostFailures[0] : undefined;
+  const brokenOrSkipped = new Set([...listFailedHosts(brokenHostFailures), ...skippedHosts]);
+  return brokenOrSkipped.size > (maxBroken ?? Infinity) ? brokenHostFailures[0] : undefined;
 }
 
-/** @returns the error of a stage that misses its quorum without these hosts */
+function isHostBroken({ cause, failed }: StepFailed): boolean {
+  // A step may also contact other hosts. If one of those does not answer, the step's own host is still reachable.
+  const isOwnHostUnreachable = cause instanceof HostUnreachable && cause.host === failed.host;
+  return !isOwnHostUnreachable;
+}
+
+/** @returns an error if fewer than `needs` of the quorum's hosts have succeeded */
 function checkEnoughSucceeded(
   { hosts, needs }: StageQuorum,
-  missingHosts: ReadonlySet<string>,
-  cause: StepFailed | undefined,
+  { failures, skippedHosts }: Shortfall,
 ): MigrationError | undefined {
-  const missingFromQuorum = hosts.filter((host) => missingHosts.has(host));
-  const succeeded = hosts.length - missingFromQuorum.length;
+  const failedOrSkipped = new Set([...listFailedHosts(failures), ...skippedHosts]);
+  const missingHosts = hosts.filter((host) => failedOrSkipped.has(host));
+  const succeeded = hosts.length - missingHosts.length;
   if (succeeded >= needs) return undefined;
-  const shortfall =
-    `${missingFromQuorum.join(", ")}: unreachable or broken, so the step succeeded on ${succeeded} of ${hosts.length} hosts; ` +
+
+  const summary =
+    `${missingHosts.join(", ")}: unreachable or broken, so the step succeeded on ${succeeded} of ${hosts.length} hosts; ` +
     `expected at least ${needs}. Bring the hosts back.`;
-  const text = cause ? `${cause.text}\n${shortfall}` : shortfall;
+  const [cause] = failures;
+  const text = cause ? `${cause.text}\n${summary}` : summary;
   return new MigrationError("stage-quorum-missed", text, { cause, step: cause?.step });
 }
 
@@ -91,10 +113,6 @@ async function checkDownHostLimit(
   if (downHosts.size > maxDownHosts) return failures[0];
   const isOnDownHost = (error: Error) => error instanceof StepFailed && downHosts.has(error.failed.host);
   return failures.find((error) => !isOnDownHost(error));
-}
-
-function isOnReachableHost({ cause, failed }: StepFailed): boolean {
-  return !(cause instanceof HostUnreachable && cause.host === failed.host);
 }
 
 function listFailedHosts(failures: readonly StepFailed[]): string[] {

@@ -1,7 +1,7 @@
 /** Polls a condition on a host until it holds or the timeout expires. */
 import { setTimeout as pause } from "node:timers/promises";
 import { getErrorText, MigrationError } from "./errors";
-import { forgetFacts } from "./observation";
+import { discardCachedReads } from "./observation";
 import type { Observation } from "./step";
 
 export interface WaitOptions {
@@ -21,7 +21,7 @@ export async function waitFor<Observed extends Observation>(
     if (observation.done || performance.now() >= deadline) return observation;
     await pause(options.everyMs ?? 100);
     // The next observation must read the host again, instead of a cached answer.
-    forgetFacts();
+    discardCachedReads();
   }
 }
 

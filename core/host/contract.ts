@@ -60,13 +60,13 @@ export interface Host {
    * mistaken for an empty result.
    *
    * Concurrent queries share one round trip and run one after another. A script that waits or takes seconds would hold
-   * up the others, so give it a `timeoutMs`: a query with its own time limit gets an SSH channel of its own.
+   * up the others, so set `ownChannel` for it.
    * @throws CommandFailed for an exit code that `options` does not accept, or for incomplete output
    */
   query<Params, Result>(
     script: Script<Params, Result>,
     params: NoInfer<Params>,
-    options?: RunOptions,
+    options?: QueryOptions,
   ): Promise<Result>;
   /**
    * Runs a shell command that the user wrote. Its text is in the arguments of no process, so a `pkill -f` in it does not
@@ -144,6 +144,19 @@ export interface RunOptions {
   readonly timeoutMs?: number;
   /** Accepted exit codes. Any other code throws {@link CommandFailed}. @default [0] */
   readonly accept?: readonly number[] | "any";
+}
+
+export type QueryOptions = SharedShellQueryOptions | OwnChannelQueryOptions;
+
+/** A query normally runs in a shell that it shares with others, and has the default time limit. */
+interface SharedShellQueryOptions extends Omit<RunOptions, "timeoutMs"> {
+  readonly ownChannel?: false;
+}
+
+/** A query that starts a new command on an SSH channel of its own, where it holds up no other query. */
+interface OwnChannelQueryOptions extends RunOptions {
+  readonly ownChannel: true;
+  readonly timeoutMs: number;
 }
 
 export interface ProgramOptions extends RunOptions {

@@ -8,22 +8,26 @@ copy_attributes() {
   copy_status=0
   # `all` ignores an extended attribute that cannot be set, unless `xattr` is named too.
   cp -P --attributes-only --preserve=all,xattr "$1" "$2" || copy_status=1
+
+  # A caller may tolerate a failure and use TO anyway, so the next two steps run even if cp has failed.
+  # If FROM has become a link, cp has turned TO into a link too.
   if [ -L "$2" ]; then refuse_path "$1 was replaced by a link while it was being copied"; fi
-  # `all` has also copied the old timestamps. They are renewed, because programs notice by them that their configuration
-  # has changed.
+  # cp has also copied the old timestamps. Programs notice by the timestamps that their configuration has changed.
   touch "$2" || return 1
   if [ "$copy_status" != 0 ]; then return 1; fi
 
+  verify_copied_attributes "$1" "$2"
+}
+
+# verify_copied_attributes FROM TO
+verify_copied_attributes() {
   original_attributes=$(print_attributes "$1")
   copied_attributes=$(print_attributes "$2")
   if [ "$original_attributes" != "$copied_attributes" ]; then
     echo "the copy has $copied_attributes instead of $original_attributes" >&2
     return 1
   fi
-  if shows_acl "$copied_attributes" && is_uutils_cp && has_inherited_acl "$1" "$2"; then
-    echo "the copy keeps the default ACL of its directory" >&2
-    return 1
-  fi
+  if shows_acl "$copied_attributes" && is_uutils_cp; then check_uutils_acl "$1" "$2" || return 1; fi
 }
 
 # print_attributes FILE
@@ -39,24 +43,37 @@ shows_acl() {
   case $1 in *+*) return 0 ;; *) return 1 ;; esac
 }
 
-# The cp of uutils (the Rust coreutils) leaves a copy the ACL that it has inherited from its directory, unless the original
-# has one that replaces it.
 is_uutils_cp() {
   cp --version | grep -q uutils
 }
 
-# has_inherited_acl FROM TO
-# Succeeds if a new file beside TO inherits an ACL, and FROM is not shown to have one that replaces it. The ls of uutils prints
-# `+` for any extended attribute, so it cannot tell that from FROM or TO. Both are therefore tried on an empty probe file.
-has_inherited_acl() (
-  probe=$2.probe
+# check_uutils_acl FROM TO
+# Detects a flaw of uutils, the Rust coreutils. If the directory has a default ACL, TO has inherited that ACL when it was
+# created. If FROM has no ACL, cp should remove the inherited one, but the cp of uutils does not, so TO would grant more than FROM.
+#
+# Comparing the attributes can miss this, because the ls of uutils prints `+` for any extended attribute, and not only for an
+# ACL. So the two conditions are tested with a probe, which is a new, empty file beside TO.
+check_uutils_acl() (
+  original=$1 probe=$2.probe
   trap 'rm -f "$probe"' EXIT
   true >"$probe"
-  shows_acl "$(print_attributes "$probe")" && ! passes_on_acl "$1" "$probe"
+  if directory_has_default_acl "$probe" && ! has_own_acl "$original" "$probe"; then
+    echo "the copy keeps the default ACL of its directory" >&2
+    exit 1
+  fi
 )
 
-# passes_on_acl FROM PROBE
-# Succeeds if the extended attributes of FROM include an ACL, which shows in that copying them changes the mode of PROBE.
-passes_on_acl() {
-  chmod 0200 "$2" && cp -P --attributes-only --preserve=xattr "$1" "$2" && [ "$(stat -c %a "$2")" != 200 ]
+# directory_has_default_acl PROBE
+# The probe is new, so any ACL that it has comes from its directory.
+directory_has_default_acl() {
+  shows_acl "$(print_attributes "$1")"
+}
+
+# has_own_acl FILE PROBE
+# An ACL is stored as an extended attribute, and setting one also rewrites the mode. So the probe gets the mode 0200
+# (write-only), which no real file has, and then the extended attributes of FILE. If its mode changes, they include an ACL.
+has_own_acl() {
+  chmod 0200 "$2" || return 1
+  cp -P --attributes-only --preserve=xattr "$1" "$2" || return 1
+  [ "$(stat -c %a "$2")" != 200 ]
 }

@@ -5,6 +5,6 @@
 . ./print-processes.sh
 
 for port in "$@"; do
-  pids=$(listeners "$port") || exit 1
+  pids=$(list_listener_pids "$port") || exit 1
   print_listeners "$port" "$pids"
 done

@@ -6,23 +6,22 @@ import {
   mayBeDown,
   RETHROW_FAILED,
   selectConfirmed,
-  unobservedProblem,
   type Answer,
   type Answers,
   type FailedRequest,
 } from "../engine/ask";
 import { HostUnreachable, Refusal, type Problem } from "../engine/errors";
+import { listFailures, unobservedProblem } from "../engine/unknown-answers";
 import type { Host } from "./contract";
 import { defineScript } from "./script";
 
 export const pingScript = defineScript(__dirname, "scripts/ping.sh").returning(() => true);
 
 /**
- * Tests that the host can start a new command, which needs sshd, the login shell and sudo. Queries normally share a
- * shell that is already running, which would not test those. A query with a `timeoutMs` gets a new one: see
- * {@link Host.query}.
+ * Tests that the host can start a new command, which needs sshd, the login shell and sudo. Queries normally share a shell that is
+ * already running, which would not test those.
  */
-export const pingHost = (host: Host) => host.query(pingScript, {}, { timeoutMs: 30_000 });
+export const pingHost = (host: Host) => host.query(pingScript, {}, { ownChannel: true, timeoutMs: 30_000 });
 
 /** @returns the names of the hosts that ran a trivial command, in the given order */
 export async function findReachable(hosts: readonly Host[]): Promise<ReadonlySet<string>> {
@@ -31,22 +30,18 @@ export async function findReachable(hosts: readonly Host[]): Promise<ReadonlySet
 }
 
 /**
- * Requires that every host runs a command.
- * @throws Refusal with the problems of all hosts, if any of their errors has some
- * @throws the error of the first host that fails otherwise. If that host is unreachable, the error also names the other
- *   hosts that are down
+ * Requires that every host runs a command. Failed logins, such as a wrong host key, are reported together in one {@link Refusal}.
+ * If there are none, the first other failure is thrown. An error about an unreachable host also names the other hosts that are down.
  */
 export async function requireLogins(hosts: readonly Host[]): Promise<void> {
-  const answers = await askEach(hosts, (host) => host.run(["true"]));
-  const failures: { readonly name: string; readonly answer: FailedRequest }[] = [];
-  for (const [{ name }, answer] of answers) if (answer.state === "unknown") failures.push({ name, answer });
+  const failures = listFailures(await askEach(hosts, (host) => host.run(["true"])));
+  const loginProblems = failures.flatMap(({ failure }) => failure.error.problems);
+  if (loginProblems.length > 0) throw new Refusal(loginProblems);
 
-  const problems = failures.flatMap(({ answer }) => answer.error.problems);
-  if (problems.length > 0) throw new Refusal(problems);
-  const [firstFailure, ...laterFailures] = failures;
-  if (!firstFailure) return;
-  const { error } = firstFailure.answer;
-  const alsoDown = laterFailures.filter(({ answer }) => mayBeDown(answer)).map(({ name }) => name);
+  const [first, ...later] = failures;
+  if (!first) return;
+  const { error } = first.failure;
+  const alsoDown = later.filter(({ failure }) => mayBeDown(failure)).map(({ name }) => name);
   if (error instanceof HostUnreachable && alsoDown.length > 0) throw addDownHosts(error, alsoDown);
   throw error;
 }
@@ -61,46 +56,53 @@ function addDownHosts(error: HostUnreachable, alsoDown: readonly string[]): Host
   });
 }
 
-/**
- * For work that does without hosts that are down. One failed request does not show that its host is down: it may have timed
- * out, or its connection may have dropped. So the host is pinged before the failure is excused.
- * @param subject what was requested, as a noun phrase such as `its firewall rules`
- * @returns an {@link unobservedProblem} if the request has failed although the host accepts commands
- */
-export async function checkAnswered(
+// The remaining functions are for work that can do without hosts that are down, such as a rollback. They excuse a failed request
+// only if its host is down. `subject` says what was requested, as a noun phrase such as `its firewall rules`.
+
+/** Returns a problem if the request has failed although the host is up. Returns none if it has succeeded, or the host is down. */
+export async function reportFailureUnlessDown(
   host: Host,
   subject: string,
   answer: Answer<unknown>,
 ): Promise<Problem[]> {
   if (answer.state === "known") return [];
-  const isUp = answer.cause === "failed" || (await findReachable([host])).size > 0;
-  return isUp ? [unobservedProblem(host.name, subject, answer)] : [];
+  return (await isHostUp(host, answer)) ? [unobservedProblem(host.name, subject, answer)] : [];
 }
 
-/** Returns the problems that a check finds, or else those of {@link checkAnswered}. */
+async function isHostUp(host: Host, { cause }: FailedRequest): Promise<boolean> {
+  // The cause `failed` means that the host has run the request, so it is up. Any other failure, such as a timeout or a dropped
+  // connection, proves nothing, so the host is pinged.
+  return cause === "failed" || (await findReachable([host])).size > 0;
+}
+
+/** Returns the problems that a check finds. If the check cannot run, that is a problem too, unless the host is down. */
 export async function checkUnlessDown(
   host: Host,
   subject: string,
   check: Promise<Problem[]>,
 ): Promise<Problem[]> {
   const answer = await ask(check);
-  return answer.state === "known" ? answer.value : checkAnswered(host, subject, answer);
+  return answer.state === "known" ? answer.value : reportFailureUnlessDown(host, subject, answer);
 }
 
-/** Like {@link ask}, but the answer is unknown only if the host is down. @throws Refusal as {@link checkAnswered} finds */
+/**
+ * Like {@link ask}, but the answer is unknown only if the host is down.
+ * @throws Refusal if the request has failed although the host is up
+ */
 export async function askUnlessDown<T>(host: Host, subject: string, request: Promise<T>): Promise<Answer<T>> {
   const answer = await ask(request);
-  await requireAnyAnswer([[host, answer]], subject);
+  const problems = await reportFailureUnlessDown(host, subject, answer);
+  if (problems.length > 0) throw new Refusal(problems);
   return answer;
 }
 
 /**
- * For a record of which every host has a copy.
- * @throws Refusal if no host has answered, unless they are all down
+ * For a record of which every host has a copy, so that one answer is enough.
+ * @throws Refusal if no host has answered, although some host is up
  */
 export async function requireAnyAnswer(answers: Answers<Host, unknown>, subject: string): Promise<void> {
   if (listEvidence(answers).length > 0) return;
-  const checks = answers.map(([host, answer]) => checkAnswered(host, subject, answer));
+  const checks = answers.map(([host, answer]) => reportFailureUnlessDown(host, subject, answer));
   const problems = (await Promise.all(checks)).flat();
   if (problems.length > 0) throw new Refusal(problems);
 }

@@ -7,7 +7,7 @@
  * # Prints the processes that listen on a port.
  * . ./sockets.sh
  * : "${port?}"
- * listeners "$port" | sed 's/^/pid=/'
+ * list_listener_pids "$port" | sed 's/^/pid=/'
  * ```
  * ```ts
  * const findListeners = defineScript<{ port: number }>(__dirname, "find-listeners.sh", { isShared: true }).returning((output) =>
@@ -50,7 +50,7 @@ export interface ScriptOptions {
   readonly runsUserCommand?: boolean;
   /**
    * Set this for a query whose answer changes only when somebody changes the host, unlike a list of connections or of data
-   * files. The checks of one phase then share its result: see `engine/observation.ts`.
+   * files. The checks of one observation then share its result: see `engine/observation.ts`.
    * @default false
    */
   readonly isShared?: boolean;

@@ -1,7 +1,7 @@
 /**
- * Wraps a host so that the checks of one phase, such as a preflight, read each file and each fact only once. The cache is in
+ * Wraps a host so that the checks of one observation, such as a preflight, do not repeat the same reads. The cache is in
  * `engine/observation.ts`. This file decides what each method of a host means for it: a read may be answered from the cache
- * (`readOnce`), a change empties it (`runChange`), and taking the lock or writing the journal ends the phase (`endObservation`).
+ * (`readOnce`), a change empties it (`runChange`), and taking the lock or writing the journal ends the observation (`endObservation`).
  */
 import { endObservation, readOnce, runChange } from "../engine/observation";
 import type { Host, HostArgs } from "./contract";

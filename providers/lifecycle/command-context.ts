@@ -3,15 +3,15 @@
  * that follows its preview.
  */
 import { createConnectionPinner, createLoginCompleter } from "../../core/configuration/portable-connections";
-import type { Facts } from "../../core/engine/observation";
+import { createObservationMemory, type ObservationMemory } from "../../core/engine/observation";
 import type { EngineCommand } from "../process/engine-command";
 import { findUpdateProcess } from "../process/engine-process";
 import type { ResourceKind } from "./current-settings";
 import type { Properties } from "./lifecycle";
 
 export interface CommandContext {
-  /** What `check` and `diff` have read from the hosts. The methods that change a host begin without facts. */
-  readonly facts: Facts;
+  /** What `check` and `diff` have read from the hosts. The methods that change a host read everything anew. */
+  readonly observed: ObservationMemory;
   /** Adds this operator's logins. It remembers OpenSSH's answers, so that OpenSSH is not asked again during a write pause. */
   readonly addLogins: ReturnType<typeof createLoginCompleter>;
   /** Adds what identifies each machine to the connections that Pulumi will store. It remembers OpenSSH's answers too. */
@@ -23,7 +23,7 @@ export interface CommandContext {
 
 export function createCommandContext(): CommandContext {
   return {
-    facts: new Map(),
+    observed: createObservationMemory(),
     addLogins: createLoginCompleter(),
     pinConnections: createConnectionPinner(),
     // A preview and `up` do not need the stack's configuration reader, so it is loaded only here.

@@ -13,10 +13,10 @@
  * | `withCompletedArguments` | adds the operator's SSH logins, and removes them from the answer                |
  * | `withInstanceToken`      | gives the resource the token that tells it from its replacement                 |
  * | `withSiblingMigrations`  | compares a migration with the program's other migrations (migration only)       |
- * | `withSharedFacts`        | lets `check` and `diff` reuse what was read from the hosts                      |
+ * | `withSharedReads`        | lets `check` and `diff` reuse what was read from the hosts                      |
  */
 import { randomUUID } from "node:crypto";
-import { observeOnce, type Facts } from "../../core/engine/observation";
+import { observeOnce, type ObservationMemory } from "../../core/engine/observation";
 import type { CommandContext } from "./command-context";
 import { withCompletedArguments, withNormalizedHosts } from "./complete-arguments";
 import type { ResourceKind } from "./current-settings";
@@ -28,7 +28,7 @@ import { escapeShownProperties } from "./state";
 
 /** Wraps the methods of one type of resource, beginning with the innermost wrapper, which is the table's last row. */
 export function serveLifecycle(kind: ResourceKind, resource: Lifecycle, command: CommandContext): Lifecycle {
-  let methods = withSharedFacts(resource, command.facts);
+  let methods = withSharedReads(resource, command.observed);
   if (kind === "migration") methods = withSiblingMigrations(methods);
   methods = withInstanceToken(methods);
   methods = withCompletedArguments(methods, kind, command);
@@ -39,11 +39,11 @@ export function serveLifecycle(kind: ResourceKind, resource: Lifecycle, command:
   return withReplacementGuard(methods);
 }
 
-/** Only `check` and `diff` share their facts. The other methods must see the hosts as they are now. */
-function withSharedFacts(resource: Lifecycle, facts: Facts): Lifecycle {
+/** Only `check` and `diff` share their reads. The other methods must see the hosts as they are now. */
+function withSharedReads(resource: Lifecycle, memory: ObservationMemory): Lifecycle {
   return {
-    check: (olds, news) => observeOnce(() => resource.check(olds, news), facts),
-    diff: (id, olds, news) => observeOnce(() => resource.diff(id, olds, news), facts),
+    check: (olds, news) => observeOnce(() => resource.check(olds, news), memory),
+    diff: (id, olds, news) => observeOnce(() => resource.diff(id, olds, news), memory),
     create: (inputs) => resource.create(inputs),
     update: (id, olds, news) => resource.update(id, olds, news),
     read: (id, stored) => resource.read(id, stored),

@@ -97,7 +97,7 @@ export async function startNamespaceHost(
   const residents = new ResidentPool((loader, input) => connectToResident(name, () => start(loader), input));
   const sendToResident = async ({ request, ...rendered }: ShellText, onlyPrepares?: true) => {
     const edited = { ...rendered, request: machine.editRequest(request!) };
-    const result = await residents.send(edited, { hostLock: machine.hostLock, onlyPrepares });
+    const result = await residents[onlyPrepares ? "prepare" : "run"](edited, machine.hostLock);
     if (result.code !== 0) throw new CommandFailed(name, request!.name, { ...result, output: result.stdout });
     return result;
   };
@@ -144,7 +144,7 @@ function connectToResident(name: string, start: () => ChildProcess, input: strin
   return {
     async send(line) {
       if (running.child.exitCode !== null || running.child.signalCode !== null) running = launch();
-      running.child.stdin!.write(line);
+      running.child.stdin!.write(`${line}\n`);
       const { value, done } = await running.answers.next();
       if (done) throw new CommandFailed(name, "python", { code: 137, output: await running.errors });
       return value;

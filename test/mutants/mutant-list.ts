@@ -333,9 +333,9 @@ const TRUST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "root runs a file that a group or an ACL can change",
-    file: "core/host/trusted-path.sh",
-    text: "?????w* | ????????w*)",
-    instead: "????????w*)",
+    file: "core/host/inspect-path.sh",
+    text: " ?????w*) return 0",
+    instead: " ?????w*) return 1",
     caughtBy: "test/contract/root-programs.test.ts",
   },
   {
@@ -361,7 +361,7 @@ const TRUST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a file that a process names is read as root",
-    file: "core/host/print-file.sh",
+    file: "core/host/print-process-file.sh",
     text: '[ "$process_uid" = 0 ]',
     instead: "true",
     caughtBy: LINK_TESTS,

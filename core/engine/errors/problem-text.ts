@@ -1,8 +1,9 @@
 /**
- * Formats problems for the operator. A problem reads `where: diagnosis fix [code]`, and the _finding_ is the first sentence of
- * its diagnosis:
+ * Formats problems for the operator. A problem reads `where: diagnosis fix [code]`. Its diagnosis begins with the _finding_,
+ * which says what was found, and the rest of the diagnosis is the _explanation_:
  *
- *     zk1: Java is not installed. Install Java 8 or newer. [java-missing]
+ *     zk1: found Java 7; expected Java 8 or newer. Install a newer Java. [code]
+ *          └─ finding ─┘└────── explanation ─────┘ └─────── fix ───────┘
  */
 import { groupBy } from "../group-by";
 import { indentFurtherLines } from "../printable";
@@ -24,16 +25,23 @@ export function formatProblem(problem: Problem): string {
 }
 
 /** Formats what is wrong as sentences that end with a full stop. */
-export function formatDiagnosis({ message, found, expected }: Diagnosis): string {
-  if (message === undefined) return `found ${found}; expected ${expected}.`;
-  // A message may quote a program's output, which brings its own full stop.
-  return message.replace(DOUBLED_FULL_STOP, ".");
+export function formatDiagnosis(diagnosis: Diagnosis): string {
+  const { finding, explanation } = splitDiagnosis(diagnosis);
+  return finding + explanation;
 }
 
-/** Formats the finding alone, as a clause without a full stop: `found Java 7`, or the first sentence of the message. */
+/** Formats the finding alone, as a clause without a full stop. */
 export function formatFinding(diagnosis: Diagnosis): string {
-  if (diagnosis.message === undefined) return `found ${diagnosis.found}`;
-  return formatDiagnosis(diagnosis).replace(AFTER_FIRST_SENTENCE, "");
+  return splitDiagnosis(diagnosis).finding;
+}
+
+/** A diagnosis has either `found` and `expected`, or a `message`, whose first sentence is the finding. */
+function splitDiagnosis({ message, found, expected }: Diagnosis): { finding: string; explanation: string } {
+  if (message === undefined) return { finding: `found ${found}`, explanation: `; expected ${expected}.` };
+  // A message may quote a program's output, which brings its own full stop.
+  const text = message.replace(DOUBLED_FULL_STOP, ".");
+  const finding = text.replace(AFTER_FIRST_SENTENCE, "");
+  return { finding, explanation: text.slice(finding.length) };
 }
 
 /**
@@ -70,9 +78,9 @@ export function appendCode(text: string, code: ErrorCode): string {
 
 /** Problems share a line if they differ only in their place, their host and their finding. */
 function getSimilarityKey(problem: Problem): string {
-  const general = replaceHostWithPlaceholders(problem);
-  const explanation = formatDiagnosis(general).slice(formatFinding(general).length);
-  return JSON.stringify([general.code, explanation, general.fix]);
+  const withPlaceholders = replaceHostWithPlaceholders(problem);
+  const { explanation } = splitDiagnosis(withPlaceholders);
+  return JSON.stringify([problem.code, explanation, withPlaceholders.fix]);
 }
 
 /**
@@ -80,17 +88,24 @@ function getSimilarityKey(problem: Problem): string {
  * only once, after the last finding: `zk1: found Java 6; zk2, zk3: found Java 7; expected Java 8 or newer. Install …`.
  */
 function formatSimilarProblems(problems: readonly Problem[], limit: number): string {
-  const isOneHost = new Set(problems.map(({ host }) => host?.name)).size === 1;
-  const comparable = isOneHost ? problems : problems.map(replaceHostWithPlaceholders);
-  const distinct = groupBy(comparable, formatFinding).map((group) => mergePlaces(group, limit));
+  const hostNames = new Set(problems.map(({ host }) => host?.name));
+  const generalized = hostNames.size > 1 ? problems.map(replaceHostWithPlaceholders) : problems;
+  const oneProblemPerFinding = groupBy(generalized, formatFinding).map((group) => mergePlaces(group, limit));
 
-  const allButLast = distinct.slice(0, -1);
-  const parts = allButLast
-    .slice(0, limit - 1)
-    .map((problem) => indentFurtherLines(`${problem.where}: ${formatFinding(problem)}`));
-  const omittedCount = allButLast.length - parts.length;
+  // The last problem is always printed, and in full, so it takes one of the `limit` items.
+  const last = oneProblemPerFinding.at(-1);
+  const beforeLast = oneProblemPerFinding.slice(0, -1);
+  const listedBeforeLast = beforeLast.slice(0, limit - 1);
+  const omittedCount = beforeLast.length - listedBeforeLast.length;
+
+  const parts = listedBeforeLast.map(formatPlaceAndFinding);
   if (omittedCount > 0) parts.push(`${omittedCount} more like these`);
-  return [...parts, ...distinct.slice(-1).map(formatProblem)].join("; ");
+  if (last) parts.push(formatProblem(last));
+  return parts.join("; ");
+}
+
+function formatPlaceAndFinding(problem: Problem): string {
+  return indentFurtherLines(`${problem.where}: ${formatFinding(problem)}`);
 }
 
 /** Turns problems with the same finding into one, whose `where` lists all their places. */

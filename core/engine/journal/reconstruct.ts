@@ -39,33 +39,53 @@ function compareRuns(a: Run, b: Run): number {
  * @param entries the entries of one run, in sequence order
  * @returns the entries of each undone run, followed by the entries that remain
  */
-function splitOffRevertedMoves(entries: readonly Entry[]): Entry[][] {
-  const remaining: Entry[] = [];
-  const undoneRuns: Entry[][] = [];
-  for (const entry of entries) {
-    const [standbyBegin] = remaining;
-    const continuation = entry.event === "reverted" ? findContinuation({ entries: remaining }) : undefined;
-    if (continuation && standbyBegin?.event === "begin") {
-      const { undoneNumber, standbyNumber } = numberRunsAfterRevert(continuation);
-      // Takes the continuation out of `remaining`, and gives it an id and an end of its own.
-      const entriesAfterBegin = remaining.splice(remaining.indexOf(continuation)).slice(1);
-      undoneRuns.push([
-        { ...continuation, run: `${continuation.run}-${continuation.seq}`, number: undoneNumber },
-        ...entriesAfterBegin,
-        { ...entry, event: "end", outcome: "undone" },
-      ]);
-      remaining[0] = { ...standbyBegin, number: standbyNumber };
-    }
-    remaining.push(entry);
-  }
-  return [...undoneRuns, remaining];
+function splitOffRevertedMoves(entries: readonly Entry[]): (readonly Entry[])[] {
+  const parts = splitAtFirstRevert(entries);
+  if (!parts) return [entries];
+  const { standbyBegin, standbyEntries, continuationBegin, continuationEntries, reverted, laterEntries } =
+    parts;
+  const { undoneNumber, standbyNumber } = numberRunsAfterRevert(continuationBegin);
+
+  // The undone run gets an id and an end of its own.
+  const undoneRun: Entry[] = [
+    { ...continuationBegin, run: `${continuationBegin.run}-${continuationBegin.seq}`, number: undoneNumber },
+    ...continuationEntries,
+    { ...reverted, event: "end", outcome: "undone" },
+  ];
+  const remaining = [
+    { ...standbyBegin, number: standbyNumber },
+    ...standbyEntries,
+    reverted,
+    ...laterEntries,
+  ];
+  return [undoneRun, ...splitOffRevertedMoves(remaining)];
+}
+
+/** Cuts a run's entries into the parts of the diagram above. Returns undefined if no continuation was reverted. */
+function splitAtFirstRevert(entries: readonly Entry[]) {
+  const [standbyBegin] = entries;
+  const continuationBegin = findContinuation({ entries });
+  if (standbyBegin?.event !== "begin" || !continuationBegin) return undefined;
+  const continuationIndex = entries.indexOf(continuationBegin);
+  const reverted = entries.slice(continuationIndex).find((entry) => entry.event === "reverted");
+  if (!reverted) return undefined;
+  const revertedIndex = entries.indexOf(reverted);
+  return {
+    standbyBegin,
+    standbyEntries: entries.slice(1, continuationIndex),
+    continuationBegin,
+    continuationEntries: entries.slice(continuationIndex + 1, revertedIndex),
+    reverted,
+    laterEntries: entries.slice(revertedIndex + 1),
+  };
 }
 
 /**
  * Chooses the numbers by which an undone continuation and its standby are sorted.
  *
- * A continuation's `begin` entry has the number N that the next new run gets too. Both runs belong after run N - 1 and
- * before that new run, so they get fractions. The standby comes last, because it is still the migration's current move.
+ * The number in a `begin` entry counts the earlier runs. A continuation is appended to its standby and adds no run, so if its
+ * number is 5, the next new run gets the number 5 too. The undone run and the standby belong between that run and run 4, so
+ * they get 4.5 and 4.75. The standby comes last, because it is still the migration's current move.
  */
 function numberRunsAfterRevert(continuation: BeginEntry) {
   const nextRunNumber = continuation.number ?? 0;

@@ -1,14 +1,15 @@
 /**
- * Measures for how long a consumer, which is a declared service that uses ZooKeeper, could not write. That takes two runs: the
- * move, and the repointing that changes the consumer's configuration afterwards.
+ * Measures for how long a consumer could not write. That takes two runs: the move, and the repointing that changes the consumer's
+ * configuration afterwards. There are two cases:
  *
- * - A _forwarded_ consumer reaches the new ensemble through the old addresses. It pauses for the cutover, and each of its servers
- *   pauses again while it is repointed.
+ * - A consumer that _resumes at the cutover_ reaches the destination through the forwarded old addresses. It pauses for the
+ *   cutover, and each of its servers pauses again while it is repointed.
  * - Any other consumer has one pause, which the move begins and the repointing ends.
  */
 import { createInterval } from "../interval";
 import type { Run } from "../journal";
-import { listPhaseSteps, listSteps } from "../step";
+import { listPhaseSteps } from "../step";
+import { resumesAtCutover } from "./consumer-role";
 import { measurePause, type Pause, type UnnamedPause } from "./pause";
 import { listRollingPauses } from "./rolling-pauses";
 import {
@@ -21,96 +22,72 @@ import {
 } from "./step-results";
 import { findWritesPausedTime, findWritesResumedTime } from "./write-times";
 
-/**
- * Lists a consumer's pause in the move and, if it was forwarded, the pause of each of its servers in the repointing. A
- * forwarded consumer that no step has observed gets no pause, because its writes may not pass through ZooKeeper at all.
- */
-export function listConsumerPauses(move: Run, name: string, repointing: Run): Pause[] {
-  const startedAt = findPauseStart(move, name, repointing);
+/** Lists the consumer's pauses, which is none if its writes did not stop. */
+export function listConsumerPauses(move: Run, consumer: string, repointing: Run): Pause[] {
+  const startedAt = findPauseStart(move, consumer, repointing);
   if (startedAt === undefined) return [];
-  if (resumesAtCutover(move, name)) {
-    const resumption = findForwardedResumption(move, name, repointing);
-    const isObserved = resumption.blockedAt !== undefined || resumption.writableAt !== undefined;
-    const atCutover = isObserved ? [measurePause(startedAt, resumption, findWritesResumedTime(move))] : [];
-    return [...atCutover, ...listRollingPauses(repointing)].map((pause) => ({ name, ...pause }));
-  }
-  const pause = measureUntilRepointed(startedAt, repointing);
-  return pause ? [{ name, ...pause }] : [];
+  const pauses = resumesAtCutover(move, consumer)
+    ? [...measureCutoverPause(startedAt, { move, consumer, repointing }), ...listRollingPauses(repointing)]
+    : measurePauseUntilRepointed(startedAt, repointing);
+  return pauses.map((pause) => ({ name: consumer, ...pause }));
 }
 
-/** Returns what a repointing has measured instead of a pause, such as `no meta server led for 2.3 s`. */
+/**
+ * Returns the text that a repointing states instead of a pause, such as `no meta server led for 2.3 s`. It describes an
+ * interruption that the consumer's clients need not notice.
+ */
 export function findPauseSummary({ results }: Run): string | undefined {
   return [...results.values()]
     .map((result) => pauseSummarySchema.safeParse(result).data?.pauseSummary)
     .find((summary) => summary !== undefined);
 }
 
-/**
- * Returns when the pause began that `repointing` has ended for its consumer.
- * @returns undefined if its writes were not paused
- */
+/** Returns when the consumer's writes stopped, or undefined if they did not. */
 function findPauseStart(move: Run, consumer: string, repointing: Run): string | undefined {
+  const pausedByMoveAt = findWritesPausedTime(move, consumer);
+  const lostServiceAt = findLostServiceTime(repointing);
+
+  // A repointing has a `release` phase only if the consumer's writers were paused explicitly. Such writers stop when they are
+  // paused, even if the consumer would have served them for longer.
   const hasPausedWriters = repointing.plan.stages.some(({ phase }) => phase === "release");
-  // A summary describes an interruption that the consumer's clients need not notice, and is stated instead of a pause.
-  if (!hasPausedWriters && findPauseSummary(repointing) !== undefined) return undefined;
-  const fencedAt = findWritesPausedTime(move, consumer);
-  const lostServiceAt = [...repointing.results.values()]
+  if (hasPausedWriters) return findEarliestTime([pausedByMoveAt, lostServiceAt]);
+
+  if (findPauseSummary(repointing) !== undefined) return undefined;
+  return lostServiceAt ?? pausedByMoveAt;
+}
+
+/** Returns when the consumer's clients really lost their service, if a step of the repointing has observed that. */
+function findLostServiceTime({ results }: Run): string | undefined {
+  return [...results.values()]
     .map((result) => observedPauseSchema.safeParse(result).data?.pausedAt)
     .find((time) => time !== undefined);
-  if (lostServiceAt === undefined) return fencedAt;
-  // The repointing has observed when the clients really lost their service, which may be later than the fence. But if their
-  // writers were paused explicitly, they could not write from the fence on, so the earlier of the two times counts.
-  const wasFencedFirst = fencedAt !== undefined && fencedAt < lostServiceAt;
-  return hasPausedWriters && wasFencedFirst ? fencedAt : lostServiceAt;
+}
+
+function findEarliestTime(times: readonly (string | undefined)[]): string | undefined {
+  const [earliest] = times.filter((time) => time !== undefined).sort();
+  return earliest;
+}
+
+interface ConsumerRuns {
+  readonly move: Run;
+  readonly consumer: string;
+  readonly repointing: Run;
+}
+
+/** Returns no pause for a consumer that no step has observed, because its writes may not pass through ZooKeeper at all. */
+function measureCutoverPause(startedAt: string, runs: ConsumerRuns): UnnamedPause[] {
+  const observed = findObservationsAfterCutover(runs);
+  if (observed.blockedAt === undefined && observed.writableAt === undefined) return [];
+  // The consumer cannot have resumed before ZooKeeper did.
+  return [measurePause(startedAt, observed, { notBefore: findWritesResumedTime(runs.move) })];
 }
 
 /**
- * Whether the move pauses the consumer only for the cutover, because it forwards the old addresses and fences nothing of the
- * consumer. That includes consumers declared later.
+ * Returns when the consumer was last found blocked after the cutover, and when it was found writable. The move waits for each
+ * of its servers in the `clean up` phase, but only for a limited time. If a server was still blocked then, the time at which
+ * the repointing first found the consumer writable is used instead.
  */
-export function resumesAtCutover({ plan }: Pick<Run, "plan">, consumer: string): boolean {
-  const fence = listPhaseSteps(plan, "fence");
-  return plan.route?.forwards === true && !fence.some(({ params }) => params["consumer"] === consumer);
-}
-
-/**
- * Whether the consumer was declared only after a migration without forwarding. No run knows what the move has meant for it,
- * so it has no pause that could be stated.
- * @param runs all runs of the migration, including `move`
- */
-export function isAddedAfterMove(runs: readonly Run[], move: Run, consumer: string): boolean {
-  const { operation } = move.plan;
-  const isMigration = operation.kind === "move" && operation.to === "target";
-  if (!isMigration || resumesAtCutover(move, consumer)) return false;
-  const runsUpToMove = runs.slice(0, runs.indexOf(move) + 1);
-  return !runsUpToMove.some((run) => involvesConsumer(run, consumer));
-}
-
-/** Whether the run repoints the consumer, or is a move with a step for it. */
-export function involvesConsumer({ plan }: Run, consumer: string): boolean {
-  if (plan.operation.kind === "repoint") return plan.operation.consumer === consumer;
-  return (
-    plan.operation.kind === "move" && listSteps(plan).some(({ params }) => params["consumer"] === consumer)
-  );
-}
-
-function measureUntilRepointed(startedAt: string, repointing: Run): UnnamedPause | undefined {
-  const resumedAt = findWritesResumedTime(repointing);
-  if (resumedAt === undefined) return undefined;
-  const observed = mergeObservations(repointing.entries.map(readWritable));
-  // If `resumedAt` is the time at which a poll found the servers writable, the pause may have ended earlier. `measurePause`
-  // then marks its length as "at most", unless the poll before was recent enough.
-  return observed.writableAt === resumedAt
-    ? measurePause(startedAt, observed)
-    : createInterval(startedAt, resumedAt);
-}
-
-/**
- * Returns when a forwarded consumer could write again after the cutover. The move waits for that in its `clean up`
- * phase, but only for a limited time. If a server was still blocked then, the time at which the repointing first found
- * the consumer writable is used instead. There are no times for a consumer that its driver cannot observe.
- */
-function findForwardedResumption(move: Run, consumer: string, repointing: Run): Writable {
+function findObservationsAfterCutover({ move, consumer, repointing }: ConsumerRuns): Writable {
   const seenByMove = listPhaseSteps(move.plan, "clean up")
     .filter(({ params }) => params["consumer"] === consumer)
     .map(({ id }) => writableSchema.safeParse(move.results.get(id)).data);
@@ -118,4 +95,17 @@ function findForwardedResumption(move: Run, consumer: string, repointing: Run): 
   const seenByRepointing = repointing.entries.map(readWritable).find(({ writableAt }) => writableAt);
   const { blockedAt } = mergeObservations([...seenByMove, seenByRepointing]);
   return { blockedAt, writableAt: seenByRepointing?.writableAt };
+}
+
+/** Returns no pause if the repointing has not begun any step yet. */
+function measurePauseUntilRepointed(startedAt: string, repointing: Run): UnnamedPause[] {
+  const resumedAt = findWritesResumedTime(repointing);
+  if (resumedAt === undefined) return [];
+
+  // The end is exact if it is the time of an action, such as releasing the writers. But if it is the time at which a poll
+  // found the servers writable, the pause may have ended earlier, and `measurePause` decides whether to say "at most".
+  const lastPolls = mergeObservations(repointing.entries.map(readWritable));
+  const endsWithPoll = lastPolls.writableAt === resumedAt;
+  if (endsWithPoll) return [measurePause(startedAt, lastPolls)];
+  return [createInterval(startedAt, resumedAt)];
 }

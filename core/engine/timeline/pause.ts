@@ -20,12 +20,12 @@ const PRECISION_SECONDS = 1;
 
 /**
  * Measures a pause that began at `from`, and has ended after `blockedAt` and by `writableAt`.
- * @param notBefore a time at which the pause certainly had not ended
+ * @param options.notBefore a time at which the pause certainly had not ended
  */
 export function measurePause(
   from: string,
   { blockedAt, writableAt }: Writable,
-  notBefore = from,
+  { notBefore = from }: { readonly notBefore?: string } = {},
 ): UnnamedPause {
   const earliestEnd = blockedAt !== undefined && blockedAt > notBefore ? blockedAt : notBefore;
   if (writableAt === undefined) return { ...createInterval(from, earliestEnd), bound: "at least" };

@@ -1,11 +1,26 @@
 /**
- * Measures for how long a rolling repointing kept each server of a consumer from writing: from its reload or restart until it
- * was found writable, or else until it was last found read-only.
+ * Measures for how long each server of a consumer could not write during a rolling repointing, which reloads or restarts the
+ * servers one after another. A server's pause starts with that reload or restart. Later steps then report on the server:
+ *
+ * | the last report | the pause lasts                                                                        |
+ * | --------------- | -------------------------------------------------------------------------------------- |
+ * | `writable`      | until that report                                                                      |
+ * | `read-only`     | at least until that report                                                             |
+ * | `step failed`   | at least until the last `read-only` report, or "at least 0 s" if there was none        |
  */
+import { groupBy } from "../group-by";
 import type { Entry, Run } from "../journal";
 import { listSteps, type Step } from "../step";
 import { measurePause, type UnnamedPause } from "./pause";
 import { configLoadedSchema, readWritable } from "./step-results";
+
+/** What one journal entry says about a server whose pause has started. */
+interface ServerReport {
+  readonly host: string;
+  readonly finding: "writable" | "read-only" | "step failed";
+  /** The server's pause, as far as this entry alone shows it. */
+  readonly pause: UnnamedPause;
+}
 
 interface PauseStart {
   readonly at: string;
@@ -13,35 +28,54 @@ interface PauseStart {
   readonly writerId: string | undefined;
 }
 
-/** Returns one pause for each server. Empty if the consumer's driver does not observe whether its servers can write. */
-export function listRollingPauses({ plan, entries }: Run): UnnamedPause[] {
-  const stepsById = new Map(listSteps(plan).map((step) => [step.id, step]));
-  // A server passes through these maps, which are all by host. First, it has been reloaded or restarted.
-  const starts = new Map<string, PauseStart>();
-  // Then it may be found read-only. The last such pause is reported unless a final one follows.
-  const openPauses = new Map<string, UnnamedPause>();
-  // At last it is found writable, or one of its steps fails. Later entries are ignored.
-  const finalPauses = new Map<string, UnnamedPause>();
+/**
+ * Returns one pause for each server, beginning with the servers that were found read-only. Empty if the consumer's driver does
+ * not observe whether its servers can write.
+ */
+export function listRollingPauses(repointing: Run): UnnamedPause[] {
+  const reports = listServerReports(repointing);
+  const readOnlyReports = reports.filter(({ finding }) => finding === "read-only");
+  const finalReports = reports.filter(({ finding }) => finding !== "read-only");
+  return groupBy([...readOnlyReports, ...finalReports], ({ host }) => host).map(choosePause);
+}
 
+/** Applies the header's table to the reports on one server, which are in chronological order. */
+function choosePause(reports: readonly [ServerReport, ...ServerReport[]]): UnnamedPause {
+  const lastObservation = reports.findLast(({ finding }) => finding !== "step failed");
+  return (lastObservation ?? reports[0]).pause;
+}
+
+/**
+ * Lists the reports in the journal's order. `writable` and `step failed` are final, and later entries about that server are
+ * ignored. After a failure, the server may stay down until somebody repairs it, so a later observation says nothing about the
+ * pause that the repointing has caused.
+ */
+function listServerReports({ plan, entries }: Run): ServerReport[] {
+  const stepsById = new Map(listSteps(plan).map((step) => [step.id, step]));
+  const startsByHost = new Map<string, PauseStart | undefined>();
+  const finishedHosts = new Set<string>();
+  const reports: ServerReport[] = [];
   for (const entry of entries) {
     const step = "step" in entry ? stepsById.get(entry.step) : undefined;
-    if (!step || finalPauses.has(step.host)) continue;
+    if (!step || finishedHosts.has(step.host)) continue;
     const { host } = step;
-    const start = updateStart(starts.get(host), entry, step);
-    if (!start) {
-      starts.delete(host);
-      continue;
-    }
-    starts.set(host, start);
+    const start = updateStart(startsByHost.get(host), entry, step);
+    startsByHost.set(host, start);
 
-    const observed = readWritable(entry);
-    const pause = { host, ...measurePause(start.at, observed) };
-    // After a failure the server may stay down until somebody repairs it, so a later observation is no upper bound.
-    if (entry.event === "failed") finalPauses.set(host, openPauses.get(host) ?? pause);
-    else if (observed.writableAt) finalPauses.set(host, pause);
-    else if (observed.blockedAt) openPauses.set(host, pause);
+    const finding = readFinding(entry);
+    if (!start || !finding) continue;
+    reports.push({ host, finding, pause: { host, ...measurePause(start.at, readWritable(entry)) } });
+    if (finding !== "read-only") finishedHosts.add(host);
   }
-  return [...new Map([...openPauses, ...finalPauses]).values()];
+  return reports;
+}
+
+function readFinding(entry: Entry): ServerReport["finding"] | undefined {
+  if (entry.event === "failed") return "step failed";
+  const { writableAt, blockedAt } = readWritable(entry);
+  if (writableAt) return "writable";
+  if (blockedAt) return "read-only";
+  return undefined;
 }
 
 /**

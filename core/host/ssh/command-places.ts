@@ -105,7 +105,9 @@ export class CommandPlaces {
   ): Promise<RunResult> {
     await hostLock?.acquire();
     reportRequest(this.hostName, [rendered.name]);
-    const result = await this.residents.send(rendered, { hostLock: hostLock?.args, ...options });
+    const result = options.onlyPrepares
+      ? await this.residents.prepare(rendered, hostLock?.args)
+      : await this.residents.run(rendered, hostLock?.args);
     if (result.code === 0) return result;
     throw new CommandFailed(this.hostName, rendered.name, { code: result.code, output: result.stdout });
   }

@@ -21,6 +21,7 @@ import type {
   CommandOptions,
   HeldProcess,
   ProgramOptions,
+  QueryOptions,
   RunOptions,
   RunResult,
   Script,
@@ -71,15 +72,12 @@ export class CommandRunner {
   async query<Params, Result>(
     context: ExecContext,
     { script, params }: ScriptCall<Params, Result>,
-    options: RunOptions,
+    options: QueryOptions,
   ): Promise<Result> {
     const { name } = script;
     const { text, args } = script.render(params);
     const rendered = { name, text: addEndMarker(text), args };
-    const running = this.canUseReadShell(options)
-      ? this.places.runInReadShell(context, { ...rendered, description: name }, options)
-      : this.runOurScript(context, rendered, options);
-    const result = await withScriptNameInErrors(name, running);
+    const result = await withScriptNameInErrors(name, this.runQuery(context, rendered, options));
     return script.parse(this.removeEndMarker(name, result));
   }
 
@@ -139,13 +137,24 @@ export class CommandRunner {
     await Promise.all([this.places.warmShell.end(), this.places.residents.end()]);
   }
 
+  private runQuery(
+    context: ExecContext,
+    rendered: NamedText,
+    { ownChannel, ...options }: QueryOptions,
+  ): Promise<RunResult> {
+    const { name } = rendered;
+    if (ownChannel) return this.places.runInOwnChannel(context, { name, argv: toArgv(rendered) }, options);
+    if (this.canUseReadShell(options))
+      return this.places.runInReadShell(context, { ...rendered, description: name }, options);
+    return this.runOurScript(context, rendered, options);
+  }
+
   /**
-   * The read shell runs its scripts one after another, and gives them no input. A script with its own `timeoutMs` may take long
-   * (see {@link Host.query}), and would hold up the others. Near the write pause, no query may wait behind another at all.
+   * The read shell gives its scripts no input, and the same time limit. It runs them one after another, and near the write
+   * pause no query may wait behind another.
    */
   private canUseReadShell({ timeoutMs, stdin }: RunOptions): boolean {
-    const mayTakeLong = timeoutMs !== undefined;
-    return !this.isWritePauseNear && !mayTakeLong && stdin === undefined;
+    return !this.isWritePauseNear && timeoutMs === undefined && stdin === undefined;
   }
 
   /** The warm shell supports none of the options for our scripts: no input, no time limit, and no exit code but 0. */

@@ -8,7 +8,7 @@
  * | scope                              | remembers                      | effect                                            |
  * | ---------------------------------- | ------------------------------ | ------------------------------------------------- |
  * | one `HostConnection`               | its last failure               | its calls fail at once for 30 s                   |
- * | one phase of checks, or `status`   | the hosts that did not answer  | new connections to them also fail at once for 30 s |
+ * | one observation, or `status`       | the hosts that did not answer  | new connections to them also fail at once for 30 s |
  * | this process                       | each address's last outcome    | sets the number of attempts                       |
  *
  * The second scope is `dialUnlessSilent`. It is needed because a preview opens the same host many times.

@@ -18,6 +18,6 @@ export class SshResidentProcess extends Coprocess implements ResidentProcess {
       received = Buffer.concat([received, chunk]);
       return received.includes("\n") ? received.toString("utf8", 0, received.length - 1) : undefined;
     };
-    return this.sendRequest(Buffer.from(line), parseAnswer, REQUEST_TIMEOUT_MS);
+    return this.sendRequest(Buffer.from(`${line}\n`), parseAnswer, REQUEST_TIMEOUT_MS);
   }
 }

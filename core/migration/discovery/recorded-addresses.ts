@@ -9,14 +9,10 @@
  * finalized.
  */
 import { isIP } from "node:net";
-import {
-  addressRecordSchema,
-  EMPTY_ADDRESS_RECORD,
-  updateAddressRecord,
-  type AddressRecord,
-} from "../../host/address-record";
+import { addressRecordSchema, EMPTY_ADDRESS_RECORD, type AddressRecord } from "../../host/address-record";
 import type { Connections, Host, Hosts } from "../../host/contract";
 import type { TakenAddress } from "../../host/taken-addresses";
+import { updateAddressRecord } from "../../host/update-address-record";
 import { readDiscovered, removeDiscovered, writeDiscovered } from "../../journal/discovered";
 import { getEnsembleId, type EnsembleArgs, type WrittenEnsemble } from "../../zookeeper/config/args";
 import { getLostMembers, type EitherEnsemble, type WrittenMigration } from "../inputs/args";

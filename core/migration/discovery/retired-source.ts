@@ -16,7 +16,6 @@ import {
   ask,
   askEach,
   mayBeDown,
-  reportUnknown,
   RETHROW_FAILED,
   selectConfirmed,
   selectUnknown,
@@ -24,6 +23,7 @@ import {
 } from "../../engine/ask";
 import { defineProblem, Refusal, type Problem } from "../../engine/errors";
 import { advise, moveOption, OR, repair, SAME_COMMAND, unset, UP } from "../../engine/remedy";
+import { reportUnknown } from "../../engine/unknown-answers";
 import { pingScript } from "../../host/reachable";
 import { listServerNames } from "../../zookeeper/server/ensemble";
 import { acceptsConnectionFromAny } from "../../zookeeper/server/probe-without-login";

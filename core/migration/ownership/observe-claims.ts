@@ -2,8 +2,9 @@
  * Looks on a migration's hosts for the journals of other migrations, and reports those that have claimed one of its
  * ensembles (`claims.ts`). Every move, rollback and standby does this first.
  */
-import { askEach, selectUnknown, unobservedProblem, type Answers } from "../../engine/ask";
+import { askEach, selectUnknown, type Answers } from "../../engine/ask";
 import type { Problem } from "../../engine/errors";
+import { unobservedProblem } from "../../engine/unknown-answers";
 import { getMigrationDirectory } from "../../journal/state-directory";
 import type { MigrationContext } from "../state/context";
 import { checkConflict } from "./claim-conflicts";

@@ -6,7 +6,7 @@ import { askEach, selectConfirmed } from "../../engine/ask";
 import type { Problem } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import { listSteps, type Step } from "../../engine/step";
-import { checkAnswered } from "../../host/reachable";
+import { reportFailureUnlessDown } from "../../host/reachable";
 import { hasProcess, type EnsembleFacts } from "../../zookeeper/observation/observe";
 import { isProcessUp } from "../../zookeeper/protocol/srvr";
 import type { Ensemble, Server } from "../../zookeeper/server/ensemble";
@@ -150,7 +150,7 @@ async function explainUnobservedServers(
   { source, target }: Ensembles,
 ): Promise<Problem[]> {
   const checks = [...source.servers, ...target.servers].map(async ({ server, failure }) =>
-    failure ? checkAnswered(runtime.host(server.name), "its server", failure) : [],
+    failure ? reportFailureUnlessDown(runtime.host(server.name), "its server", failure) : [],
   );
   return (await Promise.all(checks)).flat();
 }

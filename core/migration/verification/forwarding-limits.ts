@@ -8,7 +8,8 @@
  * | `share`   | one client address has as many connections as remain free at the destination | that address   |
  * | `total`   | all forwarded connections together have reached the `maxClientCnxns` of `to` | every client   |
  */
-import { askEach, warnOfUnknown } from "../../engine/ask";
+import { askEach } from "../../engine/ask";
+import { warnOfUnknown } from "../../engine/unknown-answers";
 import type { ProxiedConnection } from "../../host/firewall/forwarding";
 import { findReachedLimits, type ReachedLimit } from "../../host/firewall/forwarding/limits";
 import type { EnsemblePair, Server } from "../../zookeeper/server/ensemble";

@@ -1,7 +1,8 @@
 /** What `pulumi destroy` does for a `ZooKeeperEnsemble`: checks that nobody needs the ensemble any more, and uninstalls it. */
 import { listHostNames } from "../../arguments/hosts";
-import { isFailedRequest, unobservedProblem } from "../../engine/ask";
+import { isFailedRequest } from "../../engine/ask";
 import { defineProblem, MigrationError, Refusal, requireNoProblems } from "../../engine/errors";
+import { unobservedProblem } from "../../engine/unknown-answers";
 import { deleteEnsembleDiscovery } from "../../migration/discovery/discover-ensemble";
 import { findMigrationsOfEnsemble, type FoundMigration } from "../../migration/ownership/found-migrations";
 import { tryHostPrerequisites } from "../../migration/preflight/hosts/try-hosts";

@@ -5,8 +5,8 @@
  * The check reads each host's own copy of the journal, and not the session's merged journal. A read through the session copies
  * entries to the hosts that lack them, and would spread the entries that a joining host still has from an earlier ensemble.
  */
-import { unobservedProblem } from "../../engine/ask";
 import { Refusal } from "../../engine/errors";
+import { unobservedProblem } from "../../engine/unknown-answers";
 import { listMissingFromQuorum } from "../../journal/quorum";
 import { checkOtherInstallations } from "../../migration/ownership/installation-conflicts";
 import { findOtherInstallations, type OtherInstallation } from "../../migration/ownership/other-stacks";

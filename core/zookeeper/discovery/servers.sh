@@ -7,10 +7,10 @@
 # Prints the pids that listen on the port on the host. If DATA_DIR is not empty, it also prints the servers that listen on the
 # port in a network of their own, and have that directory of the host mounted.
 servers() {
-  listeners "$1" || return 1
+  list_listener_pids "$1" || return 1
   [ -n "$2" ] || return 0
   for server in $(list_zookeeper_pids); do
-    if has_own_network "$server" && [ -n "$(listening "$1" "$server" 2>/dev/null)" ] && has_mounted "$server" "$2"; then
+    if has_own_network "$server" && [ -n "$(list_listening_sockets "$1" "$server" 2>/dev/null)" ] && has_mounted "$server" "$2"; then
       echo "$server"
     fi
   done

@@ -11,7 +11,6 @@ import {
   ask,
   askEach,
   assumeIfUnknown,
-  formatCause,
   isConfirmed,
   isFailedRequest,
   listEvidence,
@@ -19,9 +18,10 @@ import {
   type FailedRequest,
 } from "../../engine/ask";
 import { ABSENT, getKnownValue, knownFact, unknownFact, type Fact } from "../../engine/fact";
+import { formatCause } from "../../engine/unknown-answers";
 import { isLoopback } from "../../host/addresses";
 import type { Host } from "../../host/contract";
-import { checkAnswered } from "../../host/reachable";
+import { reportFailureUnlessDown } from "../../host/reachable";
 import { listTcpConnections, type TcpConnection } from "../../host/sockets";
 import { listClientPorts, parseClientPorts } from "../config/client-ports";
 import { RESERVED_ADDRESS } from "../protocol/reserved-address";
@@ -142,7 +142,7 @@ async function countUnnamedClients(
 
 /** Returns the failed request itself if the host is up, and otherwise only its cause. See {@link Clients.unnamed}. */
 async function describeFailedCount({ host }: Server, failure: FailedRequest): Promise<Fact<number>> {
-  const isHostUp = (await checkAnswered(host, "its clients", failure)).length > 0;
+  const isHostUp = (await reportFailureUnlessDown(host, "its clients", failure)).length > 0;
   return isHostUp ? failure : unknownFact(`that ${formatCause(failure)}`);
 }
 

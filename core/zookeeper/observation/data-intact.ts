@@ -2,10 +2,11 @@
  * Checks that an ensemble still serves the data that it has acknowledged. The final verification and `status` report
  * these problems. While an ensemble has such a problem, it is not copied, and the other ensemble is neither given up nor deleted.
  */
-import { askEach, assumeIfUnknown, reportUnknown } from "../../engine/ask";
+import { askEach, assumeIfUnknown } from "../../engine/ask";
 import type { Loss } from "../../engine/consent";
 import { defineProblem, type Problem } from "../../engine/errors";
 import { advise, UP_WITH_REFRESH } from "../../engine/remedy";
+import { reportUnknown } from "../../engine/unknown-answers";
 import { formatZxid } from "../protocol/files/file-name";
 import { findHighestZxid, hasLeader } from "../protocol/srvr";
 import { listServerFiles, listVersionDirs } from "../server/data/data-directory";

@@ -8,7 +8,7 @@ import type { Problem } from "../../engine/errors";
 import { groupBy } from "../../engine/group-by";
 import { isLoopback, readOwnAddresses, resolveNames } from "../../host/addresses";
 import { type ProxyClients } from "../../host/firewall/forwarding";
-import { askUnlessDown, checkAnswered } from "../../host/reachable";
+import { askUnlessDown, reportFailureUnlessDown } from "../../host/reachable";
 import { listTcpConnections, type SocketAddress } from "../../host/sockets";
 import { listClientPorts, usesTls } from "../config/client-ports";
 import { formatZxid } from "../protocol/files/file-name";
@@ -135,7 +135,7 @@ async function listClientsForwardedByHost(forwarder: Server, destination: Server
   if (proxy.state === "known") return { clients: listClientsOfProxy(proxy.value, hop), unobserved: [] };
   return {
     clients: await listClientsSeenByDestination(hop),
-    unobserved: await checkAnswered(forwarder.host, "the clients that it forwards", proxy),
+    unobserved: await reportFailureUnlessDown(forwarder.host, "the clients that it forwards", proxy),
   };
 }
 

@@ -2,10 +2,11 @@
  * Chooses the leader of a serving ensemble as the donor, the server whose files are copied, and checks that it qualifies. The
  * leader has every acknowledged write. `donor.ts` also copes with a broken ensemble, for a rollback.
  */
-import { mayBeDown, unobservedProblem } from "../../engine/ask";
+import { mayBeDown } from "../../engine/ask";
 import { defineProblem, type Problem } from "../../engine/errors";
 import { getKnownValue } from "../../engine/fact";
 import { advise, repair } from "../../engine/remedy";
+import { unobservedProblem } from "../../engine/unknown-answers";
 import { isEnabled } from "../config/setting-values";
 import { trimTrailingSlash } from "../discovery/running-config";
 import { isStartOfHistory } from "../protocol/files/choose-file-set";

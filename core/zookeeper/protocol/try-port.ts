@@ -50,7 +50,7 @@ async function explainDialFailure(
   const scriptResult = await host.query(
     dialPortScript,
     { address: toRecordedAddress(host, address ?? host.address), port },
-    { timeoutMs: 30_000 },
+    { ownChannel: true, timeoutMs: 30_000 },
   );
   if (scriptResult.kind === "untried" && tunnelResult.kind === "failed") return tunnelResult;
   return scriptResult;

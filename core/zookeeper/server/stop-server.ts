@@ -91,7 +91,7 @@ export async function stopServer(
  */
 export async function awaitStopCommand({ host, port }: Endpoint<Host>): Promise<void> {
   const timeoutMs = (STOP_TIMEOUT_SECONDS + SCRIPT_GRACE_SECONDS) * 1000;
-  const { isStillRunning } = await host.query(awaitStopScript, { port }, { timeoutMs });
+  const { isStillRunning } = await host.query(awaitStopScript, { port }, { ownChannel: true, timeoutMs });
   if (!isStillRunning) return;
   throw new MigrationError(
     "stop-command-still-runs",

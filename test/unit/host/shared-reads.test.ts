@@ -1,5 +1,6 @@
 /** The rule that decides when a check may use what another one has read. */
-import { MAX_FACT_AGE_MS, observeOnce, runTrial, type Facts } from "../../../core/engine/observation";
+import { createObservationMemory, observeOnce, runTrial } from "../../../core/engine/observation";
+import { MAX_READ_AGE_MS } from "../../../core/engine/read-cache";
 import { waitFor } from "../../../core/engine/wait";
 import type { Host } from "../../../core/host/contract";
 import { pingScript } from "../../../core/host/reachable";
@@ -102,7 +103,7 @@ test("each poll asks the host", async () => {
 
 test("an old fact is read again", async () => {
   const wait = async () => {
-    const later = performance.now() + MAX_FACT_AGE_MS + 1;
+    const later = performance.now() + MAX_READ_AGE_MS + 1;
     jest.spyOn(performance, "now").mockReturnValue(later);
   };
   expect(await readAround(wait)).toEqual([true, false]);
@@ -135,8 +136,8 @@ test("what a concurrent check reads during a trial is discarded", () =>
   }));
 
 test("the phases of a command share facts for the same login, until something changes between them", async () => {
-  const facts: Facts = new Map();
-  const readInPhase = (from: Host) => observeOnce(() => readsAfresh(from), facts);
+  const memory = createObservationMemory();
+  const readInPhase = (from: Host) => observeOnce(() => readsAfresh(from), memory);
   await readInPhase(host);
   expect(await readInPhase(shareReads(fake, LOGIN))).toBe(false);
   expect(await readInPhase(shareReads(fake, { ...LOGIN, sudo: true }))).toBe(true);

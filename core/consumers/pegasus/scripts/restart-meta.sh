@@ -24,7 +24,7 @@
 
 # For `write_durably`.
 . ../../../host/flush.sh
-# For `listening`.
+# For `list_listening_sockets`.
 . ../../../host/sockets.sh
 # For `relay_output`, which collects a command's output without waiting for the daemon that the command leaves behind.
 . ../../../host/relay-output.sh
@@ -60,7 +60,7 @@ finish() {
   exit 0
 }
 
-is_listening() { [ -n "$(listening "$meta_port")" ]; }
+is_listening() { [ -n "$(list_listening_sockets "$meta_port")" ]; }
 
 # Returns as soon as the server's process has exited. With `detach`, the user's command may still be running then.
 stop_meta() {

@@ -9,11 +9,12 @@
  * | rollback  | target | the target is stopped                | yes ({@link checkForeignClients})            |
  * | rollback  | source | its data is replaced, if it serves   | no ({@link reportForeignClients})            |
  */
-import { isFailedRequest, unobservedProblem } from "../../../engine/ask";
+import { isFailedRequest } from "../../../engine/ask";
 import { defineProblem, type Problem } from "../../../engine/errors";
 import type { Fact } from "../../../engine/fact";
 import type { ActiveSide } from "../../../engine/operation";
 import { advise, appendAlternative, OR, setting, UP } from "../../../engine/remedy";
+import { unobservedProblem } from "../../../engine/unknown-answers";
 import { countConnectionsByClient, formatConnectionCount } from "../../../zookeeper/observation/clients";
 import type { MigrationArgs } from "../../inputs/args";
 import type { ClassifiedClients } from "./clients";

@@ -13,9 +13,9 @@ import { createServerClassifier } from "../../../consumers/connections";
 import { findDownHosts } from "../../../consumers/down-hosts";
 import type { ConsumerContext, ConsumerState } from "../../../consumers/driver";
 import { getConsumerDriver, type Consumer } from "../../../consumers/drivers";
-import { checkEach } from "../../../engine/ask";
 import { defineProblem, formatHostList, type Problem } from "../../../engine/errors";
 import { activate, advise, OR, repair, restoreNames, SAME_COMMAND } from "../../../engine/remedy";
+import { checkEach } from "../../../engine/unknown-answers";
 import { buildConsumerContext, listClientHosts } from "../../declared-consumers";
 import type { MigrationContext } from "../../state/context";
 

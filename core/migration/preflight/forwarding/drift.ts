@@ -6,7 +6,7 @@
 import { askEach, RETHROW_FAILED, selectConfirmed } from "../../../engine/ask";
 import type { Problem } from "../../../engine/errors";
 import { observeOnce, prefetch } from "../../../engine/observation";
-import { checkAnswered, findReachable } from "../../../host/reachable";
+import { findReachable, reportFailureUnlessDown } from "../../../host/reachable";
 import { hasLeader } from "../../../zookeeper/protocol/srvr";
 import { probePort } from "../../../zookeeper/protocol/try-port";
 import { listServerNames, type EnsemblePair, type Server } from "../../../zookeeper/server/ensemble";
@@ -38,7 +38,7 @@ export async function findForwardingDrift(context: MigrationContext): Promise<Fo
     move?.from.side === server.ensemble.side ? classifyForwarder(server, move) : classifyNonForwarder(server);
   const answers = await observeOnce(() => askEach(servers, classify, RETHROW_FAILED));
   const failures = await Promise.all(
-    answers.map(([{ host }, answer]) => checkAnswered(host, "its forwarding", answer)),
+    answers.map(([{ host }, answer]) => reportFailureUnlessDown(host, "its forwarding", answer)),
   );
   const select = (verdict: Verdict) => selectConfirmed(answers, (observed) => observed === verdict);
   return {

@@ -2,9 +2,9 @@
  * Checks that ZooKeeper hosts can run the fence and the forwarding proxy, which are Python programs. A move of the whole
  * ensemble needs that on both sides, because its rollback fences the target. Only reads.
  */
-import { checkEach } from "../../../engine/ask";
 import { defineProblem, type Problem } from "../../../engine/errors";
 import { advise, repair } from "../../../engine/remedy";
+import { checkEach } from "../../../engine/unknown-answers";
 import { findReachable } from "../../../host/reachable";
 import { defineScript } from "../../../host/script";
 import { parseRisks, untrustedProgramProblem, type Risk } from "../../../host/trusted-path";

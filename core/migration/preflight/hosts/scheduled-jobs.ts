@@ -45,7 +45,7 @@ async function findJobsTouchingData({ host, ensemble }: Server): Promise<string[
   const { realPaths, commands, tmpfilesRules } = await host.query(
     listScheduledJobsScript,
     { dataDir, dataLogDir },
-    { timeoutMs: 30_000 },
+    { ownChannel: true, timeoutMs: 30_000 },
   );
   const versionDirs = [dataDir, dataLogDir, ...realPaths].map(getVersionDir);
   const suspects = [

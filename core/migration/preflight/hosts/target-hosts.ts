@@ -1,7 +1,8 @@
 /** Refuses a migration while a host of the target is unreachable. Unlike a rollback, it gives the data to every server. */
-import { mayBeDown, unobservedProblem } from "../../../engine/ask";
+import { mayBeDown } from "../../../engine/ask";
 import { defineProblem, type Problem } from "../../../engine/errors";
 import { advise, repair, SAME_COMMAND } from "../../../engine/remedy";
+import { unobservedProblem } from "../../../engine/unknown-answers";
 import { findReachable } from "../../../host/reachable";
 import { unreachableHostProblem } from "../../../zookeeper/steps/install/check-preflight";
 import type { ObservedMigration } from "../facts";

@@ -78,7 +78,7 @@ async function checkEnoughChannels(host: Host, folder: string): Promise<Problem[
     host.query(
       awaitBarrierScript,
       { directory: folder, index, count: REQUIRED_SSH_CHANNELS },
-      { timeoutMs: 30_000 },
+      { ownChannel: true, timeoutMs: 30_000 },
     );
   const sawAllCopies = await Promise.all(
     Array.from({ length: REQUIRED_SSH_CHANNELS }, (_, index) => waitForOtherCopies(index)),

@@ -5,10 +5,11 @@
  * the size of the quorum. The migration therefore reads the logs of a majority of all voters, which hold every
  * acknowledged write, and disables that majority durably. The remaining members can never elect a leader.
  */
-import { ask, checkEach } from "../../../engine/ask";
+import { ask } from "../../../engine/ask";
 import type { ComparedWarning } from "../../../engine/compared-warning";
 import { defineProblem, type Problem } from "../../../engine/errors";
 import { getKnownValue } from "../../../engine/fact";
+import { checkEach } from "../../../engine/unknown-answers";
 import { DialFailed } from "../../../host/contract";
 import { type EnsembleFacts } from "../../../zookeeper/observation/observe";
 import { hasLeader } from "../../../zookeeper/protocol/srvr";

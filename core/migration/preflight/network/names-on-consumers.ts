@@ -14,7 +14,7 @@ import { listRecordedAddresses, type AddressRecord } from "../../../host/address
 import { isLoopback, lookUpNames } from "../../../host/addresses";
 import type { Host } from "../../../host/contract";
 import { normalizeAddress } from "../../../host/host-and-port";
-import { checkAnswered } from "../../../host/reachable";
+import { reportFailureUnlessDown } from "../../../host/reachable";
 import type { Ensemble } from "../../../zookeeper/server/ensemble";
 import { listConsumerHosts } from "../../inputs/step-arguments";
 import type { MigrationContext } from "../../state/context";
@@ -92,7 +92,7 @@ async function checkConsumerHost(
   if (answer.state === "unknown") {
     // A host that cannot be asked blocks the move only if a name is known to have moved.
     if (!names.some(({ hasMoved }) => hasMoved)) return [];
-    return checkAnswered(host, "where the servers' names lead", answer);
+    return reportFailureUnlessDown(host, "where the servers' names lead", answer);
   }
   const misleading = names.filter((entry) => leadsAstray(entry, answer.value[entry.name], wrongAddresses));
   return misleading.length > 0 ? [consumerNameMovedProblem(host.name, destination, misleading)] : [];

@@ -1,7 +1,8 @@
 /** Examines the addresses at which the members of a quorum reach each other. */
-import { askEach, listEvidence, warnOfUnknown } from "../../../engine/ask";
+import { askEach, listEvidence } from "../../../engine/ask";
 import type { ComparedWarning } from "../../../engine/compared-warning";
 import { defineProblem, type Problem } from "../../../engine/errors";
+import { warnOfUnknown } from "../../../engine/unknown-answers";
 import { findAddressesNear, isLoopback, readInterfaces, resolveNames } from "../../../host/addresses";
 import { normalizeServerId, parseMembers } from "../../../zookeeper/config/members";
 import { hasReleaseTrait } from "../../../zookeeper/config/releases";

@@ -3,8 +3,9 @@
  * logins, their TLS port and their certificate authorities. The login that a change tries afterwards cannot show this,
  * because it takes its credentials from the new files, whereas the real clients still have the old ones.
  */
-import { isFailedRequest, unobservedProblem } from "../../../engine/ask";
+import { isFailedRequest } from "../../../engine/ask";
 import { defineProblem, Refusal, type Problem } from "../../../engine/errors";
+import { unobservedProblem } from "../../../engine/unknown-answers";
 import type { EnsembleArgs } from "../../../zookeeper/config/args";
 import { getConfiguredSettings } from "../../../zookeeper/config/config-files";
 import { JAAS } from "../../../zookeeper/config/settings";

@@ -5,8 +5,9 @@
  * The other migration's journal normally prevents this (`ownership/claims.ts`). But an operator may have set that
  * journal aside while the original ensemble was merely unreachable, so the servers themselves are asked.
  */
-import { askEach, reportUnknown, selectConfirmed } from "../../../engine/ask";
+import { askEach, selectConfirmed } from "../../../engine/ask";
 import { defineProblem, type Problem } from "../../../engine/errors";
+import { reportUnknown } from "../../../engine/unknown-answers";
 import { isRecordedAsClosed } from "../../../zookeeper/server/closed";
 import { formatServers, type Server } from "../../../zookeeper/server/ensemble";
 import type { MigrationContext } from "../../state/context";

@@ -9,7 +9,7 @@
 print_ports() {
   {
     find fd -lname 'socket:*' -printf 'open %l\n'
-    listening "" "$1"
+    list_listening_sockets "" "$1"
   } 2>/dev/null | awk -v pid="$1" '
     # A line of find: `open socket:[INODE]`.
     $1 == "open" { gsub(/[^0-9]/, "", $2); open_inodes[$2]; next }

@@ -25,9 +25,8 @@ export async function measureHostLatency(server: Server, timeoutMs: number): Pro
   // `srvr` takes two round trips: one to connect, and one to ask.
   const roundTripMs = (performance.now() - began) / 2;
   const params = { dataDir: ensemble.dataDir, dataLogDir: ensemble.dataLogDir, journalDir: STATE_DIRECTORY };
-  // Besides limiting the wait, `timeoutMs` gives the script a shell of its own. A script without options may run in the
-  // shell that is kept ready on the host, which a slow disk must not occupy.
-  return { roundTripMs, ...(await host.query(measureFlushScript, params, { timeoutMs })) };
+  // A slow disk must not occupy the shell that is kept ready on the host.
+  return { roundTripMs, ...(await host.query(measureFlushScript, params, { ownChannel: true, timeoutMs })) };
 }
 
 export const measureFlushScript = defineScript<{ dataDir: string; dataLogDir: string; journalDir: string }>(

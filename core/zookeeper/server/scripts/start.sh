@@ -52,7 +52,7 @@ $start_command"
 run_start_command_until_listening() {
   run_start_command &
   while kill -0 $! 2>/dev/null; do
-    if [ -n "$(listening "$port")" ]; then return 0; fi
+    if [ -n "$(list_listening_sockets "$port")" ]; then return 0; fi
     sleep 0.1
   done
   wait $!
@@ -84,7 +84,7 @@ if [ -s "$pid_file" ] && ! has_live_pid_file "$data_dir"; then remove_path "$pid
 
 # A killed server keeps its port until the kernel has freed its memory.
 # So wait while the port is open although no process holds it.
-while [ -n "$(listening "$port")" ] && pids=$(listeners "$port" 2>/dev/null) && [ -z "$pids" ]; do
+while [ -n "$(list_listening_sockets "$port")" ] && pids=$(list_listener_pids "$port" 2>/dev/null) && [ -z "$pids" ]; do
   sleep 0.02
 done
 

@@ -4,9 +4,10 @@
  * The test uses a spare port. Its two legs, from a client to the proxy and from the proxy to `to`, are tried separately.
  * The first goes over loopback, because the host's firewall need not admit anyone to the spare port.
  */
-import { askEach, checkEach, selectUnconfirmed } from "../../../engine/ask";
+import { askEach, selectUnconfirmed } from "../../../engine/ask";
 import type { ComparedWarning } from "../../../engine/compared-warning";
 import { defineProblem, type Problem } from "../../../engine/errors";
+import { checkEach } from "../../../engine/unknown-answers";
 import { toRecordedAddress } from "../../../host/addresses";
 import { parseDialFailure } from "../../../host/contract";
 import { findBridgedPeersScript, hasSystemdScript } from "../../../host/firewall/forwarding";

@@ -61,7 +61,7 @@ async function checkArchiveUrl(release: Release, url: string, host: Host): Promi
   const { head, error } = await host.query(
     downloadHeadScript,
     { url, bytes: HEAD_BYTES },
-    { timeoutMs: 120_000 },
+    { ownChannel: true, timeoutMs: 120_000 },
   );
   if (head.length > 0) return checkArchiveVersion(release, url, head);
   return [

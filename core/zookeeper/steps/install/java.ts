@@ -58,7 +58,7 @@ export async function inspectJava(host: Host, args: EnsembleArgs): Promise<JavaF
       .map((flag) => (flag.startsWith("-Xlog:") ? "-Xlog:disable" : flag))
       .filter((flag) => !FLAGS_WITH_SIDE_EFFECTS.test(flag)),
   };
-  return host.query(inspectJavaScript, params, { timeoutMs: 60_000 });
+  return host.query(inspectJavaScript, params, { ownChannel: true, timeoutMs: 60_000 });
 }
 
 /**

@@ -5,9 +5,10 @@
  * A host is not gone just because SSH cannot reach it. If other hosts still see its server, that server may have
  * clients that no check has counted.
  */
-import { askEach, reportUnknown, RETHROW_FAILED, selectConfirmed, selectUnknown } from "../../../engine/ask";
+import { askEach, RETHROW_FAILED, selectConfirmed, selectUnknown } from "../../../engine/ask";
 import { requestEach } from "../../../engine/concurrently";
 import { defineProblem, Refusal } from "../../../engine/errors";
+import { reportUnknown } from "../../../engine/unknown-answers";
 import { pingHost } from "../../../host/reachable";
 import { isProcessUp } from "../../protocol/srvr";
 import type { Ensemble, Server } from "../../server/ensemble";

@@ -155,7 +155,10 @@ function runInspectionScript(host: Host, args: EnsembleArgs) {
   };
   return readOnce(JSON.stringify(["host", host.name, host.address, params]), host, async () => {
     const askedAt = new Date().getTime();
-    const { clockMs, ...seen } = await host.query(inspectHostScript, params, { timeoutMs: 60_000 });
+    const { clockMs, ...seen } = await host.query(inspectHostScript, params, {
+      ownChannel: true,
+      timeoutMs: 60_000,
+    });
     return { ...seen, clockOffsetMs: measureClockOffset(clockMs, askedAt, new Date().getTime()) };
   });
 }

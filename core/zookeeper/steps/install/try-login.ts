@@ -85,6 +85,7 @@ export const tryLogin = defineInstallStep({
     const { schemes, errors } = await host.query(tryLoginScript, params, {
       // The script reads one file from each line.
       stdin: files.map((file) => `${Buffer.from(file).toString("base64")}\n`).join(""),
+      ownChannel: true,
       timeoutMs: 180_000,
     });
     // The script prints the scheme of the root's ACL, `world`, which shows that the client could read at all. It also

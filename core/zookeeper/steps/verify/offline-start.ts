@@ -54,7 +54,7 @@ export async function loadOffline(host: Host, options: OfflineStart): Promise<st
     { user, folder, home, maxHeap, juteMaxBuffer, extendedTypes, port, snapshot },
     { timeoutMs: START_TIMEOUT_MS },
   );
-  const hasLoaded = await host.query(awaitSnapshotScript, { folder }, { timeoutMs });
+  const hasLoaded = await host.query(awaitSnapshotScript, { folder }, { ownChannel: true, timeoutMs });
   if (hasLoaded) return getDataFilePath(folder, basename(snapshot));
   const errors = await host.query(showOfflineErrorsScript, { user, folder });
   throw new MigrationError(
