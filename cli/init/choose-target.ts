@@ -5,7 +5,8 @@
 import type { Problem } from "../../core/engine/errors";
 import { ensembleSchema } from "../../core/zookeeper/config/args";
 import type { TargetArgs } from "../../core/zookeeper/config/target";
-import { completeEnsembleArgs, type DiscoveredExisting } from "../../core/zookeeper/discovery/complete";
+import { completeEnsembleArgs } from "../../core/zookeeper/discovery/complete-managed";
+import type { DiscoveredExisting } from "../../core/zookeeper/discovery/discovered-values";
 import { formatSupervisor } from "../../core/zookeeper/discovery/supervisor";
 import { toHostsArgument, type Machine } from "./machines";
 import type { Release } from "./release";

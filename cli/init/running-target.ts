@@ -5,7 +5,8 @@
 import { defineProblem, formatAsReason, Refusal, type Problem } from "../../core/engine/errors";
 import { existingTargetSchema } from "../../core/zookeeper/config/args";
 import type { ExistingTargetArgs } from "../../core/zookeeper/config/target";
-import { completeExistingTarget, type DiscoveredTarget } from "../../core/zookeeper/discovery/complete";
+import { completeExistingTarget } from "../../core/zookeeper/discovery/complete";
+import type { DiscoveredTarget } from "../../core/zookeeper/discovery/discovered-values";
 import { checkOpenServersUnused } from "../../core/zookeeper/observation/check-unused";
 import { discoverExistingEnsemble, discoverExistingTarget } from "../../core/zookeeper/observation/discover";
 import { observeEnsemble } from "../../core/zookeeper/observation/observe";

@@ -5,7 +5,8 @@
  */
 import type { PlainObject } from "../../core/configuration/connections";
 import type { ActiveSide } from "../../core/engine/operation";
-import { mergeEqualCommands, type DiscoveredExisting } from "../../core/zookeeper/discovery/complete";
+import type { DiscoveredExisting } from "../../core/zookeeper/discovery/discovered-values";
+import { mergeEqualCommands } from "../../core/zookeeper/discovery/missing-commands";
 import type { OperatorPrompt } from "./operator";
 import type { Source } from "./source";
 

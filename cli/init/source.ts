@@ -11,12 +11,16 @@ import type { RecognizedConsumer } from "../../core/consumers/driver";
 import { recognizeConsumer } from "../../core/consumers/drivers";
 import type { FailedRequest } from "../../core/engine/ask";
 import type { Problem } from "../../core/engine/errors";
-import { getKnownValue, type Fact } from "../../core/engine/fact";
 import { isLoopback } from "../../core/host/addresses";
 import type { Host } from "../../core/host/contract";
 import type { EnsembleSettings } from "../../core/zookeeper/config/settings";
-import type { DiscoveredExisting } from "../../core/zookeeper/discovery/complete";
-import { formatClient, observeClients, type Client } from "../../core/zookeeper/observation/clients";
+import type { DiscoveredExisting } from "../../core/zookeeper/discovery/discovered-values";
+import {
+  formatClient,
+  observeClients,
+  type Client,
+  type Clients,
+} from "../../core/zookeeper/observation/clients";
 import { buildReadOnlyEnsemble, discoverExistingEnsemble } from "../../core/zookeeper/observation/discover";
 import { observeEnsemble, type EnsembleFacts } from "../../core/zookeeper/observation/observe";
 import { observeSettings } from "../../core/zookeeper/observation/observe-settings";
@@ -108,7 +112,7 @@ function observeSource(
     const facts = await observeEnsemble(ensemble);
 
     const clientHosts = clientMachines.map(({ name }) => getHost(name));
-    const { named: listed, unnamed: unlistedCounts } = await observeClients(ensemble, facts, {
+    const { listed, completeness } = await observeClients(ensemble, facts, {
       hosts: clientHosts,
     });
     const clients = await Promise.all(
@@ -121,7 +125,7 @@ function observeSource(
       facts,
       settings,
       clients,
-      unlistedConnections: describeUnlistedConnections(unlistedCounts),
+      unlistedConnections: describeUnlistedConnections(completeness),
     };
   });
 }
@@ -139,12 +143,11 @@ async function recognizeClient(
   return { client, recognized: { ...recognized, args: { ...recognized.args, secure: true } } };
 }
 
-/** @param countsByServer the count is absent if all connections were listed, and unknown if there may be more */
-function describeUnlistedConnections(countsByServer: ReadonlyMap<string, Fact<number>>): string[] {
+function describeUnlistedConnections(completenessByServer: Clients["completeness"]): string[] {
   const lines: string[] = [];
-  for (const [server, count] of countsByServer) {
-    if (count.state === "absent") continue;
-    const howMany = getKnownValue(count) ?? "perhaps";
+  for (const [server, completeness] of completenessByServer) {
+    if (completeness.kind === "complete") continue;
+    const howMany = completeness.kind === "incomplete" ? completeness.count : "perhaps";
     lines.push(`${howMany} more on ${server}, which cannot be seen`);
   }
   return lines;

@@ -15,7 +15,7 @@ import { getConfiguredSettings } from "../../core/zookeeper/config/config-files"
 import { findBoundClientKey } from "../../core/zookeeper/config/open-ports";
 import { readInteger } from "../../core/zookeeper/config/setting-values";
 import { selectInheritedSettings } from "../../core/zookeeper/config/settings";
-import { completeEnsembleArgs } from "../../core/zookeeper/discovery/complete";
+import { completeEnsembleArgs } from "../../core/zookeeper/discovery/complete-managed";
 import { checkMetricsBindable, checkPreflight } from "../../core/zookeeper/steps/install/check-preflight";
 import type { HostFacts } from "../../core/zookeeper/steps/install/preflight";
 import { toHostsArgument, withHosts, type Machine } from "./machines";

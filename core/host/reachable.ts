@@ -69,7 +69,8 @@ export async function reportFailureUnlessDown(
   return (await isHostUp(host, answer)) ? [unobservedProblem(host.name, subject, answer)] : [];
 }
 
-async function isHostUp(host: Host, { cause }: FailedRequest): Promise<boolean> {
+/** Whether the host accepts commands, although a request to it has failed. */
+export async function isHostUp(host: Host, { cause }: FailedRequest): Promise<boolean> {
   // The cause `failed` means that the host has run the request, so it is up. Any other failure, such as a timeout or a dropped
   // connection, proves nothing, so the host is pinged.
   return cause === "failed" || (await findReachable([host])).size > 0;

@@ -23,7 +23,7 @@ import { hasPendingEnsembleWork } from "../../core/operations/ensemble/ensemble-
 import { reviewEnsemble } from "../../core/operations/ensemble/review-change";
 import { waitForSshd } from "../../core/operations/migration/known-hosts";
 import type { EnsembleArgs, WrittenEnsemble } from "../../core/zookeeper/config/args";
-import { completeEnsembleArgs } from "../../core/zookeeper/discovery/complete";
+import { completeEnsembleArgs } from "../../core/zookeeper/discovery/complete-managed";
 import { listLeavingHosts } from "../../core/zookeeper/steps/install/roster";
 import {
   acceptInputs,

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Host } from "../../core/host/contract";
 import { ensembleSchema } from "../../core/zookeeper/config/args";
-import { completeEnsembleArgs } from "../../core/zookeeper/discovery/complete";
+import { completeEnsembleArgs } from "../../core/zookeeper/discovery/complete-managed";
 import { checkSecurity } from "../../core/zookeeper/security/check-security";
 import { issueCertificate, createCertificateAuthority } from "../lab/security";
 import { buildEnsembleInput, buildHostArgs } from "../unit/zookeeper/samples";

@@ -1,4 +1,5 @@
 /** The scripts that close and open a server, in namespaces. A reboot is imitated, and systemd does not run. */
+import { completeEnsembleArgs } from "../../core/zookeeper/discovery/complete-managed";
 import {
   closeServer,
   discardClosedState,
@@ -8,7 +9,6 @@ import {
 import { getStartBlockingTxnLogPath } from "../../core/zookeeper/server/disable";
 import type { Server } from "../../core/zookeeper/server/ensemble";
 import { ensembleSchema, getEnsembleId } from "../../core/zookeeper/config/args";
-import { completeEnsembleArgs } from "../../core/zookeeper/discovery/complete";
 import { toEnsemble } from "../../core/zookeeper/server/build-ensemble";
 import { getIdRecordsPath } from "../../core/zookeeper/server/id-records";
 import { fakeEnsemble } from "../unit/runtime";

@@ -11,7 +11,7 @@ import {
 } from "../../core/zookeeper/config/args";
 import { completeMigration, type MigrationArgs } from "../../core/migration/inputs/args";
 import { isManaged } from "../../core/zookeeper/config/target";
-import { completeExistingArgs } from "../../core/zookeeper/discovery/complete";
+import { completeExistingSource } from "../../core/zookeeper/discovery/complete";
 
 export type EnsembleInput = z.input<typeof ensembleSchema>;
 export type ConsumerInput = z.input<typeof consumerSchema>;
@@ -42,4 +42,4 @@ export function requireManagedTarget({ target, ...args }: MigrationArgs): Manage
 export const parseMigration = (written: object) =>
   requireManagedTarget(completeMigration(migrationSchema.parse(written)));
 export const parseExistingEnsemble = (written: unknown) =>
-  completeExistingArgs(existingEnsembleSchema.parse(written));
+  completeExistingSource(existingEnsembleSchema.parse(written));

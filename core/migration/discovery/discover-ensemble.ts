@@ -18,11 +18,11 @@ import {
   type WrittenEnsemble,
 } from "../../zookeeper/config/args";
 import { selectInheritedSettings } from "../../zookeeper/config/settings";
+import { completeEnsembleArgs } from "../../zookeeper/discovery/complete-managed";
 import {
-  completeEnsembleArgs,
   discoveredEnsembleSchema,
   type DiscoveredEnsemble,
-} from "../../zookeeper/discovery/complete";
+} from "../../zookeeper/discovery/discovered-values";
 import { buildReadOnlyEnsemble, discoverExistingEnsemble } from "../../zookeeper/observation/discover";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
 import { observeSettings } from "../../zookeeper/observation/observe-settings";

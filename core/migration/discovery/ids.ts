@@ -13,7 +13,7 @@
  * | saved values id | `predecessors`           | the values saved on the hosts     | once the journals have been counted |
  * | journal id      | `predecessors`, `origin` | the journal and its lock          | once the saved values are read      |
  */
-import type { DiscoveredTarget } from "../../zookeeper/discovery/complete";
+import type { DiscoveredTarget } from "../../zookeeper/discovery/discovered-values";
 import { getMigrationId, type IdentifyingArgs } from "../inputs/migration-id";
 
 export function getCacheKey(args: IdentifyingArgs): string {

@@ -6,7 +6,7 @@
 import { prefetch } from "../../engine/observation";
 import type { Connections } from "../../host/contract";
 import { isManaged } from "../../zookeeper/config/target";
-import type { DiscoveredTarget } from "../../zookeeper/discovery/complete";
+import type { DiscoveredTarget } from "../../zookeeper/discovery/discovered-values";
 import {
   discoverExistingEnsemble,
   discoverExistingTarget,

@@ -7,7 +7,7 @@ import { listHostNames } from "../../arguments/hosts";
 import type { Connections } from "../../host/contract";
 import type { WrittenEnsemble } from "../../zookeeper/config/args";
 import { isManaged } from "../../zookeeper/config/target";
-import type { DiscoveredTarget } from "../../zookeeper/discovery/complete";
+import type { DiscoveredTarget } from "../../zookeeper/discovery/discovered-values";
 import { discoverMissingSupervisors } from "../../zookeeper/observation/discover";
 import type { WrittenMigration } from "../inputs/args";
 import { requestsWholeEnsemble } from "../inputs/route";

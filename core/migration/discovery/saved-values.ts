@@ -15,7 +15,7 @@ import {
   discoveredEnsembleSchema,
   discoveredExistingSchema,
   discoveredTargetSchema,
-} from "../../zookeeper/discovery/complete";
+} from "../../zookeeper/discovery/discovered-values";
 import type { MigrationArgs, WrittenMigration } from "../inputs/args";
 import { getProcessState, type Discovery } from "../session/process-state";
 import { getEnsembleHosts } from "./ensemble-hosts";

@@ -17,14 +17,13 @@ import {
   type ExistingArgs,
 } from "../../zookeeper/config/args";
 import { isManaged, type TargetArgs } from "../../zookeeper/config/target";
-import {
-  completeEnsembleArgs,
-  completeExistingArgs,
-  completeExistingTarget,
-  type DiscoveredEnsemble,
-  type DiscoveredExisting,
-  type DiscoveredTarget,
-} from "../../zookeeper/discovery/complete";
+import { completeExistingSource, completeExistingTarget } from "../../zookeeper/discovery/complete";
+import { completeEnsembleArgs } from "../../zookeeper/discovery/complete-managed";
+import type {
+  DiscoveredEnsemble,
+  DiscoveredExisting,
+  DiscoveredTarget,
+} from "../../zookeeper/discovery/discovered-values";
 
 // The schema.
 
@@ -142,7 +141,7 @@ export function completeMigration(
     consumers: sortForRepointing(written.consumers),
     source: isManaged(source)
       ? completeEnsembleArgs(source, discovered.source)
-      : completeExistingArgs(source, discovered.source),
+      : completeExistingSource(source, discovered.source),
     target: isManaged(target)
       ? completeEnsembleArgs(target, discovered.target)
       : completeExistingTarget(target, discovered.target ?? {}, { needsCommands }),

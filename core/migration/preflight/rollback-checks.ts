@@ -82,7 +82,7 @@ const EVERY_ROLLBACK: readonly Check<ChosenRollback>[] = [
   ({ args, consumers }) => checkCommandHostsUp(args, consumers),
   ({ args, route, consumers, clients }) =>
     consumers.flatMap((state) =>
-      checkDownHostsStopped(buildConsumerMove(args, state, route), clients?.named ?? []),
+      checkDownHostsStopped(buildConsumerMove(args, state, route), clients?.listed ?? []),
     ),
   ({ consumers }) => consumers.flatMap(checkAllHostsUpForOlderData),
   ({ runtime, args }) => checkUserCommands(runtime, args),

@@ -59,11 +59,10 @@ function describeFate({ acceptForeignClients }: MigrationArgs, route: Route): st
 }
 
 /** Returns one placeholder for each server that has unlisted connections, or may have. */
-function nameUnlistedClients({ unnamed: unlistedCountByServer }: ClassifiedClients): string[] {
+function nameUnlistedClients({ completeness }: ClassifiedClients): string[] {
   const placeholders: string[] = [];
-  for (const [server, unlistedCount] of unlistedCountByServer) {
-    // The count is a number, unknown, or absent if every connection of the server was listed.
-    if (unlistedCount.state !== "absent") placeholders.push(`whoever else uses ${server}`);
+  for (const [server, { kind }] of completeness) {
+    if (kind !== "complete") placeholders.push(`whoever else uses ${server}`);
   }
   return placeholders;
 }
@@ -87,7 +86,7 @@ export function reviewRollbackClients(
 
 /** Whether a client that is no consumer reaches the target through the forwarding on the old hosts. */
 function hasForwardedOtherClients(clients: ClassifiedClients): boolean {
-  const { named: allConnections, direct: directConnections, ofConsumers: consumerConnections } = clients;
+  const { listed: allConnections, direct: directConnections, ofConsumers: consumerConnections } = clients;
   const forwardedConnections = allConnections.filter((connection) => !directConnections.includes(connection));
   // `consumerConnections` has copies of the connections, so they are recognized by their peer.
   const consumerPeers = consumerConnections.map(({ peer }) => peer);

@@ -157,7 +157,7 @@ function formatHeadline(
 function describeRehearsal(planned: PlannedMigration): string | undefined {
   const { runtime, plan, source, sourceFacts, clients } = planned;
   if (!restartFollower.isIn(plan)) return undefined;
-  const { follower } = chooseFollower(source, sourceFacts, { runtime, clients: clients.named });
+  const { follower } = chooseFollower(source, sourceFacts, { runtime, clients: clients.listed });
   if (follower !== undefined) return describeFollowerRestart(follower, planned);
   // The run chooses again, and a server may be back by then, for example because a deferred step has started it.
   const down = sourceFacts.servers.filter(({ seen }) => !hasLeader({ answer: seen?.answer }));
@@ -167,7 +167,7 @@ function describeRehearsal(planned: PlannedMigration): string | undefined {
 }
 
 function describeFollowerRestart(follower: string, { clients }: MigrationFacts): string {
-  const connected = clients.named.filter(({ server }) => server === follower);
+  const connected = clients.listed.filter(({ server }) => server === follower);
   const names = [...countConnectionsByClient(connected).keys()].sort();
   const impact = names.length > 0 ? `these clients reconnect: ${formatHostList(names)}` : "it has none";
   return `tests the rollback by restarting the follower with the fewest clients, now ${follower}; ${impact}`;

@@ -9,7 +9,7 @@ import type {
   DiscoveredEnsemble,
   DiscoveredExisting,
   DiscoveredTarget,
-} from "../../zookeeper/discovery/complete";
+} from "../../zookeeper/discovery/discovered-values";
 import type { KnownJournal } from "./journal-cache";
 import { SessionQueue } from "./session-queue";
 import type { WaitingConsumers } from "./waiting-consumers";

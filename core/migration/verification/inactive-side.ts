@@ -5,8 +5,8 @@
 import { ask } from "../../engine/ask";
 import type { ActiveSide } from "../../engine/operation";
 import { isManaged } from "../../zookeeper/config/target";
-import { BUILT_IN_ZNODE_COUNT } from "../../zookeeper/observation/check-unused";
 import { observeServer } from "../../zookeeper/observation/client-access";
+import { BUILT_IN_ZNODE_COUNT } from "../../zookeeper/observation/server-znodes";
 import { describeUnexpectedMode, toFinding, type Finding } from "../../zookeeper/observation/verify-serving";
 import { hasLeader } from "../../zookeeper/protocol/srvr";
 import { formatServers, type Server, type ServerStatus } from "../../zookeeper/server/ensemble";

@@ -1,6 +1,5 @@
 /** What `pulumi destroy` does for a `ZooKeeperEnsemble`: checks that nobody needs the ensemble any more, and uninstalls it. */
 import { listHostNames } from "../../arguments/hosts";
-import { isFailedRequest } from "../../engine/ask";
 import { defineProblem, MigrationError, Refusal, requireNoProblems } from "../../engine/errors";
 import { unobservedProblem } from "../../engine/unknown-answers";
 import { deleteEnsembleDiscovery } from "../../migration/discovery/discover-ensemble";
@@ -15,10 +14,10 @@ import type { EnsembleArgs } from "../../zookeeper/config/args";
 import {
   countConnectionsByClient,
   formatConnectionCount,
-  listProxiedClients,
   observeClients,
   type Clients,
 } from "../../zookeeper/observation/clients";
+import { listProxiedClients } from "../../zookeeper/observation/forwarded-clients";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
 import { discardClosedState, isRecordedAsClosed } from "../../zookeeper/server/closed";
 import { listServerNames, type Server } from "../../zookeeper/server/ensemble";
@@ -122,19 +121,20 @@ async function requireRemovalAllowed(
 }
 
 /**
- * Refuses while any client is connected, directly or through a forwarded port. `unnamed` has the connections of each
- * server that could be counted but not attributed to a client, or the reason why they could not be observed.
+ * Refuses while any client is connected, directly or through a forwarded port. Connections that a server counts but its
+ * host does not show are clients too. A host that is down does not prevent the removal.
  */
-async function requireNoClients(
-  { named, unnamed }: Clients,
-  forwardingServers: readonly Server[],
-): Promise<void> {
-  const counts = countConnectionsByClient([...named, ...(await listProxiedClients(forwardingServers))]);
+async function requireNoClients(clients: Clients, forwardingServers: readonly Server[]): Promise<void> {
+  const counts = countConnectionsByClient([
+    ...clients.listed,
+    ...(await listProxiedClients(forwardingServers)),
+  ]);
   const problems = [...counts].map(([client, count]) => ensembleHasClientsProblem(client, count));
-  for (const [name, fact] of unnamed) {
-    if (fact.state === "known")
-      problems.push(ensembleHasClientsProblem(`whoever else uses ${name}`, fact.value));
-    if (isFailedRequest(fact)) problems.push(unobservedProblem(name, "its clients", fact));
+  for (const [name, completeness] of clients.completeness) {
+    if (completeness.kind === "incomplete")
+      problems.push(ensembleHasClientsProblem(`whoever else uses ${name}`, completeness.count));
+    if (completeness.kind === "requestFailed")
+      problems.push(unobservedProblem(name, "its clients", completeness.failure));
   }
   if (problems.length > 0) throw new Refusal(problems);
 }

@@ -17,7 +17,7 @@ import { tryHostPrerequisites } from "../../migration/preflight/hosts/try-hosts"
 import type { Caller } from "../../migration/session/progress";
 import { shortenConnectTimeouts, withRuntime } from "../../migration/session/runtime";
 import { getVersion, type WrittenEnsemble, type WrittenExisting } from "../../zookeeper/config/args";
-import { completeExistingArgs } from "../../zookeeper/discovery/complete";
+import { completeExistingSource } from "../../zookeeper/discovery/complete";
 import { buildReadOnlyEnsemble, discoverExistingEnsemble } from "../../zookeeper/observation/discover";
 import { checkQuorumServes } from "../../zookeeper/observation/donor";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
@@ -64,7 +64,7 @@ export function checkKnownMembers(written: WrittenEnsemble): Promise<Problem[]> 
 export function checkKnownSource(source: WrittenExisting): Promise<Problem[]> {
   return collectRefusalProblems(() =>
     withHosts(source.hosts, async (runtime, opened) => {
-      const args = completeExistingArgs(source, await discoverExistingEnsemble(opened, source));
+      const args = completeExistingSource(source, await discoverExistingEnsemble(opened, source));
       return checkQuorumServes(await observeEnsemble(buildReadOnlyEnsemble(source, args).withHosts(runtime)));
     }),
   );

@@ -11,13 +11,14 @@ import { NO_LOG_DIR, VERSION_DIR } from "../protocol/files/file-name";
 import { assignServerIds, getHostAddress, getReleaseDirectory, type EnsembleArgs } from "./args";
 import { NO_PORT } from "./client-ports";
 import { buildGcLogFlags, listUnmergedFlags } from "./jvm-flags";
+import { mergeSettings, parseJvmProperties } from "./jvm-properties";
 import { renderLoggingConfig } from "./logging-config";
 import { buildServerEntries } from "./membership";
 import { isAddressKey, OWN_ADDRESS } from "./open-ports";
 import { hasReleaseTrait } from "./releases";
 import { listFilesForHost } from "./security-files";
 import { isEnabled } from "./setting-values";
-import { mergeSettings, parseJvmProperties, type Settings } from "./settings";
+import type { Settings } from "./settings";
 
 export interface ConfigFile {
   readonly path: string;

@@ -1,5 +1,5 @@
 /**
- * Reads boolean and integer server settings exactly as ZooKeeper parses them.
+ * Reads the values of server settings exactly as ZooKeeper parses them.
  *
  * ZooKeeper has no single rule: most switches ignore case, some require an exact spelling, and integers are decimal in
  * zoo.cfg but may be octal or hexadecimal as system properties. Use these functions instead of comparing a setting's text.
@@ -39,6 +39,11 @@ export function readInteger(settings: Settings, key: keyof typeof INTEGERS): num
 export function readInitLimitMs(settings: Settings): number | undefined {
   const ticks = parseDecimal(settings.get("initLimit")?.trim() ?? "") ?? 0;
   return ticks > 0 ? ticks * readInteger(settings, "tickTime") : undefined;
+}
+
+/** Splits a whitelist into its four-letter words. `*` stands for all words. */
+export function parseWhitelist(list: string | undefined): string[] {
+  return (list ?? "").split(/[\s,]+/).filter(Boolean);
 }
 
 /** Returns whether two spellings of a setting, such as `True` and `true`, mean the same to the server. */

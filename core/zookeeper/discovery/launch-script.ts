@@ -12,7 +12,8 @@ import { prefixWithUser } from "../../host/run-as";
 import { defineScript } from "../../host/script";
 import type { Listener } from "../../host/sockets";
 import { omitExpiryFlag } from "../config/expiry-flag";
-import { isPathOrPortSetting, isSecretKey, mergeSettings } from "../config/settings";
+import { mergeSettings } from "../config/jvm-properties";
+import { isPathOrPortSetting, isSecretKey } from "../config/settings";
 import type { Commands } from "../config/supervisor-schema";
 import type { RunningConfig } from "./running-config";
 

@@ -12,7 +12,7 @@ import type { Host } from "../../host/contract";
 import { defineScript } from "../../host/script";
 import type { Listener } from "../../host/sockets";
 import { omitExpiryFlag } from "../config/expiry-flag";
-import { parseJvmProperties } from "../config/settings";
+import { parseJvmProperties } from "../config/jvm-properties";
 import { MAIN_CLASS } from "./process";
 
 export interface RunningConfig {

@@ -1,29 +1,87 @@
 # shellcheck shell=sh
-# Reads the environment that the scripts of a ZooKeeper release set up, without starting a server.
-. ../../host/trusted-java.sh
+# Finds out which Java, class path and pid file a release's zkServer.sh would use, without starting a server. zkServer.sh gets
+# them by sourcing zkEnv.sh, so this file sources zkEnv.sh too.
+#
+# Sourcing a file runs it, and root must not run what another user can change. So the files are first inspected for *risks*: a
+# risk is a path that an untrusted user can change, and is printed as a line `risk=KIND PATH` (host/trusted-path.sh).
+#
+# PREFIX stands for the words before zkServer.sh in the command that starts it, such as `runuser -u zookeeper --`. It may be empty.
+. ../../host/trusted-path.sh
 
 # print_zkserver_env BIN_DIR [PREFIX…]
-# Reads zkEnv.sh as zkServer.sh in that directory does when it is started through PREFIX, such as `runuser -u zookeeper --`.
-# If that would be as root, and another user can change the files, they are read as that user.
-# Prints nothing if there is no zkEnv.sh, and otherwise:
-#   java       the Java that the script would run, or empty if it would find none
+# Prints nothing if there is no zkEnv.sh or if PREFIX does not work, and otherwise these fields:
+#   java       the Java that zkServer.sh would run, or empty if it would find none
 #   classPath  the class path
 #   pidFile    the pid file, which is empty by default
 #   agent      the path of each agent in the JVM's flags
 print_zkserver_env() (
   bin_dir=$1 PATH=$PATH:/usr/sbin:/sbin
   shift
-  file=$bin_dir/../libexec/zkEnv.sh
-  [ -e "$file" ] || file=$bin_dir/zkEnv.sh
-  [ -e "$file" ] || exit 0
-  uid=$(timeout 20 "$@" id -u < /dev/null) || exit 0
-  if [ "$uid" = 0 ]; then
-    # choose_user prints root if only root can change the files, or else the one other user who can, or else `nobody`.
-    reader=$(choose_user print_zkenv_risks "$bin_dir" "$("$@" printenv ZOOCFGDIR < /dev/null)")
-    if [ "$reader" != root ]; then set -- "$@" runuser -u "$reader" --; fi
+  zkenv=$(find_zkenv "$bin_dir") || exit 0
+  prefix_uid=$(timeout 20 "$@" id -u < /dev/null) || exit 0
+  if [ "$prefix_uid" = 0 ]; then
+    reader=$(choose_reader "$bin_dir" "$@")
+    if [ "$reader" != root ]; then
+      source_zkenv "$zkenv" "$bin_dir" "$@" runuser -u "$reader" --
+      exit 0
+    fi
   fi
-  # bash gets zkEnv.sh as $0 and BIN_DIR as $1. It reports from a trap, which also runs if the sourced file exits.
-  timeout 20 "$@" bash -c '
+  source_zkenv "$zkenv" "$bin_dir" "$@"
+)
+
+# find_zkenv BIN_DIR
+# Prints the path of the zkEnv.sh that zkServer.sh would source. Fails if there is none.
+find_zkenv() (
+  bin_dir=$1
+  if [ -e "$bin_dir/../libexec/zkEnv.sh" ]; then
+    printf '%s\n' "$bin_dir/../libexec/zkEnv.sh"
+  elif [ -e "$bin_dir/zkEnv.sh" ]; then
+    printf '%s\n' "$bin_dir/zkEnv.sh"
+  else
+    exit 1
+  fi
+)
+
+# choose_reader BIN_DIR [PREFIX…]
+# Prints the user who may source zkEnv.sh: root if only root can change the files, or else the one other user who can change
+# them, or else `nobody`.
+choose_reader() (
+  bin_dir=$1
+  shift
+  # For each user that it considers, choose_user calls `print_zkenv_risks USER BIN_DIR CONF_DIR`.
+  choose_user print_zkenv_risks "$bin_dir" "$("$@" printenv ZOOCFGDIR < /dev/null)"
+)
+
+# print_zkenv_risks USER BIN_DIR CONF_DIR
+# Prints the risks of zkEnv.sh, and of the directory from which it sources java.env and zookeeper-env.sh. Root and USER are
+# trusted. CONF_DIR is the value of ZOOCFGDIR. If that is empty, zkEnv.sh looks for the directory by itself.
+print_zkenv_risks() (
+  trusted_user=$1 bin_dir=$2 conf_dir=$3
+  print_path_risks "$trusted_user" "$bin_dir/zkEnv.sh" "$bin_dir/../libexec/zkEnv.sh"
+  if [ -n "$conf_dir" ]; then
+    print_tree_risks "$trusted_user" "$conf_dir"
+    exit
+  fi
+  print_tree_risks "$trusted_user" "$bin_dir/../conf"
+  if [ ! -e "$bin_dir/../conf" ]; then
+    print_tree_risks "$trusted_user" "$bin_dir/../etc/zookeeper"
+    print_tree_risks "$trusted_user" /etc/zookeeper
+  fi
+)
+
+# source_zkenv ZKENV BIN_DIR [PREFIX…]
+# Runs the program below through PREFIX. Always succeeds.
+source_zkenv() (
+  zkenv=$1 bin_dir=$2
+  shift 2
+  timeout 20 "$@" bash -c "$source_zkenv_program" "$zkenv" "$bin_dir" < /dev/null || :
+)
+
+# A bash program that gets the path of zkEnv.sh as $0, and BIN_DIR as $1. It prints the fields of `print_zkserver_env`.
+# - The fields are printed from a trap, which also runs if a sourced file calls `exit`.
+# - `sed` turns a flag such as `-javaagent:/opt/jmx.jar=7071` into `agent=/opt/jmx.jar`.
+# - `set --` clears the arguments, because zkEnv.sh would take them for those of zkServer.sh.
+source_zkenv_program='
     report() {
       printf "java=%s\nclassPath=%s\npidFile=%s\n" "$(command -v "${JAVA:-java}")" "$CLASSPATH" "$ZOOPIDFILE"
       printf "%s\n" $JVMFLAGS $SERVER_JVMFLAGS | sed -nE "s/^-(javaagent|agentpath):([^=]+).*/agent=\2/p"
@@ -31,30 +89,4 @@ print_zkserver_env() (
     trap report EXIT
     ZOOBIN=$1 ZOOBINDIR=$1
     set --
-    . "$0" > /dev/null 2>&1' "$file" "$bin_dir" < /dev/null || :
-)
-
-# print_zkenv_risks USER BIN_DIR CONF_DIR
-# Covers zkEnv.sh, and the directory from which it sources java.env and zookeeper-env.sh. CONF_DIR may be empty for the default.
-print_zkenv_risks() {
-  print_path_risks "$1" "$2/zkEnv.sh" "$2/../libexec/zkEnv.sh"
-  print_tree_risks "$1" "${3:-$2/../conf}"
-  # Without a conf directory in the release, the configuration is looked for in etc.
-  if [ -z "$3" ] && [ ! -e "$2/../conf" ]; then
-    print_tree_risks "$1" "$2/../etc/zookeeper"
-    print_tree_risks "$1" /etc/zookeeper
-  fi
-}
-
-# print_release_risks BIN_DIR
-# Covers everything that a script of the release loads if root runs it in the current directory and environment.
-print_release_risks() (
-  release_bin=$1
-  if [ ! -e "$release_bin/zkEnv.sh" ] && [ ! -e "$release_bin/../libexec/zkEnv.sh" ]; then exit 0; fi
-  print_zkenv_risks root "$release_bin" "${ZOOCFGDIR-}"
-  script_env=$(print_zkserver_env "$release_bin")
-  get_script_env() { printf '%s\n' "$script_env" | sed -n "s/^$1=//p"; }
-  print_java_risks root "$(get_script_env java)"
-  print_class_path_risks root "$(get_script_env classPath)"
-  get_script_env agent | while IFS= read -r agent; do print_path_risks root "$agent"; done
-)
+    . "$0" > /dev/null 2>&1'

@@ -1,13 +1,19 @@
 /**
  * Observes servers the way their clients see them: at the address in the connect string, from another host.
  *
- * `Server.status` alone cannot show this, because it connects from the server's own host and, if that is refused, at
- * a loopback address that bypasses the firewall rule which keeps clients away from a replicating server.
+ * Neither side's view is enough by itself:
+ * - The server's own host can find the server serving although clients are kept out, because `Server.status` falls back to a
+ *   loopback address that bypasses our firewall rule.
+ * - Another host can get an answer although the server is down, because after a live move the server's host may forward its
+ *   client port to the other ensemble.
  *
  * The probe is `srvr` rather than a session, because opening a session is a transaction. That transaction would change
  * the zxid that proves an ensemble unused, and a live move would take it for a client's write on its copy.
+ *
+ * In this file, a server *serves* if it answers as a member of a quorum, which `hasLeader` tests. A `quick` query waits 2 s for
+ * the answer instead of 10 s.
  */
-import { ask, isConfirmed, RETHROW_FAILED } from "../../engine/ask";
+import { ask, RETHROW_FAILED } from "../../engine/ask";
 import { DialFailed, type Host } from "../../host/contract";
 import { findReachable, pingHost } from "../../host/reachable";
 import { hasLeader, type SrvrAnswer } from "../protocol/srvr";
@@ -15,118 +21,130 @@ import { askStatus, type Server, type ServerStatus } from "../server/ensemble";
 import { mayBeForwarded } from "../server/forwarding-rules";
 import { isPortClosed } from "../server/port-rule";
 
+/** If the server is open, `answer` is what another host has received, where one could ask. Otherwise it is the own host's. */
 export interface ClientAccess extends ServerStatus {
-  /** Whether the server belongs to a quorum and answers at its client address. */
+  /** Whether the server serves, and answers at its client address. */
   readonly isOpen: boolean;
-  /** Names of the hosts that could not connect to the client address although the server is serving. */
+  /**
+   * Names of the hosts that could not connect to the client address although the server serves. If no other host could try, and
+   * our firewall rule may be in place, this has the name of the server itself.
+   */
   readonly blockedFrom: readonly string[];
 }
 
-/** Like `Server.status`, but distinguishes an unreachable host (no `answer`) from a slow server (`late`). */
-export async function observeServer(server: Server): Promise<ServerStatus> {
-  const { name, host } = server;
-  const status = await askStatus(server, { quick: true });
-  if (status.answer?.kind !== "late") return status;
-  const ping = await ask(pingHost(host), RETHROW_FAILED);
-  return ping.state === "known" ? askStatus(server) : { server, name, failure: ping };
-}
+/** What another host has found at the server's client address. */
+type Probe =
+  | { readonly outcome: "serving"; readonly answer: SrvrAnswer }
+  /** The host could not connect, or has found no serving server. */
+  | { readonly outcome: "blocked"; readonly hostName: string }
+  /** The host's sshd forbids such connections, which says nothing about the server. */
+  | { readonly outcome: "untried" };
 
 /**
- * Checks whether clients can reach a server. If its own host is unreachable, `answer` is the reply that another host
- * received.
- *
- * | the first other host | the server's own host       | result                                        |
- * | -------------------- | --------------------------- | --------------------------------------------- |
- * | finds it serving     | cannot be forwarding        | open                                          |
- * | otherwise            | is unreachable              | open if any other host finds it serving       |
- * | otherwise            | finds it without a leader   | not open                                      |
- * | otherwise            | finds it serving            | open unless the other hosts are all kept out  |
- *
- * @param otherHosts hosts to connect from. The others are tried only if the first fails, so a healthy server costs one
- *   round trip.
+ * Checks whether clients can reach a server.
+ * @param otherHosts hosts to connect from. All of them are tried only if the first does not settle the question, so a healthy
+ *   server costs one round trip.
  */
 export async function observeClientAccess(
   server: Server,
   otherHosts: readonly Host[],
 ): Promise<ClientAccess> {
   const [firstHost] = otherHosts;
-  const [ownHostStatus, firstAnswer] = await Promise.all([
+  const [ownStatus, firstProbe] = await Promise.all([
     observeServer(server),
-    firstHost ? queryAsClient(server, firstHost, { quick: true }) : undefined,
+    firstHost ? probeFrom(firstHost, server, { quick: true }) : undefined,
   ]);
-  if (hasLeader({ answer: firstAnswer }) && !(await mayOtherEnsembleAnswer(ownHostStatus)))
-    return toOpenAccess(ownHostStatus, firstAnswer);
+  if (firstProbe?.outcome === "serving") {
+    const mayAnswerBeForwarded = await mayOtherEnsembleAnswer(ownStatus);
+    if (!mayAnswerBeForwarded) return toOpenAccess(ownStatus, firstProbe.answer);
+  }
 
-  const isOwnHostReachable = ownHostStatus.answer !== undefined;
-  if (!isOwnHostReachable) return probeServerOfUnreachableHost(ownHostStatus, otherHosts);
-  if (!hasLeader(ownHostStatus)) return toClosedAccess(ownHostStatus);
-  return probeServingServer(ownHostStatus, otherHosts);
+  if (!isOwnHostReachable(ownStatus)) return judgeServerOfUnreachableHost(ownStatus, otherHosts);
+  if (!hasLeader(ownStatus)) return toClosedAccess(ownStatus);
+  return judgeServingServer(ownStatus, otherHosts);
 }
 
-/** For a server whose own host is unreachable. It is open if any other host finds it serving. */
-async function probeServerOfUnreachableHost(
-  ownHostStatus: ServerStatus,
-  otherHosts: readonly Host[],
-): Promise<ClientAccess> {
-  const attempts = await queryFromReachableHosts(ownHostStatus.server, otherHosts, { quick: true });
-  const success = attempts.find(hasLeader);
-  return success ? toOpenAccess(ownHostStatus, success.answer) : toClosedAccess(ownHostStatus);
+/**
+ * Asks a server from its own host. If a quick query gets no answer in time, either the server is slow or the host is gone. So
+ * the host is pinged, and only if it responds is the server asked again, with the full timeout.
+ *
+ * @returns a status without an `answer` if the host is unreachable
+ */
+export async function observeServer(server: Server): Promise<ServerStatus> {
+  const quickStatus = await askStatus(server, { quick: true });
+  if (quickStatus.answer?.kind !== "late") return quickStatus;
+  const ping = await ask(pingHost(server.host), RETHROW_FAILED);
+  if (ping.state === "unknown") return { server, name: server.name, failure: ping };
+  return askStatus(server);
 }
 
-/** For a server that serves on its own host, but that the first of the other hosts has not reached. */
-async function probeServingServer(
-  ownHostStatus: ServerStatus,
-  otherHosts: readonly Host[],
-): Promise<ClientAccess> {
-  const { server } = ownHostStatus;
-  const attempts = await queryFromReachableHosts(server, otherHosts, { quick: false });
-  const success = attempts.find(hasLeader);
-  if (success) return toOpenAccess(ownHostStatus, success.answer);
-
-  // A host without an answer was not allowed to try, and proves nothing.
-  const blockedHosts = attempts.filter(({ answer }) => answer !== undefined).map(({ name }) => name);
-  if (blockedHosts.length > 0) return toClosedAccess(ownHostStatus, blockedHosts);
-
-  // No other host can probe the server, so fall back to checking our firewall rule on the server's own host.
-  const hasRule = await ask(isPortClosed(server.endpoint), RETHROW_FAILED);
-  const isRuleAbsent = isConfirmed(hasRule, (isClosed) => !isClosed);
-  return isRuleAbsent
-    ? toOpenAccess(ownHostStatus, ownHostStatus.answer)
-    : toClosedAccess(ownHostStatus, [server.name]);
+function isOwnHostReachable(ownStatus: ServerStatus): boolean {
+  return ownStatus.answer !== undefined;
 }
 
-function toOpenAccess(ownHostStatus: ServerStatus, answer: SrvrAnswer | undefined): ClientAccess {
-  return { ...ownHostStatus, answer, isOpen: true, blockedFrom: [] };
-}
-
-function toClosedAccess(ownHostStatus: ServerStatus, blockedFrom: readonly string[] = []): ClientAccess {
-  return { ...ownHostStatus, isOpen: false, blockedFrom };
-}
-
-async function queryFromReachableHosts(server: Server, hosts: readonly Host[], options: { quick: boolean }) {
-  const reachable = await findReachable(hosts);
-  return Promise.all(
-    hosts
-      .filter(({ name }) => reachable.has(name))
-      .map(async (host) => ({ name: host.name, answer: await queryAsClient(server, host, options) })),
-  );
-}
-
-/** Whether the server does not serve, and its host may forward the client address to the other ensemble. */
-async function mayOtherEnsembleAnswer(status: ServerStatus): Promise<boolean> {
-  const { ensemble, endpoint } = status.server;
-  if (!ensemble.mayForward || !status.answer || hasLeader(status)) return false;
+/** Whether the server's host says that the server does not serve, and may be forwarding the client port. */
+async function mayOtherEnsembleAnswer(ownStatus: ServerStatus): Promise<boolean> {
+  const { ensemble, endpoint } = ownStatus.server;
+  const isKnownNotToServe = isOwnHostReachable(ownStatus) && !hasLeader(ownStatus);
+  if (!ensemble.mayForward || !isKnownNotToServe) return false;
   return mayBeForwarded(endpoint);
 }
 
-/** @returns undefined if the sshd of `from` forbids the connection, which says nothing about the server */
-async function queryAsClient(
+/** A server whose own host is unreachable is open if any other host finds it serving. */
+async function judgeServerOfUnreachableHost(
+  ownStatus: ServerStatus,
+  otherHosts: readonly Host[],
+): Promise<ClientAccess> {
+  const probes = await probeFromReachableHosts(otherHosts, ownStatus.server, { quick: true });
+  const success = probes.find((probe) => probe.outcome === "serving");
+  return success ? toOpenAccess(ownStatus, success.answer) : toClosedAccess(ownStatus);
+}
+
+/** Finds out whether clients are kept out of a server that serves on its own host. */
+async function judgeServingServer(
+  ownStatus: ServerStatus,
+  otherHosts: readonly Host[],
+): Promise<ClientAccess> {
+  const { server } = ownStatus;
+  const probes = await probeFromReachableHosts(otherHosts, server, { quick: false });
+  const success = probes.find((probe) => probe.outcome === "serving");
+  if (success) return toOpenAccess(ownStatus, success.answer);
+
+  const blockedFrom = probes.filter((probe) => probe.outcome === "blocked").map(({ hostName }) => hostName);
+  if (blockedFrom.length > 0) return toClosedAccess(ownStatus, blockedFrom);
+
+  // No other host could try, so our firewall rule on the server's own host decides.
+  if (await isKnownToHaveNoRule(server)) return toOpenAccess(ownStatus, ownStatus.answer);
+  return toClosedAccess(ownStatus, [server.name]);
+}
+
+async function isKnownToHaveNoRule(server: Server): Promise<boolean> {
+  const hasRule = await ask(isPortClosed(server.endpoint), RETHROW_FAILED);
+  return hasRule.state === "known" && !hasRule.value;
+}
+
+async function probeFromReachableHosts(
+  hosts: readonly Host[],
   server: Server,
-  from: Host,
   options: { quick: boolean },
-): Promise<SrvrAnswer | undefined> {
-  const { answer, failure } = await askStatus(server, { ...options, from });
-  if (failure?.error instanceof DialFailed && failure.error.kind === "forbidden") return undefined;
-  // To a client, any other failure to connect is as bad as a refusal.
-  return answer ?? { kind: "refused" };
+): Promise<Probe[]> {
+  const reachableNames = await findReachable(hosts);
+  const reachableHosts = hosts.filter(({ name }) => reachableNames.has(name));
+  return Promise.all(reachableHosts.map((host) => probeFrom(host, server, options)));
+}
+
+async function probeFrom(host: Host, server: Server, options: { quick: boolean }): Promise<Probe> {
+  const { answer, failure } = await askStatus(server, { ...options, from: host });
+  if (failure?.error instanceof DialFailed && failure.error.kind === "forbidden")
+    return { outcome: "untried" };
+  if (answer && hasLeader({ answer })) return { outcome: "serving", answer };
+  return { outcome: "blocked", hostName: host.name };
+}
+
+function toOpenAccess(ownStatus: ServerStatus, answer: SrvrAnswer | undefined): ClientAccess {
+  return { ...ownStatus, answer, isOpen: true, blockedFrom: [] };
+}
+
+function toClosedAccess(ownStatus: ServerStatus, blockedFrom: readonly string[] = []): ClientAccess {
+  return { ...ownStatus, isOpen: false, blockedFrom };
 }

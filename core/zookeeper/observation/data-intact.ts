@@ -1,6 +1,17 @@
 /**
  * Checks that an ensemble still serves the data that it has acknowledged. The final verification and `status` report
  * these problems. While an ensemble has such a problem, it is not copied, and the other ensemble is neither given up nor deleted.
+ *
+ * The ensemble is compared with its *baseline*, which is what the journal knows it to have held: the last acknowledged zxid,
+ * and the seed if a move gave it one. There are three kinds of loss:
+ *
+ * | loss                                                        | shown by                   | possible only if         |
+ * | ----------------------------------------------------------- | -------------------------- | ------------------------ |
+ * | 1. The ensemble serves at a lower zxid than the baseline's  | `srvr`                     |                          |
+ * | 2. A quorum has restarted empty, and has begun a new tree   | voters' files and the seed | the baseline has a seed  |
+ * | 3. A member that is out of the quorum has later data        | voters' files              | a member does not serve  |
+ *
+ * The zxid cannot reveal the second loss, because every election raises it, so an emptied ensemble soon passes the baseline.
  */
 import { askEach, assumeIfUnknown } from "../../engine/ask";
 import type { Loss } from "../../engine/consent";
@@ -8,10 +19,10 @@ import { defineProblem, type Problem } from "../../engine/errors";
 import { advise, UP_WITH_REFRESH } from "../../engine/remedy";
 import { reportUnknown } from "../../engine/unknown-answers";
 import { formatZxid } from "../protocol/files/file-name";
-import { findHighestZxid, hasLeader } from "../protocol/srvr";
+import { findHighestZxid, hasLeader, type SrvrAnswer } from "../protocol/srvr";
 import { listServerFiles, listVersionDirs } from "../server/data/data-directory";
 import { formatServers, type Ensemble, type ServerStatus } from "../server/ensemble";
-import { servesOtherTree, type DataBaseline } from "../server/lineage";
+import { servesOtherTree, type DataBaseline, type VoterFiles } from "../server/lineage";
 import { checkNoMemberAheadOfLeader, toMemberData, type MemberData } from "../server/member-data";
 
 interface DataVerdict {
@@ -21,108 +32,94 @@ interface DataVerdict {
   readonly unobserved?: Problem[];
 }
 
-/**
- * Compares the serving servers with the baseline, which is what the journal knows the ensemble to have held.
- * Reports nothing if no server serves. A rollback then judges the files itself, when it chooses the server to copy from.
- */
+/** Reports nothing if no server serves. A rollback then judges the files itself, when it chooses the server to copy from. */
 export async function checkDataIntact(
   ensemble: Ensemble,
   statuses: readonly ServerStatus[],
   baseline: DataBaseline,
 ): Promise<DataVerdict> {
   const serving = statuses.filter(hasLeader);
-  const zxid = findHighestZxid(serving);
-  if (zxid === undefined) return { losses: [] };
+  const servedZxid = findHighestZxid(serving);
+  if (servedZxid === undefined) return { losses: [] };
+
+  // Loss 1.
   const acknowledgedZxid = baseline.zxid ?? 0n;
-  if (zxid < acknowledgedZxid) {
-    const found = `at zxid ${formatZxid(zxid)}, although it had acknowledged ${formatZxid(acknowledgedZxid)}`;
+  if (servedZxid < acknowledgedZxid) {
+    const found = `at zxid ${formatZxid(servedZxid)}, although it had acknowledged ${formatZxid(acknowledgedZxid)}`;
     return { losses: [writesMissingProblem(ensemble, serving, found)] };
   }
 
-  // One of the losses that `checkVoterFiles` finds needs a seed, and the other a member that does not serve.
+  // The files are read only if loss 2 or 3 is possible.
+  const hasSeed = baseline.seed !== undefined;
   const doAllServe = serving.length === statuses.length;
-  const canFilesShowLoss = baseline.seed !== undefined || !doAllServe;
-  return canFilesShowLoss ? checkVoterFiles(ensemble, statuses, baseline) : { losses: [] };
-}
+  if (!hasSeed && doAllServe) return { losses: [] };
+  const voterStatuses = statuses.filter(({ server }) => !server.observer);
+  const answers = await askEach(voterStatuses, observeVoter);
+  const voters = answers.map(([, voter]) => assumeIfUnknown(voter, undefined));
 
-/**
- * Looks for the two losses that the serving zxid cannot show:
- * - A quorum has restarted empty, so its tree does not descend from the seed, the snapshot that a move gave the ensemble.
- *   Every election raises the zxid, so such an ensemble soon passes the baseline.
- * - A member that does not serve has later data than the leader.
- */
-async function checkVoterFiles(
-  ensemble: Ensemble,
-  statuses: readonly ServerStatus[],
-  baseline: DataBaseline,
-): Promise<DataVerdict> {
-  const serving = statuses.filter(hasLeader);
-  const voters = statuses.filter(({ server }) => !server.observer);
-  const answers = await askEach(voters, observeFiles);
-  const voterFiles = answers.map(([, files]) => assumeIfUnknown(files, undefined));
-  if (servesOtherTree(voterFiles, ensemble.quorum, baseline))
+  // Loss 2.
+  if (servesOtherTree(voters, ensemble.quorum, baseline))
     return { losses: [writesMissingProblem(ensemble, serving, "a tree that began empty after the move")] };
+  const unobserved = doReadVotersVouchForData(voters, baseline)
+    ? []
+    : reportUnknown(answers, "its data files");
 
-  const members = voterFiles
-    .filter((files) => files !== undefined)
-    .map((files) => toMemberData(files.name, files));
-  // `servesOtherTree` requires a given number of voters to have restarted empty. Here that is every voter that was read.
-  const isEveryReadVoterEmptied = servesOtherTree(voterFiles, members.length, baseline);
-  const mayUnreadHostHideLoss = members.length === 0 || isEveryReadVoterEmptied;
-  const unobserved = mayUnreadHostHideLoss ? reportUnknown(answers, "its data files") : [];
-  return { losses: await checkNoMemberAheadWithRetry(ensemble, members), unobserved };
+  // Loss 3.
+  return { losses: await checkNoMemberAhead(ensemble, voters), unobserved };
 }
 
-/** Whether the problem of {@link checkDataIntact} is one that the user can accept. */
-export function areWritesMissing(problem: Problem): boolean {
-  return writesMissingProblem.matches(problem);
+/** A voter's snapshots and logs, with its answer to `srvr`. */
+interface ObservedVoter extends VoterFiles {
+  readonly name: string;
+  readonly answer: SrvrAnswer;
 }
 
-/**
- * Describes the loss of an ensemble that serves without its baseline. Accepting it records a new baseline.
- * @param run see {@link Loss.run}
- */
-export function describeMissingWrites(
-  { side }: Ensemble,
-  { zxid, seed }: DataBaseline,
-  run: string | undefined,
-): Loss {
-  const outcome = "with what it serves now, and the missing writes would no longer be reported";
-  return {
-    kind: "missing-writes",
-    continues: side,
-    run,
-    hosts: [],
-    zxid,
-    evidence: seed?.zxid.toString(),
-    outcome,
-  };
-}
+/** One item for each voter of the ensemble, which is undefined if the voter's files were not read. */
+type Voters = readonly (ObservedVoter | undefined)[];
 
-/** @returns undefined if the host is unreachable, or if a move has stopped the server and keeps it from starting */
-async function observeFiles({ name, server, answer }: ServerStatus) {
+/** @returns undefined if the host is unreachable, or if the server is disabled, whose files are left from an earlier move */
+async function observeVoter({ name, server, answer }: ServerStatus): Promise<ObservedVoter | undefined> {
   if (!answer) return undefined;
-  // The files of such a server are left from an earlier move.
   if (!hasLeader({ answer }) && (await server.isDisabled())) return undefined;
   const files = await listServerFiles(server.host, server.ensemble);
   return { name, answer, ...files, nodeCount: answer.kind === "serving" ? answer.nodeCount : undefined };
 }
 
-/** A member that was joining may have files newer than the leader's earlier answer, so the leader is asked again. */
-async function checkNoMemberAheadWithRetry(
-  ensemble: Ensemble,
-  members: readonly MemberData[],
-): Promise<Problem[]> {
-  if (checkNoMemberAheadOfLeader(ensemble, members).length === 0) return [];
-  const latest = findHighestZxid(await ensemble.status({ quick: true }));
-  return checkNoMemberAheadOfLeader(
-    ensemble,
-    members.map((member) =>
-      member.servingZxid === undefined ? member : { ...member, servingZxid: latest ?? member.servingZxid },
-    ),
-  );
+/**
+ * A voter whose files cannot be read is tolerated as long as the other voters speak for the data. They do not if none was read.
+ * Nor do they if all of them have restarted empty and serve a new tree: they are too few to prove loss 2, but the unread voters
+ * may complete that quorum.
+ */
+function doReadVotersVouchForData(voters: Voters, baseline: DataBaseline): boolean {
+  const readCount = voters.filter((voter) => voter !== undefined).length;
+  if (readCount === 0) return false;
+  // The second argument is the number of voters that must have restarted empty.
+  const haveAllRestartedEmpty = servesOtherTree(voters, readCount, baseline);
+  return !haveAllRestartedEmpty;
 }
 
+/**
+ * The serving members gave their zxids before the files were read. A member that was joining meanwhile can have newer files
+ * without any loss. So a problem is reported only if it persists after the serving members have been asked again.
+ */
+async function checkNoMemberAhead(ensemble: Ensemble, voters: Voters): Promise<Problem[]> {
+  const members = voters
+    .filter((voter) => voter !== undefined)
+    .map((voter) => toMemberData(voter.name, voter));
+  if (checkNoMemberAheadOfLeader(ensemble, members).length === 0) return [];
+
+  const latestZxid = findHighestZxid(await ensemble.status({ quick: true }));
+  const updatedMembers = members.map((member) => updateServingZxid(member, latestZxid));
+  return checkNoMemberAheadOfLeader(ensemble, updatedMembers);
+}
+
+/** Gives a serving member the ensemble's latest zxid, if that is known. */
+function updateServingZxid(member: MemberData, latestZxid: bigint | undefined): MemberData {
+  if (member.servingZxid === undefined || latestZxid === undefined) return member;
+  return { ...member, servingZxid: latestZxid };
+}
+
+/** The problem of the losses 1 and 2. */
 const writesMissingProblem = defineProblem(
   "acknowledged-writes-missing",
   (ensemble: Ensemble, serving: readonly ServerStatus[], found: string) => ({
@@ -132,3 +129,31 @@ const writesMissingProblem = defineProblem(
       there, and restore their files if you can. Then run ${UP_WITH_REFRESH}, which says what the surviving copies hold.`,
   }),
 );
+
+/** Whether the problem reports loss 1 or 2. The operator can consent to these losses, but not to loss 3. */
+export function areWritesMissing(problem: Problem): boolean {
+  return writesMissingProblem.matches(problem);
+}
+
+/**
+ * Describes loss 1 or 2 for the operator's consent, after which a new baseline is recorded. All fields but `outcome` are hashed
+ * into the consent's token, so the token is valid only for this side, this move and this baseline.
+ *
+ * @param lastMoveId the id of the last finished move, if there is one
+ */
+export function describeMissingWrites(
+  { side }: Ensemble,
+  baseline: DataBaseline,
+  lastMoveId: string | undefined,
+): Loss {
+  return {
+    kind: "missing-writes",
+    continues: side,
+    run: lastMoveId,
+    hosts: [],
+    zxid: baseline.zxid,
+    evidence: baseline.seed?.zxid.toString(),
+    // The operator reads: "The target would continue with what it serves now, and …".
+    outcome: "with what it serves now, and the missing writes would no longer be reported",
+  };
+}

@@ -9,14 +9,14 @@ import type { Host, HostsByName } from "../../host/contract";
 import type { WrittenExisting, WrittenExistingTarget } from "../config/args";
 import { parseMembers } from "../config/members";
 import type { Supervisor } from "../config/supervisor-schema";
+import { completeExistingSource } from "../discovery/complete";
 import {
-  completeExistingArgs,
   discoveredExistingSchema,
   PEER_NAME_PATTERN,
   type DiscoveredExisting,
   type DiscoveredTarget,
   type Unsupervised,
-} from "../discovery/complete";
+} from "../discovery/discovered-values";
 import { toEnsemble } from "../server/build-ensemble";
 import type { Ensemble } from "../server/ensemble";
 import { findServer, hasWrittenCommands, type DiscoveryHints, type RunningServer } from "./find-server";
@@ -110,7 +110,7 @@ export function buildReadOnlyEnsemble(
 ): Ensemble {
   // The arguments must have commands, so they get the shell command that always fails.
   const commands = { start: "false", stop: "false" };
-  return toEnsemble("source", completeExistingArgs({ ...place, ...commands }, discovered));
+  return toEnsemble("source", completeExistingSource({ ...place, ...commands }, discovered));
 }
 
 /** Lists the names and addresses in the servers' `server.N` lines. */

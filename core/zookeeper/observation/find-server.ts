@@ -8,7 +8,7 @@ import { findListeners, type Listener } from "../../host/sockets";
 import { DEFAULT_CLIENT_PORT, getWrittenCommand, type WrittenExisting } from "../config/args";
 import { listClientPorts, parseClientPorts, type ClientPorts } from "../config/client-ports";
 import type { Supervisor } from "../config/supervisor-schema";
-import type { Unsupervised } from "../discovery/complete";
+import type { Unsupervised } from "../discovery/discovered-values";
 import { proposeScriptCommands } from "../discovery/launch-script";
 import {
   canBeZooKeeper,

@@ -17,6 +17,7 @@ import type { EnsemblePair, Server } from "../server/ensemble";
 import { getForwardingDestination } from "../server/forwarding-pairs";
 import { readForwardedClients } from "../server/forwarding-rules";
 import type { ServerConnection } from "./client-processes";
+import type { ListedConnection } from "./server-connections";
 
 export interface ForwardedClient {
   /** Name of the host that forwards the client. */
@@ -55,6 +56,17 @@ export async function observeForwardedClients(move: EnsemblePair): Promise<Forwa
     clients: lists.flatMap(({ clients }) => clients),
     unobserved: lists.flatMap(({ unobserved }) => unobserved),
   };
+}
+
+/** Lists the connections that the hosts of these servers forward, and that have sent a request. */
+export async function listProxiedClients(forwarders: readonly Server[]): Promise<ListedConnection[]> {
+  const connectionsByHost = forwarders.map(async ({ name, endpoint }) => {
+    const { connections } = await readForwardedClients(endpoint);
+    // `secondsAgo` is the age of a connection's last request, and is absent if it has sent none.
+    const used = connections.filter(({ secondsAgo }) => secondsAgo !== undefined);
+    return used.map(({ client, dialled }) => ({ server: name, own: dialled, peer: client }));
+  });
+  return (await Promise.all(connectionsByHost)).flat();
 }
 
 /** Lists every address under which a host of `from` may appear to the server that it forwards to. */

@@ -6,6 +6,7 @@ import type { EnsembleArgs } from "../../../core/zookeeper/config/args";
 import { createTimedProgress } from "../../../core/migration/session/progress";
 import { ensembleSchema } from "../../../core/zookeeper/config/args";
 import { RECOMMENDED_VERSION } from "../../../core/zookeeper/config/releases";
+import { completeEnsembleArgs } from "../../../core/zookeeper/discovery/complete-managed";
 import { formatEnableCommand } from "../../../core/zookeeper/server/disable";
 import { formatServiceCommand } from "../../../core/zookeeper/server/build-ensemble";
 import { formatProblem } from "../../../core/engine/errors";
@@ -28,7 +29,6 @@ import {
   type Arguments,
   type Ensemble,
 } from "../../lab/arguments";
-import { completeEnsembleArgs } from "../../../core/zookeeper/discovery/complete";
 import { requireManagedTarget, type ManagedMigrationArgs } from "../../unit/inputs";
 
 /** The outcome of a run and the lines that it logged. */

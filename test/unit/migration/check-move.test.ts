@@ -60,7 +60,7 @@ test.each(["source", "target"] as const)(
       foreign: [
         { server: "zk-old1", own: toClientPortAddress("10.0.0.11"), peer: toClientPortAddress("10.0.0.60") },
       ],
-      unnamed: new Map(),
+      completeness: new Map(),
     };
     const problems = checkForeignClients({ acceptForeignClients: false }, foreign, left);
     expect(problems).toMatchObject([{ code: "foreign-clients", message: expect.stringContaining(left) }]);

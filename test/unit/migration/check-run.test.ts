@@ -112,8 +112,8 @@ test("a run with steps and values that depend on observed facts is resumed and u
     direct: [],
     foreign: [],
     ofConsumers: [],
-    named: [],
-    unnamed: new Map(),
+    listed: [],
+    completeness: new Map(),
   };
   const move = {
     args: { ...args, acceptForeignClients: true },

@@ -2,8 +2,8 @@
  * Lists the connections to an ensemble, and finds out whose each one is: a declared consumer's, a writer's that a consumer
  * pauses, one that a host of the other ensemble forwards, or a *foreign* client's. `foreign-clients.ts` judges the result.
  *
- * Only the connections that the servers' hosts show among their sockets can be classified. `observeClients` calls these
- * `named`. Those that a server merely counts are `unnamed`, and are passed on unchanged.
+ * Only the connections that the servers' hosts show among their sockets can be classified. These are
+ * `listed`. Whether a server may have more is in `completeness`, which is passed on unchanged.
  */
 import type { ConsumerArgs } from "../../../consumers/driver";
 import { askEach, listEvidence, RETHROW_FAILED } from "../../../engine/ask";
@@ -52,11 +52,11 @@ export async function classifyClients(
     ensemble,
     facts,
   );
-  const consumersOnHosts = matchConnectionsToConsumers(context, clients.named);
+  const consumersOnHosts = matchConnectionsToConsumers(context, clients.listed);
   const ofConsumers = new Set(consumersOnHosts.flatMap(({ connections }) => connections));
   const writerAddresses = consumers.flatMap(({ writers }: ConsumerArgs) => writers?.addresses ?? []);
 
-  const direct = clients.named.filter((client) => !isForwarded(client, forwarderAddresses));
+  const direct = clients.listed.filter((client) => !isForwarded(client, forwarderAddresses));
   const foreign = direct
     .filter((client) => !ofConsumers.has(client))
     .filter((client) => !writerAddresses.includes(client.peer.address))
@@ -147,7 +147,7 @@ function isForwarded(client: Client, forwarderAddresses: readonly string[]): boo
 
 /**
  * On a consumer's unreachable host, the program behind a connection cannot be looked up. Such a connection does not
- * count as foreign, so that the host cannot block a rollback. `observeClients` reports the host in `unnamed` instead.
+ * count as foreign, so that the host cannot block a rollback. `observeClients` reports the host in `completeness` instead.
  */
 function isFromUnreachableConsumerHost(
   { program, origin: clientHost }: Client,

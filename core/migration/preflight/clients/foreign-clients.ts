@@ -1,6 +1,6 @@
 /**
  * Refuses a move that would cut off *foreign* clients: those that belong to no declared consumer (`clients.ts`), so
- * that nothing gives them the new addresses. It is also refused if there are *unnamed* connections, which a server
+ * that nothing gives them the new addresses. It is also refused if there are *unlisted* connections, which a server
  * counts but its host does not show, because these may be foreign too.
  *
  * | move      | side   | its clients are disconnected because | `acceptForeignClients` overrides the refusal |
@@ -9,19 +9,21 @@
  * | rollback  | target | the target is stopped                | yes ({@link checkForeignClients})            |
  * | rollback  | source | its data is replaced, if it serves   | no ({@link reportForeignClients})            |
  */
-import { isFailedRequest } from "../../../engine/ask";
 import { defineProblem, type Problem } from "../../../engine/errors";
-import type { Fact } from "../../../engine/fact";
 import type { ActiveSide } from "../../../engine/operation";
 import { advise, appendAlternative, OR, setting, UP } from "../../../engine/remedy";
 import { unobservedProblem } from "../../../engine/unknown-answers";
-import { countConnectionsByClient, formatConnectionCount } from "../../../zookeeper/observation/clients";
+import {
+  countConnectionsByClient,
+  formatConnectionCount,
+  type Completeness,
+} from "../../../zookeeper/observation/clients";
 import type { MigrationArgs } from "../../inputs/args";
 import type { ClassifiedClients } from "./clients";
 
 const ACCEPT_FOREIGN_CLIENTS = setting("acceptForeignClients", true);
 
-type OtherClients = Pick<ClassifiedClients, "foreign" | "unnamed">;
+type OtherClients = Pick<ClassifiedClients, "foreign" | "completeness">;
 
 /** A row of the table above. */
 interface DisconnectingMove {
@@ -44,36 +46,36 @@ export function checkForeignClients(
  * Returns a problem for each foreign client, and for each server that may have more, regardless of
  * `acceptForeignClients`.
  */
-export function reportForeignClients({ foreign, unnamed }: OtherClients, move: DisconnectingMove): Problem[] {
+export function reportForeignClients(clients: OtherClients, move: DisconnectingMove): Problem[] {
   const problems: Problem[] = [];
-  for (const [client, count] of countConnectionsByClient(foreign))
+  for (const [client, count] of countConnectionsByClient(clients.foreign))
     problems.push(foreignClientProblem(client, count, move));
-  for (const [server, count] of unnamed) problems.push(...checkUnnamedConnections(server, count, move));
+  for (const [server, completeness] of clients.completeness)
+    problems.push(...checkUnlistedConnections(server, completeness, move));
   return problems;
 }
 
-/** @param count how many more connections the server counts than its host shows. Absent if both agree */
-function checkUnnamedConnections(
+function checkUnlistedConnections(
   server: string,
-  count: Fact<number>,
+  completeness: Completeness,
   { side, isRollback }: DisconnectingMove,
 ): Problem[] {
-  if (count.state === "absent") return [];
-  if (count.state === "known") {
-    const finding = `that it counts ${formatConnectionCount(count.value)} more than its host shows`;
-    return [unnamedConnectionsProblem(server, side, finding)];
+  switch (completeness.kind) {
+    case "complete":
+      return [];
+    case "incomplete": {
+      const finding = `that it counts ${formatConnectionCount(completeness.count)} more than its host shows`;
+      return [unlistedConnectionsProblem(server, side, finding)];
+    }
+    case "requestFailed":
+      // The host is up, but has failed to list the connections. A rollback can do without one of the old hosts.
+      if (isRollback && side === "source") return [];
+      return [offerCuttingOff(unobservedProblem(server, "its clients", completeness.failure))];
+    case "unknown":
+      // The server hangs, or its host is down. That must not block a rollback, for which it may be the very reason.
+      if (isRollback) return [];
+      return [unlistedConnectionsProblem(server, side, completeness.reason)];
   }
-
-  // The host is up, but has failed to list the connections. A rollback can do without one of the old hosts.
-  const { reason } = count;
-  if (isFailedRequest(count)) {
-    if (isRollback && side === "source") return [];
-    return [offerCuttingOff(unobservedProblem(server, "its clients", count))];
-  }
-
-  // The server hangs, or its host is down. That must not block a rollback, for which it may be the very reason.
-  if (isRollback) return [];
-  return [unnamedConnectionsProblem(server, side, reason)];
 }
 
 /**
@@ -87,7 +89,7 @@ export function offerCuttingOff(problem: Problem): Problem {
   );
 }
 
-const unnamedConnectionsProblem = defineProblem(
+const unlistedConnectionsProblem = defineProblem(
   "clients-unknown",
   (where: string, side: ActiveSide, finding: string) => ({
     where,

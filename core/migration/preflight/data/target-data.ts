@@ -41,7 +41,7 @@ function mayHaveMigratedData(history: History): boolean {
 /** Refuses a target that has clients, or data that no earlier move has copied there. */
 async function checkOnlyCopiesReplaced(context: MigrationContext, facts: EnsembleFacts): Promise<Problem[]> {
   const target = context.runtime.ensemble("target");
-  const [histories, { named: allClients, foreign: foreignClients }] = await Promise.all([
+  const [histories, { listed: allClients, foreign: foreignClients }] = await Promise.all([
     findHistoriesOfTarget(context),
     classifyClients(context, target, facts),
   ]);

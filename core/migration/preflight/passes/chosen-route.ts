@@ -45,7 +45,7 @@ function checkConsumers({ args, route, consumers, unsettled }: ObservedMigration
 }
 
 function checkDownConsumerHostsStopped({ args, route, consumers, clients }: ObservedMigration): Problem[] {
-  const connectionsToSource = clients.named;
+  const connectionsToSource = clients.listed;
   return consumers.flatMap((state) =>
     checkDownHostsStopped(buildConsumerMove(args, state, route), connectionsToSource),
   );

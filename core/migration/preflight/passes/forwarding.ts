@@ -31,16 +31,16 @@ export async function checkMigrationForwarding(
 ): Promise<Problem[]> {
   const problems = await runChecks(FORWARDING_CHECKS, move);
   if (problems.length > 0 || !runsTrial) return problems;
-  return runTrial(() => testPortForwarding({ from: move.source, to: move.target }, move.clients.named));
+  return runTrial(() => testPortForwarding({ from: move.source, to: move.target }, move.clients.listed));
 }
 
-/** `clients.named` are the connections that the source's hosts show among their sockets. */
+/** `clients.listed` are the connections that the source's hosts show among their sockets. */
 const FORWARDING_CHECKS: readonly Check[] = [
   checkSourceHasNoIpAcls,
   ({ sourceFacts }) => checkTopologyAllowsForwarding(sourceFacts),
   ({ source, sourceFacts }) => checkUnitsDoNotFilter(source, sourceFacts),
-  ({ source, target, clients }) => checkPortsForwarded({ from: source, to: target }, clients.named),
-  ({ args, clients }) => checkConnectionLimit(clients.named, args.target),
+  ({ source, target, clients }) => checkPortsForwarded({ from: source, to: target }, clients.listed),
+  ({ args, clients }) => checkConnectionLimit(clients.listed, args.target),
   ({ args }) => checkClientNamesNotVerified(args.target),
   checkSessionsIdentifiable,
   checkForwardedIdentities,

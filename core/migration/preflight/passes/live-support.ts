@@ -30,7 +30,7 @@ export async function checkLiveSupport(move: ObservedMigration): Promise<Problem
 }
 
 export const LIVE_CHECKS: readonly Check[] = [
-  ({ sourceFacts, clients }) => checkContainersCanBlockClients(sourceFacts, clients.named),
+  ({ sourceFacts, clients }) => checkContainersCanBlockClients(sourceFacts, clients.listed),
   ({ args, target }) => checkTargetCanReplicate(target, args.target),
   ({ args, sourceFacts }) => checkNoLocalSessions(sourceFacts, args.target),
 ];

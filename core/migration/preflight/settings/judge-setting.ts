@@ -16,10 +16,10 @@
  *
  * The exceptions are in {@link isIrrelevant}, {@link isRequired} and {@link isReportedElsewhere}.
  */
+import { CLIENT_LIMITS } from "../../../zookeeper/config/client-limits";
 import { CLOSE_SESSION_TXN } from "../../../zookeeper/config/releases";
 import { isEnabled, isSameValue } from "../../../zookeeper/config/setting-values";
 import {
-  CLIENT_LIMITS,
   isAuthProviderKey,
   isInherited,
   isPathOrPortSetting,

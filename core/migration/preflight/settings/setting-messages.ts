@@ -5,12 +5,8 @@
 import { defineProblem } from "../../../engine/errors";
 import { advise, setting as adviseSetting, OR } from "../../../engine/remedy";
 import { CLOSE_SESSION_TXN } from "../../../zookeeper/config/releases";
-import {
-  isInherited,
-  parseWhitelist,
-  WHITELIST_KEY,
-  type Settings,
-} from "../../../zookeeper/config/settings";
+import { parseWhitelist } from "../../../zookeeper/config/setting-values";
+import { isInherited, WHITELIST_KEY, type Settings } from "../../../zookeeper/config/settings";
 import {
   formatSettingAdvice,
   getTargetSettings,

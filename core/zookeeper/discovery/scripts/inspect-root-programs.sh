@@ -4,7 +4,7 @@
 # The arguments come in groups of five, one group for each `RootInput` of root-inputs.ts: its kind, its path, and the working
 # directory, ZOOCFGDIR and JAVA_HOME, which may be empty. Prints `risk.N=KIND PATH` for each risk of the group N, counted from 0.
 # Prints nothing if the login is not root, because the commands then run nothing as root.
-. ../zkserver-env.sh
+. ../release-risks.sh
 
 inspect() (
   input_kind=$1 input_path=$2 input_directory=$3 input_conf_dir=$4 input_java_home=$5

@@ -1,12 +1,14 @@
 /**
- * Checks that the logs after a snapshot form an unbroken sequence of transactions, and reports every break.
- * `choose-file-set.ts` calls this before a server's files are copied.
+ * Checks that the logs after a snapshot form a *chain*: an unbroken sequence of transactions. It reports every break.
+ * `choose-file-set.ts` calls this before a server's files are copied. Nothing is read here: each log comes with the *verdict* of
+ * `log.ts`, which has its first and last zxid, every place where its zxids jump, and how it ends.
  *
- * The chain starts with the last log whose name is not above the snapshot's zxid + 1, because the log rolls before the
- * snapshot is taken, and not always exactly at its zxid. Breaks among transactions that the snapshot already holds do
- * not matter. A log is *torn* if it ends in a partial record. A torn or empty log is normal only at the very end, after
- * a power cut. In the middle of the chain, such a log is accepted only if the next log continues with exactly the next
- * zxid, because then nothing can be missing.
+ * The logs are appended one by one. Each must be undamaged, must continue where the chain ends so far, and must have no gap of
+ * its own. Breaks among transactions that the snapshot already holds do not matter.
+ *
+ * A log is *incomplete* if it is empty, or *torn*: it ends in a partial record. That is normal only at the very end, after a
+ * power cut. In the middle of the chain, such a log is accepted only if the next log continues with exactly the next zxid,
+ * because then nothing can be missing.
  */
 import type { Problem } from "../../../engine/errors";
 import { formatZxid, parseFileZxid } from "./file-name";
@@ -29,147 +31,199 @@ export interface LogChain {
   readonly logs: readonly ChainedLog[];
   /** The last transaction covered by the snapshot and the logs together. */
   readonly lastZxid: bigint;
-  /** The zxids after which the next log begins a new epoch. */
+  /**
+   * The zxids after which the next log begins a new epoch. A whole log could be missing there without a visible gap, so the
+   * caller has to confirm them. A new epoch within one log is not listed, because no file can be missing there.
+   */
   readonly epochEnds: readonly bigint[];
   readonly notes: readonly string[];
   readonly problems: readonly Problem[];
 }
 
 /** The snapshot on which the logs are replayed. */
-interface ChainStart {
+interface BaseSnapshot {
   readonly name: string;
   readonly zxid: bigint;
   /** The zxids of all of the server's snapshots. Even an unusable snapshot can show that the logs miss the end of an epoch. */
   readonly snapshotZxids: readonly bigint[];
 }
 
-const FIX =
-  "A copy of these files would lose writes, and so would a restart on them. If the other servers form a quorum, stop ZooKeeper on this host, " +
-  "move its snapshots and logs aside, and start it, so that it copies the data from them. Then run the same command again.";
-
 /**
- * Selects the logs that follow the snapshot `start`, and reports every break in their sequence of zxids.
+ * Selects the logs that follow the snapshot, and reports every break in their sequence of zxids.
+ * @param directory where the files are, for the problems
  * @param logs sorted by zxid
  */
-export function buildLogChain(where: string, start: ChainStart, logs: readonly LogFacts[]): LogChain {
-  const firstLogIndex = logs.findLastIndex((log) => parseFileZxid(log.name) <= start.zxid + 1n);
-  const hasEarlierLog = firstLogIndex >= 0;
-  const chain = new LogChainBuilder(where, start);
-  for (const log of hasEarlierLog ? logs.slice(firstLogIndex) : logs) chain.add(log);
-  if (hasEarlierLog) chain.checkLogsReachSnapshot();
+export function buildLogChain(
+  directory: string,
+  snapshot: BaseSnapshot,
+  logs: readonly LogFacts[],
+): LogChain {
+  // A log is named after its first zxid. A server does not start a new log exactly at a snapshot's zxid, so the chain begins
+  // with the last log that starts at or before the first transaction after the snapshot.
+  const spanningLogIndex = logs.findLastIndex((log) => parseFileZxid(log.name) <= snapshot.zxid + 1n);
+  const hasLogSpanningSnapshot = spanningLogIndex >= 0;
+  const candidates = hasLogSpanningSnapshot ? logs.slice(spanningLogIndex) : logs;
+
+  const chain = new LogChainBuilder(directory, snapshot);
+  for (const log of candidates) chain.append(log);
+  if (hasLogSpanningSnapshot) chain.checkLogsReachSnapshot();
   return chain.result();
 }
 
+/** Where the chain ends so far. */
+interface ChainEnd {
+  /** The last zxid that the snapshot and the logs cover. */
+  readonly zxid: bigint;
+  /** The name of the snapshot or log that holds that zxid. */
+  readonly file: string;
+  /** The name of an incomplete log, if no log with transactions has followed it yet. */
+  readonly incompleteLog?: string;
+}
+
+/** An undamaged log that holds transactions. */
+interface UsableLog extends LogFacts {
+  readonly firstZxid: bigint;
+  readonly lastZxid: bigint;
+}
+
 class LogChainBuilder {
-  private readonly logs: ChainedLog[] = [];
+  private readonly logs: UsableLog[] = [];
   private readonly notes: string[] = [];
   private readonly problems: Problem[] = [];
   private readonly epochEnds: bigint[] = [];
-  /** The last zxid that the snapshot and the logs cover so far, and the name of the file that holds it. */
-  private coveredZxid: bigint;
-  private coveringFile: string;
-  /** The highest zxid in any log of the chain. */
-  private highestLoggedZxid = -1n;
-  /** The name of a preceding torn or empty log, after which the next transaction must have exactly the next zxid. */
-  private incompleteLog: string | undefined;
+  /** Only {@link append} changes this. */
+  private end: ChainEnd;
 
   constructor(
-    private readonly where: string,
-    private readonly start: ChainStart,
+    private readonly directory: string,
+    private readonly snapshot: BaseSnapshot,
   ) {
-    this.coveredZxid = start.zxid;
-    this.coveringFile = start.name;
+    this.end = { zxid: snapshot.zxid, file: snapshot.name };
   }
 
-  add({ name, verdict }: LogFacts): void {
-    const { firstZxid, lastZxid, end } = verdict;
-    if (end.kind === "corrupt") {
-      this.recordChainBreak(name, end.broken.text, "a log without damage");
+  append({ name, verdict }: LogFacts): void {
+    const { firstZxid, lastZxid } = verdict;
+    if (verdict.end.kind === "corrupt") {
+      this.reportBreak(name, { found: verdict.end.broken.text, expected: "a log without damage" });
       return;
     }
     if (firstZxid === undefined || lastZxid === undefined) {
       this.notes.push(`left out ${name}: it holds no transaction`);
-      this.incompleteLog ??= name;
+      this.end = { ...this.end, incompleteLog: this.end.incompleteLog ?? name };
       return;
     }
     if (firstZxid !== parseFileZxid(name)) {
-      this.recordChainBreak(name, `${formatZxid(firstZxid)} as its first transaction`, "the one in its name");
+      const found = `${formatZxid(firstZxid)} as its first transaction`;
+      this.reportBreak(name, { found, expected: "the one in its name" });
       return;
     }
-    this.checkContinuity(name, firstZxid, lastZxid);
-    this.checkZxidsWithinLog(name, verdict);
-    this.logs.push({ name, usedBytes: verdict.usedBytes });
-    if (lastZxid > this.highestLoggedZxid) this.highestLoggedZxid = lastZxid;
-    if (lastZxid > this.coveredZxid) {
-      this.coveredZxid = lastZxid;
-      this.coveringFile = name;
+
+    const log = { name, verdict, firstZxid, lastZxid };
+    const join = this.classifyJoin(log);
+    if (join === "broken") this.reportBreak(name, describeBrokenJoin(this.end, log));
+    if (join === "new-epoch") {
+      this.checkEpochChange(name, this.end.zxid, firstZxid);
+      this.epochEnds.push(this.end.zxid);
     }
-    if (end.kind === "torn") this.incompleteLog = name;
+    this.checkGapsWithin(log);
+    this.checkEpochChangesWithin(log);
+    this.logs.push(log);
+    this.end = advanceEnd(this.end, log);
   }
 
-  /** Logs that begin before the snapshot must also reach its zxid, unless that is the start of an epoch. */
+  /** Logs that begin before the snapshot must also reach its zxid, unless that is the start of an epoch, which no log holds. */
   checkLogsReachSnapshot(): void {
-    const { start } = this;
-    if (this.logs.length === 0 || getZxidCounter(start.zxid) === 0n) return;
-    if (this.highestLoggedZxid >= start.zxid) return;
-    this.recordChainBreak(
-      start.name,
-      `logs that end at ${formatZxid(this.highestLoggedZxid)}, before the snapshot`,
-      "a log that holds its zxid",
-    );
+    const { snapshot, logs } = this;
+    if (logs.length === 0 || getZxidCounter(snapshot.zxid) === 0n) return;
+    let highestZxid = -1n;
+    for (const { lastZxid } of logs) if (lastZxid > highestZxid) highestZxid = lastZxid;
+    if (highestZxid >= snapshot.zxid) return;
+    this.reportBreak(snapshot.name, {
+      found: `logs that end at ${formatZxid(highestZxid)}, before the snapshot`,
+      expected: "a log that holds its zxid",
+    });
   }
 
   result(): LogChain {
-    const { logs, notes, problems, epochEnds } = this;
-    return { logs, notes, problems, epochEnds, lastZxid: this.coveredZxid };
+    const { notes, problems, epochEnds } = this;
+    const logs = this.logs.map(({ name, verdict }) => ({ name, usedBytes: verdict.usedBytes }));
+    return { logs, notes, problems, epochEnds, lastZxid: this.end.zxid };
   }
 
-  /** Checks each jump of the zxids within one log. */
-  private checkZxidsWithinLog(name: string, verdict: LogVerdict): void {
-    const firstNeededZxid = this.start.zxid + 1n;
-    for (const jump of findSequenceBreaks(verdict)) {
-      const isCoveredBySnapshot = jump.from <= firstNeededZxid && jump.to <= firstNeededZxid;
-      if (isCoveredBySnapshot) continue;
-      const found = `${formatZxid(jump.to)} directly after ${formatZxid(jump.from)} at byte ${jump.offset}`;
-      this.recordChainBreak(name, found, "zxids without a gap");
+  /** Says how the log's first transaction follows the end of the chain. */
+  private classifyJoin({ firstZxid, lastZxid }: UsableLog): "seamless" | "new-epoch" | "broken" {
+    const isFirstLogAndOverlapsSnapshot = this.logs.length === 0 && firstZxid <= this.snapshot.zxid;
+    const isCoveredBySnapshot = lastZxid <= this.snapshot.zxid;
+    if (isFirstLogAndOverlapsSnapshot || isCoveredBySnapshot) return "seamless";
+
+    const order = classifyZxidOrder(this.end.zxid, firstZxid);
+    if (order === "next") return "seamless";
+    // An incomplete log may have lost the end of the old epoch.
+    if (order === "new-epoch" && this.end.incompleteLog === undefined) return "new-epoch";
+    return "broken";
+  }
+
+  /** Reports the jumps that skip transactions or disorder them. New epochs and exact repeats are not among those. */
+  private checkGapsWithin({ name, verdict }: UsableLog): void {
+    const firstNeededZxid = this.snapshot.zxid + 1n;
+    for (const { from, to, offset } of findSequenceBreaks(verdict)) {
+      // Whatever lies between two such zxids is older than `firstNeededZxid`, so the snapshot holds it.
+      if (from <= firstNeededZxid && to <= firstNeededZxid) continue;
+      this.reportBreak(name, {
+        found: `${formatZxid(to)} directly after ${formatZxid(from)} at byte ${offset}`,
+        expected: "zxids without a gap",
+      });
     }
-    for (const { kind, from, to } of verdict.jumps)
-      if (kind === "new-epoch") this.checkEpochEnd(name, from, to);
   }
 
-  /** Checks that a log which starts at `first` continues what is covered so far. */
-  private checkContinuity(name: string, first: bigint, last: bigint): void {
-    const incompleteLog = this.incompleteLog;
-    this.incompleteLog = undefined;
-    const isFirstLogAndOverlapsSnapshot = this.logs.length === 0 && first <= this.start.zxid;
-    const isCoveredBySnapshot = last <= this.start.zxid;
-    if (isFirstLogAndOverlapsSnapshot || isCoveredBySnapshot) return;
-    const kind = classifyZxidOrder(this.coveredZxid, first);
-    if (kind === "next") return;
-    if (kind === "new-epoch" && incompleteLog === undefined) {
-      this.checkEpochEnd(name, this.coveredZxid, first);
-      this.epochEnds.push(this.coveredZxid);
-      return;
+  private checkEpochChangesWithin({ name, verdict }: UsableLog): void {
+    for (const { kind, from, to } of verdict.jumps) {
+      if (kind === "new-epoch") this.checkEpochChange(name, from, to);
     }
-    const found = `${formatZxid(first)} as the next transaction after ${formatZxid(this.coveredZxid)} in ${this.coveringFile}`;
-    const why = incompleteLog === undefined ? "" : `; ${incompleteLog} between them is torn or empty`;
-    this.recordChainBreak(name, found + why, formatZxid(this.coveredZxid + 1n));
   }
 
-  /** A newer snapshot between `last` and `next` shows that the end of an epoch is missing from the logs. */
-  private checkEpochEnd(name: string, last: bigint, next: bigint): void {
-    const snapshotZxids = this.start.snapshotZxids.filter((zxid) => zxid > this.start.zxid);
-    const gap = findProvenGap(last, next, { snapshotZxids });
-    if (gap) this.recordChainBreak(name, gap, `the transactions after ${formatZxid(last)}`);
+  /**
+   * The zxids cannot show whether `previous` was really the last transaction of its epoch. But a newer snapshot whose zxid lies
+   * between `previous` and `next` proves that it was not.
+   */
+  private checkEpochChange(name: string, previous: bigint, next: bigint): void {
+    const snapshotZxids = this.snapshot.snapshotZxids.filter((zxid) => zxid > this.snapshot.zxid);
+    const gap = findProvenGap(previous, next, { snapshotZxids });
+    const expected = `the transactions after ${formatZxid(previous)}`;
+    if (gap) this.reportBreak(name, { found: gap, expected });
   }
 
-  private recordChainBreak(name: string, found: string, expected: string): void {
+  private reportBreak(file: string, { found, expected }: ChainBreak): void {
     this.problems.push({
       code: "log-chain-broken",
-      where: `${this.where}/${name}`,
+      where: `${this.directory}/${file}`,
       found,
       expected,
       fix: FIX,
     });
   }
 }
+
+function advanceEnd(end: ChainEnd, { name, verdict, lastZxid }: UsableLog): ChainEnd {
+  const incompleteLog = verdict.end.kind === "torn" ? name : undefined;
+  if (lastZxid > end.zxid) return { zxid: lastZxid, file: name, incompleteLog };
+  return { ...end, incompleteLog };
+}
+
+/** The operator reads this as "found …; expected …". */
+interface ChainBreak {
+  readonly found: string;
+  readonly expected: string;
+}
+
+function describeBrokenJoin({ zxid, file, incompleteLog }: ChainEnd, { firstZxid }: UsableLog): ChainBreak {
+  const remark = incompleteLog === undefined ? "" : `; ${incompleteLog} between them is torn or empty`;
+  return {
+    found: `${formatZxid(firstZxid)} as the next transaction after ${formatZxid(zxid)} in ${file}${remark}`,
+    expected: formatZxid(zxid + 1n),
+  };
+}
+
+const FIX =
+  "A copy of these files would lose writes, and so would a restart on them. If the other servers form a quorum, stop ZooKeeper on this host, " +
+  "move its snapshots and logs aside, and start it, so that it copies the data from them. Then run the same command again.";

@@ -2,7 +2,14 @@
  * Holds the changed znodes that `log-changes.ts` collects from the logs, within a memory limit.
  *
  * Whenever the changes outgrow that limit, they are *spilled*: moved to a temporary file (`spill-file.ts`), from which
- * they are read back one partition of the paths at a time.
+ * they are read back one partition at a time. A *partition* is a subset of the paths that all have the same depth.
+ *
+ * A store is used in this order:
+ * 1. For each transaction, record its changes with `getOrAddChanges`, `replaceEntry`, `markDeleted` and `setData`, and then
+ *    call `spillIfFull`. A spill detaches the objects that `getOrAddChanges` has returned, so do not keep them across that call.
+ * 2. After the last transaction, read `inMemory`. If that is undefined, call `finishAndListPartitions`, and then
+ *    `readPartition` for each partition.
+ * 3. Call `close`, which releases the temporary file.
  */
 import { deserialize, serialize } from "node:v8";
 import { combineStats, type ChildCounter, type PartialStat } from "./data-tree";
@@ -22,8 +29,10 @@ export type ZnodeChanges = PartialStat & {
 };
 
 /**
- * By path, where the root is `""` as in a snapshot, and `null` stands for a deleted znode. A created znode comes after its
- * created parent.
+ * By path, where the root is `""` as in a snapshot, and `null` stands for a deleted znode.
+ *
+ * A snapshot must list a parent before its children. In the map `inMemory`, a created znode therefore comes after its created
+ * parent. Within a partition the order does not matter, because a parent is always in a partition with a lower number.
  */
 export type ChangedZnodes = ReadonlyMap<string, ZnodeChanges | null>;
 
@@ -47,7 +56,10 @@ export class ChangeStore {
 
   constructor(private readonly maxMemoryBytes: number) {}
 
-  /** Returns the changes of a znode so far, and starts an empty entry if there are none. */
+  /**
+   * Returns the changes of a znode since the last spill, for the caller to add to. Starts an empty entry if there are none.
+   * @throws CannotMergeError if the znode was deleted
+   */
   getOrAddChanges(path: string): ZnodeChanges {
     const existing = this.znodes.get(path);
     if (existing === null) throw createChangedAfterDeletionError(path);
@@ -57,7 +69,10 @@ export class ChangeStore {
     return znode;
   }
 
-  /** Puts the entry at the end of the map, so that a znode that is created again comes after its parent. */
+  /**
+   * Records that a znode was created or, with `null`, deleted. The entry moves to the end of the map, so that a znode that is
+   * created again comes after its parent.
+   */
   replaceEntry(path: string, znode: ZnodeChanges | null): void {
     this.memoryBytes += measureEntryBytes(path, znode) - measureEntryBytes(path, this.znodes.get(path));
     this.znodes.delete(path);
@@ -78,7 +93,7 @@ export class ChangeStore {
     return list;
   }
 
-  /** @param znode a result of {@link getOrAddChanges} */
+  /** Sets the data of a result of {@link getOrAddChanges}, and counts it against the memory limit. */
   setData(znode: ZnodeChanges, data: string | null): void {
     this.memoryBytes += (data?.length ?? 0) - (znode.data?.length ?? 0);
     znode.data = data;
@@ -99,18 +114,26 @@ export class ChangeStore {
     return this.hasSpilled ? undefined : this.znodes;
   }
 
-  /** Moves the rest of the changes to the temporary file. @returns the partitions that have changes */
-  listPartitions(): number[] {
+  /**
+   * Spills the remaining changes, so that {@link readPartition} sees them all. From then on, {@link inMemory} is undefined.
+   * @returns the partitions that have changes
+   */
+  finishAndListPartitions(): number[] {
     this.spill();
     return this.spilled.partitions;
   }
 
-  /** @throws CannotMergeError if the changes contradict each other */
-  readPartition(partition: number, counter: ChildCounter): ChangedZnodes {
+  /**
+   * Reads a partition's changes from all spills, oldest first, and combines those of each znode.
+   * @param childCounter what the server does when a znode's `cversion` overflows. That decides which value applies if two spills
+   *   have each recorded one
+   * @throws CannotMergeError if the changes contradict each other
+   */
+  readPartition(partition: number, childCounter: ChildCounter): ChangedZnodes {
     const znodes = new Map<string, ZnodeChanges | null>();
     for (const block of this.spilled.read(partition)) {
       for (const [path, later] of deserialize(block) as SpilledEntry[]) {
-        znodes.set(path, combineChanges({ path, earlier: znodes.get(path), later }, counter));
+        znodes.set(path, combineChanges({ path, earlier: znodes.get(path), later }, childCounter));
       }
     }
     return znodes;
@@ -151,14 +174,24 @@ interface SplitChanges {
 }
 
 /** Combines a znode's changes, with the same result as if there had been no spill. */
-function combineChanges({ path, earlier, later }: SplitChanges, counter: ChildCounter): ZnodeChanges | null {
-  const replacesZnode = later === null || isCreated(later);
-  if (replacesZnode || earlier === undefined) return later;
-  if (earlier !== null) return combineStats(earlier, later, counter);
-  // As in `LogChanges.deleteZnode`, the deletion of a child is ignored if its parent is gone already.
-  const hasOnlyLostChildren = Object.keys(later).every((field) => field === "pzxid");
-  if (hasOnlyLostChildren) return null;
+function combineChanges(
+  { path, earlier, later }: SplitChanges,
+  childCounter: ChildCounter,
+): ZnodeChanges | null {
+  if (earlier === undefined) return later;
+  const isDeletedOrCreatedAnew = later === null || isCreated(later);
+  if (isDeletedOrCreatedAnew) return later;
+  if (earlier !== null) return combineStats(earlier, later, childCounter);
+
+  // The znode was deleted before the spill, and changed after it. The logs may delete a child whose parent is gone already.
+  // Without a spill, the caller sees that with `isDeleted` and leaves the parent alone, so that change is dropped here too.
+  if (recordsOnlyChildDeletions(later)) return null;
   throw createChangedAfterDeletionError(path);
+}
+
+/** The deletion of a child sets its parent's `pzxid` and nothing else. Every other change sets further fields. */
+function recordsOnlyChildDeletions(changes: ZnodeChanges): boolean {
+  return Object.keys(changes).every((field) => field === "pzxid");
 }
 
 function createChangedAfterDeletionError(path: string): CannotMergeError {

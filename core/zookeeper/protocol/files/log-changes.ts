@@ -119,7 +119,7 @@ export class LogChanges {
 
   /** Lists the partitions that have changes. */
   listPartitions(): number[] {
-    return this.store.listPartitions();
+    return this.store.finishAndListPartitions();
   }
 
   /** @throws CannotMergeError if the changes contradict each other */

@@ -85,7 +85,7 @@ export async function findRestartObstacle(
 export async function observeSource(runtime: RuntimeContext, ensemble: Ensemble) {
   const facts = await observeEnsemble(ensemble, { findsSupervisors: false });
   const hosts = listFragileHosts(runtime).map(({ host }) => runtime.host(host));
-  return { facts, clients: (await observeClients(ensemble, facts, { hosts })).named };
+  return { facts, clients: (await observeClients(ensemble, facts, { hosts })).listed };
 }
 
 export function formatUntestedWarning(obstacle: string): string {

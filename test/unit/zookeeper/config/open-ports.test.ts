@@ -4,10 +4,8 @@ import { compareSettings } from "../../../../core/migration/preflight/settings/c
 import { ensembleSchema } from "../../../../core/zookeeper/config/args";
 import { PROMETHEUS_PROVIDER, renderConfigFiles } from "../../../../core/zookeeper/config/config-files";
 import { selectInheritedSettings } from "../../../../core/zookeeper/config/settings";
-import {
-  completeEnsembleArgs,
-  discoveredEnsembleSchema,
-} from "../../../../core/zookeeper/discovery/complete";
+import { completeEnsembleArgs } from "../../../../core/zookeeper/discovery/complete-managed";
+import { discoveredEnsembleSchema } from "../../../../core/zookeeper/discovery/discovered-values";
 import { checkPreflight } from "../../../../core/zookeeper/steps/install/check-preflight";
 import type { EnsembleInput } from "../../inputs";
 import { buildEnsembleInput } from "../samples";

@@ -1,7 +1,7 @@
 /** Tests the defaults that an upgrade preserves, and which changes of the release are refused. */
 import { ensembleSchema } from "../../../../core/zookeeper/config/args";
 import { findVersionChangeObstacle } from "../../../../core/zookeeper/config/releases";
-import { completeEnsembleArgs } from "../../../../core/zookeeper/discovery/complete";
+import { completeEnsembleArgs } from "../../../../core/zookeeper/discovery/complete-managed";
 import type { EnsembleInput } from "../../inputs";
 import { buildEnsembleInput } from "../samples";
 

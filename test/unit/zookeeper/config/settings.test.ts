@@ -2,13 +2,13 @@
 import { ensembleSchema } from "../../../../core/zookeeper/config/args";
 import { PROMETHEUS_PROVIDER, renderConfigFiles } from "../../../../core/zookeeper/config/config-files";
 import { compareSettings } from "../../../../core/migration/preflight/settings/compare-settings";
-import { completeEnsembleArgs } from "../../../../core/zookeeper/discovery/complete";
 import {
   listNewAclChecks,
   pinCloseSessionTxn,
   pinDefaultTlsProtocol,
 } from "../../../../core/zookeeper/config/releases";
 import { selectInheritedSettings } from "../../../../core/zookeeper/config/settings";
+import { completeEnsembleArgs } from "../../../../core/zookeeper/discovery/complete-managed";
 import type { EnsembleInput } from "../../inputs";
 import { buildEnsembleArgs, buildEnsembleInput } from "../samples";
 

@@ -6,7 +6,8 @@ import { OperatorPrompt } from "../../../../cli/init/operator";
 import { readArguments } from "../../../../core/arguments/read";
 import { existingEnsembleSchema } from "../../../../core/zookeeper/config/args";
 import type { Supervisor } from "../../../../core/zookeeper/config/supervisor-schema";
-import { completeExistingArgs, type DiscoveredExisting } from "../../../../core/zookeeper/discovery/complete";
+import { completeExistingSource } from "../../../../core/zookeeper/discovery/complete";
+import type { DiscoveredExisting } from "../../../../core/zookeeper/discovery/discovered-values";
 import {
   buildRegistrationCheck,
   buildSupervisorCommands,
@@ -18,7 +19,10 @@ const UNIT: Supervisor = { kind: "systemd", unit: "zk.service", restarts: true }
 const propose = (home: string) => ({ proposal: { start: `${home} start`, stop: `${home} stop` } });
 
 function complete(commands: object, found: DiscoveredExisting) {
-  return completeExistingArgs(existingEnsembleSchema.parse({ hosts, dataDir: "/data", ...commands }), found);
+  return completeExistingSource(
+    existingEnsembleSchema.parse({ hosts, dataDir: "/data", ...commands }),
+    found,
+  );
 }
 
 test("a host that the map leaves out uses its supervisor", () => {

@@ -1,0 +1,128 @@
+# shellcheck shell=sh
+# The functions that all kinds of supervisor share (see ../find-supervisor.sh). They
+# 1. print the script's result;
+# 2. check that stopping the server, whose process is $pid, would stop no other service;
+# 3. run a supervisor's *control program*, `sv` or `supervisorctl`, without letting another user gain rights.
+#
+# Functions named `exit_with_…` end the script. Those named `require_…` end it with an obstacle if their check fails.
+. ../../../../host/print-field.sh
+. ../../../../host/trusted-path.sh
+. ../../process-tree.sh
+: "${pid?}"
+
+# 1. The result
+
+# exit_with_supervisor KIND UNIT RESTARTS
+# UNIT is the supervisor's name for the server. RESTARTS is its restart policy, which is `no` if it never restarts the server.
+exit_with_supervisor() {
+  print_field kind "$1"
+  print_field unit "$2"
+  print_field restarts "$3"
+  exit 0
+}
+
+# exit_with_obstacle TEXT
+# Says why the supervisor that runs the server cannot be used. TEXT completes "the server runs in".
+exit_with_obstacle() {
+  print_field obstacle "$1"
+  exit 0
+}
+
+# 2. Other services
+
+# require_no_other_service DESCRIPTION PIDS
+# PIDS are the processes that the supervisor would stop, one on each line. DESCRIPTION is a phrase like `the unit zk.service`.
+require_no_other_service() {
+  description=$1 stopped_pids=$2
+  other_services=$(echo "$stopped_pids" | describe_neighbours "$pid")
+  if [ -n "$other_services" ]; then exit_with_obstacle "$description, which also runs $other_services"; fi
+}
+
+# require_no_other_service_below DESCRIPTION CHILD_PID
+# The same check for a supervisor that would stop its child CHILD_PID and all descendants of that child.
+#
+# The processes that lead from that child to the server are *launchers*, such as a start script. A launcher is harmless, unless
+# its purpose is to run other programs, as with cron or sshd.
+require_no_other_service_below() {
+  description=$1 child_pid=$2
+  launchers=$(list_server_ancestors_up_to "$child_pid")
+  for launcher in $launchers; do
+    case $(get_program_name "$launcher") in
+      sshd* | cron | crond | atd | tmux | screen* | runsvdir | systemd)
+        exit_with_obstacle "$description, which runs $(get_program_name "$launcher")"
+        ;;
+    esac
+  done
+  other_descendants=$(list_descendants "$child_pid" | grep -vxF -e "$launchers")
+  require_no_other_service "$description" "$other_descendants"
+}
+
+# list_server_ancestors_up_to PID
+# Prints the pid of the server, that of its parent, and so on up to and including PID.
+list_server_ancestors_up_to() { list_ancestors "$pid" | sed "/^$1\$/q"; }
+
+# 3. The control program
+#
+# The paths of the control program and of its files are taken from the supervisor's process, whose USER can choose them. So the
+# program runs only as that user, and only with files that are *trusted*: nobody but root and USER can change them.
+
+# require_supervisor_user SUPERVISOR_PID USER
+# Prints the field `user`. An empty USER, which means that the user is unknown, is an obstacle.
+require_supervisor_user() {
+  if [ -z "$2" ]; then exit_with_obstacle "a supervisor (pid $1) whose user is unknown"; fi
+  print_field user "$2"
+}
+
+# get_sibling_path PATH NAME
+# Prints the absolute path of NAME in the directory of PATH: /opt/venv/bin/supervisord gives /opt/venv/bin/NAME.
+get_sibling_path() {
+  printf '%s/%s\n' "$(cd "${1%/*}" 2>/dev/null && pwd)" "$2"
+}
+
+# offer_control_program USER PATH
+# Decides whether to use the control program at PATH, which lies beside the supervisor's daemon, instead of the program of the
+# same name that the shell finds by itself. If so, prints the field `program` and succeeds.
+offer_control_program() (
+  trusted_user=$1 candidate=$2
+  [ -x "$candidate" ] || exit 1
+  if [ "$candidate" -ef "$(command -v "${candidate##*/}")" ]; then exit 1; fi
+  check_program_trusted "$trusted_user" "$candidate" || exit 1
+  print_field program "$candidate"
+  exit 0
+)
+
+# require_trusted_control_program USER NAME
+# Checks the control program that the shell finds under NAME.
+require_trusted_control_program() {
+  check_program_trusted "$1" "$2" || exit_with_obstacle "a supervisor whose $2 another user can change"
+}
+
+# run_control_program USER PROGRAM ARGUMENT…
+# Prints the program's output and its errors.
+run_control_program() (
+  control_user=$1
+  shift
+  cd / && run_as "$control_user" timeout 20 "$@"
+) < /dev/null 2>&1
+
+# check_path_trusted USER PATH
+# Succeeds if PATH exists and is trusted. Prints a field `risk` for each part of the path that another user can change. If the
+# script ends with an obstacle, those fields tell the operator what to fix.
+check_path_trusted() {
+  [ -e "$2" ] || return 1
+  fail_if_risks "$(print_path_risks "$1" "$2")"
+}
+
+# check_program_trusted USER PROGRAM
+# Like `check_path_trusted`, for a program and its interpreter. A program that does not exist passes.
+check_program_trusted() {
+  fail_if_risks "$(print_program_risks "$1" "$2")"
+}
+
+# fail_if_risks RISK_LINES
+# Prints the lines and fails, unless there are none.
+fail_if_risks() {
+  if [ -z "$1" ]; then return 0; fi
+  printf '%s\n' "$1"
+  return 1
+}
