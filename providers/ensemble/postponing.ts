@@ -19,11 +19,11 @@ import { ask } from "../../core/engine/ask";
 import type { Problem } from "../../core/engine/errors";
 import { changeDuringMove } from "../../core/migration/state/operation-refusals";
 import { discoverRoster } from "../../core/operations/ensemble/discover-roster";
-import { isVersionConfigured } from "../../core/operations/ensemble/drift";
 import { restartUnfinishedProblem } from "../../core/operations/ensemble/majority-loss";
 import {
   canRollBackWithoutRepair,
   isReadyToFinalize,
+  isVersionConfigured,
 } from "../../core/operations/ensemble/migration-readiness";
 import { getVersion, type EnsembleArgs } from "../../core/zookeeper/config/args";
 import {

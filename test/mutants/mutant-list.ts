@@ -89,8 +89,8 @@ const LOCK_MUTANTS: readonly Mutant[] = [
   {
     name: "lock: a run that has lost its lock leaves its pin",
     file: "core/operations/migration/failed-operation.ts",
-    text: "if (mayHaveLeftPause(",
-    instead: "if (!mayHaveLeftPause(",
+    text: "if (!isResponsibleForPause(",
+    instead: "if (isResponsibleForPause(",
     caughtBy: LOST_LOCK_TESTS,
     title: "advises recover",
   },
@@ -781,7 +781,7 @@ const FLEET_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "fleet: a lost lock hides the error whose undo it has interrupted",
-    file: "core/operations/migration/move-recovery.ts",
+    file: "core/operations/migration/undo-failed-move.ts",
     text: "session.runtime.state.undoneFailure = error;",
     instead: "",
     caughtBy: LOST_LOCK_TESTS,
@@ -976,7 +976,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "the preview of a change ignores a partition",
-    file: "core/operations/ensemble/review-change.ts",
+    file: "core/operations/ensemble/review-warnings.ts",
     text: "await listMemberFaults(runtime, change)",
     instead: "[]",
     caughtBy: "test/unit/model/explorer/past-bugs.test.ts",
@@ -993,8 +993,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "settings change while a majority does not answer",
     file: "core/operations/ensemble/check-change.ts",
-    text: "needsSilent && !reasonToStayStopped",
-    instead: "needsSilent && reasonToStayStopped",
+    text: "if (reasonToStayStopped) return [];",
+    instead: "if (!reasonToStayStopped) return [];",
     caughtBy: "test/unit/model/explorer/past-bugs.test.ts",
     title: "the preview of a change missed that a majority hung, and now says",
   },

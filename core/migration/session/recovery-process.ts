@@ -40,7 +40,7 @@ type PauseState = "none" | "inherited" | "own";
  * One operation's handle on its child. `runOperation` uses it in this order:
  * 1. {@link inheritPause}, if consumers are already paused.
  * 2. The operation runs, and reports its phases to {@link caller}, which starts and arms the child.
- * 3. After a failure: {@link noteMovePlanned}, and {@link takeOverPidFile} before the parent tries to recover by itself.
+ * 3. After a failure: {@link takeOverInheritedPause}, and {@link takeOverPidFile} before the parent tries to recover by itself.
  * 4. {@link handOver}, if the parent has to leave work unfinished.
  * 5. {@link stop}, unless consumers still wait for their repointing.
  */
@@ -69,6 +69,11 @@ export class RecoveryProcess {
     return this.pause === "own";
   }
 
+  /** Whether this operation may have paused writes, or follows an operation of this parent whose child is still armed. */
+  get hasSeenPauseInThisCommand(): boolean {
+    return this.mayHavePaused || this.findArmedChild() !== undefined;
+  }
+
   /**
    * Call this if an earlier run has left consumers paused. If that run had another parent, its child gives up as soon as this
    * operation journals a plan. So this parent needs an armed child from the start.
@@ -82,7 +87,7 @@ export class RecoveryProcess {
    * Call this if the operation has journaled the plan of a move, and has failed. An inherited pause is then its own, even if
    * the move has not reached its first phase.
    */
-  noteMovePlanned(): void {
+  takeOverInheritedPause(): void {
     if (this.pause === "inherited") this.pause = "own";
   }
 

@@ -1,6 +1,10 @@
 /**
- * Refuses to remove a member from a managed ensemble while its server runs on a host that we cannot log in to, because nobody could
- * then stop and disable that server. Such a member is _lost_. The reachable hosts are asked whether they can see it. Changes nothing.
+ * The operator has removed a member from a managed ensemble's `hosts`, and we cannot log in to that host. Such a member is _lost_.
+ * That is fine if its machine is off. But if its server still runs, nobody could stop and disable that server, so the change is
+ * refused. The reachable hosts are asked whether they can see it. Changes nothing.
+ *
+ * Most of this file words the way out. In an `advise` template, each placeholder prints some words, and also records the operator's
+ * action as data, so that tests can carry the advice out. `OR` prints nothing, and marks where an alternative begins.
  */
 import { defineProblem, requireNoProblems, type Problem } from "../../engine/errors";
 import {
@@ -11,6 +15,7 @@ import {
   restore,
   SAME_COMMAND,
   UP,
+  withWording,
   type Advice,
 } from "../../engine/remedy";
 import type { Hosts } from "../../host/contract";
@@ -21,7 +26,7 @@ import type { Sighting } from "../../zookeeper/steps/install/authoritative-lists
 import type { Roster } from "../../zookeeper/steps/install/roster";
 
 interface LostMemberFacts {
-  /** The leaving members that Pulumi's state has. Any other leaving member is known only from the servers' zoo.cfg. */
+  /** The leaving members that Pulumi's state has, with their logins. Any other is known only from the servers' zoo.cfg. */
   readonly leavingWithLogin: Hosts;
   readonly reachedServers: readonly Server[];
   /** Whether each reachable host's server runs, and which voters it lists, by name. */
@@ -38,14 +43,18 @@ async function checkLostMember(name: string, roster: Roster, facts: LostMemberFa
   const address = getHostAddress(roster.args.hosts, name);
   const seenBy = await listServersThatReach(facts.reachedServers, address);
   if (seenBy.length === 0) return [];
-  if (name in facts.leavingWithLogin)
-    return [leaverUnreachableProblem(name, seenBy, advisePuttingBack(restore("hosts")))];
-  // Pulumi's state lacks this member, so the operator knows it only by its address.
-  return [leaverUnreachableProblem(address, seenBy, adviseOnUnnamedMember(address, roster, facts))];
+
+  const isInPulumiState = name in facts.leavingWithLogin;
+  if (isInPulumiState) return [leaverUnreachableProblem(name, seenBy, adviseUndoingRemoval())];
+  // The operator knows such a member only by its address.
+  return [leaverUnreachableProblem(address, seenBy, adviseOnMemberMissingFromState(address, roster, facts))];
 }
 
-/** The member should go back into the argument `hosts`, so that it gets a login, unless that would enlarge the ensemble. */
-function adviseOnUnnamedMember(
+/**
+ * The best way out is to put the member back into `hosts` with a login, so that it can be removed properly. But the next update must
+ * not enlarge the ensemble by that, so the advice depends on how far the member's replacement has got.
+ */
+function adviseOnMemberMissingFromState(
   address: string,
   { args, wanted }: Roster,
   { sightings }: LostMemberFacts,
@@ -54,25 +63,35 @@ function adviseOnUnnamedMember(
   const voterLists = runningServers.map(({ voters }) => voters);
   const listedAddresses = voterLists.flat().map((voter) => voter.address);
 
-  // A wanted host that no running server lists has not joined yet, so the member can take its place.
-  const successor = wanted.find((name) => !listedAddresses.includes(getHostAddress(args.hosts, name)));
-  if (successor)
-    return advisePuttingBack(advise`${toHostsEdit(successor, address)} in place of ${successor},`);
+  // 1. A new host has not joined yet, because no running server lists it. The member can take that host's place in `hosts`.
+  const newHost = wanted.find((name) => !listedAddresses.includes(getHostAddress(args.hosts, name)));
+  if (newHost) return advisePuttingBackInPlaceOf(newHost, address);
 
-  // If the ensemble still has more voters than are wanted, the member fits beside the others, with its address as its name.
+  // 2. Every wanted host has joined, and the ensemble still has more voters than that. The member fits beside the wanted hosts.
   const hasRoom = voterLists.some((voters) => voters.length > wanted.length);
-  if (hasRoom) return advisePuttingBack(toHostsEdit(address, address));
+  if (hasRoom) return advisePuttingBackBesideOthers(address);
 
+  // 3. A new host already has the member's place on some servers, so putting the member back would enlarge the ensemble.
   return advise`Its replacement has begun, so ${disableServerAt(address, "switch that host off")}, and run ${SAME_COMMAND} again.`;
 }
 
-/** Reads as the word "hosts", and records the operator's action as data: to put `address` in the place of the host `name`. */
-function toHostsEdit(name: string, address: string): Advice {
-  return { ...replaceHost(name, address), fix: "hosts" };
+function adviseUndoingRemoval(): Advice {
+  return advise`Put it back into ${restore("hosts")} with a login that works, run ${UP}, and then remove it.
+    ${OR}Or switch that host off.`;
 }
 
-function advisePuttingBack(place: Advice): Advice {
-  return advise`Put it back into ${place} with a login that works, run ${UP}, and then remove it. ${OR}Or switch that host off.`;
+function advisePuttingBackInPlaceOf(newHost: string, address: string): Advice {
+  const hosts = withWording(replaceHost(newHost, address), "hosts");
+  return advise`Put it back into ${hosts} in place of ${newHost}, with a login that works, run ${UP}, and then remove it.
+    ${OR}Or switch that host off.`;
+}
+
+function advisePuttingBackBesideOthers(address: string): Advice {
+  // The member has no name, so the recorded action adds an entry that is named after its address.
+  const entryName = address;
+  const hosts = withWording(replaceHost(entryName, address), "hosts");
+  return advise`Put it back into ${hosts} with a login that works, run ${UP}, and then remove it.
+    ${OR}Or switch that host off.`;
 }
 
 const leaverUnreachableProblem = defineProblem(

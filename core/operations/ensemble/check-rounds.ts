@@ -1,4 +1,8 @@
-/** The checks of a change to a managed ensemble that need its rounds, and so run after `choose-rounds.ts`. Changes nothing. */
+/**
+ * The checks of a change to a managed ensemble that can run only once its rounds are chosen. Changes nothing.
+ * - {@link requireRoundsAllowed}: may the ensemble go through these rounds at this time?
+ * - {@link requireRestartable}: will the servers that the next round stops come back, and still admit their clients?
+ */
 import { isDeepStrictEqual } from "node:util";
 import { requireNoProblems } from "../../engine/errors";
 import { compareSecurityOfChange } from "../../migration/preflight/settings/security-of-change";
@@ -18,22 +22,29 @@ export function requireRoundsAllowed(
   { rounds, reasonToStayStopped }: ChosenRounds,
 ): void {
   const { roster, servers, situation, options } = observation;
-  // The earlier checks compare the wanted members with those in the journal, where an unfinished installation has recorded none.
-  // They would notice such a change of members only after its first round had run.
-  if (beginsWithOtherMembers(rounds, roster))
+  // A migration's target must keep its members. `observeHosts` has checked that against the members that the journal records for the
+  // last finished change. But suppose that the first installation was interrupted, and the operator has then edited `hosts`. The
+  // journal has no finished change to compare with, so only the rounds show that the members are about to change.
+  if (changesMembersAfterFirstRound(rounds, roster))
     requireAllowed(situation, { operation: "change the members", isTarget: options.isTarget });
 
   const hasForwarded = hasOpenMigrationForwarded(observation);
   requireNoProblems(checkChange({ roster, servers, rounds, situation, reasonToStayStopped, hasForwarded }));
 }
 
-/** Whether the first round has other members than the wanted ones, so that later rounds must change them. */
-function beginsWithOtherMembers([firstRound, ...laterRounds]: Rounds, { wanted }: Roster): boolean {
-  return laterRounds.length > 0 && !isDeepStrictEqual(new Set(firstRound.members), new Set(wanted));
+/**
+ * After an interrupted installation, the first round completes that installation with its old members, and only later rounds change
+ * them. `observeHosts` would refuse those later rounds, but not before the first round had run.
+ */
+function changesMembersAfterFirstRound([firstRound, ...laterRounds]: Rounds, { wanted }: Roster): boolean {
+  const beginsWithWantedMembers = isDeepStrictEqual(new Set(firstRound.members), new Set(wanted));
+  return !beginsWithWantedMembers && laterRounds.length > 0;
 }
 
 /** Whether a migration that is not finalized has had a move with forwarding. */
 function hasOpenMigrationForwarded({ migrations, situation }: EnsembleObservation): boolean {
+  // A host that was down during the finalizing has a journal that still looks open. `situation` also knows the marker file that
+  // finalizing leaves on the hosts, and so overrules such a journal.
   if (situation.state === "finalized") return false;
   const openMigrations = migrations.filter(({ history }) => !history.finalized);
   const runs = openMigrations.flatMap(({ history }) => history.runs);
@@ -57,10 +68,12 @@ export async function requireRestartable(
   requireNoProblems(await compareSecurityOfChange(inUse.servers, wantedArgs));
 }
 
-/**
- * Whether clients rely on the server's present settings. If its last change was never confirmed to work, they do not: the
- * present files may be the very ones that the user is taking back.
- */
+/** Whether clients rely on the server's present security settings, so that the new settings must stay compatible with those. */
 function hasSettingsInUse(server: ServerState): boolean {
-  return isServing(server) && hasTransactions(server.data) && !server.isUnconfirmed;
+  if (!isServing(server)) return false;
+  // Even opening a session is a transaction, so a server without transactions has never had a client.
+  if (!hasTransactions(server.data)) return false;
+  // A change is confirmed once the server has proved to work with its new files. If the last change never was, the present files may
+  // be the very mistake that the operator is now taking back.
+  return !server.isUnconfirmed;
 }

@@ -1,8 +1,15 @@
 /**
- * Chooses the rounds of a change to a managed ensemble, for `decide-change.ts`. Changes nothing.
+ * Chooses the rounds of a change to a managed ensemble, for `decide-change.ts`. Changes nothing. There are four kinds of round:
  *
- * 1. The rounds are rolling restarts, or one _joint_ round if all members must restart together.
- * 2. If a move has stopped the servers on purpose, the rounds are adapted so that they start no stopped server.
+ * | kind             | what it does                                                                             |
+ * | ---------------- | ---------------------------------------------------------------------------------------- |
+ * | rolling          | restarts the servers one at a time, and may add or remove a member; the normal case      |
+ * | restoring quorum | only starts the stopped members of an ensemble without a leader, ahead of rolling rounds |
+ * | joint            | restarts all members together, for example to restore a backup                           |
+ * | offline          | stops all servers, changes their files, and starts none                                  |
+ *
+ * The rounds are first planned as if the ensemble were meant to serve. But a move may have stopped its servers on purpose, because the
+ * current data is elsewhere. The rounds are then adapted, so that they start no stopped server.
  */
 import { requireNoProblems } from "../../engine/errors";
 import type { FoundMigration } from "../../migration/ownership/found-migrations";
@@ -25,6 +32,7 @@ import type { EnsembleObservation } from "./observe-hosts";
 import type { RestartCause } from "./restart-cause";
 import { findReasonToStayStopped } from "./stay-stopped";
 
+/** At least one round. */
 export type Rounds = readonly [Round, ...Round[]];
 
 export interface ChosenRounds {
@@ -42,20 +50,23 @@ export async function chooseRounds(
   restartCause: RestartCause | undefined,
 ): Promise<ChosenRounds> {
   const { roster, servers } = observation;
-  const { rounds, problems } = restartCause ? planJointRestart(observation) : planRounds(roster, servers);
-  const reasonToStayStopped = await findWhyMembersStayStopped(observation, rounds);
-  requireNoProblems(problems);
+  const planned = restartCause ? planJointRestart(observation) : planRounds(roster, servers);
+  const reasonToStayStopped = await findWhyMembersStayStopped(observation, planned.rounds);
+  // The plan's problems are raised only after the hosts were read, so that a failure to read a host is what the operator sees first.
+  requireNoProblems(planned.problems);
 
-  const chosen = reasonToStayStopped ? adaptToStoppedEnsemble(observation, rounds) : rounds;
-  // A plan without problems has a round, and a round that only restores the quorum is never the last.
-  return { rounds: chosen as Rounds, reasonToStayStopped };
+  const rounds = reasonToStayStopped ? adaptToStoppedEnsemble(observation, planned.rounds) : planned.rounds;
+  return { rounds: toNonEmpty(rounds), reasonToStayStopped };
 }
 
 function planJointRestart({ roster, servers }: EnsembleObservation): PlannedRounds {
   return { rounds: [{ ...buildJointRound(roster, servers), restartsTogether: true }], problems: [] };
 }
 
-/** Only the present members can show what a move has done to the ensemble, so the hosts that are to be added are not asked. */
+/**
+ * Asks whether a move has stopped the servers on purpose. Only the present members can show that, so the hosts that are to be added
+ * are left out.
+ */
 function findWhyMembersStayStopped(
   observation: EnsembleObservation,
   rounds: readonly Round[],
@@ -64,6 +75,7 @@ function findWhyMembersStayStopped(
   const ensemble = runtime.ensemble("target");
   const newHosts = [...listUnlistedHosts(roster, servers), ...rounds.flatMap(({ added }) => added)];
   const presentMembers = ensemble.selectServers(roster.wanted.filter((name) => !newHosts.includes(name)));
+  // An interrupted restart on older data also leaves the servers stopped and disabled, which must not be taken for the work of a move.
   const hasInterruptedRestart = async () => {
     const restart = await findInterruptedRestart(runtime, ensemble.selectServers(roster.wanted), observation);
     return restart !== undefined;
@@ -100,12 +112,28 @@ function mustChangeOffline(observation: EnsembleObservation, rounds: readonly Ro
   return servers.some((server) => !isDead(server) && needsChange(wantedArgs, server));
 }
 
-/** Whether the migration has moved the data away from this ensemble, or is moving it here and has not started the servers yet. */
+/** Whether this migration has made the ensemble's own files out of date. */
 function hasCurrentDataElsewhere(
   { wantedArgs, situation }: EnsembleObservation,
   migration: FoundMigration,
 ): boolean {
-  if (situation.state === "migrated" && isAbandonedByMigration(wantedArgs, migration)) return true;
-  if (situation.state === "rolled back") return isAbandonedByRollback(wantedArgs, migration.history);
-  return awaitsStartByMove(wantedArgs, migration);
+  switch (situation.state) {
+    case "rolled back":
+      // The ensemble was the target, and the rollback has taken the data back to the source. That move is over.
+      return isAbandonedByRollback(wantedArgs, migration.history);
+    case "migrated": {
+      // The ensemble is the source that the migration has left, or the destination of a further move.
+      const wasMigratedAway = isAbandonedByMigration(wantedArgs, migration);
+      return wasMigratedAway || awaitsStartByMove(wantedArgs, migration);
+    }
+    default:
+      // An unfinished move is replacing the ensemble's data, and will start the servers itself.
+      return awaitsStartByMove(wantedArgs, migration);
+  }
+}
+
+/** A plan without problems always has a rolling or a joint round. */
+function toNonEmpty([firstRound, ...laterRounds]: readonly Round[]): Rounds {
+  if (!firstRound) throw new Error("a change was planned without any round");
+  return [firstRound, ...laterRounds];
 }

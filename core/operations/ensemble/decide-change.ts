@@ -4,11 +4,15 @@
  *
  * The first case that applies decides:
  *
- * | case                                              | rounds                                                       |
- * | ------------------------------------------------- | ------------------------------------------------------------ |
- * | a move has stopped the servers on purpose         | the files are updated, but no stopped server is started      |
- * | a backup is to be restored, or a majority is lost | one round, in which all members restart on older data        |
- * | otherwise                                         | rolling restarts, with one round for each change of a member |
+ * | case                                                     | result                                                       |
+ * | -------------------------------------------------------- | ------------------------------------------------------------ |
+ * | a move has stopped the servers on purpose                | the files are updated, but no stopped server is started      |
+ * | there is no _restart cause_                              | rolling restarts, with one round for each change of a member |
+ * | there is a cause, and a backup or a survivor has data    | one round, in which all members restart on that older data   |
+ * | there is a cause, but no data that could be put in place | the servers start on the files that they have, even if empty |
+ *
+ * A _restart cause_ is a reason why the ensemble cannot simply go on with its data: a backup is to be restored, a majority of the
+ * members is unreachable or has lost its files, or an earlier restart on older data was interrupted.
  */
 import { defineProblem, Refusal, requireNoProblems } from "../../engine/errors";
 import { advise, unset, UP } from "../../engine/remedy";
@@ -18,6 +22,7 @@ import type { MemberData } from "../../zookeeper/server/member-data";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { ServerState } from "../../zookeeper/steps/install/observe";
 import type { Roster } from "../../zookeeper/steps/install/roster";
+import type { ReviewedOlderData } from "../../zookeeper/steps/older-data/survivors";
 import type { ChangeOptions } from "./change-options";
 import { requireRestartable, requireRoundsAllowed } from "./check-rounds";
 import { chooseRounds, type Rounds } from "./choose-rounds";
@@ -38,7 +43,7 @@ export interface Change {
   /** One line for each member that has lost its data. */
   readonly lostData: readonly string[];
   /** Describes the older data to the operator, if the servers restart on such data. */
-  readonly olderData?: readonly Row[];
+  readonly olderDataRows?: readonly Row[];
   /** The members that are still closed to clients, because they have missed the commit of a move. */
   readonly membersToOpen: readonly string[];
   /** The members whose hosts still forward their client port to the source of a finalized migration. */
@@ -66,9 +71,16 @@ export async function decideChange(
   }
 
   await requireRestartable(observation, selectServersOfFirstRound(observation, rounds));
-  if (!restartCause) return decideRollingChange(observation, rounds);
-  const change = await buildStartingChange(observation, rounds, { emptiedMembers: [] });
-  return switchToOlderData(observation, change, restartCause);
+  // Members that have lost their files are the one restart cause that needs the rounds. It is looked for only if there is no other.
+  const dataLoss = restartCause ? NO_DATA_LOSS : await findDataLoss(observation, rounds);
+  const change = await buildStartingChange(observation, rounds, dataLoss);
+
+  const cause = restartCause ?? dataLoss.restartCause;
+  if (!cause) return change;
+  const review = await reviewOlderData(observation, cause);
+  // The table's last row: the operator has accepted an empty ensemble, or the ensemble has never had data.
+  if (review.kind === "start empty" || review.kind === "nothing lost") return change;
+  return replaceRoundsWithRestart(observation, change, review);
 }
 
 function buildStoppedChange(
@@ -86,15 +98,22 @@ function buildStoppedChange(
   };
 }
 
+/** A round's `live` members are those whose servers run in it. Any other member is dead, and leaves in a later round. */
 function selectServersOfFirstRound({ servers }: EnsembleObservation, [firstRound]: Rounds): ServerState[] {
   return servers.filter(({ name }) => firstRound.live.includes(name));
 }
 
-/**
- * Looks for members that have lost their files. A minority gets the data back from the leader, so the rolling rounds stay. If a
- * majority is empty, the change becomes a restart on older data after all.
- */
-async function decideRollingChange(observation: EnsembleObservation, rounds: Rounds): Promise<Change> {
+interface DataLoss {
+  /** The members that have lost their files. As a minority, they get the data back from the leader when they start. */
+  readonly emptiedMembers: readonly MemberData[];
+  /** Set if they are a majority, which is a restart cause. */
+  readonly restartCause?: RestartCause;
+}
+
+const NO_DATA_LOSS: DataLoss = { emptiedMembers: [] };
+
+/** @throws Refusal if starting the servers would overwrite data that only a stopped member has */
+async function findDataLoss(observation: EnsembleObservation, rounds: Rounds): Promise<DataLoss> {
   const { runtime, wantedArgs, options } = observation;
   const [firstRound] = rounds;
   const ensemble = runtime.ensemble("target").selectServers(firstRound.live);
@@ -108,16 +127,15 @@ async function decideRollingChange(observation: EnsembleObservation, rounds: Rou
 
   // A member that is only now being added has had no data to lose.
   const emptiedMembers = emptied.filter(({ name }) => !firstRound.added.includes(name));
-  const change = await buildStartingChange(observation, rounds, { emptiedMembers });
-  if (!emptyMajority) return change;
-  return switchToOlderData(observation, change, { kind: "empty majority", problem: emptyMajority });
+  if (!emptyMajority) return { emptiedMembers };
+  return { emptiedMembers, restartCause: { kind: "empty majority", problem: emptyMajority } };
 }
 
 /** A change that starts servers also completes what members have missed at the end of a move. */
 async function buildStartingChange(
   observation: EnsembleObservation,
   rounds: Rounds,
-  { emptiedMembers }: { readonly emptiedMembers: readonly MemberData[] },
+  { emptiedMembers }: DataLoss,
 ): Promise<Change> {
   const { runtime, servers, migrations, situation, forwardingMembers } = observation;
   const roundServers = selectServersOfFirstRound(observation, rounds);
@@ -131,25 +149,20 @@ async function buildStartingChange(
 }
 
 /**
- * Replaces the change's rounds with the one round that restarts all members on older data.
- * @throws Refusal without the operator's consent, or if a consumer is not ready for older data
+ * Returns the change with a single round, which restarts all members on the older data.
+ * @throws Refusal if a consumer is not ready for older data
  */
-async function switchToOlderData(
-  observation: EnsembleObservation,
+async function replaceRoundsWithRestart(
+  { roster, servers, options }: EnsembleObservation,
   change: Change,
-  cause: RestartCause,
+  { data, description }: ReviewedOlderData,
 ): Promise<Change> {
-  const { roster, servers, options } = observation;
-  const review = await reviewOlderData(observation, cause);
-  // With no data to put in place, the rounds from `chooseRounds` start the servers on the files that they have.
-  if (review.kind === "start empty" || review.kind === "nothing lost") return change;
-
   const consumers = options.consumers ?? [];
   requireNoProblems(await checkConsumersBeforeRestart({ roster, members: roster.wanted, consumers }));
   return {
     ...change,
-    rounds: [{ ...buildJointRound(roster, servers), olderData: review.data }],
-    olderData: describeOlderData(review.description, consumers),
+    rounds: [{ ...buildJointRound(roster, servers), olderData: data }],
+    olderDataRows: describeOlderData(description, consumers),
   };
 }
 

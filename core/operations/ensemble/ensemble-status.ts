@@ -1,31 +1,32 @@
 /**
- * `pulumi-zookeeper status` for a managed ensemble, whether it stands alone or its migration is finalized: its quorum, its members,
- * and its drift from the arguments. Changes nothing, and takes no lock.
+ * `pulumi-zookeeper status` for a managed ensemble: its quorum, its members, and its drift from the arguments. Changes nothing, and
+ * takes no lock. It is used whenever there is no open migration to report on:
+ * - The ensemble stands alone.
+ * - Its migration is finalized.
+ * - It is a migration's target, but Pulumi's state lacks that migration, for example because the first `pulumi up` has failed. The
+ *   caller then sets `isTarget`, and the migration's journal on the hosts tells whether clients were sent here.
  */
 import { ask } from "../../engine/ask";
 import { reconstructRuns } from "../../engine/journal";
-import type { ActiveSide } from "../../engine/operation";
 import { advise, UP } from "../../engine/remedy";
-import { findReachable } from "../../host/reachable";
-import { checkFormerMembersStopped } from "../../migration/preflight/members/former-members";
 import { readJournal } from "../../migration/session/locked-journal";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
 import {
   createFinding,
-  toFinding,
   verifyServing,
   type Finding,
   type Serving,
   type ServingVerification,
 } from "../../zookeeper/observation/verify-serving";
-import { formatServers, type Ensemble, type ServerStatus } from "../../zookeeper/server/ensemble";
+import type { ServerStatus } from "../../zookeeper/server/ensemble";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { observeDrift } from "./drift";
 import { summarizeMembers, type EnsembleHealth } from "./ensemble-health";
 import { withQuickEnsembleRuntime } from "./ensemble-runtime";
+import { describeFormerMembers } from "./former-member-findings";
 import { isRebuildDue } from "./hold-consumers";
 import { observeKeptCopies, type KeptCopyOnHost } from "./kept-copies";
-import { verifyRecordedMigrations, type JournalVerdict } from "./recorded-migrations";
+import { observeMigrationFindings, type ClientPlacement } from "./migration-findings";
 
 export const CONSUMERS_HELD = createFinding(
   "critical",
@@ -35,30 +36,25 @@ export const CONSUMERS_HELD = createFinding(
 
 export interface EnsembleStatus {
   readonly serving: Serving;
-  /** For a migration's target, the side that should serve. Absent if the journals cannot be read. */
-  readonly expected?: ActiveSide;
+  /** Whether a migration that is not finalized has sent its clients to this ensemble, according to the journals. */
+  readonly clients: ClientPlacement;
   readonly ensemble: EnsembleHealth;
   readonly findings: readonly Finding[];
+  /** The old data that undone moves and restores have set aside on the hosts, and that still takes up disk space. */
   readonly keptCopies: readonly KeptCopyOnHost[];
-  /** Whether even `pulumi up` would leave stopped servers stopped, for example because a move has left them. */
-  readonly isLeftDown: boolean;
+  /** Whether a move has stopped the servers on purpose, so that even `pulumi up` would not start them. */
+  readonly mustStayStopped: boolean;
 }
 
-const EXPECTED_SIDES: Readonly<Record<JournalVerdict["clients"], ActiveSide | undefined>> = {
-  "sent here": "target",
-  "left on source": "source",
-  "not migrating": "source",
-  unknown: undefined,
-};
-
-/** @param options.isTarget whether the ensemble is the target of a migration that Pulumi's state lacks */
 export function observeEnsembleStatus(
   args: EnsembleArgs,
   { isTarget = false } = {},
 ): Promise<EnsembleStatus> {
   return withQuickEnsembleRuntime(args, async (runtime) => {
     // The drift comes first, because it detects forwarding, which changes the address at which the servers are asked.
-    const { drift, driftFindings, reasonToStayStopped } = await tryObservingDrift(runtime, args, isTarget);
+    const { drift, driftFindings, reasonToStayStopped } = await tryObservingDrift(runtime, args, {
+      isTarget,
+    });
     const ensemble = runtime.ensemble("target");
     const [verification, keptCopies] = await Promise.all([
       verifyServing(ensemble),
@@ -66,26 +62,24 @@ export function observeEnsembleStatus(
     ]);
     // The servers are asked a second time, to measure their lag.
     const laterAnswers = await ensemble.status({ quick: true });
-    const journalVerdict = await verifyRecordedMigrations(runtime, laterAnswers, isTarget);
+    const members = summarizeMembers(ensemble, { firstAnswers: verification.servers, laterAnswers });
+    const journalVerdict = await observeMigrationFindings(runtime, laterAnswers, { isTarget });
+    const { clients } = journalVerdict;
 
-    const whyStopped = explainIntendedStop(journalVerdict, reasonToStayStopped, laterAnswers);
     const findings = [
       ...journalVerdict.findings,
-      ...describeQuorum(verification, whyStopped),
+      ...describeQuorum(verification, { clients, reasonToStayStopped, answers: laterAnswers }),
       ...driftFindings,
       ...(await describeFormerMembers(ensemble, args)),
       ...(await describeHeldConsumers(runtime)),
     ];
     return {
       serving: verification.serving,
-      expected: EXPECTED_SIDES[journalVerdict.clients],
-      ensemble: {
-        ...summarizeMembers(ensemble, { firstAnswers: verification.servers, laterAnswers }),
-        drift,
-      },
+      clients,
+      ensemble: { ...members, drift },
       findings,
       keptCopies,
-      isLeftDown: reasonToStayStopped !== undefined,
+      mustStayStopped: reasonToStayStopped !== undefined,
     };
   });
 }
@@ -93,6 +87,7 @@ export function observeEnsembleStatus(
 interface DriftStatus {
   readonly drift: readonly string[];
   readonly driftFindings: readonly Finding[];
+  /** Set if a move has stopped the servers on purpose, to the reason as a clause for the operator. */
   readonly reasonToStayStopped?: string;
 }
 
@@ -100,7 +95,7 @@ interface DriftStatus {
 async function tryObservingDrift(
   runtime: RuntimeContext,
   args: EnsembleArgs,
-  isTarget: boolean,
+  { isTarget }: { readonly isTarget: boolean },
 ): Promise<DriftStatus> {
   const observed = await ask(observeDrift(runtime, args, { wasInstalled: true, isTarget }));
   if (observed.state === "unknown") {
@@ -112,53 +107,33 @@ async function tryObservingDrift(
   return { drift, driftFindings, reasonToStayStopped };
 }
 
-/** Returns why it is no outage that the servers are stopped, or undefined if it would be an outage. */
-function explainIntendedStop(
-  { clients }: JournalVerdict,
-  reasonToStayStopped: string | undefined,
-  statuses: readonly ServerStatus[],
-): string | undefined {
-  // Once clients depend on the ensemble, stopped servers are an outage, even if an unfinished move has stopped them.
-  if (clients === "sent here") return undefined;
-  if (reasonToStayStopped !== undefined) return reasonToStayStopped;
-  // The undo of a migration does not restart the target. The next `pulumi up` may, but no client is waiting for that.
-  const areAllStopped = statuses.every(({ answer }) => answer?.kind === "refused");
-  if (clients === "left on source" && areAllStopped)
-    return "the migration was undone, and the source is active";
-  return undefined;
+interface StopFacts {
+  readonly clients: ClientPlacement;
+  readonly reasonToStayStopped: string | undefined;
+  readonly answers: readonly ServerStatus[];
 }
 
-/** Servers that are meant to be stopped get one warning, instead of the findings about an outage. */
+/** Stopped servers are normally an outage. If no client needs them, one warning replaces the findings about the quorum. */
 function describeQuorum(
-  verification: ServingVerification,
-  whyStopped: string | undefined,
+  { findings: quorumFindings }: ServingVerification,
+  { clients, reasonToStayStopped, answers }: StopFacts,
 ): readonly Finding[] {
-  if (!whyStopped) return verification.findings;
-  return [{ level: "warning", text: `the servers stay stopped: ${whyStopped}` }];
+  // Once clients depend on the ensemble, stopped servers are an outage, even if an unfinished move has stopped them.
+  if (clients === "sent here") return quorumFindings;
+  if (reasonToStayStopped !== undefined) return [warnOfHarmlessStop(reasonToStayStopped)];
+
+  // The undo of a migration does not restart the target. The next `pulumi up` may, but no client is waiting for that.
+  const areAllStopped = answers.every(({ answer }) => answer?.kind === "refused");
+  if (clients === "left on source" && areAllStopped)
+    return [warnOfHarmlessStop("the migration was undone, and the source is active")];
+  return quorumFindings;
 }
 
-/** Reports the former members whose servers still run. That check needs a login, so if none works, this is reported instead. */
-export async function describeFormerMembers(ensemble: Ensemble, args: EnsembleArgs): Promise<Finding[]> {
-  const [problems, hostsWithLogin] = await Promise.all([
-    checkFormerMembersStopped(ensemble, args),
-    findReachable(ensemble.servers.map(({ host }) => host)),
-  ]);
-  if (hostsWithLogin.size === 0 && (await doesAnyServerAnswer(ensemble)))
-    return [describeUncheckedHosts(ensemble)];
-  return problems.map((problem) => toFinding("critical", problem));
+function warnOfHarmlessStop(reason: string): Finding {
+  return { level: "warning", text: `the servers stay stopped: ${reason}` };
 }
 
-async function doesAnyServerAnswer(ensemble: Ensemble): Promise<boolean> {
-  const statuses = await ensemble.status({ quick: true });
-  return statuses.some(({ answer }) => answer);
-}
-
-/** sshd forwards connections even if it can run no command. The servers then answer, and no other finding shows the fault. */
-function describeUncheckedHosts(ensemble: Ensemble): Finding {
-  const text = `${formatServers(ensemble)}: no login runs a command, so no file on these hosts was checked`;
-  return { level: "unknown", text };
-}
-
+/** A restart on older data stops the consumers from writing until it has rebuilt their state. It may have been interrupted in between. */
 async function describeHeldConsumers(runtime: RuntimeContext): Promise<Finding[]> {
   const journal = await ask(readJournal(runtime, runtime.hostNames));
   if (journal.state === "unknown") return [{ level: "warning", text: journal.reason }];

@@ -1,6 +1,7 @@
 /**
- * Selects the _survivors_ of a managed ensemble that has lost its majority: the reachable servers whose files descend from the
- * ensemble's data, so that it may restart on them. Changes nothing.
+ * A managed ensemble has lost its majority, and is to restart on the newest data that is left. Not every server with files qualifies:
+ * a new host may have files of another ensemble, and a wiped member may have started afresh. This file selects the _survivors_, the
+ * reachable servers whose files descend from the ensemble's data. Changes nothing.
  *
  * For each server, the first rule that applies decides:
  * 1. It survives if an earlier restart on older data has given it that data, and it has not served since.
@@ -46,38 +47,46 @@ async function listMembersBeforeLoss(
   { runtime, roster, servers }: EnsembleObservation,
   cause: MajorityLossCause,
 ): Promise<readonly string[]> {
-  const unlistedHosts = listUnlistedHosts(roster, servers);
-  const journaledAddresses = await listMembersOfInterruptedChanges(runtime);
-  // An interrupted restart may have rewritten zoo.cfg, so the survivors that it has recorded (its `donors`) are used instead.
-  if (cause.kind === "interrupted" && !cause.earlier.restores) return cause.earlier.donors;
+  const addressesOfUnfinishedChanges = await listMembersOfUnfinishedChanges(runtime);
 
+  // An earlier attempt to recover from this loss may have rewritten zoo.cfg before it was interrupted. So the survivors that the attempt
+  // has recorded, its `donors`, are used instead. The restore of a backup (`restores` has its id) has recorded no survivors.
+  const wasRecoveryInterrupted = cause.kind === "interrupted" && !cause.earlier.restores;
+  if (wasRecoveryInterrupted) return cause.earlier.donors;
+
+  const unlistedHosts = listUnlistedHosts(roster, servers);
+  const isListedInZooCfg = (name: string) => !unlistedHosts.includes(name);
   // A host that an interrupted change has added may have the newest data, even if only the lost members list it in zoo.cfg.
   const wasBeingAdded = (name: string) =>
-    journaledAddresses.includes(getHostAddress(roster.args.hosts, name));
-  const newHosts = unlistedHosts.filter((name) => !wasBeingAdded(name));
-  return servers.map(({ name }) => name).filter((name) => !newHosts.includes(name));
+    addressesOfUnfinishedChanges.includes(getHostAddress(roster.args.hosts, name));
+  return servers.map(({ name }) => name).filter((name) => isListedInZooCfg(name) || wasBeingAdded(name));
 }
 
 /** Lists the addresses of the members that the unfinished rolling changes were going to have. */
-async function listMembersOfInterruptedChanges(runtime: RuntimeContext): Promise<string[]> {
+async function listMembersOfUnfinishedChanges(runtime: RuntimeContext): Promise<string[]> {
   const addresses: string[] = [];
   for (const { plan } of await readUnfinishedRuns(runtime)) {
-    if (plan.operation.kind !== "install" || stageOlderData.isIn(plan)) continue;
-    addresses.push(...(plan.operation.members ?? []));
+    if (plan.operation.kind !== "install") continue;
+    const isRestartOnOlderData = stageOlderData.isIn(plan);
+    if (!isRestartOnOlderData) addresses.push(...(plan.operation.members ?? []));
   }
   return addresses;
 }
 
 /**
- * Whether the server has the data of one of these restarts, and has not served since. A server can serve only after an election,
- * which opens the next epoch. So files that are still in the restart's own epoch have not been used.
+ * Whether the server has the data of one of these restarts, and has not served since. Each restart on older data stamps that data with
+ * a new epoch of its own. A server can serve only after an election, which opens the next epoch. So files that are still in the
+ * restart's epoch have not been used.
  */
 export function hasUnusedCopy({ data }: ServerState, restarts: readonly OlderData[]): boolean {
   const fileEpoch = getEpoch(data.fileZxid ?? 0n);
   return restarts.some(({ epoch }) => BigInt(epoch) === fileEpoch);
 }
 
-/** Whether the server's files descend from the data of every migration to this ensemble. */
+/**
+ * Whether the server's files descend from the data of every migration to this ensemble. A migration's journal records a _baseline_ for
+ * that: the zxid of the seed, and the last zxid that the ensemble is known to have acknowledged.
+ */
 async function hasMigratedData(
   { runtime, roster, migrations }: EnsembleObservation,
   { name, data }: ServerState,

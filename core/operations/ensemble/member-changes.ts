@@ -13,8 +13,9 @@ import type { ServerState } from "../../zookeeper/steps/install/observe";
 import { listLeavingHosts, type Roster } from "../../zookeeper/steps/install/roster";
 import type { Round } from "../../zookeeper/steps/install/rounds";
 import type { ChangeOptions } from "./change-options";
-import { hasOtherMembersThanRecorded, peekAtJournal } from "./ensemble-journal";
+import { hasOtherMembersThanRecorded } from "./ensemble-journal";
 import { withEnsembleRuntime } from "./ensemble-runtime";
+import { peekAtJournal } from "./peek-at-journal";
 import { observeSituation } from "./situation";
 
 /**

@@ -2,12 +2,14 @@
  * Pulumi updates a migration's target before the migration itself, so a repair of the target that fails would block a rollback or
  * a finalization. The ensemble's provider asks here whether that work is due and can do without the repair. Changes nothing.
  */
+import { askEach, listEvidence, RETHROW_FAILED } from "../../engine/ask";
 import { findReachable } from "../../host/reachable";
 import { hasStoppedSource } from "../../migration/inputs/route";
 import { findMigrationsOfEnsemble } from "../../migration/ownership/found-migrations";
 import type { History } from "../../migration/state/history";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
 import { hasServingQuorum } from "../../zookeeper/server/quorum";
+import { inspectInstallation } from "../../zookeeper/steps/install/installation";
 import { withQuickEnsembleRuntime } from "./ensemble-runtime";
 import { isFinalized } from "./situation";
 
@@ -41,5 +43,15 @@ export function isReadyToFinalize(args: EnsembleArgs): Promise<boolean> {
   return withQuickEnsembleRuntime(args, async (runtime) => {
     if (await isFinalized(runtime)) return false;
     return hasServingQuorum(runtime.ensemble("target"));
+  });
+}
+
+/** Whether a reachable member is already configured to run the wanted release, so that doing without the repair skips no upgrade. */
+export function isVersionConfigured(args: EnsembleArgs): Promise<boolean> {
+  return withQuickEnsembleRuntime(args, async (runtime) => {
+    const inspect = (name: string) => inspectInstallation(runtime.host(name), args);
+    const installations = await askEach(runtime.hostNames, inspect, RETHROW_FAILED);
+    // `versions` lists the most recently configured release first.
+    return listEvidence(installations).some(({ versions }) => versions[0] === args.version);
   });
 }

@@ -28,7 +28,7 @@ import { planRemoval } from "../../zookeeper/steps/install/plan-removal";
 import { withEnsembleRuntime } from "./ensemble-runtime";
 import { detectAndExpectForwarding } from "./missed-cutover";
 import { checkRemovalLosesNoWrites } from "./removed-data";
-import { withIdsReserved } from "./server-ids";
+import { withAllMarkedLost } from "./server-ids";
 import { withEnsembleSession } from "./session";
 import { isFinalized, readSituationOf } from "./situation";
 
@@ -88,7 +88,7 @@ async function checkAndRemove(session: Session, args: EnsembleArgs, caller: Call
 
   // The migration's deletion has normally ended the forwarding, unless Pulumi's state lacks that resource.
   await Promise.all(forwardingServers.map(({ endpoint }) => removeForwarding(endpoint)));
-  await withIdsReserved(runtime, { args, lost: goneHosts, log: caller.log }, () =>
+  await withAllMarkedLost(runtime, { args, lost: goneHosts, log: caller.log }, () =>
     session.run(planRemoval(args, ensemble, facts)),
   );
   // A server is "closed" if a live move has set up a firewall rule that keeps clients out of it.

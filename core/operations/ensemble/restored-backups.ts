@@ -1,6 +1,13 @@
 /**
  * Finds out whether a managed ensemble has already restored the backup in `restoreFrom`. That argument may stay in the
  * configuration, and restoring the backup again at the next update would lose every write since. Changes nothing.
+ *
+ * A restore is one run in the ensemble's journal, which does three things:
+ * 1. It _stages_ the backup beside each server's files, stamped with a new and much higher epoch.
+ * 2. It _exchanges_ each server's files for the staged backup.
+ * 3. It starts the servers, which then write transaction logs in that epoch or a later epoch.
+ *
+ * Clients may write as soon as a quorum has started. So from then on even an interrupted restore counts as done.
  */
 import type { Run } from "../../engine/journal";
 import { getRestoreId, type RestoreFrom } from "../../zookeeper/config/args";
@@ -23,26 +30,32 @@ export async function wasBackupRestored(
   const backupId = getRestoreId(backup);
   const runs = await readRuns(runtime);
   const hasJournalOfInstallation = runs.some(({ plan }) => plan.operation.kind === "install");
-  if (!hasJournalOfInstallation) return installation.restored === backupId;
+  const backupIdInPulumiState = installation.restored;
+  if (!hasJournalOfInstallation) return backupIdInPulumiState === backupId;
 
   for (const run of runs) {
-    if (recordsEarlierRestore(run, backupId)) return true;
-    if (await hasPerformedRestore(runtime, run, backupId)) return true;
+    if (mentionsEarlierRestore(run, backupId)) return true;
+    if (await isEffectiveRestore(runtime, run, backupId)) return true;
   }
   return false;
 }
 
 /** Each change after a restore records the backup's id again, for as long as `restoreFrom` names that backup. */
-function recordsEarlierRestore({ plan: { operation } }: Run, backupId: string): boolean {
+function mentionsEarlierRestore({ plan: { operation } }: Run, backupId: string): boolean {
   return operation.kind === "install" && operation.restored === backupId;
 }
 
-/** Whether the run is a restore of this backup that has finished, or has got far enough for a quorum to have served the backup. */
-async function hasPerformedRestore(runtime: RuntimeContext, run: Run, backupId: string): Promise<boolean> {
-  const restart = stageOlderData.findParams(run.plan);
-  if (restart?.restores !== backupId) return false;
-  // If this run never began to put the backup in place, a quorum in its epoch can only be the work of a later restart.
+/** Whether the run is itself a restore of this backup, and has got far enough for clients to have used the backup. */
+async function isEffectiveRestore(runtime: RuntimeContext, run: Run, backupId: string): Promise<boolean> {
+  const stagedData = stageOlderData.findParams(run.plan);
+  const isRestoreOfThisBackup = stagedData?.restores === backupId;
+  if (!isRestoreOfThisBackup) return false;
+
+  // Without the exchange, the backup was never in place. Any logs in a high epoch then stem from a later run, and prove nothing.
   const hasBegunExchange = run.begunSteps.some(({ kind }) => kind === exchangeOlderData.kind);
   if (!hasBegunExchange) return false;
-  return run.outcome === "done" || hasQuorumInEpoch(runtime, restart);
+  if (run.outcome === "done") return true;
+
+  const mayHaveServedBackup = await hasQuorumInEpoch(runtime, stagedData);
+  return mayHaveServedBackup;
 }

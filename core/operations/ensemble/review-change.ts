@@ -1,36 +1,32 @@
 /**
- * What `pulumi preview` shows for a `ZooKeeperEnsemble`. It makes the same observation as `ensure.ts`, runs the checks of the
- * first round's plan, and describes all rounds. A round restarts the servers with one list of members. Changes nothing.
+ * What `pulumi preview` shows for a `ZooKeeperEnsemble`. Changes nothing.
+ *
+ * 1. Decide on the change exactly as `pulumi up` would.
+ * 2. Plan the first round, and run its harmless checks. The later rounds cannot be planned yet, because each is planned from a new
+ *    observation.
+ * 3. If the members change, review the repointing of the consumers to the new members.
+ * 4. Describe the result: the actions of all rounds (`review-actions.ts`), the files, and the warnings (`review-warnings.ts`).
  */
 import { Refusal, requireNoProblems } from "../../engine/errors";
-import { reconstructRuns } from "../../engine/journal";
-import { describeSteps } from "../../engine/plan-text";
-import { formatFaultWarning, listHostFaults } from "../../migration/preflight/hosts/host-faults";
-import { collectChangeWarnings } from "../../migration/preflight/settings/ensemble-warnings";
 import { buildFileDiffs, type EnsembleReview } from "../../migration/preview/ensemble-review";
 import { runPreviewChecks } from "../../migration/preview/preview-checks";
-import { describeRound } from "../../migration/preview/round-rows";
-import type { Row } from "../../report/model";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { isServing } from "../../zookeeper/steps/install/drift";
+import { listNames, type ServerState } from "../../zookeeper/steps/install/observe";
 import { planEnsemble } from "../../zookeeper/steps/install/plan";
 import { selectMembers, type Roster } from "../../zookeeper/steps/install/roster";
 import { changesMembers } from "../../zookeeper/steps/install/rounds";
 import { testPortConnectivity } from "../../zookeeper/steps/install/try-ports";
 import type { ChangeOptions } from "./change-options";
-import { decideChange, type Change } from "./decide-change";
+import type { MemberChange } from "./consumer-session";
+import { decideChange } from "./decide-change";
 import { discoverRoster } from "./discover-roster";
-import { peekAtJournal } from "./ensemble-journal";
 import { withRosterRuntime } from "./ensemble-runtime";
-import { listFollowingFaults, reviewFollowingMembers, type RepointingReview } from "./follow-members";
-import { isRebuildDue } from "./hold-consumers";
-import {
-  haveHostsChanged,
-  listFollowingConsumers,
-  listMembersToFollow,
-  requireMembersChangeable,
-} from "./member-changes";
+import { reviewFollowingMembers, type RepointingReview } from "./follow-members";
+import { haveHostsChanged, listFollowingConsumers, requireMembersChangeable } from "./member-changes";
+import { describeActions } from "./review-actions";
+import { collectWarnings } from "./review-warnings";
+import type { ReviewedChange } from "./reviewed-change";
 
 /** Returns what `ensureEnsemble` would do, or the problems that prevent it. */
 export async function reviewEnsemble(
@@ -54,101 +50,85 @@ async function reviewChange(
   options: ChangeOptions,
 ): Promise<EnsembleReview> {
   const change = await decideChange(runtime, roster, options);
-  const { servers, rounds, lostData, olderData } = change;
-  const mustStayStopped = change.reasonToStayStopped !== undefined;
-  // `roster.args` also has the hosts that leave.
   const wantedArgs = selectMembers(roster.args, roster.wanted);
-  const members = servers.filter(({ name }) => roster.wanted.includes(name));
+  const wantedServers = change.servers.filter(({ name }) => roster.wanted.includes(name));
+  const reviewed = { runtime, roster, options, change, wantedArgs, wantedServers };
 
-  if (members.some(lacksAnyRelease)) await requireOpenPorts(runtime, roster, wantedArgs);
-  const plan = planEnsemble(roster.args, { servers, round: rounds[0], leaveDown: mustStayStopped });
+  await requirePortsOfNewHostsOpen(reviewed);
+  const { plan, checksLeftToUp } = await planAndCheckFirstRound(reviewed);
+  const consumerChange = findConsumerChange(reviewed);
+  const repointings = consumerChange ? await reviewFollowingMembers(consumerChange) : [];
+
+  return {
+    plan,
+    problems: [],
+    leftToUp: checksLeftToUp,
+    actions: await describeActions(reviewed, repointings),
+    diffs: collectDiffs(reviewed, repointings),
+    warnings: await collectWarnings(reviewed, consumerChange),
+    newHosts: listNames(wantedServers.filter(hasNoConfiguration)),
+    lostData: change.lostData,
+    olderData: change.olderDataRows,
+  };
+}
+
+/**
+ * A firewall may keep a new host from its peers. That is tested before anything is installed there, which is the case while the host
+ * has no release at all: neither the wanted release (`unpacked`), nor an older release that an upgrade replaces (`replaced`).
+ * @throws Refusal if the members cannot connect to each other's ports
+ */
+async function requirePortsOfNewHostsOpen({
+  runtime,
+  roster,
+  wantedArgs,
+  wantedServers,
+}: ReviewedChange): Promise<void> {
+  const hasHostWithoutRelease = wantedServers.some(({ unpacked, replaced }) => !unpacked && !replaced);
+  if (!hasHostWithoutRelease) return;
+  const ensemble = runtime.ensemble("target").selectServers(roster.wanted);
+  const { problems } = await testPortConnectivity(ensemble, { installation: wantedArgs });
+  requireNoProblems(problems);
+}
+
+/**
+ * @returns the plan, and the names of those of its checks that only `pulumi up` can run
+ * @throws Refusal if one of the other checks fails
+ */
+async function planAndCheckFirstRound({ runtime, roster, change }: ReviewedChange) {
+  const { servers, rounds, reasonToStayStopped } = change;
+  const leaveDown = reasonToStayStopped !== undefined;
+  const plan = planEnsemble(roster.args, { servers, round: rounds[0], leaveDown });
   const { problems, leftToUp } = await runPreviewChecks(runtime, plan);
   requireNoProblems(problems);
+  return { plan, checksLeftToUp: leftToUp };
+}
 
+/** Returns which consumers are to be repointed to which members, or undefined if no consumer is. */
+function findConsumerChange({
+  roster,
+  options,
+  change,
+  wantedArgs,
+}: ReviewedChange): MemberChange | undefined {
   const consumers = listFollowingConsumers(options);
-  const memberChange = { roster, members: roster.wanted, consumers };
-  const repointsConsumers =
-    consumers.length > 0 &&
-    (rounds.some(changesMembers) || haveHostsChanged(wantedArgs, options.previousHosts));
-  const repointings = repointsConsumers ? await reviewFollowingMembers(memberChange) : [];
+  if (consumers.length === 0) return undefined;
+  // An interrupted update may have finished the rounds but not the repointing. Then only Pulumi's state still has the old hosts.
+  const doMembersChange =
+    change.rounds.some(changesMembers) || haveHostsChanged(wantedArgs, options.previousHosts);
+  return doMembersChange ? { roster, members: roster.wanted, consumers } : undefined;
+}
 
-  const actions = describeActions(roster, change, repointings);
-  if (options.consumers?.length && !olderData) actions.push(...(await describeDueRebuild(wantedArgs)));
-  const diffs = { ...buildFileDiffs(wantedArgs, members) };
+/** Returns the changes to the servers' files and to the consumers' files. */
+function collectDiffs(
+  { wantedArgs, wantedServers }: ReviewedChange,
+  repointings: readonly RepointingReview[],
+): EnsembleReview["diffs"] {
+  const diffs = { ...buildFileDiffs(wantedArgs, wantedServers) };
   for (const repointing of repointings) Object.assign(diffs, repointing.diffs);
-
-  const warnings = [...describeAcceptedLosses(runtime), ...collectChangeWarnings(roster, members)];
-  // A backup that is still to be restored would be the change's `olderData`.
-  const isAlreadyRestored = wantedArgs.restoreFrom && !olderData;
-  if (isAlreadyRestored) warnings.push(ALREADY_RESTORED);
-  const memberFaults = change.reasonToStayStopped ? [] : await listMemberFaults(runtime, change);
-  const consumerFaults = repointsConsumers ? await listFollowingFaults(memberChange) : [];
-  warnings.push(...formatFaultWarning([...memberFaults, ...consumerFaults]));
-
-  const newHosts = members.filter(getsFirstInstallation).map(({ name }) => name);
-  return { plan, problems: [], diffs, newHosts, lostData, olderData, leftToUp, actions, warnings };
+  return diffs;
 }
 
-function getsFirstInstallation({ files, replaced }: Change["servers"][number]): boolean {
+/** All files of such a host are new, and are too long to show in the terminal. */
+function hasNoConfiguration({ files, replaced }: ServerState): boolean {
   return files.size === 0 && !replaced;
-}
-
-/** Whether the host has neither the wanted release nor one that it replaces. */
-function lacksAnyRelease({ unpacked, replaced }: Change["servers"][number]): boolean {
-  return !unpacked && !replaced;
-}
-
-/** @throws Refusal if the members cannot connect to each other's ports */
-async function requireOpenPorts(
-  runtime: RuntimeContext,
-  { wanted }: Roster,
-  installation: EnsembleArgs,
-): Promise<void> {
-  const ensemble = runtime.ensemble("target").selectServers(wanted);
-  const { problems } = await testPortConnectivity(ensemble, { installation });
-  requireNoProblems(problems);
-}
-
-function describeAcceptedLosses({ consent }: RuntimeContext): string[] {
-  return consent.listAccepted().map((loss) => `acceptLoss accepts the loss ${loss}`);
-}
-
-const ALREADY_RESTORED =
-  "restoreFrom has been applied before, and is ignored. To restore the same backup again, raise restoreFrom.attempt";
-
-/** Lists the work in the order in which `up` does it. */
-function describeActions(roster: Roster, change: Change, repointings: readonly RepointingReview[]): Row[] {
-  const { servers, rounds, membersToOpen, membersToStopForwarding } = change;
-  const rows: Row[] = [];
-  if (membersToStopForwarding.length > 0)
-    rows.push(["Remove", `${membersToStopForwarding.join(", ")}: the forwarding to the old ensemble`]);
-  if (membersToOpen.length > 0)
-    rows.push(["Open", `${membersToOpen.join(", ")}: still closed to clients since the cutover`]);
-
-  // The consumers are repointed before the first round that stops a server which they may be using, or else at the end.
-  const firstStop = rounds.findIndex((round) => listMembersToFollow(roster, servers, round) !== undefined);
-  const repointAt = firstStop === -1 ? rounds.length : firstStop;
-  for (const round of rounds.slice(0, repointAt)) rows.push(...describeRound(roster, change, round));
-  for (const { plan } of repointings)
-    if (plan.stages.length > 0) rows.push(["Repoint", describeSteps(plan).join("\n")]);
-  for (const round of rounds.slice(repointAt)) rows.push(...describeRound(roster, change, round));
-  return rows;
-}
-
-async function describeDueRebuild(args: EnsembleArgs): Promise<Row[]> {
-  const runs = reconstructRuns(await peekAtJournal(args));
-  if (!isRebuildDue(runs)) return [];
-  return [["Rebuild", "the consumers that an interrupted restart on older data has kept from writing"]];
-}
-
-/** Covers every server that some round needs, even one that leaves later. Ports are probed only if a member does not serve. */
-async function listMemberFaults(runtime: RuntimeContext, { servers, rounds }: Change): Promise<string[]> {
-  const needed = servers.filter(({ name }) =>
-    rounds.some(({ live, stopsLate }) => live.includes(name) || stopsLate === name),
-  );
-  const installed = needed.filter(({ unpacked, voters = [] }) => unpacked || voters.length > 0);
-  if (installed.every(isServing)) return [];
-  return listHostFaults(runtime.ensemble("target").selectServers(needed.map(({ name }) => name)), {
-    restarted: needed.filter(({ mode }) => mode === "hung").map(({ name }) => name),
-  });
 }

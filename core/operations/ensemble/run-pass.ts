@@ -1,25 +1,31 @@
 /**
  * One _pass_ of a change to a managed ensemble, which `ensure.ts` repeats until the change is finished. A pass holds the lock,
- * observes the hosts, and then either runs the next round or reports the work on the consumers that must precede that round.
+ * observes the hosts, and runs the next round.
+ *
+ * Two kinds of round would harm the consumers, unless those are prepared first. The pass then runs nothing, and only returns what
+ * `ensure.ts` has to do before the next pass:
+ * - A round removes a server that the consumers may be using. They are first _repointed_ to the members that stay.
+ * - A round restarts the ensemble on older data. The consumers are first _held_, which keeps them from writing. After the last round
+ *   they are _rebuilt_, which makes their own state agree with that data and lets them write again.
  */
 import { isDeepStrictEqual } from "node:util";
 import { observeOnce } from "../../engine/observation";
 import type { PhaseSpan } from "../../engine/timeline";
 import type { Session } from "../../migration/session/session";
-import { recordBaseline } from "../../migration/verification/record-baseline";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
 import type { Roster } from "../../zookeeper/steps/install/roster";
 import { changesMembers, type Round } from "../../zookeeper/steps/install/rounds";
+import { recordAcceptedLoss } from "./accepted-loss";
 import type { ChangeOptions } from "./change-options";
 import { decideChange, type Change } from "./decide-change";
 import { isRebuildDue } from "./hold-consumers";
 import { listFollowingConsumers, listMembersToFollow } from "./member-changes";
-import { findMissingWrites } from "./recorded-migrations";
 import { endsAfterElection, runRound } from "./run-round";
 
 export interface ChangeRequest {
+  /** The arguments as the user wants them. */
   readonly args: EnsembleArgs;
-  /** The hosts that stay, join or leave. */
+  /** The hosts that stay, join or leave. Unlike `args`, `roster.args` also has the hosts that leave. */
   readonly roster: Roster;
   readonly options: ChangeOptions;
 }
@@ -58,9 +64,10 @@ function findDueConsumerWork(
   earlierPasses: readonly Pass[],
 ): PassEnd | undefined {
   const hasConsumers = (options.consumers ?? []).length > 0;
-  const areConsumersHeld = earlierPasses.some(({ kind }) => kind === "hold consumers");
-  if (round.olderData && hasConsumers && !areConsumersHeld) return { kind: "hold consumers" };
+  const wasHoldRequested = earlierPasses.some(({ kind }) => kind === "hold consumers");
+  if (round.olderData && hasConsumers && !wasHoldRequested) return { kind: "hold consumers" };
 
+  // These are the members that stay. Undefined if the round removes no serving member.
   const members = listMembersToFollow(roster, servers, round);
   if (!members || listFollowingConsumers(options).length === 0) return undefined;
   const lastRepointing = earlierPasses.findLast((pass) => pass.kind === "repoint consumers");
@@ -68,41 +75,31 @@ function findDueConsumerWork(
   return { kind: "repoint consumers", members };
 }
 
-/** Runs the first of the remaining rounds, and records the calling resource as the ensemble's owner. */
 async function runNextRound(
   session: Session,
   { args, roster }: ChangeRequest,
   change: Change,
 ): Promise<PassEnd> {
   const [round, ...laterRounds] = change.rounds;
-  const { installDir } = args;
-  const areConsumersHeld = isRebuildDue(await session.runs());
+  const earlierRuns = await session.runs();
 
-  // A first installation records its owner before it begins. An installed ensemble gets a new owner only after the last round,
-  // so that an interrupted takeover can be resumed with the same `takeOverFrom`.
+  // A first installation records the calling resource as the ensemble's owner before it begins. An installed ensemble gets a new owner
+  // only after the last round, so that an interrupted takeover can be resumed with the same `takeOverFrom`.
   const isFirstInstallation = !args.installedIds;
-  if (isFirstInstallation) await session.own("ensemble", { installDir, isInstalling: true });
+  if (isFirstInstallation) await session.own("ensemble", { installDir: args.installDir, isInstalling: true });
 
   const timeline = await runRound(session, roster, change);
-  const isWorkLeft = laterRounds.length > 0 || endsAfterElection(change.servers, round);
-  if (isWorkLeft) return { kind: "ran round", timeline };
+  // A round that removes the leader only stops that server, and awaits the election. The next pass runs the rest of the same round.
+  const mustRepeatRound = endsAfterElection(change.servers, round);
+  if (mustRepeatRound || laterRounds.length > 0) return { kind: "ran round", timeline };
 
-  if (args.acceptLoss) await recordAcceptedLoss(session, round);
-  await session.own("ensemble", { installDir });
-  return { kind: "finished", timeline, isRebuildDue: areConsumersHeld };
+  await finishChange(session, args, round);
+  // The journal is asked, and not the earlier passes, because it also knows of a hold by an interrupted update.
+  return { kind: "finished", timeline, isRebuildDue: isRebuildDue(earlierRuns) };
 }
 
-/**
- * If the ensemble lacks writes that a migration has brought to it, and the operator has accepted that, records its present zxid as
- * the new baseline. `status` then no longer reports this loss, but reports a later loss.
- */
-async function recordAcceptedLoss(session: Session, { live }: Round): Promise<void> {
-  const { runtime } = session;
-  const statuses = await runtime.ensemble("target").selectServers(live).status({ quick: true });
-  const missingWrites = await findMissingWrites(runtime, statuses);
-  if (!missingWrites) return;
-  // If the operator has just accepted, for example, that the ensemble starts empty, the migration's data needs no second token.
-  const hasAcceptedOtherLoss = runtime.consent.listAccepted().length > 0;
-  if (hasAcceptedOtherLoss || runtime.consent.accepts(missingWrites))
-    await recordBaseline(session, "target", statuses);
+/** Records in the journal a loss of writes that the operator has accepted, and that the calling resource owns the ensemble. */
+async function finishChange(session: Session, args: EnsembleArgs, lastRound: Round): Promise<void> {
+  if (args.acceptLoss) await recordAcceptedLoss(session, lastRound.live);
+  await session.own("ensemble", { installDir: args.installDir });
 }

@@ -143,9 +143,9 @@ async function runOrRestoreFiles(
 async function announceResult(
   progress: Progress,
   liveMembers: Ensemble,
-  { servers, rounds, olderData }: Change,
+  { servers, rounds, olderDataRows }: Change,
 ): Promise<void> {
-  if (olderData) progress.log(formatFacts(olderData));
+  if (olderDataRows) progress.log(formatFacts(olderDataRows));
   const isLastRound = rounds.length === 1;
   // A first installation is not announced as a success, because a migration usually follows in the same `up`.
   const wasServingBefore = servers.some(isServing);

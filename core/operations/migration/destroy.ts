@@ -1,6 +1,14 @@
 /**
- * What `pulumi destroy` does for a `ZkDataMigration`: a complete rollback. Unlike a move (`move.ts`), it also repoints the
- * consumers, because their own resources have been deleted by then.
+ * What `pulumi destroy` does for a `ZkDataMigration`: it rolls the migration back completely.
+ *
+ * 1. Check that the rollback can be carried out with the present arguments and journal.
+ * 2. Bring the data and every consumer back to the source.
+ * 3. Check that no host which was down still depends on the migration.
+ * 4. End the forwarding, and give up the migration's _claim_, which has kept other migrations away from its two ensembles.
+ *
+ * Nothing is changed if the migration is no longer this resource's business. That happens in two ways:
+ * - Another Pulumi resource has taken the migration over, for example after a rename.
+ * - Another migration has claimed one of the ensembles, and this resource has no move of its own to roll back.
  */
 import { Refusal } from "../../engine/errors";
 import { requireEditedCommandsTrusted } from "../../migration/declared-consumers";
@@ -16,21 +24,17 @@ import { checkNoStaleForwarding } from "../../migration/prepare/stale-forwarding
 import { EnsembleClaimed } from "../../migration/session/claim-guard";
 import type { MigrationSession } from "../../migration/session/open";
 import { formatPreviousOwnerMessage } from "../../migration/session/owner";
-import { requireOutcomeVerified } from "../../migration/verification/require-outcome";
-import { repointInOrder } from "../repoint/repoint-order";
-import { activateSide } from "./actions/activate-side";
-import { runMaintenance, runPlanIfDue } from "./actions/maintenance";
+import { runPlanIfDue } from "./actions/maintenance";
 import { runOperation, type OperationCaller } from "./operation";
+import { returnToSource } from "./return-to-source";
 
 /**
- * Brings the data to the source, releases every consumer there, ends the forwarding, frees both ensembles for other
- * migrations, and hands an existing target back to its owner.
- *
- * @returns false, and changes nothing, in two cases: another resource has taken over the migration, for example after a
- *   rename; or another migration has taken over an ensemble that this one does not claim
- * @throws Refusal `new-addresses-in-use` after the rollback, while clients still depend on the new hosts
+ * @returns false if nothing was changed, because the migration is no longer this resource's business
+ * @throws Refusal if a check fails. After step 2, the source serves even then
  */
 export async function rollBack(configured: MigrationArgs, caller: OperationCaller): Promise<boolean> {
+  // A loss of writes may be accepted only after a preview has shown it, and the preview of `pulumi destroy` shows none. So the tokens
+  // in `acceptLoss` do not apply here.
   const args: MigrationArgs = { ...omitLossTokens(configured), active: "source" };
   try {
     const { result } = await runOperation(args, caller, {
@@ -40,26 +44,13 @@ export async function rollBack(configured: MigrationArgs, caller: OperationCalle
     });
     return result;
   } catch (error) {
-    if (!(error instanceof EnsembleClaimed) || error.callerHasMoveToRollBack) throw error;
+    const isLeftToOtherMigration = error instanceof EnsembleClaimed && !error.callerHasMoveToRollBack;
+    if (!isLeftToOtherMigration) throw error;
     caller.log(
       "no host is touched: there is nothing to roll back, and another migration uses these hosts now",
     );
     return false;
   }
-}
-
-/** Brings the data and every consumer back to the source, and verifies that. The automatic rollback of `onFailure` uses it too. */
-export async function returnToSource(session: MigrationSession): Promise<void> {
-  const { args } = session;
-  await activateSide(session.withArguments({ ...args, active: "source", finalized: false }), {
-    destroys: true,
-  });
-  for (const consumer of args.consumers) {
-    if ((await session.readHistory()).getConsumerState(consumer.name) === "settled") continue;
-    await repointInOrder(session, { consumer, migration: args, to: "source" });
-  }
-  await runMaintenance(session.withArguments({ ...args, active: "source" }));
-  await requireOutcomeVerified(session);
 }
 
 /** @returns whether this resource owns the migration */
@@ -69,19 +60,42 @@ async function rollBackIfOwner(session: MigrationSession, args: MigrationArgs): 
     session.progress.log(formatPreviousOwnerMessage("migration", otherOwner));
     return false;
   }
-  requirePausedConsumersDeclared(args, await session.readHistory());
-  await requireMovesJournaled(await session.readContext());
-  await requireEditedCommandsTrusted(await session.readContext());
-
+  await requireReadyToRollBack(session, args);
   await returnToSource(session);
-  const context = await session.readContext();
-  const problems = [...checkNoDeferredHosts(context, "destroy"), ...checkNoStaleForwarding(context)];
-  if (problems.length > 0) throw new Refusal(problems);
+  await requireNoHostLeftBehind(session);
+  await endMigration(session, args);
+  return true;
+}
 
+async function requireReadyToRollBack(session: MigrationSession, args: MigrationArgs): Promise<void> {
+  // A paused consumer can be resumed only with its declaration.
+  requirePausedConsumersDeclared(args, await session.readHistory());
+  // If the journal has lost a move, the rollback would wrongly find nothing to do.
+  await requireMovesJournaled(await session.readContext());
+  // Undoing a move runs the consumers' commands, which the user may have edited since they were checked.
+  await requireEditedCommandsTrusted(await session.readContext());
+}
+
+/** Once the resource is deleted, nothing can repair a host that was down during the rollback. */
+async function requireNoHostLeftBehind(session: MigrationSession): Promise<void> {
+  const context = await session.readContext();
+  const problems = [
+    // A consumer's host that was not repointed would come back with the target's addresses.
+    ...checkNoDeferredHosts(context, "destroy"),
+    // A source host that has missed the rollback would come back forwarding its clients to the target.
+    ...checkNoStaleForwarding(context),
+  ];
+  if (problems.length > 0) throw new Refusal(problems);
+}
+
+async function endMigration(session: MigrationSession, args: MigrationArgs): Promise<void> {
+  // After a live rollback, the target's hosts forward to the source. This refuses while clients still depend on that.
   await runPlanIfDue(session, planForwardingRemovalForDestroy);
-  if (findClaimingMove(await session.readHistory())) await session.run(RELEASE_PLAN);
-  // This follows the release, so that a target which is gone for good does not keep the source claimed.
+
+  const hasClaim = findClaimingMove(await session.readHistory()) !== undefined;
+  if (hasClaim) await session.run(RELEASE_PLAN);
+  // An existing target goes back to its owner. This comes after giving up the claim, because it fails if the target is gone for good,
+  // which must not keep the source claimed.
   await runPlanIfDue(session, planFinalHandBack);
   await deleteMigrationDiscovery(session.runtime, args);
-  return true;
 }

@@ -1,176 +1,132 @@
 /**
- * What `runOperation` does after a failure, once the lock is released. It ends the write pause that the operation may have left, and
- * observes whether clients can write, for the last lines in the terminal. The operation itself never continues, because another run
- * may have acted meanwhile. The first row that applies decides:
+ * Cleans up after a migration, a rollback or a repointing has failed. `runOperation` calls this once it has released the lock.
  *
- * | the failure                                 | what happens                                                        |
- * | ------------------------------------------- | ------------------------------------------------------------------- |
- * | is a bug                                    | a possible pause is handed over to a background process             |
- * | is another migration's claim on an ensemble | nothing, because only that migration knows which side should serve  |
- * | came before the journal was opened          | nothing                                                             |
- * | has left a cutover unfinished               | the cutover is recovered (`recover-after-failure.ts`); then observe |
- * | is any other                                | hosts that have missed a cutover are handed over; then observe      |
+ * If an operation fails in the middle of a cutover, for example because the network is down for a moment, clients may be left
+ * unable to write. That write pause must end without waiting for the operator. So this process _recovers_: it takes a new lock, and
+ * finishes or undoes the cutover. The operation itself is never continued, and fails in any case.
  *
- * `recovery` is the operation's {@link RecoveryProcess}: a child process that waits beside a move, and recovers if this process dies.
- * `recovery.handOver()` starts a separate background process, which recovers at once. `recovery.stop()` ends only the waiting child.
+ * The first row that applies decides:
  *
- * The hosts may be unreachable now, so the decisions rely on the _known journal_, this process's copy of the journal.
+ * | kind of failure      | what happens                                                                 | resulting error         |
+ * | -------------------- | ---------------------------------------------------------------------------- | ----------------------- |
+ * | `bug`                | if the operation may have paused writes, a background process recovers       | the same                |
+ * | `ensemble claimed`   | the terminal says nothing about writes, which another migration now controls | the same                |
+ * | `journal not opened` | nothing, because the operation cannot have changed anything                  | the same                |
+ * | `cutover unfinished` | this process recovers, and checks whether clients can write                  | adds how that has ended |
+ * | `other`              | this process checks whether clients can write                                | the same                |
+ *
+ * In the last two rows, the check may show that another run has continued the migration meanwhile. The error's advice is then out
+ * of date, so the error is replaced with `run-overtaken`.
+ *
+ * The hosts may be unreachable now, so the kind of failure is read from the _known journal_: the copy of the journal that this
+ * process keeps in memory.
  */
 import { DecisionRequiredError } from "../../engine/advice";
-import { ask } from "../../engine/ask";
 import { MigrationError } from "../../engine/errors";
-import { showProgress } from "../../engine/progress";
 import { LockLost } from "../../journal/lock-errors";
 import type { MigrationArgs } from "../../migration/inputs/args";
-import { getMigrationId } from "../../migration/inputs/migration-id";
 import { EnsembleClaimed } from "../../migration/session/claim-guard";
-import { updateKnownEntries, type KnownJournal } from "../../migration/session/journal-cache";
-import { withMigrationRuntime } from "../../migration/session/open";
-import { getProcessState } from "../../migration/session/process-state";
-import type { Caller } from "../../migration/session/progress";
-import { readMigrationEntries, toHistory } from "../../migration/session/read-journal";
 import type { RecoveryProcess } from "../../migration/session/recovery-process";
-import { adjustPoolTimeout } from "../../migration/session/runtime";
-import { withShortConnectTimeouts } from "../../migration/session/short-timeouts";
-import { findServingSide } from "../../migration/state/history";
-import { observeWrites } from "../../migration/verification/observe-writes";
 import { RepointFailed } from "../repoint/repoint-failure";
 import { getKnownJournal, withKnownHistory } from "./known-journal";
 import { handOverMissedHosts } from "./missed-hosts";
 import { recoverAfterFailure } from "./recover-after-failure";
 import { isAccessFailure, isCutoverUnfinished } from "./recovery-attempt";
+import { checkWritesForExitMessage, omitWritesFromExitMessage } from "./writes-after-failure";
 
 interface FailedOperation {
+  readonly args: MigrationArgs;
+  /** Knows whether the operation may have paused writes, and can start a process that recovers in the background. */
+  readonly recoveryProcess: RecoveryProcess;
   readonly error: unknown;
-  /** When the operation began, in ISO 8601. */
-  readonly began: string;
 }
+
+/** The rows of the table above. */
+type Failure =
+  | { readonly kind: "bug" | "ensemble claimed" | "journal not opened" }
+  | { readonly kind: "cutover unfinished" | "other"; readonly error: MigrationError };
 
 /** @returns the error with which the operation fails */
-export async function concludeFailure(
+export async function handleFailedOperation(operation: FailedOperation): Promise<unknown> {
+  const { args, recoveryProcess, error } = operation;
+  const { mayHavePaused } = recoveryProcess;
+  const failure = await classifyFailure(args, error, { mayHavePaused });
+
+  switch (failure.kind) {
+    case "bug":
+      // After a bug, a new process is more likely to succeed than this process.
+      if (mayHavePaused) await recoverInBackground(recoveryProcess);
+      return error;
+    case "ensemble claimed":
+      omitWritesFromExitMessage(args);
+      return error;
+    case "journal not opened":
+      return error;
+    case "cutover unfinished":
+      return concludeUnfinishedCutover(operation, failure.error);
+    case "other":
+      return concludeOtherFailure(operation, failure.error);
+  }
+}
+
+async function classifyFailure(
   args: MigrationArgs,
-  recovery: RecoveryProcess,
-  failed: FailedOperation,
-): Promise<unknown> {
-  recordFailureInProcess(args, recovery, failed);
-  const finalError = await endPauseAndObserve(args, recovery, failed.error);
-
-  // Another consumer's repointing may be running or queued in this process. It still needs the waiting child, and stops it later.
-  const isOtherRepointingPending = failed.error instanceof RepointFailed && getProcessState().sessions.isBusy;
-  if (!isOtherRepointingPending) recovery.stop();
-  return finalError;
-}
-
-/** Updates the state that the rest of this process shares. */
-function recordFailureInProcess(
-  args: MigrationArgs,
-  recovery: RecoveryProcess,
-  { error, began }: FailedOperation,
-): void {
-  // Idle SSH connections are kept longer while consumers wait for their repointing, which will not follow now.
-  adjustPoolTimeout({ isPaused: false });
-  const journal = getKnownJournal(args);
-  if (!journal) return;
-  // Later operations in this process read this flag, and then leave no child behind that would retry the repointing.
-  if (isRepointingFault(error)) journal.hasFailedRepointing = true;
-  // If an earlier run had left consumers paused, that run's recovery has given up because of our plan. This call then sets
-  // `recovery.mayHavePaused`, so that the pause is ended here.
-  if (hasPlannedMoveSince(journal, began)) recovery.noteMovePlanned();
-}
-
-/** Whether a consumer's repointing has itself failed, as opposed to being interrupted by an unreachable host or a lost lock. */
-function isRepointingFault(error: unknown): boolean {
-  return error instanceof RepointFailed && !isAccessFailure(error);
-}
-
-function hasPlannedMoveSince({ entries }: KnownJournal, since: string): boolean {
-  return entries.some(
-    (entry) => entry.event === "begin" && entry.plan.operation.kind === "move" && entry.at >= since,
-  );
-}
-
-/** Follows the table at the top of this file. @returns the error with which the operation fails */
-async function endPauseAndObserve(
-  args: MigrationArgs,
-  recovery: RecoveryProcess,
   error: unknown,
-): Promise<unknown> {
-  const isBug = !(error instanceof MigrationError);
-  if (isBug) {
-    // After a bug, a new process is more likely to succeed than this one.
-    if (recovery.mayHavePaused) recovery.caller.log(await recovery.handOver());
-    return error;
-  }
-  if (error instanceof EnsembleClaimed) {
-    // Without a known journal, the last lines in the terminal say nothing about writes.
-    getProcessState().journals.delete(getMigrationId(args));
-    return error;
-  }
-  if (!getKnownJournal(args)) return error;
+  { mayHavePaused }: { readonly mayHavePaused: boolean },
+): Promise<Failure> {
+  if (!(error instanceof MigrationError)) return { kind: "bug" };
+  if (error instanceof EnsembleClaimed) return { kind: "ensemble claimed" };
+  if (!getKnownJournal(args)) return { kind: "journal not opened" };
 
-  if (mayHaveLeftPause(error, recovery) && (await withKnownHistory(args, isCutoverUnfinished)))
-    return recoverAndObserve(args, recovery, error);
-  return handOverAndObserve(args, recovery, error);
+  // The journal may also show a pause that is not this operation's to end. Such a pause is left alone.
+  if (!isResponsibleForPause(error, { mayHavePaused })) return { kind: "other", error };
+  const isUnfinished = await withKnownHistory(args, isCutoverUnfinished);
+  return { kind: isUnfinished ? "cutover unfinished" : "other", error };
 }
 
-function mayHaveLeftPause(error: MigrationError, recovery: RecoveryProcess): boolean {
-  // Unreachable hosts or a lost lock can interrupt any operation, including a repointing that was to end an earlier pause.
+/** Whether the failed operation has to end a write pause, if the journal shows a pause. */
+function isResponsibleForPause(
+  error: MigrationError,
+  { mayHavePaused }: { readonly mayHavePaused: boolean },
+): boolean {
+  // An unreachable host or a lost lock has merely interrupted the operation, which may have been about to end an earlier pause.
   if (isAccessFailure(error)) return true;
-  // A consumer whose repointing has failed for any other reason stays paused, as its `onFailure` asks.
+  // A consumer whose repointing has failed for any other reason stays paused, as the option `onFailure` asks.
   if (error instanceof RepointFailed) return false;
-  return recovery.mayHavePaused;
+  return mayHavePaused;
 }
 
-async function recoverAndObserve(
-  args: MigrationArgs,
-  recovery: RecoveryProcess,
+async function recoverInBackground(recoveryProcess: RecoveryProcess): Promise<void> {
+  const noticeForOperator = await recoveryProcess.handOver();
+  recoveryProcess.caller.log(noticeForOperator);
+}
+
+async function concludeUnfinishedCutover(
+  { args, recoveryProcess }: FailedOperation,
   error: MigrationError,
 ): Promise<MigrationError> {
-  const errorWithOutcome = await recoverAfterFailure(args, recovery, error);
-  const journal = await observeWritesForLastLines(args, recovery.caller);
-  // Even a lock that was not lost has been free between the failure and the recovery, so another run may have planned something.
-  if (hasLostLockToOtherRun(error, journal) || journal.hasForeignPlan) return createOvertakenError();
+  const errorWithOutcome = await recoverAfterFailure(args, recoveryProcess, error);
+  const { otherRun } = await checkWritesForExitMessage(args, recoveryProcess.caller);
+
+  if (error instanceof LockLost && otherRun.hasWrittenToJournal) return createOvertakenError();
+  // The lock was free between the failure and the recovery, so another run may have come between even if no lock was lost.
+  if (otherRun.hasMadeLatestPlan) return createOvertakenError();
   return errorWithOutcome;
 }
 
-async function handOverAndObserve(
-  args: MigrationArgs,
-  recovery: RecoveryProcess,
+async function concludeOtherFailure(
+  { args, recoveryProcess }: FailedOperation,
   error: MigrationError,
 ): Promise<MigrationError> {
-  await handOverMissedHosts(args, recovery);
-  const journal = await observeWritesForLastLines(args, recovery.caller);
-  return hasLostLockToOtherRun(error, journal) ? createOvertakenError() : error;
+  // A cutover may have ended before the failure, while a minority of the hosts was down. A background process waits for those hosts.
+  await handOverMissedHosts(args, recoveryProcess);
+  const { otherRun } = await checkWritesForExitMessage(args, recoveryProcess.caller);
+
+  if (error instanceof LockLost && otherRun.hasWrittenToJournal) return createOvertakenError();
+  return error;
 }
 
-/**
- * Reads the journal again and asks the servers whether clients can write, as far as the hosts answer. Both are stored in the known
- * journal, from which the last lines in the terminal are formatted.
- * @returns the known journal, which must exist
- */
-async function observeWritesForLastLines(args: MigrationArgs, caller: Caller): Promise<KnownJournal> {
-  const journal = getKnownJournal(args) as KnownJournal;
-  showProgress(caller, "checking whether clients can write");
-  await withMigrationRuntime(withShortConnectTimeouts(args), async (runtime) => {
-    const entries = await ask(readMigrationEntries(runtime, args));
-    if (entries.state === "known") updateKnownEntries(journal, entries.value);
-    const history = toHistory(journal.entries, args);
-    const writes = await ask(observeWrites({ runtime, args, history }));
-    journal.observed =
-      writes.state === "known" ? writes.value : { side: findServingSide(history), state: "unknown" };
-  });
-  return journal;
-}
-
-/** After a lost lock, any journal entry of another process (`isOvertaken`) shows that this process was replaced. */
-function hasLostLockToOtherRun(error: MigrationError, journal: KnownJournal): boolean {
-  return error instanceof LockLost && journal.isOvertaken === true;
-}
-
-/**
- * Replaces the error of a run that another run has continued meanwhile, because that error's advice is out of date. The new error
- * does not advise `pulumi up`, because this run's configuration may reverse what the other run has done.
- */
+/** This error does not advise `pulumi up`, because this run's configuration may reverse what the other run has done. */
 function createOvertakenError(): MigrationError {
   return new DecisionRequiredError(
     "run-overtaken",

@@ -1,14 +1,26 @@
 /**
- * The errors with which a failed move ends. Each has `facts`, which say what has failed and which side has the data, and
- * `advice`, which names the commands that lead out. `move-recovery.ts` and `repoint-or-roll-back.ts` choose among them.
+ * The errors with which a failed move ends, after `failed-move.ts` has undone it or has decided not to. Each error has three parts:
+ * - `facts` say what has failed, and which side has the data now.
+ * - `advice` names the commands that lead out, and is printed after the facts.
+ * - `cause` is the original failure. If the move has left writes paused, `runOperation` goes on to end that pause. The facts and the
+ *   advice are then out of date, so only the cause is printed.
  *
- * In an `advise` template, constants such as `UP` stand for a command, and `OR` separates two alternatives without printing
- * anything (`engine/remedy.ts`). Every error here has a row in docs/internals/recovery-advice.md.
+ * In an `advise` template, a constant such as `UP` prints a command, and `OR` marks where an alternative begins, without printing
+ * anything. Tests use these markers to carry out the advice. Every error here has a row in docs/internals/recovery-advice.md.
  */
 import { requiresDecision, RunFailedError } from "../../engine/advice";
-import { formatFailedUndo, MigrationError } from "../../engine/errors";
+import { formatFailedUndo, MigrationError, type ErrorCode } from "../../engine/errors";
 import { getOppositeSide, type ActiveSide } from "../../engine/operation";
-import { activate, advise, OR, SAME_COMMAND, setting, UP } from "../../engine/remedy";
+import {
+  activate,
+  advise,
+  OR,
+  SAME_COMMAND,
+  setting,
+  UP,
+  withWording,
+  type Advice,
+} from "../../engine/remedy";
 import { CannotUndo } from "../../engine/undo";
 import type { MoveState } from "../../migration/state/move-state";
 
@@ -18,65 +30,71 @@ export interface UndoOutcome {
   readonly cause: Error;
   /** The failures of the undo on the destination's hosts, which the next run cleans up. */
   readonly leftOvers: readonly string[];
-  /** Consumers that were fenced (kept from writing) before the move began, and still are. */
-  readonly fenced: readonly string[];
-  /** Whether this move had begun its own fence. */
-  readonly hadFenced: boolean;
-  /** Says what has become of the standby, in a sentence with a leading space. Absent unless the move has continued a standby. */
-  readonly standbyFate?: string;
+  /** The consumers that an earlier move has paused, and that still cannot write. */
+  readonly stillPaused: readonly string[];
+  /** Whether this move had got far enough to pause consumers itself. */
+  readonly hadPausedConsumers: boolean;
+  readonly standby: StandbyFate;
 }
 
-/** A migration has failed, and was undone completely. */
+/** What has become of the copy of the standby that the move has continued. `none` if the move began without a standby. */
+export type StandbyFate = "none" | "kept" | "discarded";
+
+/** A migration has failed, and was undone. The source keeps serving. */
 export class MoveUndone extends RunFailedError {}
 
-export function createMoveUndoneError({
-  cause,
-  leftOvers,
-  fenced,
-  standbyFate = "",
-}: UndoOutcome): MoveUndone {
-  const areAllConsumersResumed = fenced.length === 0;
-  const paused = areAllConsumersResumed
-    ? ""
-    : ` Still paused by a rollback that did not end: ${fenced.join(", ")}.`;
-  const advice = areAllConsumersResumed
-    ? advise`Fix the cause and run ${UP} again.`
-    : advise`Retry: fix the cause and run ${UP} again. ${OR}Roll back: ${activate("source")} resumes them there.`;
+/** A rollback has failed or was refused, and was undone. The target keeps serving. */
+export class RollbackUndone extends RunFailedError {
+  constructor(
+    code: ErrorCode,
+    parts: { facts: string; advice: Advice; cause: Error },
+    readonly hadPausedConsumers: boolean,
+  ) {
+    super(code, parts);
+  }
+}
+
+export function createMoveUndoneError({ cause, leftOvers, stillPaused, standby }: UndoOutcome): MoveUndone {
+  const sentences = ["Nothing was moved: the source serves, with all its data."];
+  let advice = advise`Fix the cause and run ${UP} again.`;
+  if (stillPaused.length > 0) {
+    sentences.push(`Still paused by a rollback that did not end: ${stillPaused.join(", ")}.`);
+    advice = advise`Retry: fix the cause and run ${UP} again. ${OR}Roll back: ${activate("source")} resumes them there.`;
+  }
   return new MoveUndone("move-undone", {
-    facts: `${cause.message}\nNothing was moved: the source serves, with all its data.${paused}${standbyFate}`,
-    advice: advise`${advice}${formatPendingCleanUp(leftOvers)}`,
+    facts: `${cause.message}\n${describeUndo(sentences, standby)}`,
+    advice: appendLeftOvers(advice, leftOvers),
     cause,
   });
+}
+
+export function createRollbackUndoneError(outcome: UndoOutcome): RollbackUndone {
+  const { cause, leftOvers, stillPaused, hadPausedConsumers, standby } = outcome;
+  const sentences = ["Nothing was moved: the target still serves, with all its data."];
+  let advice = advise`Fix the cause, and run ${SAME_COMMAND} again.`;
+  if (stillPaused.length > 0) {
+    const resume = advise`${UP} with ${setting("active", "target")} resumes them there.`;
+    advice = advise`Still paused since the move forward: ${stillPaused.join(", ")}; ${resume} ${OR}${advice}`;
+  }
+  const facts = `${cause.message}\n${describeUndo(sentences, standby)}`;
+  const parts = { facts, advice: appendLeftOvers(advice, leftOvers), cause };
+  return new RollbackUndone("rollback-refused", parts, hadPausedConsumers);
 }
 
 /** The error for a move that the operator has cancelled with Ctrl-C. */
 export function createCancelledError(
-  { cause, leftOvers, standbyFate = "" }: UndoOutcome,
+  { cause, leftOvers, standby }: UndoOutcome,
   to: ActiveSide,
 ): RunFailedError {
+  const sentences = [
+    "The move was cancelled before its cutover, and undone.",
+    `The ${getOppositeSide(to)} still serves.`,
+  ];
   return new RunFailedError("cancelled-move-undone", {
-    facts: `The move was cancelled before its cutover, and undone. The ${getOppositeSide(to)} still serves.${standbyFate}`,
-    advice: advise`To move after all, run ${SAME_COMMAND} again.${formatPendingCleanUp(leftOvers)}`,
+    facts: describeUndo(sentences, standby),
+    advice: appendLeftOvers(advise`To move after all, run ${SAME_COMMAND} again.`, leftOvers),
     cause,
   });
-}
-
-/** The rollback would lose data, or cannot be planned in the current state. The target keeps serving. */
-export class RollbackRefused extends RunFailedError {
-  readonly hadFenced: boolean;
-
-  constructor({ cause, leftOvers, fenced, hadFenced, standbyFate = "" }: UndoOutcome) {
-    const resumeAdvice =
-      fenced.length === 0
-        ? ""
-        : advise`Still paused since the move forward: ${fenced.join(", ")}; ${UP} with ${setting("active", "target")} resumes them there. ${OR}`;
-    super("rollback-refused", {
-      facts: `${cause.message}\nNothing was moved: the target still serves, with all its data.${standbyFate}`,
-      advice: advise`${resumeAdvice}Fix the cause, and run ${SAME_COMMAND} again.${formatPendingCleanUp(leftOvers)}`,
-      cause,
-    });
-    this.hadFenced = hadFenced;
-  }
 }
 
 /** The error for a move that failed after the destination was opened to clients. */
@@ -88,40 +106,35 @@ export function createPastPointOfNoReturnError(cause: Error, to: ActiveSide): Ru
   });
 }
 
-/** The error for a failed move whose undo failed too, or found that it must not run. */
-export function createUndoFailedError(cause: Error, undoError: Error, to: ActiveSide): RunFailedError {
+/** The error for a failed move whose undo has failed too, or has found that the move is past its point of no return. */
+export function createUndoFailedError(moveError: Error, undoError: Error, to: ActiveSide): RunFailedError {
   if (undoError instanceof CannotUndo) {
-    const bothFailures = new MigrationError(undoError.code, `${cause.message}\n${undoError.message}`, {
-      cause,
-    });
+    const text = `${moveError.message}\n${undoError.message}`;
+    const bothFailures = new MigrationError(undoError.code, text, { cause: moveError });
     return createPastPointOfNoReturnError(bothFailures, to);
   }
   const origin = getOppositeSide(to);
   const advice = advise`Fix that first. Then ${SAME_COMMAND} continues to the ${to}, and ${OR}${activate(origin)} stays on the ${origin}.`;
-  const facts = formatFailedUndo(cause, undoError.message);
+  const bothFailuresText = formatFailedUndo(moveError, undoError.message);
   return new RunFailedError("not-undone", {
-    facts,
-    advice: requiresDecision(undoError) ? undefined : advice,
-    // After a recovery only the cause is shown, so it names both failures.
-    cause:
-      undoError instanceof MigrationError
-        ? new MigrationError(undoError.code, facts, { cause: undoError })
-        : undoError,
+    facts: bothFailuresText,
+    advice: unlessDecisionNeeded(undoError, advice),
+    // The cause may be printed alone (see the top of this file), so it names both failures too.
+    cause: replaceText(undoError, bothFailuresText),
   });
 }
 
-/** The error for a rollback that failed after its fence, while moving the only complete copy of the data. */
-export function createRollbackStoppedFencedError(cause: Error, state: MoveState): RunFailedError {
-  const advice = advise`Repeating ${{ ...SAME_COMMAND, fix: "the command" }} continues the rollback;
-    ${OR}${UP} with ${setting("active", "target")} makes the target serve again, even if a host is gone for good; then
-    rolling back is planned without it.`;
-  const consequence =
-    state === "consumers paused"
-      ? " The consumers stay paused, so they cannot write, but nothing is lost."
-      : "";
+/** The error for a rollback that has failed halfway, and was left as it is for the next command to continue. */
+export function createRollbackStoppedHalfwayError(cause: Error, state: MoveState): RunFailedError {
+  const sentences = ["The rollback has stopped halfway."];
+  if (state === "consumers paused")
+    sentences.push("The consumers stay paused, so they cannot write, but nothing is lost.");
+  const goOn = advise`Repeating ${withWording(SAME_COMMAND, "the command")} continues the rollback`;
+  const turnBack = advise`${UP} with ${setting("active", "target")} makes the target serve again, even if a host is gone for good`;
+  const advice = advise`${goOn}; ${OR}${turnBack}; then rolling back is planned without it.`;
   return new RunFailedError("rollback-stopped-fenced", {
-    facts: `${cause.message}\nThe rollback has stopped halfway.${consequence}`,
-    advice: requiresDecision(cause) ? undefined : advice,
+    facts: `${cause.message}\n${sentences.join(" ")}`,
+    advice: unlessDecisionNeeded(cause, advice),
     cause,
   });
 }
@@ -137,27 +150,45 @@ export function createRolledBackError(cause: Error): RunFailedError {
   });
 }
 
-/** The error for a failed repointing whose automatic rollback failed too. */
-export function createRollbackFailedError(cause: Error, rollbackError: Error): RunFailedError {
-  // The arguments still say `active: target`, so repeating the command would not resume the rollback.
+/** The error for a failed repointing whose automatic rollback has failed too. */
+export function createRollbackFailedError(repointError: Error, rollbackError: Error): RunFailedError {
+  const opening = `${getCauseMessage(repointError)}\nRolling back, as onFailure: rollBack asks for, failed too:`;
+  // The rollback's own advice is left out. It says to repeat the command, but the arguments still say `active: target`.
   const reason = rollbackError instanceof RunFailedError ? rollbackError.facts : rollbackError.message;
-  const opening = `${getCauseMessage(cause)}\nRolling back, as onFailure: rollBack asks for, failed too:`;
+  // The cause may be printed alone (see the top of this file), so it names both failures too.
+  const bothFailuresText = `${opening} ${getCauseMessage(rollbackError)}`;
   return new RunFailedError("not-rolled-back", {
     facts: `${opening} ${reason}\nConsumers may still be paused, and unable to write.`,
     advice: advise`Fix the cause. Then resume the rollback: ${activate("source")}. ${OR}Or try the target again: ${UP}.`,
-    // After a recovery only the cause is shown, so it names both failures.
-    cause: new MigrationError("automatic-rollback-failed", `${opening} ${getCauseMessage(rollbackError)}`, {
-      cause,
-    }),
+    cause: new MigrationError("automatic-rollback-failed", bothFailuresText, { cause: repointError }),
   });
+}
+
+/** Joins the sentences, and adds a sentence about the standby if the move has continued a standby. */
+function describeUndo(sentences: readonly string[], standby: StandbyFate): string {
+  const text = sentences.join(" ");
+  if (standby === "none") return text;
+  if (standby === "kept") return `${text} The standby keeps its copy.`;
+  return `${text} The standby's copy was discarded, so the data has to be copied again.`;
+}
+
+function appendLeftOvers(advice: Advice, leftOvers: readonly string[]): Advice {
+  if (leftOvers.length === 0) return advice;
+  const nextLine = `\nLeft for the next run to clean up (the active side does not need these hosts): ${leftOvers.join("; ")}`;
+  return advise`${advice}${nextLine}`;
+}
+
+/** A failure that asks the operator for a decision lists the options itself, and general advice would contradict those. */
+function unlessDecisionNeeded(failure: Error, advice: Advice): Advice | undefined {
+  return requiresDecision(failure) ? undefined : advice;
+}
+
+/** Returns an error with the same code and another text. A bug has no code, and is returned unchanged. */
+function replaceText(error: Error, text: string): Error {
+  return error instanceof MigrationError ? new MigrationError(error.code, text, { cause: error }) : error;
 }
 
 /** Returns the underlying failure, without the advice that applies only if there is no automatic rollback. */
 function getCauseMessage(error: Error): string {
   return error.cause instanceof Error ? error.cause.message : error.message;
-}
-
-function formatPendingCleanUp(leftOvers: readonly string[]): string {
-  if (leftOvers.length === 0) return "";
-  return `\nLeft for the next run to clean up (the active side does not need these hosts): ${leftOvers.join("; ")}`;
 }

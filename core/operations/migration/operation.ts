@@ -1,12 +1,13 @@
 /**
- * Everything that happens around a migration, a rollback or a repointing, from the first connection to the report: connect and
- * lock, act, verify, unlock, report. The provider has completed the arguments with `discoverMigration` just before.
+ * Everything that happens around a migration, a rollback or a repointing, from the first connection to the report:
  *
- * An operation may pause writes, and must not leave them paused. So it is accompanied by a {@link RecoveryProcess}, a detached
- * process that ends the pause if this one dies. After an ordinary failure, `failed-operation.ts` ends the pause.
+ * 1. Connect, take the lock, and read the journal.
+ * 2. Do the operation's work, and verify its outcome.
+ * 3. Release the lock. After a failure, end the write pause that the operation may have left (`failed-operation.ts`).
+ * 4. Write the report.
  *
- * A consumer is _paused_ from the move that stops its writes until its repointing, which is a later operation, usually in the same
- * process. The operations of a process share the _known journal_: the journal as this process has last read and written it.
+ * If this process is killed during a write pause, nothing on the hosts ends that pause. So a detached _recovery process_ waits beside
+ * the operation, and ends the pause if this process dies. `recovery-duty.ts` decides when that process is needed, and when it stops.
  */
 import { MigrationError } from "../../engine/errors";
 import type { MigrationArgs } from "../../migration/inputs/args";
@@ -15,21 +16,20 @@ import { writeReport } from "../../migration/report/report";
 import { withMigrationSession, type MigrationSession } from "../../migration/session/open";
 import type { Caller } from "../../migration/session/progress";
 import { RecoveryProcess } from "../../migration/session/recovery-process";
-import { adjustPoolTimeout } from "../../migration/session/runtime";
 import { listPausedConsumers } from "../../migration/state/context";
-import { concludeFailure } from "./failed-operation";
-import { getKnownJournal, withKnownHistory } from "./known-journal";
-import { handOverMissedHosts } from "./missed-hosts";
-import { listResumableConsumers } from "./recovery-attempt";
+import { handleFailedOperation } from "./failed-operation";
+import { withKnownHistory } from "./known-journal";
+import { endDutyAfterFailure, endDutyAfterSuccess, inheritEarlierPause, noteFailure } from "./recovery-duty";
 import { showPausedConsumers, trackPausesInStatusLine } from "./show-paused-consumers";
 
+/** Receives the operation's log lines and progress. */
 export interface OperationCaller extends Caller {
   /** Whether `progress.log` and the report are written to the directory `reports`. @default false */
   readonly writesReports?: boolean;
 }
 
 export interface Reported {
-  /** The path of the report, if one was written. */
+  /** The path of the report, if a report was written. */
   readonly report?: string;
 }
 
@@ -45,84 +45,69 @@ interface MigrationOperation<Result> {
 }
 
 /**
- * @returns the result of `act`, and the path of the report if one was written
- * @throws MigrationError once writes have resumed, or `cutover-unfinished` if the run has to end before that
+ * @returns the result of `act`, and the path of the report if a report was written
+ * @throws MigrationError if the operation fails. If it has left writes paused, this first tries for some minutes to end that pause
  */
 export async function runOperation<Result>(
   args: MigrationArgs,
-  { writesReports, ...plainCaller }: OperationCaller,
+  operationCaller: OperationCaller,
   operation: MigrationOperation<Result>,
 ): Promise<{ readonly result: Result } & Reported> {
   const began = new Date().toISOString();
-  const trackingCaller = trackPausesInStatusLine(args, plainCaller);
-  const caller = writesReports ? addProgressLog(trackingCaller, args.reports) : trackingCaller;
-  const reporting = { args, progress: caller, destroys: operation.destroys };
+  const { writesReports } = operationCaller;
+  const caller = addStatusLineAndLogFile(args, operationCaller);
+  const reportOptions = { args, progress: caller, destroys: operation.destroys };
   // This launches nothing yet. The detached process is started with the first phase of a move.
-  const recovery = new RecoveryProcess(args, caller);
+  const recoveryProcess = new RecoveryProcess(args, caller);
 
   let result: Result;
   try {
-    result = await actUnderLock(args, recovery, operation);
+    result = await actUnderLock(args, recoveryProcess, operation);
   } catch (error) {
-    const failure = await concludeFailure(args, recovery, { error, began });
-    if (writesReports && failure instanceof MigrationError) {
-      await writeReport(reporting, { error: failure.message, since: began });
-      logFailure(args, failure);
+    noteFailure(args, recoveryProcess, { error, began });
+    const finalError = await handleFailedOperation({ args, recoveryProcess, error });
+    endDutyAfterFailure(recoveryProcess, error);
+    if (writesReports && finalError instanceof MigrationError) {
+      await writeReport(reportOptions, { error: finalError.message, since: began });
+      logFailure(args, finalError);
     }
-    throw failure;
+    throw finalError;
   }
 
-  await concludeSuccess(args, recovery);
+  await endDutyAfterSuccess(args, recoveryProcess);
   if (!writesReports || operation.skipsReport?.(result)) return { result };
-  return { result, report: await writeReport(reporting) };
+  return { result, report: await writeReport(reportOptions) };
+}
+
+/** Wraps the caller, so that the operation's progress also updates the terminal's status line and, if wanted, `progress.log`. */
+function addStatusLineAndLogFile(args: MigrationArgs, { writesReports, ...caller }: OperationCaller): Caller {
+  const withStatusLine = trackPausesInStatusLine(args, caller);
+  return writesReports ? addProgressLog(withStatusLine, args.reports) : withStatusLine;
 }
 
 function actUnderLock<Result>(
   args: MigrationArgs,
-  recovery: RecoveryProcess,
-  operation: MigrationOperation<Result>,
+  recoveryProcess: RecoveryProcess,
+  { act, verify, destroys }: MigrationOperation<Result>,
 ): Promise<Result> {
-  const { act, verify, destroys } = operation;
-  // `recovery.caller` is the operation's caller, wrapped so that the recovery process learns which phase has begun.
-  return withMigrationSession(args, recovery.caller, async (session) => {
-    const pausedBefore = await withKnownHistory(args, listPausedConsumers);
-    showPausedConsumers(args, pausedBefore);
-    if (pausedBefore.length > 0) await inheritEarlierPause(session, recovery, { destroys });
+  // The session reports its progress through the recovery process, which thus learns when a write pause is near.
+  return withMigrationSession(args, recoveryProcess.caller, async (session) => {
+    const { isAnyPaused } = await refreshPausedConsumers(args);
+    if (isAnyPaused) await inheritEarlierPause(session, recoveryProcess, { destroys });
 
     const result = await act(session);
-
-    showPausedConsumers(args, await withKnownHistory(args, listPausedConsumers));
+    await refreshPausedConsumers(args);
     await verify?.(session);
     return result;
   });
 }
 
-/** Makes this operation's recovery process responsible for the consumers that an earlier run has left paused. */
-async function inheritEarlierPause(
-  session: MigrationSession,
-  recovery: RecoveryProcess,
-  { destroys }: { readonly destroys?: boolean },
-): Promise<void> {
-  // If another resource has taken the migration over, deleting this resource changes nothing. Its arguments may be out of date, so
-  // no recovery may use them.
-  if (destroys && (await session.findOtherOwner("migration")) !== undefined) return;
-  recovery.inheritPause();
-}
-
 /**
- * Stops the recovery process, unless consumers are still paused. Their own resources will repoint them next, but Pulumi may be
- * killed before it gets there.
+ * Shows in the status line which consumers a move has stopped from writing. This asks no host: the open session has read the journal,
+ * and keeps this process's copy of it up to date.
  */
-async function concludeSuccess(args: MigrationArgs, recovery: RecoveryProcess): Promise<void> {
-  // These are the paused consumers, unless another process has planned something since, and so has taken charge of them.
-  const consumersToResume = await withKnownHistory(args, listResumableConsumers);
-  const isRepointingDue = consumersToResume.length > 0;
-  // While a repointing is due, idle SSH connections are kept longer, so that the pause does not include logging in again.
-  adjustPoolTimeout({ isPaused: isRepointingDue });
-
-  // If an earlier operation in this process has failed to repoint a consumer, the recovery process must not try that again.
-  const hasEarlierRepointingFailed = getKnownJournal(args)?.hasFailedRepointing;
-  if (isRepointingDue && !hasEarlierRepointingFailed) return;
-  await handOverMissedHosts(args, recovery);
-  recovery.stop();
+async function refreshPausedConsumers(args: MigrationArgs): Promise<{ readonly isAnyPaused: boolean }> {
+  const pausedConsumers = await withKnownHistory(args, listPausedConsumers);
+  showPausedConsumers(args, pausedConsumers);
+  return { isAnyPaused: pausedConsumers.length > 0 };
 }

@@ -13,9 +13,9 @@ import { RepointFailed } from "../repoint/repoint-failure";
 import { repointInOrder } from "../repoint/repoint-order";
 import type { RepointResult } from "../repoint/repoint-report";
 import { runMaintenance, verifyOutcome } from "./actions/maintenance";
-import { returnToSource } from "./destroy";
 import { createRollbackFailedError, createRolledBackError } from "./move-errors";
 import { runOperation, type OperationCaller, type Reported } from "./operation";
+import { returnToSource } from "./return-to-source";
 
 /**
  * Repoints one consumer to the active side. If that fails and the user chose `onFailure: "rollBack"`, data and

@@ -27,7 +27,7 @@ import type { History } from "../../migration/state/history";
 import { decideRecovery } from "../../migration/state/next-recovery";
 import type { OperationRun } from "../../migration/state/operation-run";
 import { DestinationNotOpened } from "../../zookeeper/steps/cutover/commit";
-import { withMoveRecovery } from "./move-recovery";
+import { withUndoOnFailure } from "./failed-move";
 import { undoToleratingDestinationFailures, withdrawUnsafeCommit } from "./undo";
 
 /** With `reversed`, the attempt has changed the move's state in the journal, and the move now needs the opposite action. */
@@ -91,7 +91,7 @@ async function withdrawCommitIfDestinationUnfit(session: MigrationSession, run: 
 async function finishCutover(session: MigrationSession, run: MoveRun): Promise<Outcome> {
   checkResume(run, session.args);
   try {
-    await withMoveRecovery(session, run.plan.operation.to, () => session.resume(run));
+    await withUndoOnFailure(session, run.plan.operation.to, () => session.resume(run));
     return "settled";
   } catch (error) {
     if (!isCausedBy(error, DestinationNotOpened)) throw error;

@@ -29,11 +29,11 @@ import { readSituation } from "../../migration/state/situation";
 import type { Row } from "../../report/model";
 import { isManaged } from "../../zookeeper/config/target";
 import { restartFollower } from "../../zookeeper/steps/rehearsal/restart-follower";
-import { isChangeUnfinished } from "../ensemble/ensemble-journal";
+import { isChangeUnfinishedOrRemoved } from "../ensemble/ensemble-journal";
 import { runPlanIfDue } from "./actions/maintenance";
 import { checkBeforeActions, checkMigration } from "./checks";
-import { continueOrCopyAgain } from "./fallback";
-import { withMoveRecovery } from "./move-recovery";
+import { withUndoOnFailure } from "./failed-move";
+import { continueOrCopyAgain } from "./outdated-copy";
 import { previewMigration } from "./preview";
 import { isPlannedPreview, isRefusedPreview, type Preview } from "./preview-result";
 import { prepareContinuation } from "./replicas";
@@ -67,7 +67,7 @@ export async function resumeRun(session: MigrationSession, state: StandbyState):
   state.markRunStarted();
   await prepareContinuation(session, standby);
   try {
-    await withMoveRecovery(session, session.args.active, () => session.resume(standby));
+    await withUndoOnFailure(session, session.args.active, () => session.resume(standby));
     return "resumed";
   } catch (error) {
     // If this process has just undone the run, the next attempt must know that. It would otherwise conclude that another
@@ -93,13 +93,13 @@ async function beginRun(session: MigrationSession, state: StandbyState): Promise
   const plan = await planStandby(session);
   session.lost.throwIfAborted();
   state.markRunStarted();
-  await withMoveRecovery(session, args.active, () => session.run(plan));
+  await withUndoOnFailure(session, args.active, () => session.run(plan));
   return "new";
 }
 
 async function requireStandbyAllowed(args: MigrationArgs, history: History): Promise<void> {
   requireAllowed(readSituation(history, toGoal(args).consumers), { operation: "start a standby" });
-  if (isManaged(args.target) && (await isChangeUnfinished(args.target)))
+  if (isManaged(args.target) && (await isChangeUnfinishedOrRemoved(args.target)))
     throw new Refusal([changeUnfinishedProblem()]);
 }
 

@@ -79,10 +79,11 @@ async function describeIdle(
  * @returns undefined if the source was not asked
  */
 async function askSourceIfItHasData(
-  { expected: sideWithData }: EnsembleStatus,
+  { clients }: EnsembleStatus,
   location: SourceLocation | undefined,
 ): Promise<Answer<ServingVerification> | undefined> {
-  if (sideWithData !== "source" || location === undefined) return undefined;
+  const isDataOnSource = clients === "left on source" || clients === "not migrating";
+  if (!isDataOnSource || location === undefined) return undefined;
   return ask(observeSource(location));
 }
 
@@ -96,7 +97,7 @@ function describeTargetAlone(
 ): StatusWithoutMigration {
   const findings = [...target.findings, CONSUMERS_UNKNOWN, ...sourceFailures];
   // A target that runs without the data says nothing about whether clients are served.
-  const hasData = target.expected === "target";
+  const hasData = target.clients === "sent here";
   return {
     level: findWorstLevel(findings),
     keptCopies: target.keptCopies,
@@ -112,8 +113,7 @@ function describeBothSides(source: ServingVerification, target: EnsembleStatus):
   const findings = [...source.findings, ...target.findings, CONSUMERS_UNKNOWN];
   // The source has the data. A new target may run beside it, and does not count as serving. A target that must stay stopped,
   // as after a rollback, does count if it runs.
-  const mustStayStopped = target.isLeftDown;
-  const isTargetStray = mustStayStopped && target.serving === "target";
+  const isTargetStray = target.mustStayStopped && target.serving === "target";
   return {
     level: findWorstLevel(findings),
     keptCopies: target.keptCopies,

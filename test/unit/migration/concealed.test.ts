@@ -46,7 +46,7 @@ test("a failed command that prints a secret leaves it in no journal and no log",
   writeFileSync(join(fake.folder, "client.xml"), "<password>hunter2</password>");
   const { args, plan } = buildVerifyArgsAndPlan("hunter2", [{ run: `cat ${fake.folder}/client.xml; false` }]);
   const progress = addProgressLog(caller, fake.folder);
-  // Log the error's message as `withMoveRecovery` does in production, so that a leak would reach the progress log.
+  // Log the error's message as `withUndoOnFailure` does in production, so that a leak would reach the progress log.
   await withMigrationSession(args, progress, (session) => session.run(plan)).catch((error: Error) =>
     progress.log(error.message),
   );

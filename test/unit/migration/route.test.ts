@@ -3,13 +3,16 @@ import { HostUnreachable, Refusal } from "../../../core/engine/errors";
 import { StepFailed } from "../../../core/engine/execute";
 import { chooseRepointRoute } from "../../../core/migration/inputs/repoint-route";
 import { chooseRollbackRoute, mayFallBack } from "../../../core/migration/inputs/rollback-route";
-import { createMoveUndoneError, RollbackRefused } from "../../../core/operations/migration/move-errors";
+import {
+  createMoveUndoneError,
+  createRollbackUndoneError,
+} from "../../../core/operations/migration/move-errors";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { replicate } from "../../../core/zookeeper/steps/cutover/replicate";
 import { buildFakeRun, fakeStep } from "../engine/fake-execution";
 import { buildEnsembleInput, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 import { readHistory } from "../../../core/migration/state/history";
-import { isReplicationRefusal } from "../../../core/operations/migration/fallback";
+import { isReplicationRefusal } from "../../../core/operations/migration/replication-refusal";
 import { chooseRoute, deriveStartsWithData, getRequestedRoute } from "../../../core/migration/inputs/route";
 import { checkRollbackRoute, checkRouteAfterMove } from "../../../core/migration/inputs/route-checks";
 import { parseMigration } from "../inputs";
@@ -159,12 +162,13 @@ describe("auto after a failure", () => {
     asked = "auto",
     planned = "live",
     kind = replicate.kind,
-    hadFenced = false,
+    hadPausedConsumers = false,
     reason = impossible,
-    ending = (undone: Parameters<typeof createMoveUndoneError>[0]): Error => new RollbackRefused(undone),
+    ending = (undone: Parameters<typeof createMoveUndoneError>[0]): Error =>
+      createRollbackUndoneError(undone),
   }) => {
     const cause = new StepFailed(fakeStep("one", { kind }), reason);
-    const error = ending({ cause, leftOvers: [], fenced: [], hadFenced });
+    const error = ending({ cause, leftOvers: [], stillPaused: [], hadPausedConsumers, standby: "none" });
     const route = getRequestedRoute(buildArgs(planned), "source");
     return mayFallBack(buildArgs(asked), route) && isReplicationRefusal(error);
   };
@@ -175,7 +179,12 @@ describe("auto after a failure", () => {
 
   test("falls back to a snapshot rollback only if replication is refused before the fence", () => {
     expect(wouldFallBack({})).toBe(true);
-    const others = [{ asked: "live" }, { planned: "snapshot" }, { kind: "zk.stop" }, { hadFenced: true }];
+    const others = [
+      { asked: "live" },
+      { planned: "snapshot" },
+      { kind: "zk.stop" },
+      { hadPausedConsumers: true },
+    ];
     for (const other of [...others, { reason: lost }]) expect(wouldFallBack(other)).toBe(false);
   });
 

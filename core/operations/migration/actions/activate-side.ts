@@ -20,8 +20,8 @@ import { readHistory, type History } from "../../../migration/state/history";
 import { decideNextActions, type Action, type Goal } from "../../../migration/state/next";
 import type { OperationRun } from "../../../migration/state/operation-run";
 import { checkBeforeActions } from "../checks";
-import { continueOrCopyAgain } from "../fallback";
-import { withMoveRecovery } from "../move-recovery";
+import { withUndoOnFailure } from "../failed-move";
+import { continueOrCopyAgain } from "../outdated-copy";
 import { resumeMove } from "../resume";
 import { appendUndoOffers, withdrawUnsafeCommit } from "../undo";
 import { runFinalize } from "./finalize";
@@ -130,10 +130,10 @@ function resumeOrCopyAgain(
   reviewed: ReviewedChoices | undefined,
 ): Promise<Run | undefined> {
   const { to } = run.plan.operation;
-  // Check outside `withMoveRecovery`, which would treat the refusal as a failed step.
+  // Check outside `withUndoOnFailure`, which would treat the refusal as a failed step.
   checkResume(run, session.args);
   return continueOrCopyAgain(session, {
-    continueMove: () => withMoveRecovery(session, to, () => resumeMove(session, run)),
+    continueMove: () => withUndoOnFailure(session, to, () => resumeMove(session, run)),
     ifCopyOutdated: () => runMove(session, { to, reviewed }),
   });
 }

@@ -2,7 +2,7 @@
  * The action `move`: observes the hosts, checks them, plans a migration or a rollback, and runs the plan.
  *
  * If a standby (`standby.ts`) has copied the data in advance, the plan is appended to the standby's run. A failed plan is
- * undone by `withMoveRecovery`. It is then planned again if only its copy was out of date, or if a rollback can do without live
+ * undone by `withUndoOnFailure`. It is then planned again if only its copy was out of date, or if a rollback can do without live
  * replication.
  */
 import { getErrorText, Refusal } from "../../../engine/errors";
@@ -26,9 +26,10 @@ import { chooseMoveMethod } from "../../../migration/state/move-method";
 import type { OperationRun } from "../../../migration/state/operation-run";
 import { isRepointed } from "../../../migration/state/state-table";
 import { repointConsumer } from "../../repoint/repoint";
-import { continueOrCopyAgain, isReplicationRefusal, isUndoneAsOutdated, logFindings } from "../fallback";
-import { withMoveRecovery } from "../move-recovery";
+import { withUndoOnFailure } from "../failed-move";
+import { continueOrCopyAgain, isUndoneAsOutdated, logFindings } from "../outdated-copy";
 import { prepareContinuation } from "../replicas";
+import { isReplicationRefusal } from "../replication-refusal";
 import { undoToleratingDestinationFailures } from "../undo";
 import { undoPendingMove } from "./undo-move";
 
@@ -137,9 +138,9 @@ async function executePlan(
   { to, standby }: { readonly to: ActiveSide; readonly standby: OperationRun<Move> | undefined },
 ): Promise<Run> {
   const plan = attachArgumentFingerprint(planned, session.args);
-  if (!standby) return withMoveRecovery(session, to, () => session.run(plan));
+  if (!standby) return withUndoOnFailure(session, to, () => session.run(plan));
   await prepareContinuation(session, standby);
-  return withMoveRecovery(session, to, () => session.continueStandby(standby, plan));
+  return withUndoOnFailure(session, to, () => session.continueStandby(standby, plan));
 }
 
 /** @throws Refusal if a preflight check fails */

@@ -8,7 +8,8 @@ import type { MigrationContext } from "../../../migration/state/context";
 import { verifyMigration, type Verification } from "../../../migration/verification/verification";
 import { isManaged } from "../../../zookeeper/config/target";
 import { toFinding, type Finding } from "../../../zookeeper/observation/verify-serving";
-import { describeFormerMembers, observeEnsembleStatus } from "../../ensemble/ensemble-status";
+import { observeEnsembleStatus } from "../../ensemble/ensemble-status";
+import { describeFormerMembers } from "../../ensemble/former-member-findings";
 import type { ServersStatus } from "./result";
 import { observeStandby } from "./standby";
 import { isQuorumPinned, observeWritePause } from "./write-pause";
@@ -54,7 +55,7 @@ export async function observeFinalizedServers(context: MigrationContext): Promis
     observeEnsembleStatus(target),
   ]);
   // After a later migration away from the target, it is no finding of this migration that the target is stopped.
-  const findings = targetStatus.isLeftDown
+  const findings = targetStatus.mustStayStopped
     ? targetStatus.findings
     : [...migrationStatus.findings, ...targetStatus.findings];
   const findingsByText = new Map(findings.map((finding) => [finding.text, finding]));
