@@ -128,5 +128,11 @@ const unknownDataProblem = defineProblem("target-data-unknown", (target: Ensembl
   message:
     `only ${reached} of ${target.servers.length} hosts are reachable with readable files, too few to tell ` +
     `whether the target has data. ${REPLACES_DATA_NOTE}`,
-  ...advise`Bring the hosts back, or start their servers, and run ${SAME_COMMAND} again.`,
+  ...advise`Bring the hosts back, or start their servers, and run ${SAME_COMMAND} again.${formatDiscardAdvice(target)}`,
 }));
+
+/** Starting a server does not help if its files are damaged and hold an earlier copy. Only our own servers may be emptied. */
+function formatDiscardAdvice(target: Ensemble): string {
+  if (!target.managed) return "";
+  return ` If the files are damaged and nobody needs the data, stop the target's servers and rename ${listVersionDirs(target).join(" and ")} on each.`;
+}

@@ -35,17 +35,12 @@ export async function readServerZnodes(
   const hasFiles = seen.snapshots.length + seen.logs.length > 0;
   const files = hasFiles ? await readFiles(target, server, copies) : NO_FILES;
 
-  // Without a reported number, the files must have been read completely.
-  if (seen.answer.kind !== "serving") {
-    return files.kind === "read" ? { server, paths: files.paths, reportedCount: 0 } : "unknown";
-  }
-
   const paths = files.kind === "read" ? files.paths : [];
-  if (copies.length === 0)
+  if (seen.answer.kind === "serving" && copies.length === 0)
     return { server, paths, reportedCount: seen.answer.nodeCount - BUILT_IN_ZNODE_COUNT };
 
-  // With copies, only the files can tell. For a serving server, we accept files that were read only up to their damage.
-  return files.kind === "unreachable" ? "unknown" : { server, paths, reportedCount: 0 };
+  // Without a usable number, only the files can tell, so they must have been read completely.
+  return files.kind === "read" ? { server, paths, reportedCount: 0 } : "unknown";
 }
 
 type FilesResult =

@@ -24,3 +24,12 @@ test.each<[string, Record<string, Buffer>, boolean, string[]]>([
   const problems = await checkNoZnodes(target, { servers: [facts] });
   expect(problems.map(({ code }) => code)).toEqual(codes);
 });
+
+test("a serving server's count includes an earlier copy, so it cannot make up for a damaged log", async () => {
+  const runtime = new FakeRuntime([]);
+  runtime.hosts.set("zk1", new FakeDiskHost("zk1", { "log.1": DAMAGED }));
+  const target = fakeEnsemble("target", ["zk1"], { dataDir: "/logs" }).withHosts(runtime);
+  const facts = buildServingFacts(target, "zk1", "standalone", { logs: [{ name: "log.1", bytes: 1 }] });
+  const problems = await checkNoZnodes(target, { servers: [facts] }, [{ roots: ["/app"], copiedAtMs: 1 }]);
+  expect(problems.map(({ code }) => code)).toEqual(["target-data-unknown"]);
+});
