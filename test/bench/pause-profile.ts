@@ -1,23 +1,23 @@
 /** Times the round trips of this process's cutovers, by observing when their scripts are sent and answered. */
 import type { Script } from "../../core/host/contract";
-import { commitScript, freezeScript, pinScript } from "../../core/zookeeper/server/fence/requests";
-import { openScript } from "../../core/zookeeper/server/fence/open";
+import { commitRequest, freezeRequest, pinRequest } from "../../core/zookeeper/server/fence/requests";
+import { openRequest } from "../../core/zookeeper/server/fence/open";
 
 /** Each part of the pause ends when a script is sent (`render`) or answered (`parse`) for the last host. */
 const PARTS = [
-  ["freeze", freezeScript, "parse"],
-  ["replay", pinScript, "render"],
-  ["pin", pinScript, "parse"],
-  ["journal and sessions", openScript, "render"],
-  ["open", commitScript, "render"],
-  ["forward and reset", commitScript, "parse"],
+  ["freeze", freezeRequest, "parse"],
+  ["replay", pinRequest, "render"],
+  ["pin", pinRequest, "parse"],
+  ["journal and sessions", openRequest, "render"],
+  ["open", commitRequest, "render"],
+  ["forward and reset", commitRequest, "parse"],
 ] as const;
 
 /** @returns a function that formats the parts of the latest cutover, as `freeze 35 ms, replay 4 ms, …` */
 export function startPauseProfile(): () => string {
   // The first element is the time of the freeze. A late answer is ignored once the next part has ended.
   let times: number[] = [];
-  observeCalls(freezeScript, "render", () => (times = [performance.now()]));
+  observeCalls(freezeRequest, "render", () => (times = [performance.now()]));
   for (const [index, [, script, method]] of PARTS.entries())
     observeCalls(script, method, () => {
       if (times.length === index + 1 || times.length === index + 2) times[index + 1] = performance.now();

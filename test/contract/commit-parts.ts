@@ -1,8 +1,8 @@
 /** The parts of a commit, one at a time. Each is a real request to `agent.py`, for a host that has no fence. */
 import type { Host, ResidentRequest } from "../../core/host/contract";
-import { commitScript } from "../../core/zookeeper/server/fence/requests";
+import { commitRequest } from "../../core/zookeeper/server/fence/requests";
 import { finishDeferredWork } from "../../core/zookeeper/server/fence/agent";
-import { openScript } from "../../core/zookeeper/server/fence/open";
+import { openRequest } from "../../core/zookeeper/server/fence/open";
 import {
   toBeginForwardingParams,
   toForwardingScriptParams,
@@ -14,7 +14,7 @@ const attempt = "0123456789abcdef";
 
 export function beginForwarding(forwarding: Forwarding): Promise<void> {
   const { host, port } = forwarding;
-  return host.exec(commitScript, {
+  return host.exec(commitRequest, {
     port,
     attempt,
     clientPorts: [],
@@ -23,11 +23,11 @@ export function beginForwarding(forwarding: Forwarding): Promise<void> {
 }
 
 export function resetConnections(host: Host, port: number): Promise<void> {
-  return host.exec(commitScript, { port, attempt, clientPorts: [port] });
+  return host.exec(commitRequest, { port, attempt, clientPorts: [port] });
 }
 
 export function stopDiverting({ host, port }: Forwarding): Promise<void> {
-  return host.exec(openScript, { forwarding: toForwardingScriptParams(port) });
+  return host.exec(openRequest, { forwarding: toForwardingScriptParams(port) });
 }
 
 /** @param whileDeferred runs before the host has tidied up */
@@ -36,8 +36,8 @@ export async function openPort(
   port: number,
   whileDeferred: () => Promise<unknown>,
 ): Promise<void> {
-  const bootGuards = { record: "/var/lib/closed", mark: "/run/closed" };
-  await host.exec(openScript, { closed: { rules: toOpenPortParams({ port }), bootGuards } });
+  const bootGuards = { record: "/var/lib/closed", startPermit: "/run/closed" };
+  await host.exec(openRequest, { closed: { rules: toOpenPortParams({ port }), bootGuards } });
   await whileDeferred();
   await finishDeferredWork(host);
 }

@@ -10,7 +10,8 @@ import { KeeperError, OPEN_ACL, type ZooKeeperClient } from "../../core/zookeepe
 import { computeExpectedTree } from "../../core/zookeeper/protocol/files/expected-tree";
 import { summarizeSnapshot } from "../../core/zookeeper/protocol/files/rewrite-snapshot";
 import { Relay } from "../../core/zookeeper/relay/relay";
-import { getChildCounter, type Server } from "../../core/zookeeper/server/ensemble";
+import type { Server } from "../../core/zookeeper/server/ensemble";
+import { getChildCounter } from "../../core/zookeeper/server/ensemble-settings";
 import { mergeAndDistribute } from "../../core/zookeeper/steps/seed/merge-files";
 import { writeSeedSnapshot } from "../lab/seed";
 import { Random } from "../workload/random";

@@ -111,7 +111,10 @@ async function armAndFreeze(lease = LONG_LEASE): Promise<string> {
  */
 function patchAgent(code: string, prefixes: Readonly<Record<string, string>> = {}): void {
   machine.editRequest = (request) => ({
-    ...appendToAgent(request, `import files, signal\n${STALL_BEFORE}\n${code}`),
+    ...appendToAgent(
+      request,
+      `import fence_store, files, server_processes, signal\n${STALL_BEFORE}\n${code}`,
+    ),
     params: JSON.parse(JSON.stringify(request.params), (key, value: unknown) =>
       Object.hasOwn(prefixes, key) ? `${prefixes[key]}\n${String(value)}` : value,
     ) as object,
@@ -177,7 +180,7 @@ describe.each(PYTHONS)("on $name", (python) => {
 
   test("rule 1: a server with a thread that does not stop is not read, and its lease still ends", async () => {
     // A thread in a hung system call cannot be made here, so the signal is withheld instead.
-    patchAgent("Fence.signal = lambda *_: None");
+    patchAgent("server_processes.send_to_all = lambda *_: None");
     await startServer();
     const { attempt } = await armFence(server);
     await expect(freezeServer(server, attempt, SHORT_LEASE)).rejects.toThrow("a thread did not stop");
@@ -643,13 +646,13 @@ system.subprocess.Popen = record`);
       lease: { leaseMs: number },
       work: (attempt: string) => Promise<unknown>,
     ) {
-      patchAgent(`save = Fence.save
+      patchAgent(`save = fence_store.FenceStore.save
 def save_and_signal(self, state, *lease):
     save(self, state, *lease)
     if state == "${state}" and not os.path.exists("/run/signalled"):
         open("/run/signalled", "w").close()
         os.kill(os.getpid(), signal.${signal})
-Fence.save = save_and_signal`);
+fence_store.FenceStore.save = save_and_signal`);
       await startServer();
       const { attempt } = await armFence(server);
       freezeServer(server, attempt, lease)

@@ -5,13 +5,9 @@
  */
 import { applyRules, removeRules } from "../../core/host/firewall";
 import { RESERVED_ADDRESS } from "../../core/zookeeper/protocol/reserved-address";
-import { toFormerMemberRuleset } from "../../core/zookeeper/server/closed";
-import {
-  closeClientPort,
-  checkFirewalls,
-  isPortClosed,
-  openClientPort,
-} from "../../core/zookeeper/server/port-rule";
+import { toFormerMemberRuleset } from "../../core/zookeeper/server/former-member-rules";
+import { checkFirewalls } from "../../core/zookeeper/server/firewall-checks";
+import { closeClientPort, isPortClosed, openClientPort } from "../../core/zookeeper/server/port-rule";
 import { fakeEnsemble } from "../unit/runtime";
 import type { FakeHost } from "../unit/fake-host";
 import {
@@ -78,7 +74,7 @@ describe.each([
   });
 
   test("a server's other ports are closed and opened together with the first", async () => {
-    const rule = { port: 2281, others: [port] };
+    const rule = { port: 2281, otherPorts: [port] };
     await closeClientPort(host, rule);
     expect(listReachableAddresses()).toEqual([RESERVED_ADDRESS]);
     await openClientPort(host, rule);
@@ -86,11 +82,11 @@ describe.each([
   });
 
   test("a published port requires nftables", async () => {
-    const closing = closeClientPort(host, { port, published: true });
+    const closing = closeClientPort(host, { port, isPublished: true });
     if (tool === "nft") await closing;
     else await expect(closing).rejects.toThrow("no nft, which a server in a container needs");
     expect(await isPortClosed({ host, port })).toBe(tool === "nft");
-    await openClientPort(host, { port, published: true });
+    await openClientPort(host, { port, isPublished: true });
   });
 
   test("only a former member is kept from a quorum port, also after the firewall is flushed", async () => {

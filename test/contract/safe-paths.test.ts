@@ -344,7 +344,7 @@ describe("a data directory", () => {
   test("whose version-2 is a link to root's directory is neither filled nor emptied", async () => {
     createServiceUserSymlink(join(home, "version-2"), etc);
     await disableServer(host, getDirectories());
-    const closed = { dataDir: home, dataLogDir: home, record: etc, mark: "/run/mark" };
+    const closed = { dataDir: home, dataLogDir: home, record: etc, startPermit: "/run/mark" };
     await expect(host.exec(enableServerScript, closed)).rejects.toThrow(UNTRUSTED);
     const snapshot = writeToServers(
       [host],

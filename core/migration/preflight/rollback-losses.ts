@@ -20,7 +20,8 @@ import { addUnfencedQuorum } from "../../zookeeper/observation/donor";
 import type { LoggedWrite } from "../../zookeeper/server/data/changes-after";
 import { listServerNames } from "../../zookeeper/server/ensemble";
 import { describeKeptWrites, findLastKeptWrite } from "../../zookeeper/server/kept-writes";
-import { findEmptyMajority, mayHoldData, offerEmptyMajority } from "../../zookeeper/server/member-data";
+import { hasTransactionsOrPartialCopy } from "../../zookeeper/server/member-data";
+import { addLossOffer, checkNoEmptyMajority } from "../../zookeeper/server/start-checks";
 import { checkNoUnfencedQuorum } from "../../zookeeper/steps/fence/unfenced-quorum";
 import { stageOlderData } from "../../zookeeper/steps/older-data/stage";
 import { tail } from "../../zookeeper/steps/tail/tail";
@@ -45,12 +46,12 @@ export function checkConsentToEmptySource(facts: LossFacts): Problem[] {
   const { runtime, source, members: sourceMembers, history } = facts;
   // The source's files should reach up to the last transaction that the migration has copied from them.
   const lastCopiedZxid = toZxid(findLastCopiedZxid(history, "source")?.zxid);
-  const emptyMajorityProblems = findEmptyMajority(source, sourceMembers, lastCopiedZxid);
+  const emptyMajorityProblems = checkNoEmptyMajority(source, sourceMembers, lastCopiedZxid);
   if (emptyMajorityProblems.length === 0) return [];
 
   const loss = describeSourceLoss(facts, lastCopiedZxid);
   if (runtime.consent.accepts(loss)) return [];
-  return emptyMajorityProblems.map((problem) => offerEmptyMajority(problem, runtime.consent.offer(loss)));
+  return emptyMajorityProblems.map((problem) => addLossOffer(problem, runtime.consent.offer(loss)));
 }
 
 /** Refuses to open the source beside a target that still runs on hosts which SSH does not reach. */
@@ -84,7 +85,7 @@ function restartsOnOwnFiles({ donor }: LossFacts): boolean {
 }
 
 function listSourceServersWithData({ members: sourceMembers }: LossFacts): string[] {
-  return listServerNames({ servers: sourceMembers.filter(mayHoldData) });
+  return listServerNames({ servers: sourceMembers.filter(hasTransactionsOrPartialCopy) });
 }
 
 function checkConsentToLoseTarget(facts: LossFacts, lastKeptWrite: LoggedWrite | undefined): Problem[] {

@@ -14,7 +14,7 @@ import { buildStages, type Plan } from "../../engine/step";
 import type { Row } from "../../report/model";
 import { observeEnsemble, type EnsembleFacts } from "../../zookeeper/observation/observe";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
-import { hasEmptiedFiles, type DataBaseline } from "../../zookeeper/server/lineage";
+import { isEmptiedAndNotRefilled, type DataBaseline } from "../../zookeeper/server/lineage";
 import { hasTransactions, toMemberData } from "../../zookeeper/server/member-data";
 import { exchangeOlderData } from "../../zookeeper/steps/older-data/exchange";
 import { olderDataSteps } from "../../zookeeper/steps/older-data/steps";
@@ -117,7 +117,7 @@ function listCandidateServers({ servers }: EnsembleFacts, baseline: DataBaseline
     if (!seen) continue;
     const member = toMemberData(server.name, seen);
     if (!hasTransactions(member)) continue;
-    if (hasEmptiedFiles(seen, member.fileZxid ?? 0n, baseline)) emptied.push(member.name);
+    if (isEmptiedAndNotRefilled(seen, member.fileZxid ?? 0n, baseline)) emptied.push(member.name);
     else intact.push(member.name);
   }
   return intact.length > 0 ? intact : emptied;

@@ -15,7 +15,7 @@ import { formatZxid } from "../../zookeeper/protocol/files/file-name";
 import { maxZxid } from "../../zookeeper/protocol/files/zxid-order";
 import { listServerNames, type Ensemble } from "../../zookeeper/server/ensemble";
 import { readLastLoggedZxid } from "../../zookeeper/server/last-logged";
-import { findEmptyMajority } from "../../zookeeper/server/member-data";
+import { checkNoEmptyMajority } from "../../zookeeper/server/start-checks";
 import { seed } from "../../zookeeper/steps/seed/seed";
 import { hasStoppedEmptiedServer } from "../../zookeeper/steps/service/emptied-server";
 import { hasServingOriginLostData } from "../../zookeeper/steps/undo/back-up-data";
@@ -91,7 +91,7 @@ async function hasOriginLostData(
 
 /** Whether the undo would refuse to start the stopped origin, because some of its servers have lost their files. */
 async function isStoppedOriginEmptied(move: Run, { ensemble, facts }: ObservedOrigin): Promise<boolean> {
-  const problems = findEmptyMajority(ensemble, listMemberData(facts), findCopiedZxid(move));
+  const problems = checkNoEmptyMajority(ensemble, listMemberData(facts), findCopiedZxid(move));
   const couldEmptyServersElectLeader = problems.length > 0;
   return couldEmptyServersElectLeader || hasStoppedEmptiedServer(move, ensemble);
 }

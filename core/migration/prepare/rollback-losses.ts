@@ -8,7 +8,7 @@
  *   unfinished rollback has left. All later writes are lost.
  */
 import { ask } from "../../engine/ask";
-import { mayHoldData } from "../../zookeeper/server/member-data";
+import { hasTransactionsOrPartialCopy } from "../../zookeeper/server/member-data";
 import { reviewSurvivors, type ReviewedOlderData } from "../../zookeeper/steps/older-data/survivors";
 import { findDataBaseline } from "../preflight/data/data-baseline";
 import { findLastCopiedZxid } from "../preflight/split-brain/abandoned-writes";
@@ -45,7 +45,7 @@ export async function reviewOwnFiles(
 ): Promise<ReviewedOlderData | undefined> {
   const { source, facts } = participants;
   const namesWithData = listUsableSourceFiles(participants)
-    .filter(mayHoldData)
+    .filter(hasTransactionsOrPartialCopy)
     .map(({ name }) => name);
   if (namesWithData.length === 0) return undefined;
 

@@ -14,7 +14,7 @@ import { getHostAddress } from "../../zookeeper/config/args";
 import { getEpoch } from "../../zookeeper/protocol/files/zxid-order";
 import { listServerFiles } from "../../zookeeper/server/data/data-directory";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
-import { hasEmptiedFiles } from "../../zookeeper/server/lineage";
+import { isEmptiedAndNotRefilled } from "../../zookeeper/server/lineage";
 import { hasTransactions } from "../../zookeeper/server/member-data";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { ServerState } from "../../zookeeper/steps/install/observe";
@@ -96,6 +96,6 @@ async function hasMigratedData(
   return listMigratedBaselines(roster.args, migrations).every((baseline) => {
     const hasReachedSeed = fileZxid >= (baseline.seed?.zxid ?? 0n);
     // Elections raise the zxid of a server that has restarted empty too, so the names of its files are also examined.
-    return hasReachedSeed && !hasEmptiedFiles(files, fileZxid, baseline);
+    return hasReachedSeed && !isEmptiedAndNotRefilled(files, fileZxid, baseline);
   });
 }

@@ -1,6 +1,6 @@
 /** Finds the copies of data that undone moves and restores have set aside on the hosts, for `status`. Changes nothing. */
 import { askEach, listEvidence } from "../../engine/ask";
-import { listKeptCopies, type KeptCopy } from "../../zookeeper/server/data/backup";
+import { listKeptCopies, type KeptCopy } from "../../zookeeper/server/data/kept-copies";
 import type { Server } from "../../zookeeper/server/ensemble";
 
 export interface KeptCopyOnHost extends KeptCopy {

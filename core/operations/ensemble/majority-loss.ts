@@ -22,7 +22,7 @@ import {
   type Advice,
 } from "../../engine/remedy";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
-import { offerEmptyMajority } from "../../zookeeper/server/member-data";
+import { addLossOffer } from "../../zookeeper/server/start-checks";
 import { selectMembers, type Roster } from "../../zookeeper/steps/install/roster";
 import type { OlderData } from "../../zookeeper/steps/older-data/older-data";
 import type { EnsembleObservation } from "./observe-hosts";
@@ -116,7 +116,7 @@ function toConsentProblem(roster: Roster, cause: MajorityLossCause, offer: Advic
     case "dead majority":
       return deadMajorityProblem(roster.lost, offer);
     case "empty majority":
-      return offerEmptyMajority(cause.problem, offer);
+      return addLossOffer(cause.problem, offer);
     case "interrupted":
       return restartUnfinishedProblem(selectMembers(roster.args, roster.wanted), cause.earlier, offer);
   }

@@ -23,7 +23,8 @@ import { findHighestZxid, hasLeader, type SrvrAnswer } from "../protocol/srvr";
 import { listServerFiles, listVersionDirs } from "../server/data/data-directory";
 import { formatServers, type Ensemble, type ServerStatus } from "../server/ensemble";
 import { servesOtherTree, type DataBaseline, type VoterFiles } from "../server/lineage";
-import { checkNoMemberAheadOfLeader, toMemberData, type MemberData } from "../server/member-data";
+import { toMemberData, type MemberData } from "../server/member-data";
+import { checkNoMemberAheadOfLeader } from "../server/start-checks";
 
 interface DataVerdict {
   /** The proven losses. */

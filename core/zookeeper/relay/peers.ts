@@ -4,7 +4,8 @@
  */
 import { defineProblem, Refusal } from "../../engine/errors";
 import { advise, SAME_COMMAND } from "../../engine/remedy";
-import { askStatus, type QuorumAddress, type Server } from "../server/ensemble";
+import { askStatus, type Server } from "../server/ensemble";
+import type { QuorumAddress } from "../server/server-options";
 
 export interface Peer {
   readonly server: Server;

@@ -20,7 +20,8 @@ import { walkTree, type SnapshotVisitor } from "../protocol/files/snapshot";
 import { TreeSummarizer, type TreeSummary } from "../protocol/files/tree-summary";
 import { PacketType } from "../protocol/quorum-packet";
 import { readMyid } from "../server/disable";
-import type { Ensemble, QuorumAddress, Server } from "../server/ensemble";
+import type { Ensemble, Server } from "../server/ensemble";
+import type { QuorumAddress } from "../server/server-options";
 import { connectAsObserver } from "./observer-handshake";
 import type { Peer } from "./peers";
 

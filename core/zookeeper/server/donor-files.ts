@@ -15,7 +15,8 @@ import { decompressSnapshot } from "../protocol/files/unpack";
 import { getDataFilePath, listServerFiles, type NamedFile } from "./data/data-directory";
 import { seekLog } from "./data/seek-log";
 import { streamLogs, walkLogs } from "./data/walk-logs";
-import { getChildCounter, type Server } from "./ensemble";
+import type { Server } from "./ensemble";
+import { getChildCounter } from "./ensemble-settings";
 import { readLastLoggedZxid } from "./last-logged";
 
 /** A leader applies a transaction once a quorum has logged it, so its own log may lag by the time of one sync. */

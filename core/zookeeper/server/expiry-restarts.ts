@@ -3,7 +3,12 @@
  * and expired TTL znodes.
  *
  * Expiry is suspended by a JVM flag that gives the leader's checks a long interval (`expiry.ts`), so only a restart changes the
- * mode. The interval counts from the leader's election, so restarting the leader also postpones its first check.
+ * mode. The interval counts from the leader's election, so restarting the leader also postpones its first check. There are
+ * three occasions:
+ *
+ * 1. While the data is replicated, restarts keep the expiry suspended.
+ * 2. Shortly before the cutover, the followers resume it. That is harmless while they follow, because only a leader deletes.
+ * 3. After the cutover, the leader and any remaining servers resume it.
  */
 import { ask, askEach, isConfirmed, RETHROW_FAILED, selectConfirmed } from "../../engine/ask";
 import type { HandlerContext } from "../../engine/step";
@@ -11,7 +16,7 @@ import { defineScript } from "../../host/script";
 import { SUSPENDED_EXPIRY } from "../config/expiry-flag";
 import { hasLeader } from "../protocol/srvr";
 import { restartUnlessAclsAtRisk } from "./acl-loss";
-import { formatServers, listServerNames, type Ensemble, type Server } from "./ensemble";
+import { formatServers, listServerNames, type Ensemble, type Server, type ServerStatus } from "./ensemble";
 import { readZnodeExpiryMode, type Expiry } from "./expiry";
 import { awaitAllServersJoined, findLeader, waitForLeader } from "./quorum";
 
@@ -48,47 +53,77 @@ interface ExpiryRestarts {
   readonly hasClients?: boolean;
 }
 
+type Reporter = Pick<HandlerContext<unknown>, "log" | "warn">;
+
 /**
- * Restarts these servers one at a time, the leader last, so that there is only one election.
- *
- * The remaining restarts are postponed, with a warning, if the next one could damage the server's ACLs (`acl-loss.ts`),
- * or if it resumes expiry and would cost the quorum.
+ * Restarts these servers one at a time, the leader last, so that there is only one election. If one of them must not be restarted
+ * now, the remaining restarts are postponed, with a warning.
  */
 export async function restartWithExpiryMode(
   ensemble: Ensemble,
-  { servers, wanted, hasClients = false }: ExpiryRestarts,
-  { log, warn }: Pick<HandlerContext<unknown>, "log" | "warn">,
+  restarts: ExpiryRestarts,
+  reporter: Reporter,
 ): Promise<void> {
-  const resumesExpiry = wanted === "normal";
-  if (servers.length > 0) await waitForLeader(ensemble);
-  // A server that is cut off from its peers must not hold up the others.
+  if (restarts.servers.length > 0) await waitForLeader(ensemble);
+  // Only the members that serve now are waited for, so that a server that is cut off from its peers does not hold up the others.
   const servingStatuses = (await ensemble.status()).filter(hasLeader);
-  const servingMembers = ensemble.selectServers(servingStatuses.map(({ name }) => name));
-  const postpone = (postponed: readonly Server[], obstacle: string) => {
-    const finding = `the restart of ${formatServers({ servers: postponed })} is postponed, because ${obstacle}.`;
-    const advice = hasClients ? " Run pulumi up after that." : "";
-    warn(`${finding} ${POSTPONEMENT_EFFECTS[wanted]}${advice}`);
-  };
+  const servingMembers = ensemble.selectServers(listServerNames({ servers: servingStatuses }));
 
-  let pending = servers;
-  while (pending.length > 0) {
+  let pending = restarts.servers;
+  while (isNotEmpty(pending)) {
     const leader = await findLeader(servingMembers);
-    const next = pending.find(({ name }) => name !== leader?.name) ?? pending[0];
-    if (!next) return;
-    // Losing the quorum causes an election, which a server that is back to normal may win. Before the cutover, that
-    // leader would delete znodes too early.
-    if (resumesExpiry && !(await canRestartOneAndKeepQuorum(ensemble)))
-      return postpone(pending, "it would cost the quorum. That lasts until the other servers are back");
-
-    const restart = async () => {
-      await killAndStart(next, wanted, log);
-      // If there was no leader before the restart, the servers may have none to join.
-      if (leader) await awaitAllServersJoined(servingMembers);
-    };
-    const aclObstacle = await restartUnlessAclsAtRisk(next, restart, { isPaused: !hasClients, warn });
-    if (aclObstacle) return postpone(pending, aclObstacle);
+    const follower = pending.find(({ name }) => name !== leader?.name);
+    const next = follower ?? pending[0];
+    // If there is no leader before the restart, the servers may have none to join afterwards.
+    const membersToAwait = leader ? servingMembers : undefined;
+    const obstacle = await restartUnlessRisky(next, { ...restarts, ensemble, membersToAwait }, reporter);
+    if (obstacle) return reporter.warn(describePostponement(pending, obstacle, restarts));
     pending = pending.filter((server) => server !== next);
   }
+}
+
+function isNotEmpty(servers: readonly Server[]): servers is readonly [Server, ...Server[]] {
+  return servers.length > 0;
+}
+
+interface SingleRestart extends ExpiryRestarts {
+  readonly ensemble: Ensemble;
+  /** The members that must have joined a leader again before the restart is complete. */
+  readonly membersToAwait?: Ensemble;
+}
+
+/** @returns why the server was not restarted, or undefined if it was */
+async function restartUnlessRisky(
+  server: Server,
+  { ensemble, wanted, hasClients, membersToAwait }: SingleRestart,
+  { log, warn }: Reporter,
+): Promise<string | undefined> {
+  // Losing the quorum causes an election. While expiry is being resumed, a server that is back to normal may win it, and would
+  // delete znodes too early if the cutover is still to come. While expiry is being suspended, there are no clients, and the
+  // restart is needed to protect the copy.
+  const resumesExpiry = wanted === "normal";
+  if (resumesExpiry && !(await canRestartOneAndKeepQuorum(ensemble)))
+    return "it would cost the quorum. That lasts until the other servers are back";
+
+  const restart = async () => {
+    await killAndStart(server, wanted, log);
+    if (membersToAwait) await awaitAllServersJoined(membersToAwait);
+  };
+  // A restart can also damage the server's ACLs (`acl-loss.ts`).
+  return restartUnlessAclsAtRisk(server, restart, { isPaused: !hasClients, warn });
+}
+
+/** Whether a quorum remains while one server restarts. With one or two voters, it is enough that all of them serve. */
+async function canRestartOneAndKeepQuorum(ensemble: Ensemble): Promise<boolean> {
+  const voters = (await ensemble.status()).filter((status) => !isObserver(status));
+  const { quorum } = ensemble.selectServers(voters.map(({ name }) => name));
+  const servingCount = voters.filter(hasLeader).length;
+  return servingCount > quorum || servingCount === voters.length;
+}
+
+function isObserver({ server, answer }: ServerStatus): boolean {
+  if (server.observer) return true;
+  return answer?.kind === "serving" && answer.mode === "observer";
 }
 
 /**
@@ -104,23 +139,21 @@ async function killAndStart(server: Server, expiry: Expiry, log: (line: string) 
   await server.start({ suspendsExpiry });
 }
 
+function describePostponement(
+  postponed: readonly Server[],
+  obstacle: string,
+  { wanted, hasClients }: ExpiryRestarts,
+): string {
+  const finding = `the restart of ${formatServers({ servers: postponed })} is postponed, because ${obstacle}.`;
+  const advice = hasClients ? " Run pulumi up after that." : "";
+  return `${finding} ${POSTPONEMENT_EFFECTS[wanted]}${advice}`;
+}
+
 const POSTPONEMENT_EFFECTS: Readonly<Record<Expiry, string>> = {
   normal: "TTL znodes are deleted late until these servers and the leader have been restarted.",
   suspended:
     "If their leader deletes a container or TTL znode before the cutover, the data must be copied again.",
 };
-
-/** Whether a quorum remains while one server restarts. With one or two voters, it is enough that all of them serve. */
-async function canRestartOneAndKeepQuorum(ensemble: Ensemble): Promise<boolean> {
-  const statuses = await ensemble.status();
-  const observers = statuses.filter(({ answer }) => answer?.kind === "serving" && answer.mode === "observer");
-  const withKnownObservers = ensemble.withTraits({ observers: listServerNames({ servers: observers }) });
-  const { servers: voters, quorum } = withKnownObservers.voters;
-  const serving = statuses.filter(
-    (status) => hasLeader(status) && voters.some(({ name }) => name === status.name),
-  );
-  return serving.length > quorum || serving.length === voters.length;
-}
 
 /** Returns an upper bound for the milliseconds since the leader was elected. */
 export const readTermAgeScript = defineScript<{ dataDir: string }>(

@@ -1,63 +1,112 @@
 /**
- * The firewall rule that keeps clients out of a destination server until the commit, because a write there would be lost.
+ * Closes and opens the client port of a destination server with a firewall rule. Clients must stay out until the commit, because
+ * a write there would be lost.
  *
- * No ZooKeeper version can open its client port without a restart, so the server listens from the beginning and the
- * firewall rejects all connections, even local ones, except those to {@link RESERVED_ADDRESS}, a loopback address that
- * only this tool uses. The quorum ports stay open. A rejected client immediately tries its next address. The rule is
- * separate from the host's own rules, and does not survive a reboot.
+ * No ZooKeeper version can open its client port without a restart, so the server listens from the beginning, and the firewall
+ * rejects the connections, even local ones. A rejected client immediately tries its next address. The quorum ports stay open.
+ *
+ * The rule is separate from the host's own rules, and does not survive a reboot; `closed.ts` deals with that.
+ * `firewall-checks.ts` tests in advance whether a host can apply it.
  */
-import type { ComparedWarning } from "../../engine/compared-warning";
-import { requestEach } from "../../engine/concurrently";
-import { defineProblem, Refusal, type Problem } from "../../engine/errors";
+import { defineProblem, Refusal } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import type { Endpoint, Host } from "../../host/contract";
 import {
   applyRules,
   applyRulesScript,
-  canSurviveReloadScript,
   hasRules,
-  probeRules,
   removeRules,
   toApplyRulesParams,
   toRemoveRulesParams,
   type RemoveRulesParams,
 } from "../../host/firewall";
 import type { Rule, Ruleset } from "../../host/firewall/ruleset";
-import { checkUnlessDown } from "../../host/reachable";
 import { renderCommand } from "../../host/script";
 import { listClientPorts } from "../config/client-ports";
 import { RESERVED_ADDRESS } from "../protocol/reserved-address";
-import { formatServers, type Ensemble, type Server } from "./ensemble";
+import type { Server } from "./ensemble";
 import { getMarkFile } from "./forwarding-rules";
 
+/** Which ports to close. {@link toPortRuleset} turns this into the firewall's rules. */
 export interface PortRule {
+  /** The server's main client port, after which the rules are named. */
   readonly port: number;
-  /** The server's other client ports, which are closed and opened together with `port`. @default none */
-  readonly others?: readonly number[];
-  /**
-   * Whether a NAT rule may redirect the port to a container. Redirected clients are then rejected too.
-   * @default false
-   */
-  readonly published?: boolean;
+  /** Its other client ports, such as the one for TLS. @default none */
+  readonly otherPorts?: readonly number[];
+  /** Whether the server may run in a container, to which a NAT rule redirects these ports. @default false */
+  readonly isPublished?: boolean;
 }
 
-/** Builds the rule for a server's client ports without contacting the host. */
 export function buildPortRule({ ensemble }: Server): PortRule {
-  return {
-    port: ensemble.clientPort,
-    others: listClientPorts(ensemble).slice(1),
-    published: ensemble.inContainers,
-  };
-}
-
-/** Returns a shell text with the effect of {@link closeClientPort}. */
-export function renderCloseCommand(rule: PortRule): string {
-  return renderCommand(applyRulesScript, toApplyRulesParams(toRuleset(rule)));
+  const [, ...otherPorts] = listClientPorts(ensemble);
+  return { port: ensemble.clientPort, otherPorts, isPublished: ensemble.inContainers };
 }
 
 /** @throws Refusal if the host has no working firewall */
 export function closeClientPort(host: Host, rule: PortRule): Promise<void> {
-  return requireRulesApplied(host, toRuleset(rule));
+  return requireRulesApplied(host, toPortRuleset(rule));
+}
+
+export async function openClientPort(host: Host, rule: PortRule): Promise<void> {
+  await removeRules(host, toPortRuleset(rule));
+}
+
+/** The rules are found by their name, so the main port is enough to ask. */
+export function isPortClosed({ host, port }: Endpoint<Host>): Promise<boolean> {
+  return hasRules(host, toPortRuleset({ port }));
+}
+
+/** Returns {@link closeClientPort} as a shell text, which the host runs by itself after a reboot. */
+export function renderCloseCommand(rule: PortRule): string {
+  return renderCommand(applyRulesScript, toApplyRulesParams(toPortRuleset(rule)));
+}
+
+/** Returns the parameters with which the cutover's agent does the work of {@link openClientPort}. */
+export function toOpenPortParams(rule: PortRule): RemoveRulesParams {
+  return toRemoveRulesParams(toPortRuleset(rule));
+}
+
+/** Describes the port for the `observe` of a step that closes or opens it. */
+export function toPortObservation({
+  isClosed,
+  shouldBeClosed,
+}: {
+  readonly isClosed: boolean;
+  readonly shouldBeClosed: boolean;
+}): Observation<never> {
+  return { done: isClosed === shouldBeClosed, found: isClosed ? "refuses clients" : "open to clients" };
+}
+
+export function toPortRuleset({ port, otherPorts = [], isPublished }: PortRule): Ruleset {
+  const ports = [port, ...otherPorts];
+  const rules = [buildInputRule(ports)];
+  if (isPublished) rules.push(...buildContainerRules(ports));
+  return {
+    name: `pulumi_zookeeper_${port}`,
+    rules,
+    // Where the host has IPsec policies (`ip xfrm`), they block the ports too, and outlast a reload of the firewall.
+    survivesReload: true,
+    // This file holds the firewall mark by which the forwarding proxy's packets are recognized.
+    markFile: getMarkFile(port),
+    // With iptables, the container engine would put its rules ahead of ours.
+    failureWithoutNft: isPublished ? "no nft, which a server in a container needs" : undefined,
+  };
+}
+
+/**
+ * Rejects all connections but two kinds: this tool's own, at the reserved address, and those that an earlier move's forwarding
+ * diverts to its proxy. The latter lead to the other ensemble, and not to this server.
+ */
+function buildInputRule(ports: readonly number[]): Rule {
+  return { hook: "input", ports, exceptAddress: RESERVED_ADDRESS, exceptProxied: true, verdict: "reject" };
+}
+
+/** A connection that NAT redirects to a container bypasses the input hook, whether it comes from this host or from another. */
+function buildContainerRules(ports: readonly number[]): Rule[] {
+  return [
+    { hook: "output", ports, onlyDnat: true, verdict: "reject" },
+    { hook: "forward", ports, onlyDnat: true, verdict: "reject" },
+  ];
 }
 
 /** @throws Refusal if the host has no working firewall */
@@ -66,81 +115,7 @@ export async function requireRulesApplied(host: Host, ruleset: Ruleset): Promise
   if (failure !== undefined) throw new Refusal([noFirewallProblem(host.name, failure)]);
 }
 
-/** Describes the port for a step's `observe`. The step is done if the port is closed exactly when it should be. */
-export function toPortObservation(isClosed: boolean, shouldBeClosed: boolean): Observation<never> {
-  return { done: isClosed === shouldBeClosed, found: isClosed ? "refuses clients" : "open to clients" };
-}
-
-/** A preflight check that refuses hosts whose firewall tool is missing or does not work. */
-export async function checkFirewalls(servers: readonly Server[]): Promise<Problem[]> {
-  const check = async (server: Server) => {
-    // The rules are only tested and never applied. Port 0 stands in for the real one.
-    const failure = await probeRules(server.host, toRuleset({ ...buildPortRule(server), port: 0 }));
-    return failure === undefined ? [] : [noFirewallProblem(server.name, failure.replaceAll("\n", " "))];
-  };
-  const problems = servers.map((server) => checkUnlessDown(server.host, "its firewall", check(server)));
-  return (await Promise.all(problems)).flat();
-}
-
-/**
- * Warns of the servers that a reload of the firewall would open to clients. Elsewhere, IPsec policies (`ip xfrm`) block
- * the port too, and outlast a reload.
- */
-export async function collectReloadWarnings({ servers, inContainers }: Ensemble): Promise<ComparedWarning[]> {
-  const reloadSupport = await requestEach(servers, ({ host }) => host.query(canSurviveReloadScript, {}));
-  const exposed = reloadSupport
-    .filter(([, survivesReload]) => inContainers || !survivesReload)
-    .map(([server]) => server);
-  if (exposed.length === 0) return [];
-  const reason = inContainers ? "run in containers" : "lack ip xfrm";
-  return [
-    `do not reload the firewall of ${formatServers({ servers: exposed })} while they replicate: they ${reason}, so that would open them to clients`,
-  ];
-}
-
-export async function openClientPort(host: Host, rule: PortRule): Promise<void> {
-  await removeRules(host, toRuleset(rule));
-}
-
-/** The parameters of the script that {@link openClientPort} runs. */
-export function toOpenPortParams(rule: PortRule): RemoveRulesParams {
-  return toRemoveRulesParams(toRuleset(rule));
-}
-
-export function isPortClosed({ host, port }: Endpoint<Host>): Promise<boolean> {
-  return hasRules(host, toRuleset({ port }));
-}
-
-function toRuleset(rule: PortRule): Ruleset {
-  return {
-    name: `pulumi_zookeeper_${rule.port}`,
-    rules: buildFirewallRules(rule),
-    survivesReload: true,
-    markFile: getMarkFile(rule.port),
-    // A published container port needs nft, because with iptables the container engine puts its rules ahead of ours.
-    failureWithoutNft: rule.published ? "no nft, which a server in a container needs" : undefined,
-  };
-}
-
-function buildFirewallRules(rule: PortRule): Rule[] {
-  const ports = [rule.port, ...(rule.others ?? [])];
-  const reject: Rule = {
-    hook: "input",
-    ports,
-    exceptAddress: RESERVED_ADDRESS,
-    exceptProxied: true,
-    verdict: "reject",
-  };
-  if (!rule.published) return [reject];
-  return [
-    reject,
-    // A connection that NAT redirects to a container bypasses the input hook, whether it comes from this host or another.
-    { hook: "output", ports, onlyDnat: true, verdict: "reject" },
-    { hook: "forward", ports, onlyDnat: true, verdict: "reject" },
-  ];
-}
-
-const noFirewallProblem = defineProblem("live-without-firewall", (where: string, reason: string) => ({
+export const noFirewallProblem = defineProblem("live-without-firewall", (where: string, reason: string) => ({
   where,
   message:
     `the host has no usable firewall: ${reason}. ` +

@@ -1,34 +1,30 @@
-/** The production implementation of {@link Server}, which reaches ZooKeeper through the server's host. */
+/**
+ * The production implementation of {@link Server}, which reaches ZooKeeper through the server's host. The interface documents the
+ * methods. `client-endpoint.ts` chooses the address to connect to, and its fallbacks.
+ */
 import type { Duplex } from "node:stream";
 import type { Observation } from "../../engine/step";
-import { DialFailed, type Endpoint, type Host, type HostsByName } from "../../host/contract";
+import type { Host, HostsByName } from "../../host/contract";
 import { listClientPorts } from "../config/client-ports";
 import { findContainerAddress, type ServerPort } from "../discovery/process";
 import type { ZooKeeperClient } from "../protocol/client";
-import { connectZooKeeper } from "../protocol/client/connect";
 import type { Answer, FourLetterWord } from "../protocol/four-letter-words";
-import { RESERVED_ADDRESS } from "../protocol/reserved-address";
 import type { LateAnswer, SrvrAnswer } from "../protocol/srvr";
 import { joinSecuredQuorum } from "../security/quorum-login";
-import { startClientTls } from "../security/tls";
+import { buildClientEndpoint, openClientSession, queryWithContainerFallback } from "./client-endpoint";
 import { disableServer, isDisabled, type StoppedServer } from "./disable";
+import type { Ensemble, Member, Server, ServerFactory } from "./ensemble";
+import { queryFourLetterWord, querySrvr, querySrvrQuickly } from "./query-server";
 import type {
-  Ensemble,
-  Member,
   QuorumAddress,
-  Server,
   ServerConnectOptions,
-  ServerFactory,
   StartOptions,
   StatusOptions,
   StopCheckOccasion,
   StopOptions,
-} from "./ensemble";
-import { removeFence } from "./fence/fence";
-import { isPortClosed } from "./port-rule";
-import { queryFourLetterWord, querySrvr, querySrvrQuickly } from "./query-server";
+} from "./server-options";
 import { startServer } from "./start-server";
-import { ServerStillRuns, stopServer } from "./stop-server";
+import { stopMember } from "./stop-member";
 import { observeStopped } from "./stopped";
 
 export const createRemoteServer: ServerFactory = (member, ensemble, hosts) =>
@@ -58,14 +54,14 @@ class RemoteServer implements Server {
   }
 
   get endpoint(): ServerPort {
-    return this.#buildEndpoint(this.ensemble.clientPort);
+    return buildClientEndpoint(this, this.ensemble.clientPort);
   }
 
   status({ quick, from, address, port = this.ensemble.clientPort }: StatusOptions = {}): Promise<SrvrAnswer> {
-    // Another host dials the address that clients use. The server's own host may have a local one.
-    const defaultAddress = from ? this.address : this.endpoint.address;
-    const endpoint = { ...this.endpoint, host: from ?? this.host, port, address: address ?? defaultAddress };
-    return this.#queryPastFirewall(endpoint, quick ? querySrvrQuickly : querySrvr);
+    // Another host must dial the address that clients use, because `endpoint` may have a loopback address.
+    const origin = from ? { host: from, address: this.address } : this.endpoint;
+    const endpoint = { ...this.endpoint, host: origin.host, port, address: address ?? origin.address };
+    return queryWithContainerFallback(this, endpoint, quick ? querySrvrQuickly : querySrvr);
   }
 
   observeStopped(occasion?: StopCheckOccasion): Promise<Observation<never>> {
@@ -76,25 +72,8 @@ class RemoteServer implements Server {
     return startServer(this, options);
   }
 
-  async stop({ disable, kill, detach }: StopOptions = {}): Promise<void> {
-    if (disable) await this.disable();
-    // A cutover may have suspended the server, which then cannot react to its stop command, and is killed here. Its
-    // supervisor must still be told to stop it, so the command runs even if no process is left (`always`).
-    const wasFenced = await removeFence(this.endpoint);
-    const { stop, isSupervised } = this.ensemble.getCommands(this.name);
-    // The stop command of a container is always waited for. Until it ends, the container engine may restart the
-    // container, whose published port would then accept connections again.
-    const mayDetach = detach && !this.ensemble.inContainers;
-    const options = { kill, detach: mayDetach, always: wasFenced || isSupervised };
-    try {
-      await stopServer(this.endpoint, stop, options);
-    } catch (error) {
-      if (kill || !(error instanceof ServerStillRuns)) throw error;
-      // A hung JVM ignores SIGTERM. If the server still answers, the stop command is wrong, which must be reported.
-      const isHung = (await this.status()).kind === "late";
-      if (!isHung) throw error;
-      await stopServer(this.endpoint, stop, { ...options, kill: true });
-    }
+  stop(options?: StopOptions): Promise<void> {
+    return stopMember(this, options);
   }
 
   disable(): Promise<void> {
@@ -105,28 +84,14 @@ class RemoteServer implements Server {
     return isDisabled(this.host, this.#toStoppedServer());
   }
 
-  async connect({ reachesClosedPort, ...options }: ServerConnectOptions = {}): Promise<ZooKeeperClient> {
-    const { endpoint } = this;
-    try {
-      return await connectZooKeeper(endpoint, options);
-    } catch (error) {
-      // Our firewall rule may keep clients out of a server that receives a live copy. It leaves one loopback address
-      // open for this tool, the reserved address.
-      const isRefused =
-        error instanceof DialFailed && error.kind === "refused" && endpoint.address === undefined;
-      if (!reachesClosedPort || !isRefused || !(await isPortClosed(endpoint))) throw error;
-      return connectZooKeeper({ ...endpoint, address: RESERVED_ADDRESS }, options);
-    }
+  connect(options?: ServerConnectOptions): Promise<ZooKeeperClient> {
+    return openClientSession(this, options);
   }
 
   async sendFourLetterWord(word: FourLetterWord): Promise<Answer | LateAnswer> {
     // `cons` lists only the connections of the port on which it is asked (`ConsCommand`).
     const ports = word === "cons" ? listClientPorts(this.ensemble) : [this.ensemble.clientPort];
-    const answers = await Promise.all(
-      ports.map((port) =>
-        this.#queryPastFirewall(this.#buildEndpoint(port), (endpoint) => queryFourLetterWord(endpoint, word)),
-      ),
-    );
+    const answers = await Promise.all(ports.map((port) => this.#sendToPort(port, word)));
     let text = "";
     for (const answer of answers) {
       if (answer.kind !== "answered") return answer;
@@ -141,40 +106,9 @@ class RemoteServer implements Server {
     return isSecured ? joinSecuredQuorum(this.endpoint, address, dial) : dial();
   }
 
-  #buildEndpoint(port: number): ServerPort {
-    const { inContainers, dataDir, tls } = this.ensemble;
-    const address = this.#chooseLocalAddress(port);
-    const endpoint = {
-      host: this.host,
-      port,
-      ...(inContainers && { containedWith: dataDir }),
-      ...(address !== undefined && { address }),
-    };
-    if (port !== tls?.securePort) return endpoint;
-    return { ...endpoint, secure: (socket) => startClientTls(socket, endpoint) };
-  }
-
-  /** Returns the address at which the server's own host reaches this port, or undefined for the usual address. */
-  #chooseLocalAddress(port: number): string | undefined {
-    const { mayForward, tls } = this.ensemble;
-    if (tls?.isPlainLocal && port === tls.plainPort) return "127.0.0.1";
-    // The host may forward the usual address to the other ensemble. It never forwards the loopback address that this
-    // tool reserves.
-    return mayForward ? RESERVED_ADDRESS : undefined;
-  }
-
-  /**
-   * Sends a query, and repeats it at the address of the server's container if it is refused. Our firewall rule may have
-   * closed the published port to clients, but the host still reaches the container directly.
-   */
-  async #queryPastFirewall<Response extends { readonly kind: string }>(
-    endpoint: Endpoint,
-    ask: (endpoint: Endpoint) => Promise<Response>,
-  ): Promise<Response> {
-    const answer = await ask(endpoint);
-    const isClosed = answer.kind === "refused" && endpoint.address === undefined;
-    const address = isClosed ? await findContainerAddress(this.endpoint) : undefined;
-    return address === undefined ? answer : ask({ ...endpoint, address });
+  #sendToPort(port: number, word: FourLetterWord): Promise<Answer | LateAnswer> {
+    const endpoint = buildClientEndpoint(this, port);
+    return queryWithContainerFallback(this, endpoint, (tried) => queryFourLetterWord(tried, word));
   }
 
   #toStoppedServer(): StoppedServer {

@@ -12,11 +12,12 @@ import { formatExpiryFlag } from "../config/expiry-flag";
 import { type Commands } from "../config/supervisor-schema";
 import { formatAnswer, isProcessUp } from "../protocol/srvr";
 import { enableForStart, openToClients } from "./closed";
-import type { Server, StartOptions } from "./ensemble";
+import type { Server } from "./ensemble";
 import { requireExpirySuspended } from "./expiry";
 import { releaseFence } from "./fence/fence";
 import { measureJoinTimeoutMs } from "./join-time";
 import { findPeerNameProblem } from "./peer-names";
+import type { StartOptions } from "./server-options";
 import { StartWatch } from "./start-watch";
 import { awaitStopCommand } from "./stop-server";
 

@@ -1,72 +1,99 @@
 # shellcheck shell=sh
-# `stop_server PORT COMMAND SECONDS KILL CONTAINED_WITH DETACH [ALWAYS]` runs a stop command and waits for the processes that
-# listened on the port to exit. It prints nothing if they are gone, and otherwise their pids and the command's output.
+# `stop_server SERVER_PORT COMMAND_TEXT SECONDS CONTAINER_DIR [OPTION…]` runs a stop command, and waits up to SECONDS for the
+# processes that listened on the port to exit. It watches the processes rather than the command, because zkServer.sh always
+# exits with 0, and first sleeps for a second that would add to the write pause.
 #
-# - KILL: if not empty, the processes are killed before the command runs.
-# - CONTAINED_WITH: a directory that identifies a server in a container, or empty.
-# - DETACH: if not empty, the command may outlive the call. It holds a lock for `await_stop_command` while it runs. A
-#   login that cannot create the lock file waits for the command instead.
-# - ALWAYS: if not empty, the command also runs if nothing listens.
+# Prints nothing if the processes are gone. Otherwise it prints a line such as `pid 123 456`, and the command's output.
 #
-# The processes are watched rather than the command, because zkServer.sh always exits with 0, and first sleeps for a
-# second that would add to the write pause.
+# CONTAINER_DIR is a directory that identifies a server in a container, or empty. The options are these words:
+#   kill    Kill the processes before the command runs.
+#   always  Run the command even if nothing listens.
+#   detach  Return as soon as the processes are gone, although the command may still run. A lock file shows the next start that
+#           it has to wait (await-stop-command.sh). A login that cannot create that file waits for the command here.
 
+# Supplies `servers PORT CONTAINER_DIR`, which prints the pids of the servers on a port, and `is_ending PID`.
 . ../discovery/servers.sh
 
 stop_server() (
-  stop_port=$1 stop_text=$2 limit_seconds=$3 kills_first=$4 container_dir=$5 may_detach=$6 runs_always=${7:-}
-  pids=$(servers "$stop_port" "$container_dir") || exit 1
+  server_port=$1 command_text=$2 seconds=$3 container_dir=$4
+  shift 4
+  kills_first='' runs_always='' may_detach=''
+  for option; do
+    case $option in
+      kill) kills_first=yes ;;
+      always) runs_always=yes ;;
+      detach) may_detach=yes ;;
+    esac
+  done
+
+  # 1. Find the processes, and kill them if asked to.
+  pids=$(servers "$server_port" "$container_dir") || exit 1
   if [ -z "$pids" ] && [ -z "$runs_always" ]; then exit 0; fi
   if [ -n "$kills_first" ] && [ -n "$pids" ]; then
     # shellcheck disable=SC2086 # one word for each process
     kill -KILL $pids
   fi
 
-  # A server on a full disk must be stoppable too.
+  # 2. Start the command. Its output goes to /dev/shm if the disk is full, because such a server must be stoppable too.
   output_file=$(mktemp 2>/dev/null || mktemp -p /dev/shm)
-  lock=
-  if [ -n "$may_detach" ]; then take_stop_lock "/run/pulumi-zookeeper/stop-$stop_port.$$"; fi
-  (
-    # The command is passed on standard input, so that a `pkill -f` in it does not match its own shell.
-    # It does not inherit the lock on descriptor 7, so that a process that it leaves behind cannot hold the lock.
-    printf %s "$stop_text" | timeout -k 3 "$limit_seconds" sh -c 'exec 7<&-; eval "$(cat)" < /dev/null' || echo "exit code $?"
-    if [ -n "$lock" ]; then rm -f "$lock"; fi
-  ) > "$output_file" 2>&1 < /dev/null &
+  lock_file=/run/pulumi-zookeeper/stop-$server_port.$$
+  if [ -n "$may_detach" ] && lock_on_descriptor_7 "$lock_file"; then
+    is_detached=yes
+    (run_stop_command "$command_text" "$seconds"; rm -f "$lock_file") > "$output_file" 2>&1 < /dev/null &
+  else
+    is_detached=
+    (run_stop_command "$command_text" "$seconds") > "$output_file" 2>&1 < /dev/null &
+  fi
   command_pid=$!
-  # From here on, only the background job holds the lock.
+  # The background job has inherited the lock, if there is one. Closing our descriptor makes that job its only holder.
   exec 7<&-
 
-  await_server_exit "$pids" "$limit_seconds" "$kills_first"
-  if [ -z "$lock" ]; then wait $command_pid; fi
-  if [ -n "$survivors" ]; then
-    echo "pid$survivors"
-    cat "$output_file"
-  fi
+  # 3. Wait, and report.
+  has_survivors=
+  await_exit_or_print_survivors "$pids" "$seconds" "$kills_first" || has_survivors=yes
+  if [ -z "$is_detached" ]; then wait "$command_pid"; fi
+  if [ -n "$has_survivors" ]; then cat "$output_file"; fi
   rm -f "$output_file"
 )
 
-# take_stop_lock PATH
-# Creates the file, locks it on descriptor 7, and sets `lock` to its path. Leaves `lock` as it is if that fails.
-take_stop_lock() {
-  if ! (umask 022 && mkdir -p "${1%/*}" && umask 077 && : > "$1") 2>/dev/null; then return 0; fi
+# lock_on_descriptor_7 PATH
+# Creates the file and locks it. Fails, and leaves no file, if either is not possible.
+lock_on_descriptor_7() {
+  if ! (umask 022 && mkdir -p "${1%/*}" && umask 077 && : > "$1") 2>/dev/null; then return 1; fi
   exec 7< "$1"
-  if flock 7; then lock=$1; else rm -f "$1"; fi
+  if flock 7; then return 0; fi
+  rm -f "$1"
+  return 1
 }
 
-# await_server_exit PIDS SECONDS WERE_KILLED
-# Polls the processes 50 times a second for up to SECONDS, and sets `survivors` to those that remain.
-await_server_exit() {
-  awaited_pids=$1 tries=$(($2 * 50)) were_killed=$3
-  while [ $tries -gt 0 ]; do
+# run_stop_command COMMAND_TEXT SECONDS
+# Runs the command in a new shell, and ends it after SECONDS. Prints its output, and its exit code unless that is 0.
+run_stop_command() {
+  # The new shell first closes descriptor 7, so that a process that the command leaves behind cannot keep the lock. It reads
+  # the command from standard input, because a `pkill -f` in the command would otherwise match that shell's own arguments.
+  # shellcheck disable=SC2016 # the new shell expands it
+  run_standard_input='exec 7<&-; eval "$(cat)" < /dev/null'
+  printf %s "$1" | timeout -k 3 "$2" sh -c "$run_standard_input" || echo "exit code $?"
+}
+
+# await_exit_or_print_survivors PIDS SECONDS WERE_KILLED
+# Polls the processes 50 times a second. If some remain after SECONDS, prints their pids and fails.
+await_exit_or_print_survivors() {
+  awaited_pids=$1 polls_left=$(($2 * 50)) were_killed=$3
+  survivors=
+  while [ $polls_left -gt 0 ]; do
     survivors=
     for pid in $awaited_pids; do
       [ -d "/proc/$pid" ] || continue
-      # A killed process can no longer execute, although the kernel may still be freeing its memory.
+      # A killed process that is ending can no longer execute, although the kernel may still be freeing its memory.
       if [ -n "$were_killed" ] && is_ending "$pid"; then continue; fi
-      survivors="$survivors $pid"
+      survivors="${survivors:+$survivors }$pid"
     done
-    if [ -z "$survivors" ]; then return 0; fi
-    tries=$((tries - 1))
+    if [ -z "$survivors" ]; then break; fi
+    polls_left=$((polls_left - 1))
     sleep 0.02
   done
+  if [ -z "$survivors" ]; then return 0; fi
+  echo "pid $survivors"
+  return 1
 }

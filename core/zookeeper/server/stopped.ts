@@ -8,8 +8,8 @@ import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import type { HostsByName } from "../../host/contract";
 import { findServerProcesses, type ServerPort } from "../discovery/process";
-import type { StopCheckOccasion } from "./ensemble";
 import { DEFAULT_PROBE_TIMEOUT_MS, probeAllAddresses, sleepUnreferenced } from "./probe-addresses";
+import type { StopCheckOccasion } from "./server-options";
 
 interface ProbeOptions {
   /** How long to wait for connections that are neither accepted nor refused, as behind a firewall that drops packets. */

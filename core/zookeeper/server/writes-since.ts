@@ -4,14 +4,11 @@
  *
  * Every step that replaces or deletes data checks this first, and may proceed only if the result is `absent`.
  */
-import { askEach, listEvidence, RETHROW_FAILED, selectUnconfirmed, selectUnknown } from "../../engine/ask";
-import type { Loss } from "../../engine/consent";
+import { askEach, assumeIfUnknown, RETHROW_FAILED } from "../../engine/ask";
 import { formatTruncatedList } from "../../engine/errors";
 import { ABSENT, getKnownValue, knownFact, unknownFact, type Fact } from "../../engine/fact";
-import { getOppositeSide } from "../../engine/operation";
-import { formatZxid, parseFileZxid } from "../protocol/files/file-name";
-import { maxZxid } from "../protocol/files/zxid-order";
-import { findLastChangeAfter, listChangesAfter, type WriteBaseline } from "./data/changes-after";
+import { parseFileZxid } from "../protocol/files/file-name";
+import { listChangesAfter, type WriteBaseline } from "./data/changes-after";
 import { listServerFiles } from "./data/data-directory";
 import type { Ensemble, Server } from "./ensemble";
 
@@ -30,6 +27,9 @@ type Members = Pick<Ensemble, "servers" | "quorum"> & Partial<Pick<Ensemble, "lo
 
 const MAX_LISTED_WRITES = 5;
 
+/** The result for a server whose host could not be asked. */
+const UNREACHABLE: Writes = unknownFact("an unreachable host");
+
 /**
  * Reads the clients' writes after `since` from the logs of all given servers.
  * @param since the baseline, or undefined if none was recorded, which makes the result `unknown`
@@ -47,10 +47,18 @@ export async function collectWrites(
   read: (server: Server) => Promise<Writes>,
 ): Promise<Writes> {
   const answers = await askEach(servers, read, RETHROW_FAILED);
-  const writes = [...new Set(listEvidence(answers).flatMap((answer) => getKnownValue(answer) ?? []))];
-  if (writes.length > 0) return knownFact(writes);
-  const unreadable = selectUnconfirmed(answers, ({ state }) => state === "absent");
-  const unreadableVoterCount = unreadable.filter(({ observer }) => !observer).length + lost.length;
+  const results = answers.map(([server, answer]) => ({
+    server,
+    writes: assumeIfUnknown(answer, UNREACHABLE),
+  }));
+
+  const foundWrites = results.flatMap(({ writes }) => getKnownValue(writes) ?? []);
+  if (foundWrites.length > 0) return knownFact([...new Set(foundWrites)]);
+
+  const unreadableVoters = results.filter(
+    ({ server, writes }) => !server.observer && writes.state !== "absent",
+  );
+  const unreadableVoterCount = unreadableVoters.length + lost.length;
   return unreadableVoterCount < quorum ? ABSENT : unknownFact("too few readable logs");
 }
 
@@ -76,54 +84,24 @@ export async function readServerWrites(
  * @throws HostUnreachable
  */
 export async function readClientWritesOnReplica(server: Server, seedZxid?: string): Promise<Writes> {
-  return readServerWrites(server, { zxid: seedZxid ?? (await findSeedZxid(server)), isReplicating: true });
+  const zxid = seedZxid ?? String(await findSeedZxid(server));
+  return readServerWrites(server, { zxid, isReplicating: true });
 }
 
-/**
- * Describes the loss of what clients have written on these servers after `afterZxid` (decimal), for the operator to
- * accept. The description names the last write, so the operator's consent stays valid through new sessions and
- * elections, but not after another write.
- *
- * @param run see {@link Loss.run}
- */
-export async function describeDiscardedWrites(
-  { side, servers }: Pick<Ensemble, "side" | "servers">,
-  afterZxid: string | undefined,
-  run: string | undefined,
-): Promise<Loss> {
-  const readLast = async ({ host, ensemble }: Server) =>
-    (await findLastChangeAfter(host, ensemble, BigInt(afterZxid ?? 0))) ?? 0n;
-  const lastChanges = await askEach(servers, readLast, RETHROW_FAILED);
-  const unreadHosts = selectUnknown(lastChanges).map(({ name }) => name);
-  // A server without a write has reported 0.
-  const zxid = maxZxid(listEvidence(lastChanges)) || undefined;
-  const lastWriteText = zxid === undefined ? "" : `, last at zxid ${formatZxid(zxid)}`;
-  const unreadText =
-    unreadHosts.length > 0
-      ? `. ${unreadHosts.join(", ")} cannot be read, and you vouch that no server runs there`
-      : "";
-  return {
-    kind: "discarded-writes",
-    continues: getOppositeSide(side),
-    run,
-    hosts: unreadHosts,
-    zxid,
-    outcome: `without what clients have written on the ${side}${lastWriteText}, which stays only in the files on its hosts${unreadText}`,
-  };
+/** Derives from the server's snapshots the zxid with which its copy of the data began. */
+async function findSeedZxid({ host, ensemble }: Server): Promise<bigint> {
+  const { snapshots, logs } = await listServerFiles(host, ensemble);
+  const [oldest, secondOldest] = snapshots.map(({ name }) => parseFileZxid(name));
+  // A server without a snapshot may still have been started, on an empty tree. All of its logs must be read.
+  if (oldest === undefined) return 0n;
+  if (oldest !== 0n || secondOldest === undefined) return oldest;
+  // A server that has lost its files writes an empty snapshot with zxid 0, and then receives its leader's snapshot. If
+  // it has logged nothing before that second snapshot, its data begins there.
+  const hasEarlierLog = logs.some(({ name }) => parseFileZxid(name) <= secondOldest);
+  return hasEarlierLog ? 0n : secondOldest;
 }
 
 /** Formats writes for a message: `create /app, setData /clickhouse and 3 more`. */
 export function formatWriteList(writes: readonly string[]): string {
   return formatTruncatedList(writes, MAX_LISTED_WRITES);
-}
-
-/** Derives from the server's oldest snapshot the zxid with which its copy of the data began. */
-async function findSeedZxid({ host, ensemble }: Server): Promise<string> {
-  const { snapshots, logs } = await listServerFiles(host, ensemble);
-  // Without a snapshot, read from zxid 0: the server may still have been started, on an empty tree.
-  const [oldest = 0n, next = oldest] = snapshots.map(({ name }) => parseFileZxid(name));
-  // A server that has lost its files writes an empty snapshot with zxid 0, and then receives its leader's snapshot. If
-  // it has logged nothing before that second snapshot, its data begins there.
-  const wasRefilled = oldest === 0n && logs.every(({ name }) => parseFileZxid(name) > next);
-  return String(wasRefilled ? next : oldest);
 }

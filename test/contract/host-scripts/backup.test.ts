@@ -18,11 +18,11 @@ import {
   backUpVersionDirs,
   formatBackupState,
   hasBackup,
-  listKeptCopies,
   observeBackup,
-  removeKeptInvalidLogs,
   restoreVersionDirs,
 } from "../../../core/zookeeper/server/data/backup";
+import { listKeptCopies, removeKeptInvalidLogs } from "../../../core/zookeeper/server/data/kept-copies";
+import { exchangeDataForStagedSnapshot } from "../../../core/zookeeper/server/data/staged-snapshot";
 import { exchangeOlderData, exchangeOlderDataStep } from "../../../core/zookeeper/steps/older-data/exchange";
 import { createTestContext, fakeEnsemble, FakeRuntime } from "../../unit/runtime";
 import { fakeIdleHost } from "../../unit/sockets";
@@ -117,9 +117,11 @@ describe.each(["data", "data/", "logs"])("with the logs in %s", (logs) => {
 
   test("exchanges the files for a staged snapshot, and changes nothing without one", async () => {
     createFiles("snapshot.1", "log.1");
-    await expect(backUpVersionDirs(buildServer(), "r", "snapshot.9")).rejects.toThrow("is missing");
+    await expect(exchangeDataForStagedSnapshot(buildServer(), "r", "snapshot.9")).rejects.toThrow(
+      "is missing",
+    );
     writeFileSync(join(root, "data", ".pulumi-zookeeper-older-data"), "");
-    await backUpVersionDirs(buildServer(), "r", "snapshot.9");
+    await exchangeDataForStagedSnapshot(buildServer(), "r", "snapshot.9");
     expect(listFileNames()).toEqual([
       "version-2.aside-r/log.1",
       "version-2.aside-r/snapshot.1",
@@ -131,7 +133,11 @@ describe.each(["data", "data/", "logs"])("with the logs in %s", (logs) => {
     createFiles("snapshot.1", "log.1");
     const { dataDir, dataLogDir } = getDirectories();
     writeFileSync(join(dataDir, ".pulumi-zookeeper-older-data"), "");
-    await backUpVersionDirs({ host, ensemble: { dataDir, dataLogDir: dataDir } }, "r", "snapshot.9");
+    await exchangeDataForStagedSnapshot(
+      { host, ensemble: { dataDir, dataLogDir: dataDir } },
+      "r",
+      "snapshot.9",
+    );
 
     const serverHost = fakeIdleHost(createShellHost("zk1", SCRIPTS));
     serverHost.on(listFilesScript, (directories) => listServerFiles(host, directories));

@@ -144,7 +144,7 @@ test.each([
 test("a replicating server keeps only the link into /run, which also survives clean-up by age", async () => {
   await disableServer(host, directories);
   const { dataDir, dataLogDir } = directories;
-  await host.exec(enableServerScript, { dataDir, dataLogDir, record: dataDir, mark: "/run/mark" });
+  await host.exec(enableServerScript, { dataDir, dataLogDir, record: dataDir, startPermit: "/run/mark" });
   runCleanUpJob(REMOVE_WHAT_IS_OLD_NEXT_YEAR);
   expect(await isDisabled(host, directories)).toBe(false);
   expect(listDataDirEntries()).toEqual(["myid", "version-2", NO_LOG]);

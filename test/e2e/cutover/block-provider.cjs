@@ -8,13 +8,13 @@ const { join } = require("node:path");
 if (/dynamic-provider/.test(process.argv[1] ?? "")) {
   require("../harness/unbundled.cjs");
   const load = (path) => require(join(__dirname, "../../../dist/core", path));
-  const { freezeScript, pinScript } = load("zookeeper/server/fence/requests");
+  const { freezeRequest, pinRequest } = load("zookeeper/server/fence/requests");
   const { commit } = load("zookeeper/steps/cutover/commit");
   const { cutover } = load("zookeeper/steps/cutover/cutover");
   const [owner, method, count] = {
-    frozen: [freezeScript, "parse", 2],
-    pinned: [pinScript, "parse", 2],
-    unanswered: [pinScript, "parse", 3],
+    frozen: [freezeRequest, "parse", 2],
+    pinned: [pinRequest, "parse", 2],
+    unanswered: [pinRequest, "parse", 3],
     uncommitted: [cutover.handler, "observe", 2],
     journaled: [commit.handler, "apply", 1],
   }[process.env.CUTOVER_STEP];

@@ -7,16 +7,16 @@ import { readFileSync, readSync, writeSync } from "node:fs";
 import type { Script } from "../../../core/host/contract";
 import type { MigrationArgs } from "../../../core/migration/inputs/args";
 import { moveData } from "../../../core/operations/migration/move";
-import { finishScript } from "../../../core/zookeeper/server/fence/agent";
-import { freezeScript, pinScript } from "../../../core/zookeeper/server/fence/requests";
+import { finishRequest } from "../../../core/zookeeper/server/fence/agent";
+import { freezeRequest, pinRequest } from "../../../core/zookeeper/server/fence/requests";
 
 /** Each step of the protocol, as a request's nth message or answer from the first freeze on. */
 const POINTS = {
-  freeze: [freezeScript, "render", 1],
-  drain: [freezeScript, "parse", 2],
-  pin: [pinScript, "render", 1],
-  commit: [pinScript, "parse", 2],
-  finish: [finishScript, "render", 1],
+  freeze: [freezeRequest, "render", 1],
+  drain: [freezeRequest, "parse", 2],
+  pin: [pinRequest, "render", 1],
+  commit: [pinRequest, "parse", 2],
+  finish: [finishRequest, "render", 1],
 } as const;
 
 export type ProtocolStep = keyof typeof POINTS;
@@ -37,8 +37,8 @@ Object.assign(script, {
   },
 });
 
-const renderFreeze = freezeScript.render.bind(freezeScript);
-Object.assign(freezeScript, {
+const renderFreeze = freezeRequest.render.bind(freezeRequest);
+Object.assign(freezeRequest, {
   render(params: Parameters<typeof renderFreeze>[0]) {
     hasFrozen = true;
     writeSync(1, "freezing\n");

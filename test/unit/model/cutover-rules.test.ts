@@ -16,14 +16,14 @@ import { OpCode } from "../../../core/zookeeper/protocol/files/txn-types";
 import { measureLogScript } from "../../../core/zookeeper/relay/locate-log-end";
 import { LogTail } from "../../../core/zookeeper/relay/log-tail";
 import {
-  armScript,
-  commitScript,
-  freezeScript,
-  pinScript,
-  releaseScript,
+  armRequest,
+  commitRequest,
+  freezeRequest,
+  pinRequest,
+  releaseRequest,
 } from "../../../core/zookeeper/server/fence/requests";
 import { measureFlushScript } from "../../../core/zookeeper/server/fence/host-latency";
-import { openScript } from "../../../core/zookeeper/server/fence/open";
+import { openRequest } from "../../../core/zookeeper/server/fence/open";
 import { EnsembleFence } from "../../../core/zookeeper/steps/fence/ensemble-fence";
 import { writeAsUndeclaredClient } from "./clients";
 import {
@@ -97,11 +97,11 @@ test("an aborted cutover leaves the same leader serving, and the next attempt su
   const epochs = new Set<bigint | undefined>();
   let lostPins = 0;
   const failure = await up((script, host) => {
-    if (script === freezeScript) {
+    if (script === freezeRequest) {
       epochs.add(getLeader(cluster, "source")?.process?.epoch);
       writeOnSource(cluster);
     }
-    if (script === pinScript && host !== "zk-old1" && lostPins++ < 2) loseMessage(host);
+    if (script === pinRequest && host !== "zk-old1" && lostPins++ < 2) loseMessage(host);
   });
   expect(failure ?? listUnfinished("target")).toEqual([]);
   expect(lines).toContainEqual(expect.stringContaining("cutover aborted (attempt 1 of 3)"));
@@ -109,8 +109,8 @@ test("an aborted cutover leaves the same leader serving, and the next attempt su
 });
 
 test.each([
-  ["open", openScript],
-  ["commit", commitScript],
+  ["open", openRequest],
+  ["commit", commitRequest],
 ])("the request to %s is repeated if every connection drops", async (_, request) => {
   const { lines, up, listUnfinished } = await setUp();
   const sent: string[] = [];
@@ -124,7 +124,7 @@ test.each([
 
 test("a commit that reaches no source host does not report the end of the pause", async () => {
   const { lines, up } = await setUp();
-  await up((script, host) => script === commitScript && loseMessage(host));
+  await up((script, host) => script === commitRequest && loseMessage(host));
   expect(lines).toContainEqual(expect.stringContaining("unavailable for more than"));
 });
 
@@ -137,7 +137,7 @@ test("the release of pinned servers is repeated if every connection drops", asyn
     return loseMessage("zk-new1");
   });
   const failure = await up((script, host) => {
-    if (script === releaseScript && dropping.delete(host)) loseMessage(host);
+    if (script === releaseRequest && dropping.delete(host)) loseMessage(host);
   });
   expect(failure ?? listUnfinished("target")).toEqual([]);
   expect(lines).toContainEqual(expect.stringContaining("cutover aborted (attempt 1 of 3)"));
@@ -147,7 +147,7 @@ test("a target that loses its quorum during the pin is not committed to", async 
   const { cluster, up, listViolations } = await setUp();
   const failure = await up((script) => {
     // Their logs stay readable, so the comparison of the data still succeeds.
-    if (script === pinScript) applyEvent(cluster, { name: "break", args: ["zk-new2", "zk-new3"] });
+    if (script === pinRequest) applyEvent(cluster, { name: "break", args: ["zk-new2", "zk-new3"] });
   });
   expect(readJournal(cluster.servers[0]!)).not.toContain('"intent","step":"commit"');
   expect(failure).toContain("[move-undone]");
@@ -161,9 +161,9 @@ test("an aborted attempt starts the servers that its pin has killed", async () =
     disk.write(SERVER_CONFIG, `${String(disk.read(SERVER_CONFIG))}\nweight.1=1`);
   let lostPins = 0;
   const failure = await up((script, host) => {
-    if (script === pinScript && host === "zk-old3" && lostPins++ === 0) loseMessage(host);
+    if (script === pinRequest && host === "zk-old3" && lostPins++ === 0) loseMessage(host);
     // As on a host without a firewall.
-    if (script === releaseScript)
+    if (script === releaseRequest)
       for (const server of cluster.servers.filter(isPinned)) server.process = undefined;
   });
   expect(failure ?? listUnfinished("target")).toEqual([]);
@@ -186,8 +186,8 @@ describe("a run that loses its lock", () => {
   }
 
   test.each([
-    ["freezes", "freeze", freezeScript],
-    ["pins", "pin", pinScript],
+    ["freezes", "freeze", freezeRequest],
+    ["pins", "pin", pinRequest],
   ] as const)("%s no server", async (_, method, forbidden) => {
     const { up, listViolations } = await setUp();
     const lock = interceptLock();
@@ -256,7 +256,8 @@ describe("a run that loses its lock", () => {
   test("with the hosts of a rollback's destination still releases its pin", async () => {
     const { cluster, up } = await setUp(findScenario("rollback (live)"));
     const failure = await up((script) => {
-      if (script === pinScript) createPowerOffFault("zk-old1", "zk-old2", "zk-old3").begin(cluster, "target");
+      if (script === pinRequest)
+        createPowerOffFault("zk-old1", "zk-old2", "zk-old3").begin(cluster, "target");
     });
     expect(failure).toMatch(/\[lock-lost(-in-cutover)?\]/);
     expect(getMembers(cluster, "target").map(isServing)).toEqual([true, true, true]);
@@ -274,7 +275,7 @@ describe("slow disks", () => {
       return script === measureFlushScript && host !== "zk-old1" && delay(4_000);
     });
     expect(failure).toMatch(/zk-old2: a round trip with fsync takes over 3 s.*\[cutover-too-slow\]/s);
-    expect([scripts.has(freezeScript), listViolations("source")]).toEqual([false, []]);
+    expect([scripts.has(freezeRequest), listViolations("source")]).toEqual([false, []]);
     expect(await runStandbyUntilReady(cluster, { ...LIVE, active: "target" })).toMatch(
       /cutover-too-slow.*NOT READY/s,
     );
@@ -287,7 +288,7 @@ describe("slow disks", () => {
     const { up, listUnfinished } = await setUp();
     let armedAt = Infinity;
     const failure = await up((script, host) => {
-      if (script === armScript) armedAt = performance.now();
+      if (script === armRequest) armedAt = performance.now();
       return script === measureFlushScript && isSlow(host, performance.now() - armedAt) && delay(4_000);
     });
     expect(failure ?? listUnfinished("target")).toEqual([]);
@@ -300,9 +301,9 @@ describe("slow disks", () => {
       disk.write(SERVER_CONFIG, `${String(disk.read(SERVER_CONFIG))}\nweight.1=1`);
     let isPinning = false;
     const failure = await up((script, host) => {
-      isPinning ||= script === pinScript;
-      if (script === pinScript && host === "zk-old3") loseMessage(host);
-      return script === releaseScript && isPinning && delay(6_000);
+      isPinning ||= script === pinRequest;
+      if (script === pinRequest && host === "zk-old3") loseMessage(host);
+      return script === releaseRequest && isPinning && delay(6_000);
     });
     const seconds = /paused writes for (.*) s\. The last/.exec(String(failure))?.[1]?.split(" s, ");
     expect(seconds?.map((length) => Number(length) >= 6)).toEqual([true, true, true]);
@@ -313,7 +314,7 @@ test("writes during the freeze of the other servers are drained from whichever l
   const { cluster, up, listUnfinished } = await setUp();
   // The leader, zk-old3, is frozen last, and is not read.
   const failure = await up((script, host) => {
-    if (script !== freezeScript) return;
+    if (script !== freezeRequest) return;
     writeOnSource(cluster);
     if (host === "zk-old3") loseMessage(host);
   });
@@ -336,7 +337,7 @@ test("rule 2: a server whose log was not read does not count as pinned", async (
   const { up, listViolations } = await setUp();
   const failure = await up((script, host) => {
     if (script === measureLogScript && host === "zk-old1") loseMessage(host);
-    if (script === pinScript && host === "zk-old2") loseMessage(host);
+    if (script === pinRequest && host === "zk-old2") loseMessage(host);
   });
   expect(failure).toContain("found zk-old3 stopped for good; expected a majority");
   expect(listViolations("source")).toEqual([]);
@@ -347,7 +348,7 @@ test.each(["live", "snapshot"])(
   async (strategy) => {
     const { up, listViolations } = await setUp(findScenario(`migration (${strategy})`));
     const failure = await up(
-      (script, host) => script === pinScript && host !== "zk-old3" && loseMessage(host),
+      (script, host) => script === pinRequest && host !== "zk-old3" && loseMessage(host),
     );
     expect(failure).toContain("[move-undone]");
     expect(listViolations("source")).toEqual([]);
@@ -357,7 +358,7 @@ test.each(["live", "snapshot"])(
 test("rule 7: the source is not thawed once the commit may have reached the target", async () => {
   const { cluster, up, listUnfinished } = await setUp();
   const failure = await up((script, host) => {
-    if (script !== openScript || !host.startsWith("zk-new")) return;
+    if (script !== openRequest || !host.startsWith("zk-new")) return;
     if (host === "zk-new1") return;
     writeAsUndeclaredClient(cluster, getClientAddresses(cluster, "target"));
     throw new Error("the operator's process dies here");
@@ -372,7 +373,7 @@ test("rule 8: an aborted attempt ends no session on the target", async () => {
   const { cluster, up } = await setUp(findScenario("migration (live, with a consumer and no forwarding)"));
   const ended: number[] = [];
   const failure = await up((script, host) => {
-    if (script !== pinScript) return;
+    if (script !== pinRequest) return;
     const { history } = getLeader(cluster, "target")!.process!;
     const onSource = getLeader(cluster, "source")!.process!.history;
     const isClose = ({ type }: { readonly type: number }) => type === OpCode.closeSession;
@@ -391,7 +392,7 @@ test("rule 9: an election just before the freeze aborts the attempt", async () =
   const { cluster, lines, up, listUnfinished } = await setUp();
   let isDue = true;
   const failure = await up((script) => {
-    if (script !== freezeScript || !isDue) return;
+    if (script !== freezeRequest || !isDue) return;
     isDue = false;
     // The same processes elect a new leader, and acknowledge a write in its epoch.
     cluster.leaders.source = undefined;
@@ -427,8 +428,8 @@ test("a standby outlives three aborted attempts, but is copied again if an elect
   const leader = getLeader(cluster, "source")!;
   let attempts = 0;
   const failure = await up((script, host) => {
-    if (script === freezeScript && host === leader.name && ++attempts === 3) logUnsentProposal(leader);
-    if (script === pinScript) loseMessage(host);
+    if (script === freezeRequest && host === leader.name && ++attempts === 3) logUnsentProposal(leader);
+    if (script === pinRequest) loseMessage(host);
   });
   expect(failure).toMatch(/cutover-aborted.*The standby keeps its copy/s);
   expect(getLeader(cluster, "target")!.process!.tree.sessions.has(99n)).toBe(true);
@@ -451,11 +452,11 @@ test("rule 10: the target is not used if an election has dropped the tail that i
   const leader = getLeader(cluster, "source")!;
   let phase: "before" | "frozen" | "elected" = "before";
   const failure = await up((script, host) => {
-    if (script === freezeScript && phase === "before") {
+    if (script === freezeRequest && phase === "before") {
       phase = "frozen";
       logUnsentProposal(leader);
     }
-    if (script !== pinScript || phase === "elected") return;
+    if (script !== pinRequest || phase === "elected") return;
     if (host === leader.name) {
       phase = "elected";
       createPowerOffFault(leader.name).begin(cluster, "source");
@@ -478,7 +479,7 @@ test.each(["weight.1=3", "group.1=1:2:3", "oraclePath=/etc/oracle"])(
     for (const { disk } of getMembers(cluster, "source"))
       disk.write(SERVER_CONFIG, `${String(disk.read(SERVER_CONFIG))}\n${setting}`);
     const failure = await up(
-      (script, host) => script === pinScript && host === "zk-old1" && loseMessage(host),
+      (script, host) => script === pinRequest && host === "zk-old1" && loseMessage(host),
     );
     expect(failure).toContain("expected every server");
     expect(listViolations("source")).toEqual([]);

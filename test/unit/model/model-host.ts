@@ -22,7 +22,7 @@ import { HOST_LOCK_FILE } from "../../../core/journal/state-directory";
 import { explainStartFailure } from "../../../core/host/ssh/start-failure";
 import { crashHereIfRequested } from "../../../core/migration/session/crash-point";
 import { RESERVED_ADDRESS } from "../../../core/zookeeper/protocol/reserved-address";
-import { commitScript, freezeScript, pinScript } from "../../../core/zookeeper/server/fence/requests";
+import { commitRequest, freezeRequest, pinRequest } from "../../../core/zookeeper/server/fence/requests";
 import { formatFibTrie } from "../sockets";
 import { collectBytes } from "../zookeeper/protocol/recorded";
 import { findMachineByAddress, routeToClientPort } from "./clients";
@@ -60,7 +60,7 @@ const DIAL_TIMEOUT_MS = 10_000;
 const UNREACHABLE_BACKOFF_MS = 30_000;
 
 /** A cutover writes nothing to the journal between these scripts, so each of them is a crash point too. */
-const CUTOVER_SCRIPTS: readonly unknown[] = [freezeScript, pinScript, commitScript];
+const CUTOVER_SCRIPTS: readonly unknown[] = [freezeRequest, pinRequest, commitRequest];
 
 /** What the connections of one operator's process have in common. */
 export interface SharedHostState {

@@ -2,7 +2,7 @@
 import "./operator";
 import { CommandFailed } from "../../../core/engine/errors";
 import { holdLockScript } from "../../../core/journal/flock";
-import { openScript } from "../../../core/zookeeper/server/fence/open";
+import { openRequest } from "../../../core/zookeeper/server/fence/open";
 import { findLastMatchScript } from "../../../core/zookeeper/steps/verify/loaded-tree";
 import { getMembers } from "./cluster";
 import { buildProgram } from "./explorer/program";
@@ -98,7 +98,7 @@ test("a commit is withdrawn if the target's hosts answer, but cannot open their 
     script,
     params,
   ) {
-    if ((script as unknown) === openScript)
+    if ((script as unknown) === openRequest)
       throw new CommandFailed(this.name, "nft", { code: 1, output: "" });
     return exec.call(this, script, params);
   });

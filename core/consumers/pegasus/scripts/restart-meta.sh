@@ -64,9 +64,9 @@ is_listening() { [ -n "$(list_listening_sockets "$meta_port")" ]; }
 
 # Returns as soon as the server's process has exited. With `detach`, the user's command may still be running then.
 stop_meta() {
-  no_kill="" no_container=""
+  no_container=""
   # `stop_server` prints nothing unless a process has survived.
-  survivors=$(exec 2>&1 8>&-; stop_server "$meta_port" "$stop_command" "$stop_seconds" "$no_kill" "$no_container" detach)
+  survivors=$(exec 2>&1 8>&-; stop_server "$meta_port" "$stop_command" "$stop_seconds" "$no_container" detach)
   if [ -n "$survivors" ]; then finish "not stopped" "$survivors"; fi
 }
 

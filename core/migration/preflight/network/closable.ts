@@ -11,7 +11,7 @@ import { getTargetSettings, type TargetArgs } from "../../../zookeeper/config/ta
 import { RESERVED_ADDRESS } from "../../../zookeeper/protocol/reserved-address";
 import { probePort } from "../../../zookeeper/protocol/try-port";
 import type { Ensemble } from "../../../zookeeper/server/ensemble";
-import { checkFirewalls } from "../../../zookeeper/server/port-rule";
+import { checkFirewalls } from "../../../zookeeper/server/firewall-checks";
 import { checkServersAtReservedAddress } from "./check-reserved-address";
 
 /** Whether each side can be closed: the target for the migration, and the source for its rollback. */

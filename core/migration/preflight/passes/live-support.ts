@@ -8,7 +8,7 @@
  */
 import type { Problem } from "../../../engine/errors";
 import type { Ensemble } from "../../../zookeeper/server/ensemble";
-import { checkFirewalls } from "../../../zookeeper/server/port-rule";
+import { checkFirewalls } from "../../../zookeeper/server/firewall-checks";
 import { checkReplicationCanKeepUp } from "../data/load";
 import { checkTargetKnowsAclSchemes } from "../data/snapshot-checks";
 import { memoizePerObservation, type ObservedMigration } from "../facts";

@@ -15,13 +15,14 @@ import { advise, OR, repair, SAME_COMMAND, type Advice } from "../../../engine/r
 import type { Step } from "../../../engine/step";
 import { checkDataIntact } from "../../../zookeeper/observation/data-intact";
 import { hasLeader } from "../../../zookeeper/protocol/srvr";
+import { describeDiscardedWrites } from "../../../zookeeper/server/discarded-writes";
 import {
   formatServers,
   listServerNames,
   type Ensemble,
   type EnsemblePair,
 } from "../../../zookeeper/server/ensemble";
-import { describeDiscardedWrites, type Writes } from "../../../zookeeper/server/writes-since";
+import type { Writes } from "../../../zookeeper/server/writes-since";
 import { commit } from "../../../zookeeper/steps/cutover/commit";
 import { toResultReader } from "../../../zookeeper/steps/definition/result-reader";
 import { tail } from "../../../zookeeper/steps/tail/tail";

@@ -8,13 +8,14 @@ import { defineProblem, type Problem } from "../../../engine/errors";
 import type { ActiveSide } from "../../../engine/operation";
 import { advise, OR, repair, type Advice } from "../../../engine/remedy";
 import { hasLeader } from "../../../zookeeper/protocol/srvr";
+import { describeDiscardedWrites } from "../../../zookeeper/server/discarded-writes";
 import {
   formatServers,
   listServerNames,
   type Ensemble,
   type Server,
 } from "../../../zookeeper/server/ensemble";
-import { describeDiscardedWrites, type Writes } from "../../../zookeeper/server/writes-since";
+import type { Writes } from "../../../zookeeper/server/writes-since";
 import type { MigrationContext } from "../../state/context";
 import { findLastCopiedZxid, formatStrayWrites, readWritesSinceAbandoned } from "./abandoned-writes";
 import { toDisableRemedy } from "./disable-remedy";

@@ -72,7 +72,7 @@ async function undoOnOlderData(session: MigrationSession, run: MoveRun): Promise
 async function undoBeforeNextRollback(session: MigrationSession, run: MoveRun): Promise<void> {
   const leftOvers = await undoToleratingDestinationFailures(session, run, {
     to: run.plan.operation.to,
-    accepted: { side: getOrigin(run), mayLackData: true },
+    accepted: { side: getOrigin(run), acceptedLoss: "provisional" },
   });
   if (leftOvers.length > 0) await logLossOffers(session);
 }
@@ -82,7 +82,7 @@ async function undoAndAdoptOriginData(session: MigrationSession, run: MoveRun): 
   const origin = getOrigin(run);
   const leftOvers = await undoToleratingDestinationFailures(session, run, {
     to: run.plan.operation.to,
-    accepted: { side: origin, mayLackData: true, mayServeWithoutData: true },
+    accepted: { side: origin, acceptedLoss: "final" },
   });
   await recordBaseline(session, origin, await session.runtime.ensemble(origin).status({ quick: true }));
   if (leftOvers.length > 0) await logLossOffers(session);

@@ -7,8 +7,22 @@ import type { Host, Script } from "../../../host/contract";
 import { Deadline } from "../../../host/deadline";
 import { defineResidentProgram } from "../../../host/resident";
 
-/** The list names the Python modules in this directory that make up the agent. */
-const defineRequest = defineResidentProgram(__dirname, ["system", "files", "network", "fence", "agent"]);
+/** The Python modules in this directory that make up the agent, each after those that it imports. */
+const MODULES = [
+  "system",
+  "files",
+  "network",
+  "fence_store",
+  "server_processes",
+  "pin",
+  "watchdogs",
+  "fence",
+  "fence_requests",
+  "open_request",
+  "agent",
+];
+
+const defineRequest = defineResidentProgram(__dirname, MODULES);
 
 /** Far longer than a healthy agent takes, even with iptables. */
 const RESEND_AFTER_MS = 2_000;
@@ -19,18 +33,25 @@ export interface AgentAnswer<Result> {
   readonly refusal?: string;
 }
 
-/**
- * Defines a request, which is then sent like a script, with `host.exec`.
- * @param name the method of `Agent` in agent.py
- * @param parse turns the agent's JSON answer, whose result has the type `Raw`, into the caller's result
- * @param encode turns the parameters into the JSON that the method receives
- */
-export function defineAgentRequest<Params extends object, Result, Raw = never>(
-  name: string,
-  parse: (answer: AgentAnswer<Raw>) => Result,
-  encode: (params: Params) => object = (params) => params,
-) {
-  return defineRequest(name, { encode, parse: (output) => parse(JSON.parse(output) as AgentAnswer<Raw>) });
+interface RequestDefinition<Params, Result, JsonResult> {
+  /** A key of `REQUEST_CLASSES` in agent.py. */
+  readonly name: string;
+  /** Turns the parameters into the JSON that the agent receives. */
+  readonly encode: (params: Params) => object;
+  /** Turns the agent's answer into the caller's result. */
+  readonly parse: (answer: AgentAnswer<JsonResult>) => Result;
+}
+
+/** Defines a request, which is then sent like a script, with `host.exec`. */
+export function defineAgentRequest<Params, Result, JsonResult = never>({
+  name,
+  encode,
+  parse,
+}: RequestDefinition<Params, Result, JsonResult>) {
+  return defineRequest(name, {
+    encode,
+    parse: (output) => parse(JSON.parse(output) as AgentAnswer<JsonResult>),
+  });
 }
 
 /**
@@ -61,12 +82,16 @@ export async function execOrResend<Params>(
 /** The `parse` of a request whose answer carries no result. */
 export function ignoreAnswer(): void {}
 
-export const finishScript = defineAgentRequest<Record<string, never>, void>("finish", ignoreAnswer);
+export const finishRequest = defineAgentRequest({
+  name: "finish",
+  encode: (params: Record<string, never>) => params,
+  parse: ignoreAnswer,
+});
 
 /**
  * Has the host do the work that it has deferred in order to leave the CPU to reconnecting clients, and waits for that.
  * Without this request, the host begins a second after its last answer.
  */
 export function finishDeferredWork(host: Host): Promise<void> {
-  return host.exec(finishScript, {});
+  return host.exec(finishRequest, {});
 }

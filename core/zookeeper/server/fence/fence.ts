@@ -25,13 +25,13 @@ import type { Server } from "../ensemble";
 import { getMarkFile, toBeginForwardingParams, type Forwarding } from "../forwarding-rules";
 import { execOrResend } from "./agent";
 import {
-  armScript,
-  commitScript,
-  freezeScript,
-  pinScript,
+  armRequest,
+  commitRequest,
+  freezeRequest,
+  pinRequest,
   readFenceScript,
-  releaseScript,
-  removeFenceScript,
+  releaseRequest,
+  removeFenceRequest,
   type CommitParams,
   type FenceState,
   type FrozenFiles,
@@ -69,7 +69,7 @@ export async function armFence(server: Server): Promise<ArmedFence> {
   const directories = { dataDir: ensemble.dataDir, dataLogDir: ensemble.dataLogDir };
   const config = getKnownValue(await readRunningConfig(host, processes[0], directories));
   const fence = { port: endpoint.port, attempt: randomBytes(8).toString("hex") };
-  const refusal = await host.exec(armScript, {
+  const refusal = await host.exec(armRequest, {
     ...fence,
     pids: processes.map(({ pid }) => pid),
     server: { ...directories, alone: ensemble.servers.length === 1 },
@@ -90,8 +90,8 @@ export async function armFence(server: Server): Promise<ArmedFence> {
  */
 export function prepareCutover(server: Server, attempt: string, forwarding?: Forwarding): Promise<void> {
   return server.host.warmUp([
-    pinScript.render({ port: server.endpoint.port, attempt }),
-    commitScript.render(toCommitParams(server, attempt, forwarding)),
+    pinRequest.render({ port: server.endpoint.port, attempt }),
+    commitRequest.render(toCommitParams(server, attempt, forwarding)),
   ]);
 }
 
@@ -108,7 +108,7 @@ export async function freezeServer(
   // A run that has lost the migration's lock could not commit, so it must not pause writes. The host would not refuse
   // the request, because it knows only whether a later run has begun.
   host.lockLost?.throwIfAborted();
-  const { refusal, ...files } = await host.exec(freezeScript, {
+  const { refusal, ...files } = await host.exec(freezeRequest, {
     port: endpoint.port,
     attempt,
     leaseCentiseconds: Math.floor(leaseMs / 10),
@@ -121,7 +121,7 @@ export async function freezeServer(
 /** @throws MigrationError `fence-refused` if the lease has expired, or if the server has run since it was frozen */
 export async function pinServer({ host, endpoint }: Server, attempt: string): Promise<void> {
   host.lockLost?.throwIfAborted();
-  const refusal = await host.exec(pinScript, { port: endpoint.port, attempt });
+  const refusal = await host.exec(pinRequest, { port: endpoint.port, attempt });
   if (refusal !== undefined) throw createRefusedError(host, refusal);
 }
 
@@ -135,7 +135,7 @@ export async function pinServer({ host, endpoint }: Server, attempt: string): Pr
  * otherwise.
  */
 export function commitFence(server: Server, attempt: string, forwarding?: Forwarding): Promise<void> {
-  return execOrResend(server.host, commitScript, toCommitParams(server, attempt, forwarding));
+  return execOrResend(server.host, commitRequest, toCommitParams(server, attempt, forwarding));
 }
 
 /**
@@ -149,7 +149,7 @@ export async function releaseFence(
 ): Promise<{ hasExited: boolean }> {
   const releasedAttempt = attempt ?? (await readFence(endpoint))?.attempt;
   if (releasedAttempt === undefined) return { hasExited: false };
-  return endpoint.host.exec(releaseScript, { port: endpoint.port, attempt: releasedAttempt });
+  return endpoint.host.exec(releaseRequest, { port: endpoint.port, attempt: releasedAttempt });
 }
 
 /**
@@ -159,7 +159,7 @@ export async function releaseFence(
 export async function removeFence(endpoint: Endpoint<Host>): Promise<boolean> {
   const fence = await readFence(endpoint);
   if (!fence) return false;
-  return endpoint.host.exec(removeFenceScript, { port: endpoint.port, attempt: fence.attempt });
+  return endpoint.host.exec(removeFenceRequest, { port: endpoint.port, attempt: fence.attempt });
 }
 
 /** @returns undefined if the server has no fence. A reboot removes the fence, but the server stays disabled. */

@@ -1,6 +1,6 @@
 """Changes the firewall and resets connections without starting a program, which takes most of a script's time.
 
-agent.py uses these functions while clients wait for a cutover. They cover only the usual case, and each returns
+The agent uses these functions while clients wait for a cutover. They cover only the usual case, and each returns
 whether it has worked. If it has not, the caller runs the script in host/firewall/ that covers every case,
 including iptables.
 """

@@ -37,12 +37,12 @@ interface ClosedServer {
 /** Admits clients to a server, in one round trip. The other ensemble must already have stopped accepting writes. */
 export async function admitClients(server: Server, options: { readonly isClosed: boolean }): Promise<void> {
   const admission = buildAdmission(server, options);
-  if (admission.forwarding || admission.closed) await execOrResend(server.host, openScript, admission);
+  if (admission.forwarding || admission.closed) await execOrResend(server.host, openRequest, admission);
 }
 
 /** Warms up the host of a closed server for {@link admitClients}. Changes nothing. */
 export function prepareAdmission(server: Server): Promise<void> {
-  return server.host.warmUp([openScript.render(buildAdmission(server, { isClosed: true }))]);
+  return server.host.warmUp([openRequest.render(buildAdmission(server, { isClosed: true }))]);
 }
 
 function buildAdmission(server: Server, { isClosed }: { readonly isClosed: boolean }): Admission {
@@ -55,10 +55,14 @@ function buildAdmission(server: Server, { isClosed }: { readonly isClosed: boole
 }
 
 /**
- * The request for the method `open` of agent.py. The agent changes the firewall by itself where it can, which is faster than
+ * The request that open_request.py carries out. The agent changes the firewall by itself where it can, which is faster than
  * running a script. For the other cases, the request carries the shell text of the scripts that do the same.
  */
-export const openScript = defineAgentRequest<Admission, void>("open", ignoreAnswer, encodeOpenRequest);
+export const openRequest = defineAgentRequest({
+  name: "open",
+  encode: encodeOpenRequest,
+  parse: ignoreAnswer,
+});
 
 function encodeOpenRequest({ forwarding, closed }: Admission) {
   return {

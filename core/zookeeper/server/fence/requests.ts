@@ -1,30 +1,76 @@
 /**
- * Encodes the requests with which `fence.ts` drives the fence of a server during a cutover, and decodes their answers. Each
- * request is a method of the same name in `agent.py`. `fence.ts` explains the transitions. In short, a fence
- * first freezes the server's process, and is then pinned: the server is kept from starting, and its ports are blocked.
+ * The requests with which `fence.ts` drives the fence of a server during a cutover. `fence_requests.py` carries them out on the
+ * host.
+ *
+ * A request is sent like a script, with `host.exec`. `encode` turns its parameters into the JSON that the agent receives.
+ * The agent answers with a `result`, or with a `refusal` that says why the fence does not
+ * allow the request. `parse` turns that answer into what the caller gets.
  */
-import {
-  applyRulesScript,
-  removeRulesScript,
-  toApplyRulesParams,
-  toRemoveRulesParams,
-} from "../../../host/firewall";
 import { beginForwardingScript, type DestinationParams } from "../../../host/firewall/forwarding";
-import { renderNft } from "../../../host/firewall/nft";
-import { PROXIED_MARK, type Ruleset } from "../../../host/firewall/ruleset";
 import { defineScript, renderCommand } from "../../../host/script";
 import { parseFileName, parseFileZxid } from "../../protocol/files/file-name";
-import {
-  disableServerScript,
-  enableServerScript,
-  formatDisabledNotice,
-  isDisabledScript,
-  type StoppedServer,
-} from "../disable";
-import { getMarkFile } from "../forwarding-rules";
 import { defineAgentRequest, ignoreAnswer, type AgentAnswer } from "./agent";
+import { buildFenceSettings, getProxyMark, type FenceParams } from "./settings";
 
+/** Stores the fence's settings on the host, and starts its watchdogs. Returns the refusal, if any. */
+export const armRequest = defineAgentRequest({ name: "arm", encode: buildFenceSettings, parse: getRefusal });
+
+/** Suspends the server under a lease, and reads its files. */
+export const freezeRequest = defineAgentRequest({
+  name: "freeze",
+  encode: (params: FreezeParams) => params,
+  parse: parseFreezeAnswer,
+});
+
+/** Disables the frozen server, and blocks its ports. Returns the refusal, if any. */
+export const pinRequest = defineAgentRequest({
+  name: "pin",
+  encode: (params: FenceParams) => params,
+  parse: getRefusal,
+});
+
+/** Begins to forward the client port if asked to, resets the clients' connections, and kills the server. */
+export const commitRequest = defineAgentRequest({
+  name: "commit",
+  encode: encodeCommit,
+  parse: ignoreAnswer,
+});
+
+/** Undoes the freeze and the pin. Returns whether the process that was frozen is gone. */
+export const releaseRequest = defineAgentRequest({
+  name: "release",
+  encode: (params: FenceParams) => params,
+  parse: ({ result }: AgentAnswer<boolean>) => ({ hasExited: result === true }),
+});
+
+/** Removes the fence of a server that stays stopped. Returns whether the server was frozen or killed. */
+export const removeFenceRequest = defineAgentRequest({
+  name: "remove",
+  encode: (params: FenceParams) => params,
+  parse: ({ result }: AgentAnswer<boolean>) => result === true,
+});
+
+/** `fence.py` describes the states. */
 export type FenceState = "armed" | "frozen" | "pinning" | "pinned" | "releasing" | "committed";
+
+/** An ordinary script, which needs no agent. Returns undefined if the server has no fence. */
+export const readFenceScript = defineScript<{ port: number }>(__dirname, "read-state.sh").returning(
+  (output) => {
+    const state = output.first("state");
+    const attempt = output.first("attempt");
+    return state && attempt ? { state: state as FenceState, attempt } : undefined;
+  },
+);
+
+function getRefusal({ refusal }: AgentAnswer<never>): string | undefined {
+  return refusal;
+}
+
+interface FreezeParams extends FenceParams {
+  readonly leaseCentiseconds: number;
+  /** The part of a transaction log to send with the answer, which saves a round trip in the write pause. */
+  readonly window?: { readonly name: string; readonly offset: number; readonly length: number };
+}
 
 /** What a server had on its disk when it froze. */
 export interface FrozenFiles {
@@ -32,126 +78,47 @@ export interface FrozenFiles {
   readonly epoch?: bigint;
   /** The names of its transaction logs, in zxid order. */
   readonly logs: readonly string[];
-  /** The bytes at the position that `freezeServer` was given, up to `FREEZE_WINDOW_BYTES`. */
+  /** The bytes of the requested window. Undefined if there are none, because that may mean that the read has failed. */
   readonly window?: Buffer;
 }
 
-interface FenceParams {
-  readonly port: number;
-  /** The random id of this attempt at a cutover. */
-  readonly attempt: string;
+/** {@link FrozenFiles} as the agent sends them. */
+interface FrozenFilesJson {
+  /** In decimal. */
+  readonly epoch: string | null;
+  readonly logs: readonly string[];
+  /** In Base64. */
+  readonly window: string;
 }
 
-interface ArmParams extends FenceParams {
-  readonly pids: readonly number[];
-  readonly server: StoppedServer;
-  /** The `dataDir` of a server that may run in a container, by which its process is found. */
-  readonly containedWith?: string;
-  /** The firewall rules that block the server's ports at the pin. Without them, the pin kills the server instead. */
-  readonly ruleset?: Ruleset;
-}
-
-interface FreezeParams extends FenceParams {
-  readonly leaseCentiseconds: number;
-  /** The part of a transaction log to send with the answer. */
-  readonly window?: { readonly name: string; readonly offset: number; readonly length: number };
+function parseFreezeAnswer({
+  result,
+  refusal,
+}: AgentAnswer<FrozenFilesJson>): FrozenFiles & { refusal?: string } {
+  const logs = (result?.logs ?? []).filter((name) => parseFileName(name)?.kind === "log");
+  return {
+    refusal,
+    epoch: result?.epoch ? BigInt(result.epoch) : undefined,
+    logs: logs.toSorted((a, b) => (parseFileZxid(a) < parseFileZxid(b) ? -1 : 1)),
+    window: result?.window ? Buffer.from(result.window, "base64") : undefined,
+  };
 }
 
 export interface CommitParams extends FenceParams {
+  /** The ports whose connections are reset. */
   readonly clientPorts: readonly number[];
+  /** Set if the host must forward its client port to the new ensemble. */
   readonly forwarding?: DestinationParams;
 }
 
-const resolveDirectoriesScript = defineScript<{ dataDir: string; dataLogDir: string }>(
-  __dirname,
-  "resolve-directories.sh",
-);
-
-const findServersScript = defineScript<{ port: number; containedWith?: string }>(
-  __dirname,
-  "find-servers.sh",
-);
-
-const getRefusal = ({ refusal }: AgentAnswer<never>) => refusal;
-
-/** The firewall mark of the forwarding proxy's packets: the default, and the file in which the host may have another. */
-const toMarkParams = (port: number) => ({ mark: PROXIED_MARK, markFile: getMarkFile(port) });
-
-/**
- * Prepares the fence. The host stores these settings, including the shell text of each script that fence.py runs, so
- * that its watchdog processes can undo a pin even if this tool is gone.
- */
-export const armScript = defineAgentRequest("arm", getRefusal, (params: ArmParams) => {
-  const { port, attempt, pids, server, containedWith, ruleset } = params;
-  const directories = { dataDir: server.dataDir, dataLogDir: server.dataLogDir };
-  const renderUnblock = ({ wasApplied }: { wasApplied: boolean }) =>
-    ruleset ? renderCommand(removeRulesScript, { ...toRemoveRulesParams(ruleset), wasApplied }) : "true";
+function encodeCommit({ forwarding, ...params }: CommitParams): object {
+  const withoutForwarding = { ...params, ...getProxyMark(params.port) };
+  if (!forwarding) return withoutForwarding;
   return {
-    port,
-    attempt,
-    pids,
-    ...toMarkParams(port),
-    alone: server.alone,
-    notice: formatDisabledNotice(server.dataLogDir),
-    nftInput: ruleset && renderNft(ruleset),
-    resolve: renderCommand(resolveDirectoriesScript, directories),
-    findServers: renderCommand(findServersScript, { port, containedWith }),
-    disable: renderCommand(disableServerScript, server),
-    isDisabled: renderCommand(isDisabledScript, server),
-    enable: renderCommand(enableServerScript, directories),
-    // Without a ruleset, this is the shell command `false`. Its failure makes the pin kill the server.
-    block: ruleset ? renderCommand(applyRulesScript, toApplyRulesParams(ruleset)) : "false",
-    // fence.py runs the second form if it has blocked the ports. That form fails unless it sees that the rules are
-    // gone.
-    unblock: renderUnblock({ wasApplied: false }),
-    unblockApplied: renderUnblock({ wasApplied: true }),
+    ...withoutForwarding,
+    // The agent switches the prepared forwarding on by itself, through the files in this folder.
+    stateFolder: forwarding.stateFolder,
+    // If it cannot, it runs this script. The destination was resolved before the write pause, and is not looked up again.
+    beginForwarding: renderCommand(beginForwardingScript, { ...forwarding, keepsDestination: true }),
   };
-});
-
-/** The agent sends the epoch as decimal text, and the window in Base64. */
-export const freezeScript = defineAgentRequest<
-  FreezeParams,
-  FrozenFiles & { refusal?: string },
-  { epoch: string | null; logs: string[]; window: string }
->("freeze", ({ result, refusal }) => ({
-  refusal,
-  epoch: result?.epoch ? BigInt(result.epoch) : undefined,
-  logs: (result?.logs ?? [])
-    .filter((name) => parseFileName(name)?.kind === "log")
-    .sort((a, b) => (parseFileZxid(a) < parseFileZxid(b) ? -1 : 1)),
-  // An empty window may mean that the read has failed, so the caller reads again.
-  window: result?.window ? Buffer.from(result.window, "base64") : undefined,
-}));
-
-export const pinScript = defineAgentRequest<FenceParams, string | undefined>("pin", getRefusal);
-
-export const commitScript = defineAgentRequest<CommitParams, void>(
-  "commit",
-  ignoreAnswer,
-  ({ forwarding, ...params }) => ({
-    ...params,
-    ...toMarkParams(params.port),
-    stateFolder: forwarding?.stateFolder,
-    beginForwarding:
-      forwarding && renderCommand(beginForwardingScript, { ...forwarding, keepsDestination: true }),
-  }),
-);
-
-/** The agent answers whether the process that was frozen is gone. */
-export const releaseScript = defineAgentRequest<FenceParams, { hasExited: boolean }, boolean>(
-  "release",
-  ({ result }) => ({ hasExited: result === true }),
-);
-
-/** The agent answers whether the server was frozen or killed. */
-export const removeFenceScript = defineAgentRequest<FenceParams, boolean, boolean>(
-  "remove",
-  ({ result }) => result === true,
-);
-
-export const readFenceScript = defineScript<{ port: number }>(__dirname, "read-state.sh").returning(
-  (output) => {
-    const [state, attempt] = [output.first("state"), output.first("attempt")];
-    return state && attempt ? { state: state as FenceState, attempt } : undefined;
-  },
-);
+}

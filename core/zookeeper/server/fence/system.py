@@ -1,4 +1,4 @@
-"""Processes, locks and small files, for the programs that do a host's part of a cutover (agent.py, fence.py).
+"""Processes, locks, small files and errors, for the programs that do a host's part of a cutover (agent.py, fence.py).
 
 The functions behave the same in Python 2.7 and 3. All text is a native `str`.
 """
@@ -32,6 +32,10 @@ Result = collections.namedtuple("Result", "code stdout stderr")
 
 class ScriptError(Exception):
     """The message is the script's output."""
+
+
+class RefusalError(Exception):
+    """The fence does not allow a request. The message completes "cannot suspend ZooKeeper, because"."""
 
 
 def to_str(data):

@@ -3,28 +3,28 @@
 # the server exits, and renames myid back.
 #
 # If the file $record exists, the server must stay closed to clients (closed.ts). Its invalid log is then replaced by a link to
-# $mark, a file in /run, so that it cannot start after a reboot has removed its firewall rule. In that case the script prints
-# `closed=yes`, and also `rebooted=yes` if the mark is missing.
+# $start_permit, a file in /run, so that it cannot start after a reboot has removed its firewall rule. In that case the script prints
+# `closed=yes`, and also `rebooted=yes` if the permit is missing.
 . ../../../host/flush.sh
 . ../../../host/safe-paths.sh
 . ./disabled-state.sh
-: "${data_dir?}" "${data_log_dir?}" "${record?}" "${mark?}"
+: "${data_dir?}" "${data_log_dir?}" "${record?}" "${start_permit?}"
 
 link_invalid_log_to_mark() {
-  if [ ! -d "$logs" ]; then
+  if [ ! -d "$txn_log_dir" ]; then
     enter_dir "$data_log_dir"
     create_version_dir "$(find_server_owner "$data_dir" "$data_log_dir")"
     flush_paths .
   fi
-  enter_dir "$logs"
-  ln -sfT "$mark" "$NO_LOG" || exit 1
+  enter_dir "$txn_log_dir"
+  ln -sfT "$start_permit" "$NO_LOG" || exit 1
   touch -h -t "$FUTURE_TIMESTAMP" "$NO_LOG" || exit 1
   rm -rf "$NO_LOG_DIR"
   flush_paths .
 }
 
 remove_invalid_logs() {
-  enter_dir "$logs"
+  enter_dir "$txn_log_dir"
   rm -rf "$NO_LOG_DIR" "$NO_LOG"
   flush_paths .
 }
@@ -41,9 +41,9 @@ restore_myid() {
 
 if [ -e "$record" ]; then
   echo closed=yes
-  if [ ! -s "$mark" ]; then echo rebooted=yes; fi
+  if [ ! -s "$start_permit" ]; then echo rebooted=yes; fi
   link_invalid_log_to_mark
-elif [ -d "$logs" ]; then
+elif [ -d "$txn_log_dir" ]; then
   remove_invalid_logs
 fi
 if [ -e "$data_dir/$RENAMED_MYID" ]; then restore_myid; fi

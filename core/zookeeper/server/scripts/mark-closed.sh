@@ -1,20 +1,52 @@
 #!/bin/sh
-# Makes sure that a server whose client port the firewall has closed stays closed after a reboot; see closed.ts. Prints nothing.
-#   record         the file to create that says that the server is closed. It holds $close_command.
-#   close_command  the shell text that applies the firewall rule
-#   mark           the file to create in /run that says that the rule was applied since the last boot
-#   env_file       the zookeeper-env.sh of a server that this package has installed, or empty
+# A firewall rule has just closed a server's client port (closed.ts). A reboot would remove that rule, so this script creates
+# the files that keep the server from coming up open to clients. Prints nothing.
+#   record         The file to create that says that the server is closed. It outlives a reboot, and holds $close_command.
+#   close_command  The shell text that applies the firewall rule.
+#   start_permit   The file to create in /run, which disappears in a reboot together with the rule. Before each start,
+#                  enable-server.sh puts a link to it among the server's transaction logs. The server exits if the link dangles.
+#   env_file       The zookeeper-env.sh of a server that this package has installed, or empty.
+#
+# The link is lost if somebody deletes the server's logs, so the host also gets a boot guard. With systemd, that is a unit that
+# applies the rule at boot. Otherwise it is a check in $env_file. If neither is possible, the link is the only protection.
+#
+# From the includes:
+#   enter_dir PATH [create]       changes the directory, optionally creating it, or exits if the path has an untrusted link
+#   enter_scratch NAME            creates a subdirectory that no other user can access, and changes to it
+#   write_durably, move_durably   write standard input to a file, or rename a file, and flush the result
+#   $units, $unit_file, $unit_link  systemd's directory, the unit's file there, and the link that enables the unit
 . ../../../host/flush.sh
 . ../../../host/safe-paths.sh
 . ./closed-unit.sh
-: "${record?}" "${mark?}" "${close_command?}" "${env_file?}"
+: "${record?}" "${start_permit?}" "${close_command?}" "${env_file?}"
 set -e
 
-install_boot_unit() {
-  write_durably "$unit_file" <<EOF
+record_dir=${record%/*}
+conf_dir=${env_file%/*}
+
+main() {
+  if [ -s "$record" ] && [ -s "$start_permit" ]; then exit 0; fi
+  write_record
+  if can_install_unit; then
+    install_unit
+  elif can_create_env_file; then
+    install_check_as_env_file
+  fi
+  # The permit comes last, because it lets the server start.
+  write_start_permit
+}
+
+write_record() (
+  umask 077 && enter_dir "$record_dir" create && printf '%s\n' "$close_command" | write_durably "$record"
+)
+
+can_install_unit() { [ -d /run/systemd/system ] && [ -w "$units" ]; }
+
+install_unit() {
+  write_durably "$unit_file" <<END
 [Unit]
 Description=Keeps clients out of a ZooKeeper server until its cutover (pulumi-zookeeper)
-RequiresMountsFor=${record%/*}
+RequiresMountsFor=$record_dir
 ConditionPathExists=$record
 After=network-pre.target nftables.service iptables.service ip6tables.service
 Before=network.target
@@ -22,35 +54,39 @@ Before=network.target
 [Service]
 Type=oneshot
 ExecStart=/bin/sh $record
-EOF
-  (enter_dir "${unit_link%/*}" create)
+END
+  unit_link_dir=${unit_link%/*}
+  create_directory "$unit_link_dir"
   ln -sfT "$unit_file" "$unit_link"
-  flush_paths "${unit_link%/*}"
+  flush_paths "$unit_link_dir"
 }
 
-# Without systemd, zkServer.sh refuses to start the server while the mark is missing.
-install_start_guard() {
-  enter_dir "${env_file%/*}"
+create_directory() (enter_dir "$1" create)
+
+# Succeeds if this package has installed the server, and the server has no zookeeper-env.sh that we would overwrite.
+can_create_env_file() { [ -d "$conf_dir" ] && [ ! -s "$env_file" ]; }
+
+# zkServer.sh sources $env_file, in which $1 is therefore its verb, such as `start` or `restart`. The check refuses those verbs
+# while the permit is missing. The file is built in a private directory, because another user may control $conf_dir.
+install_check_as_env_file() {
+  env_file_name=${env_file##*/}
+  enter_dir "$conf_dir"
   rm -rf .closed.part
   enter_scratch .closed.part
-  cat >guard <<EOF
-case \$1 in *start*) [ -s $mark ] || { echo "$env_file: closed until the cutover; run pulumi up" >&2; exit 1; } ;; esac
-EOF
+  cat >guard <<END
+case \$1 in *start*) [ -s $start_permit ] || { echo "$env_file: closed until the cutover; run pulumi up" >&2; exit 1; } ;; esac
+END
   chmod 644 guard
-  move_durably guard "../${env_file##*/}"
-  enter_dir "${env_file%/*}"
+  move_durably guard "../$env_file_name"
+  enter_dir "$conf_dir"
   rmdir .closed.part
 }
 
-if [ -s "$record" ] && [ -s "$mark" ]; then exit 0; fi
+# ZooKeeper reads the permit through the link, so it must be a valid transaction log. It has only the header: the magic number
+# "ZKLG", the version 2 as an int, and the database id 0 as a long.
+write_start_permit() {
+  mkdir -p "${start_permit%/*}"
+  if [ ! -s "$start_permit" ]; then printf 'ZKLG\0\0\0\002\0\0\0\0\0\0\0\0' > "$start_permit"; fi
+}
 
-(umask 077 && enter_dir "${record%/*}" create && printf '%s\n' "$close_command" | write_durably "$record")
-if [ -d /run/systemd/system ] && [ -w "$units" ]; then
-  install_boot_unit
-elif [ -d "${env_file%/*}" ] && [ ! -s "$env_file" ]; then
-  install_start_guard
-fi
-
-# The mark comes last, because it lets the server start. It is a transaction log without records: "ZKLG", int 2, long 0.
-mkdir -p "${mark%/*}"
-if [ ! -s "$mark" ]; then printf 'ZKLG\0\0\0\002\0\0\0\0\0\0\0\0' > "$mark"; fi
+main

@@ -1,17 +1,17 @@
 #!/bin/sh
-# Undoes mark-closed.sh, which describes $record, $mark and $env_file, so that the server no longer starts closed to clients.
-# $link is the transaction log that links to the mark, or empty if that link is to stay. Prints nothing.
+# Undoes mark-closed.sh, which describes $record, $start_permit and $env_file, so that the server no longer starts closed to clients.
+# $permit_link is the transaction log that links to the permit, or empty if that link is to stay. Prints nothing.
 . ../../../host/flush.sh
 . ../../../host/safe-paths.sh
 . ./closed-unit.sh
-: "${record?}" "${mark?}" "${link?}" "${env_file?}"
+: "${record?}" "${start_permit?}" "${permit_link?}" "${env_file?}"
 set -e
 
-# The link goes first, because it keeps the server from starting once the mark is gone.
-if [ -L "$link" ]; then remove_path "$link"; fi
+# The link goes first, because it keeps the server from starting once the permit is gone.
+if [ -L "$permit_link" ]; then remove_path "$permit_link"; fi
 
 # The guard in zkServer.sh's environment file, and what an interrupted write of it has left.
-if [ -f "$env_file" ] && grep -qF "$mark" "$env_file"; then remove_path "$env_file"; fi
+if [ -f "$env_file" ] && grep -qF "$start_permit" "$env_file"; then remove_path "$env_file"; fi
 if [ -n "$env_file" ]; then remove_path "${env_file%/*}/.closed.part"; fi
 
 # closed.ts stores the command that removes the firewall rules against former members.
@@ -23,8 +23,8 @@ fi
 if [ -e "$unit_file" ]; then rm -f "$unit_link" "$unit_file"; fi
 
 if [ -e "$record" ]; then
-  rm -f "$mark" "$record"
+  rm -f "$start_permit" "$record"
   flush_paths "${record%/*}"
 else
-  rm -f "$mark"
+  rm -f "$start_permit"
 fi

@@ -1,6 +1,11 @@
 /**
- * Hands the claimed roots (`roots.ts`) back to the owner of an existing target: dumps what the migration has put there,
- * deletes it, and restores the roots' ACLs. A root with znodes that may be another application's is left as it is.
+ * Hands the claimed roots (`roots.ts`) back to the owner of an existing target. They are the subtrees that a partial move has used
+ * there.
+ *
+ * 1. A root with znodes that may be another application's is _foreign_. It is left as it is.
+ * 2. The znodes below the other roots are dumped to a file, and deleted.
+ * 3. A root that existed before the claim stays. Its data is cleared, and its original ACL is restored.
+ * 4. A root that the migration has created is deleted, and so are the ancestors that were created for it.
  */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
@@ -18,23 +23,32 @@ import { createAlwaysApplyObserver, defineEnsembleStep, nameParam } from "../def
 import { namesParam } from "../definition/params";
 import { saveDump } from "../tree/save-dump";
 import { listForeignRoots, writeBoundSchema } from "./own-znodes";
-import { claimSchema, openStepNamespace, readClaimFile, type OriginalAcls, type RootsContext } from "./roots";
+import {
+  claimSchema,
+  openStepNamespace,
+  readClaimFile,
+  type OriginalAcls,
+  type RootClaim,
+  type RootsContext,
+} from "./roots";
 
-const returnSchema = claimSchema.extend({
+const paramsSchema = claimSchema.extend({
+  /** The names of the target's servers that serve. */
+  servers: namesParam,
   /** The ids of the runs that have claimed the roots, oldest first. */
   claimRuns: z.array(nameParam).readonly(),
-  /** Up to which zxid the znodes below the roots are the migration's (`own-znodes.ts`). */
+  /** Where the migration's writes ended. `listForeignRoots` tells its znodes from those of other applications by this. */
   bound: writeBoundSchema.optional(),
 });
-
-/** How long the hand-back waits for the ephemerals of a consumer that has left without closing its session. */
-const SESSION_EXPIRY_TIMEOUT_MS = 120_000;
 
 /**
  * Only for a maintenance run. Those are never resumed, so the roots cannot come from a forged journal entry.
  * @param serving the servers of the target that serve
  */
-export function returnRootsStep(serving: Ensemble, claim: z.output<typeof returnSchema>): Step {
+export function returnRootsStep(
+  serving: Ensemble,
+  claim: Omit<z.output<typeof paramsSchema>, "servers">,
+): Step {
   return returnRoots.step({ ensemble: serving }, { params: { ...claim, servers: listServerNames(serving) } });
 }
 
@@ -42,57 +56,93 @@ export const returnRoots = defineEnsembleStep({
   kind: "tree.returnRoots",
   id: "return roots",
   role: "cleanup",
-  params: claimSchema.extend({ servers: namesParam, ...returnSchema.shape }),
+  params: paramsSchema,
   describe: ({ params: { roots } }) => ({
     action: `dump ${roots.join(", ")} of the target beside the journal, and delete it there`,
   }),
   observe: createAlwaysApplyObserver("deleted", "not deleted yet"),
   async apply(context) {
-    const { runtime, warn } = context;
-    const { roots: claimed, absent: absentAtClaim, claimRuns, bound } = context.params;
+    const { runtime, params, warn } = context;
     const target = openStepNamespace(context);
-    const checkedZxid = await readLastZxid(target);
-    const foreignRoots = await listForeignRoots(runtime, target, { roots: claimed, bound });
+    // This is read first, because the check below cannot vouch for what is written while it runs, or afterwards.
+    const zxidBeforeCheck = await readLastZxid(target);
+    const foreignRoots = await listForeignRoots(runtime, target, {
+      roots: params.roots,
+      bound: params.bound,
+    });
     for (const root of foreignRoots)
       warn(`${root} stays on the target, because it has znodes that may be another application's`);
-    const roots = claimed.filter((root) => !foreignRoots.includes(root));
-    if (roots.length === 0) return;
 
-    await dumpAndEmptyRoots(context, target, { roots, checkedZxid });
-    // The roots that existed before the claim are the owner's, and stay. The paths that the migration created are
-    // deleted.
-    const ownersRoots = roots.filter((root) => !absentAtClaim.includes(root));
-    await resetOwnersRoots(context, target, { roots: ownersRoots, claimRuns });
-    const createdPaths = absentAtClaim.filter(
-      (path) => !foreignRoots.some((root) => isAtOrBelow(root, path)),
-    );
-    await deleteIfChildless(target, createdPaths);
+    const { rootsToEmpty, rootsToReset, pathsToDelete } = planHandBack(params, foreignRoots);
+    if (rootsToEmpty.length === 0) return;
+    await dumpAndEmptyRoots(context, target, { roots: rootsToEmpty, zxidBeforeCheck });
+    await resetRoots(context, target, { roots: rootsToReset, claimRuns: params.claimRuns });
+    await deleteIfChildless(target, pathsToDelete);
   },
 });
 
-/** @param options.checkedZxid the zxid up to which the znodes are known to be the migration's */
+interface HandBack {
+  /** Step 2: all roots that are not foreign. */
+  readonly rootsToEmpty: readonly string[];
+  /** Step 3: those among them that existed before the claim. */
+  readonly rootsToReset: readonly string[];
+  /** Step 4: the roots and ancestors that the migration has created, unless a foreign root is at or below them. */
+  readonly pathsToDelete: readonly string[];
+}
+
+function planHandBack(claim: RootClaim, foreignRoots: readonly string[]): HandBack {
+  // The roots and their ancestors that were absent at the claim.
+  const createdPaths = claim.absent;
+  const holdsForeignRoot = (path: string) => foreignRoots.some((root) => isAtOrBelow(root, path));
+  const rootsToEmpty = claim.roots.filter((root) => !foreignRoots.includes(root));
+  return {
+    rootsToEmpty,
+    rootsToReset: rootsToEmpty.filter((root) => !createdPaths.includes(root)),
+    pathsToDelete: createdPaths.filter((path) => !holdsForeignRoot(path)),
+  };
+}
+
+/** @param options.zxidBeforeCheck the removal stops with an error at a znode that was written after this transaction */
 async function dumpAndEmptyRoots(
   { runtime, host, run, log }: RootsContext,
   target: Namespace,
-  { roots, checkedZxid }: { readonly roots: readonly string[]; readonly checkedZxid: bigint },
+  { roots, zxidBeforeCheck }: { readonly roots: readonly string[]; readonly zxidBeforeCheck: bigint },
 ): Promise<void> {
+  const { znodes } = await surveyOnceEphemeralsExpire(target, roots);
+  if (znodes === 0) return;
+  const { path } = await saveDump(runtime, { host, name: `target-roots-${run}` }, dumpTree(target, roots));
+  const children = await listChildPaths(target, roots);
+  if (children.length > 0) await removeTree(target, children, zxidBeforeCheck);
+  log(`the znodes that the migration had on the target are in ${host.name}:${path}`);
+}
+
+const SESSION_EXPIRY_TIMEOUT_MS = 120_000;
+
+/**
+ * A consumer that has left without closing its session still has ephemerals, until that session expires. This waits for them to go,
+ * and returns the last survey of the roots. A timeout is no error here, because `removeTree` refuses if any remain.
+ */
+function surveyOnceEphemeralsExpire(target: Namespace, roots: readonly string[]) {
   const observeEphemeralsGone = async () => {
     const survey = await surveyTree(target, roots);
     return { ...survey, done: survey.ephemerals === 0, found: `${survey.ephemerals} ephemerals` };
   };
-  const { znodes } = await waitFor(observeEphemeralsGone, {
-    timeoutMs: SESSION_EXPIRY_TIMEOUT_MS,
-    everyMs: 500,
+  return waitFor(observeEphemeralsGone, { timeoutMs: SESSION_EXPIRY_TIMEOUT_MS, everyMs: 500 });
+}
+
+function listChildPaths(namespace: Namespace, parents: readonly string[]): Promise<string[]> {
+  return withTreeReader(namespace, 1, async (reader) => {
+    const paths: string[] = [];
+    for (const parent of parents) {
+      const [listing] = await reader.listChildren([parent]);
+      paths.push(...(listing?.children ?? []).map((name) => joinChildPath(parent, name)));
+    }
+    return paths;
   });
-  if (znodes === 0) return;
-  const { path } = await saveDump(runtime, { host, name: `target-roots-${run}` }, dumpTree(target, roots));
-  const children = await listChildPaths(target, roots);
-  if (children.length > 0) await removeTree(target, children, checkedZxid);
-  log(`the znodes that the migration had on the target are in ${host.name}:${path}`);
 }
 
 /** Restores the roots that existed before the claim, with the ACLs that the claiming runs have recorded. */
-async function resetOwnersRoots(
+async function resetRoots(
   context: RootsContext,
   target: Namespace,
   { roots, claimRuns }: { readonly roots: readonly string[]; readonly claimRuns: readonly string[] },
@@ -107,17 +157,6 @@ async function resetOwnersRoots(
       );
     await resetRoot(target, root, acl);
   }
-}
-
-function listChildPaths(namespace: Namespace, parents: readonly string[]): Promise<string[]> {
-  return withTreeReader(namespace, 1, async (reader) => {
-    const paths: string[] = [];
-    for (const parent of parents) {
-      const [listing] = await reader.listChildren([parent]);
-      paths.push(...(listing?.children ?? []).map((name) => joinChildPath(parent, name)));
-    }
-    return paths;
-  });
 }
 
 /**

@@ -18,7 +18,8 @@
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
 import type { ConsumerHost } from "../../observation/client-processes";
-import { hasContainerSupport, type EnsembleTraits, type Server } from "../../server/ensemble";
+import type { Server } from "../../server/ensemble";
+import { hasContainerSupport, type EnsembleTraits } from "../../server/ensemble-settings";
 import {
   createAlwaysApplyObserver,
   defineServerStep,

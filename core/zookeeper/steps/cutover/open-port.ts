@@ -28,7 +28,7 @@ export const openPort = defineServerStep({
     ]);
     if (!started.done) return started;
     const shouldBeClosed = false;
-    return toPortObservation(hasRule || hasRecord, shouldBeClosed);
+    return toPortObservation({ isClosed: hasRule || hasRecord, shouldBeClosed });
   },
   async apply({ server }) {
     await openToClients(server);

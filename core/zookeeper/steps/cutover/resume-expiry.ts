@@ -11,7 +11,7 @@ import { formatServers, type Ensemble } from "../../server/ensemble";
 import { describeSlowExpiry, listServersWithExpiryMode, readZnodeExpiryMode } from "../../server/expiry";
 import { restartWithExpiryMode } from "../../server/expiry-restarts";
 import { findLeader, waitForLeader } from "../../server/quorum";
-import { restartMember } from "../../server/start-order";
+import { restartMember } from "../../server/restart-member";
 import { createAlwaysApplyObserver, defineEnsembleStep, nameParam } from "../definition/define-step";
 import { getRunningRelay } from "./running-relay";
 

@@ -75,7 +75,7 @@ export function applyAcceptedLoss<Args extends Arguments>(
 }
 
 /** The ensemble whose loss of data the user has accepted, and what an undo may therefore do with it. */
-export type AcceptedLoss = Pick<Ensemble, "side" | "mayLackData" | "mayServeWithoutData">;
+export type AcceptedLoss = Pick<Ensemble, "side" | "acceptedLoss">;
 
 /**
  * Returns arguments whose ensembles are passed through `map`. They are mapped on each request and not once in advance,

@@ -4,7 +4,7 @@
  */
 import type { Step } from "../../../engine/step";
 import { getFinalizedMarkFile, writeFinalizedMark } from "../../../journal/finalized-marks";
-import { removeKeptInvalidLogs } from "../../server/data/backup";
+import { removeKeptInvalidLogs } from "../../server/data/kept-copies";
 import type { Server } from "../../server/ensemble";
 import { defineServerStep } from "../definition/define-step";
 import type { RuntimeContext } from "../definition/runtime";

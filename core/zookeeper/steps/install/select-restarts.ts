@@ -9,8 +9,8 @@
  * | serves, and lacks the wanted release or files                       | _rolling_: one at a time, after the others   |
  */
 import { getHostAddress, type EnsembleArgs } from "../../config/args";
-import { computeStartOrder, hasTransactions, type StartOrder } from "../../server/member-data";
-import { findRunningMembersWithoutData } from "../../server/start-order";
+import { hasTransactions } from "../../server/member-data";
+import { computeStartOrder, listMembersToStopFirst, type StartOrder } from "../../server/start-order";
 import { isServing, listChangedFiles, needsChange } from "./drift";
 import { listsAddress } from "./installation";
 import { isDead, type ServerState } from "./observe";
@@ -34,7 +34,7 @@ export interface ImmediateRestart {
 export function selectImmediateRestarts(context: RoundContext): ImmediateRestart[] {
   const order = orderByData(context);
   // An empty server that runs while there is no leader must be stopped, so that it does not vote before the servers with data.
-  const runningEmptyMembers = findRunningMembersWithoutData(order);
+  const runningEmptyMembers = listMembersToStopFirst(order);
   return context.liveMembers
     .filter((state) => canStopAtOnce(context, state))
     .filter((state) => needsRestart(context, state) || runningEmptyMembers.includes(state.data))

@@ -9,6 +9,7 @@ import { parseFileZxid } from "../../protocol/files/file-name";
 import { TailWriter } from "../../protocol/files/tail-writer";
 import { backUpVersionDirs, hasBackup, restoreVersionDirs } from "../../server/data/backup";
 import { listServerFiles } from "../../server/data/data-directory";
+import { exchangeDataForStagedSnapshot } from "../../server/data/staged-snapshot";
 import { writeToServers } from "../../server/data/write-to-servers";
 import { enableServer } from "../../server/disable";
 import type { Server } from "../../server/ensemble";
@@ -67,7 +68,7 @@ async function exchangeVersionDirs(server: Server, run: string, stagedZxid: bigi
 
 /** Given a file name, the backup's script also moves the staged snapshot into the new `version-2` under that name. */
 function backUpAndMoveSnapshotIn(server: Server, run: string, stagedZxid: bigint): Promise<void> {
-  return backUpVersionDirs(server, run, `snapshot.${stagedZxid.toString(16)}`);
+  return exchangeDataForStagedSnapshot(server, run, `snapshot.${stagedZxid.toString(16)}`);
 }
 
 /** The backup always covers two directories, so dataLogDir is given as both. That leaves the real dataDir alone. */

@@ -12,7 +12,8 @@ import { streamBackup } from "../../backup/backup-file";
 import { exportTree } from "../../backup/export-tree";
 import { formatZxid } from "../../protocol/files/file-name";
 import type { Bytes } from "../../protocol/files/jute-stream";
-import { hasBackup as hasSetDataAside, removeStagedSnapshot, stageSnapshot } from "../../server/data/backup";
+import { hasBackup as hasSetDataAside } from "../../server/data/backup";
+import { removeStagedSnapshot, stageSnapshot } from "../../server/data/staged-snapshot";
 import { listServerNames, type Ensemble } from "../../server/ensemble";
 import {
   createAlwaysApplyObserver,

@@ -3,9 +3,8 @@ import { z } from "zod";
 import type { Stage, Step } from "../../../engine/step";
 import { isProcessUp } from "../../protocol/srvr";
 import { listServerNames, type Ensemble, type Server } from "../../server/ensemble";
-import type { StartOrder } from "../../server/member-data";
 import { awaitAllServersJoined, observeAllServersJoined } from "../../server/quorum";
-import { listLateJoiners } from "../../server/start-order";
+import { listLateJoiners, type StartOrder } from "../../server/start-order";
 import { defineEnsembleStep, nameParam } from "../definition/define-step";
 import { getLeaseRemainingMs } from "../fence/freeze";
 
@@ -78,8 +77,8 @@ export function planEmptyMemberJoins(
   order: StartOrder,
   planStart: (name: string) => Stage[],
 ): Stage[] {
-  return listLateJoiners(ensemble, order).flatMap(({ name, awaited }): Stage[] => [
-    { phase: "start", steps: awaited ? [awaitQuorumStep(awaited, { name })] : [] },
+  return listLateJoiners(ensemble, order).flatMap(({ name, membersToAwait }): Stage[] => [
+    { phase: "start", steps: membersToAwait ? [awaitQuorumStep(membersToAwait, { name })] : [] },
     ...planStart(name),
   ]);
 }

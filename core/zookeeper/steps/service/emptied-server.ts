@@ -8,7 +8,7 @@ import { MigrationError } from "../../../engine/errors";
 import type { Run } from "../../../engine/journal";
 import { listServerFiles } from "../../server/data/data-directory";
 import type { Ensemble, Server } from "../../server/ensemble";
-import { hasEmptiedFiles } from "../../server/lineage";
+import { isEmptiedAndNotRefilled } from "../../server/lineage";
 import { findHighestFileZxid } from "../../server/member-data";
 import { getStopStepId } from "../definition/step-ids";
 import { STOP_KIND, stopParams } from "./stop-purpose";
@@ -21,7 +21,7 @@ export async function refuseEmptiedServer(
   server: Server,
   receivedSeedZxid: string | undefined,
 ): Promise<void> {
-  if (server.ensemble.mayServeWithoutData) return;
+  if (server.ensemble.acceptedLoss === "final") return;
   if (await isEmptied(server, receivedSeedZxid))
     throw new MigrationError(
       "emptied-server-not-started",
@@ -47,5 +47,5 @@ async function isEmptied({ host, ensemble }: Server, receivedSeedZxid: string | 
   if (receivedSeedZxid === undefined) return false;
   const files = await listServerFiles(host, ensemble);
   const fileZxid = findHighestFileZxid(files) ?? 0n;
-  return hasEmptiedFiles(files, fileZxid, { seed: { zxid: BigInt(receivedSeedZxid) } });
+  return isEmptiedAndNotRefilled(files, fileZxid, { seed: { zxid: BigInt(receivedSeedZxid) } });
 }

@@ -14,10 +14,11 @@ import { HostUnreachable } from "../../../engine/errors";
 import { listSteps, type Observation, type Plan, type Step } from "../../../engine/step";
 import { discardClosedState } from "../../server/closed";
 import { hasBackup } from "../../server/data/backup";
-import { hasStartBlockingTxnLog } from "../../server/disable";
-import type { Ensemble, Server, StopCheckOccasion } from "../../server/ensemble";
+import { hasStartBlockingTxnLog, toManualStartError } from "../../server/disable";
+import type { Ensemble, Server } from "../../server/ensemble";
 import { hasServingQuorum, waitForLeader } from "../../server/quorum";
-import { restartMember, toManualStartError } from "../../server/start-order";
+import { restartMember } from "../../server/restart-member";
+import type { StopCheckOccasion } from "../../server/server-options";
 import {
   defineServerStep,
   isAboutToApply,

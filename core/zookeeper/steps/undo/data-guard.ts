@@ -68,7 +68,7 @@ export const dataGuard = defineMoveStep({
  */
 async function refuseIfDataLost(context: Context): Promise<void> {
   const { from, to } = context;
-  const hasUserAcceptedLoss = from.mayLackData;
+  const hasUserAcceptedLoss = from.acceptedLoss !== undefined;
   if (hasUserAcceptedLoss) return;
   const missing = await describeMissingData(from, context.resultIfAny);
   if (missing === undefined) return;

@@ -29,7 +29,7 @@ export async function refuseIfOnlyCopy(context: Context): Promise<void> {
   if (!(await hasCopiedData(context))) return;
   if (!(await hasServingQuorum(from))) throw createOnlyCopyError(server);
   // The user may have accepted that `from` serves without the data.
-  if (from.mayServeWithoutData) return;
+  if (from.acceptedLoss === "final") return;
   const loss = await describeLossSinceCopy(from, context.resultIfAny);
   if (loss !== undefined) throw createNewerCopyError(server, loss);
 }

@@ -17,15 +17,11 @@ import { getOppositeSide } from "../../../engine/operation";
 import { advise, repair, SAME_COMMAND } from "../../../engine/remedy";
 import type { Step } from "../../../engine/step";
 import { CannotUndo } from "../../../engine/undo";
+import { describeDiscardedWrites } from "../../server/discarded-writes";
 import { formatServers, type Ensemble, type Server } from "../../server/ensemble";
 import { waitForLeader } from "../../server/quorum";
-import { restartMember } from "../../server/start-order";
-import {
-  describeDiscardedWrites,
-  formatWriteList,
-  readWritesSince,
-  type Writes,
-} from "../../server/writes-since";
+import { restartMember } from "../../server/restart-member";
+import { formatWriteList, readWritesSince, type Writes } from "../../server/writes-since";
 import { defineEnsembleStep, zxidParam, type StepContextFor } from "../definition/define-step";
 import type { MoveArgs, ReachableHosts } from "../definition/move";
 import { namesParam } from "../definition/params";

@@ -5,18 +5,18 @@
 import { removeRulesScript } from "../../../../core/host/firewall";
 import { beginForwardingScript, stopForwardingScript } from "../../../../core/host/firewall/forwarding";
 import { unmarkClosedScript } from "../../../../core/zookeeper/server/closed";
-import { finishScript } from "../../../../core/zookeeper/server/fence/agent";
-import { openScript } from "../../../../core/zookeeper/server/fence/open";
+import { finishRequest } from "../../../../core/zookeeper/server/fence/agent";
+import { openRequest } from "../../../../core/zookeeper/server/fence/open";
 import { measureLogScript } from "../../../../core/zookeeper/relay/locate-log-end";
 import { disableServerScript, enableServerScript } from "../../../../core/zookeeper/server/disable";
 import {
-  armScript,
-  commitScript,
-  freezeScript,
-  pinScript,
+  armRequest,
+  commitRequest,
+  freezeRequest,
+  pinRequest,
   readFenceScript,
-  releaseScript,
-  removeFenceScript,
+  releaseRequest,
+  removeFenceRequest,
 } from "../../../../core/zookeeper/server/fence/requests";
 import { measureFlushScript } from "../../../../core/zookeeper/server/fence/host-latency";
 import { toDataFiles } from "../../data-files";
@@ -24,13 +24,13 @@ import { isPinned, isStandalone, LAYOUTS, type Cluster, type ServerMachine } fro
 import { settleCluster } from "../invariants";
 import { getScriptModel, modelScript } from "../script-models";
 
-modelScript(armScript, ({ server }, { attempt, pids }) => {
+modelScript(armRequest, ({ server }, { attempt, pids }) => {
   if (server.fence && server.fence.state !== "armed") return "an earlier attempt holds the server";
   server.fence = { attempt, state: "armed", hadProcess: pids.length > 0 };
   return undefined;
 });
 
-modelScript(freezeScript, ({ cluster, server, disk }, params) => {
+modelScript(freezeRequest, ({ cluster, server, disk }, params) => {
   const { attempt, leaseCentiseconds, window } = params;
   const { dataDir, dataLogDir } = LAYOUTS[server.side];
   const { fence, process } = server;
@@ -52,7 +52,7 @@ modelScript(freezeScript, ({ cluster, server, disk }, params) => {
   };
 });
 
-modelScript(pinScript, ({ cluster, server }, { attempt }) => {
+modelScript(pinRequest, ({ cluster, server }, { attempt }) => {
   const { fence, process } = server;
   if (fence?.attempt !== attempt || fence.state === "armed") return "the lease has expired";
   if (fence.hadProcess ? !process?.isFrozen : process) return "the server has exited or restarted";
@@ -61,16 +61,16 @@ modelScript(pinScript, ({ cluster, server }, { attempt }) => {
   return undefined;
 });
 
-modelScript(openScript, (context, { forwarding, closed }) => {
+modelScript(openRequest, (context, { forwarding, closed }) => {
   if (forwarding) getScriptModel(stopForwardingScript)(context, forwarding);
   if (!closed) return;
   getScriptModel(removeRulesScript)(context, closed.rules);
   getScriptModel(unmarkClosedScript)(context, closed.bootGuards);
 });
 
-modelScript(finishScript, () => undefined);
+modelScript(finishRequest, () => undefined);
 
-modelScript(commitScript, (context, { attempt, forwarding }) => {
+modelScript(commitRequest, (context, { attempt, forwarding }) => {
   const { cluster, server } = context;
   if (server.fence && server.fence.attempt !== attempt) return;
   if (forwarding) getScriptModel(beginForwardingScript)(context, forwarding);
@@ -80,14 +80,14 @@ modelScript(commitScript, (context, { attempt, forwarding }) => {
   server.process = undefined;
 });
 
-modelScript(releaseScript, ({ cluster, server }, { attempt }) => {
+modelScript(releaseRequest, ({ cluster, server }, { attempt }) => {
   const { fence } = server;
   if (fence?.attempt !== attempt) return { hasExited: false };
   release(cluster, server);
   return { hasExited: fence.hadProcess && !server.process };
 });
 
-modelScript(removeFenceScript, ({ server }, { attempt }) => {
+modelScript(removeFenceRequest, ({ server }, { attempt }) => {
   if (server.fence?.attempt !== attempt) return false;
   const wasFenced = server.fence.state !== "armed";
   if (wasFenced) server.process = undefined;

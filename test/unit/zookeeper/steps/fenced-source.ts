@@ -4,7 +4,7 @@ import { JuteWriter } from "../../../../core/zookeeper/protocol/client/jute";
 import { TailWriter } from "../../../../core/zookeeper/protocol/files/tail-writer";
 import { OpCode } from "../../../../core/zookeeper/protocol/files/txn-types";
 import { toUnframedBytes } from "../../../../core/zookeeper/protocol/quorum-packet";
-import { freezeScript } from "../../../../core/zookeeper/server/fence/requests";
+import { freezeRequest } from "../../../../core/zookeeper/server/fence/requests";
 import { freeze, freezeStep } from "../../../../core/zookeeper/steps/fence/freeze";
 import type { MoveArgs, MoveFacts } from "../../../../core/zookeeper/steps/definition/move";
 import { createTestContext, fakeEnsemble, FakeRuntime } from "../../runtime";
@@ -83,7 +83,7 @@ export async function fenceSource(...servers: readonly [OldServer, OldServer, Ol
       reported === undefined
         ? createFakeServerSocket("no quorum")
         : createFakeServerSocket(mode, undefined, { srvr, "srvr\n": srvr });
-    host.on(freezeScript, () => ({ logs: [], epoch }));
+    host.on(freezeRequest, () => ({ logs: [], epoch }));
     runtime.hosts.set(host.name, host);
     results.set(`arm ${host.name}`, {
       fence: { attempt: "0".repeat(16), isRunning: true, needsEveryMember: false },

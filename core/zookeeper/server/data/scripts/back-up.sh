@@ -1,51 +1,81 @@
 #!/bin/sh
-# Sets a stopped server's data aside: renames version-2 to $backup in $data_dir and $data_log_dir, and creates an empty one.
-# An existing backup is kept. If $snapshot is set, the file $staged in $data_dir moves into the new version-2 under that name.
-# Prints nothing.
+# Sets a stopped server's data aside. In $data_dir and then in $data_log_dir, it renames version-2 to $backup, and creates an
+# empty version-2. Prints nothing.
+#
+# If $backup exists already, because a step is being repeated, it is kept. The current version-2 is then renamed to `$backup.1`,
+# `$backup.2` and so on, or removed if it is empty.
+#
+# If $snapshot is set, the file $staged in $data_dir also moves into the new version-2, under the name $snapshot.
+#
+# `enter_dir PATH [create]` changes the directory, and exits if the path has an untrusted link. `create_version_dir OWNER [MODE]`
+# creates version-2 in the working directory.
 . ../../../../host/flush.sh
 . ../../../../host/safe-paths.sh
 . ../data-directory.sh
 . ./retire.sh
 : "${data_dir?}" "${data_log_dir?}" "${backup?}" "${staged?}" "${snapshot?}"
 
+# The `uid:gid` of the server's files, or empty if it has no directories yet.
 owner=$(find_server_owner "$data_dir" "$data_log_dir")
 set -e
 
-# The new version-2 keeps the mode and group of the old one, on which other users such as backup jobs may depend. It belongs to
-# the server's user, because the files that we write there get its owner. A link is not followed: its owner chooses the target.
+main() {
+  if [ -z "$snapshot" ]; then
+    # If both are the same directory, the second call only replaces the empty version-2 with another empty one.
+    back_up "$data_dir"
+    back_up "$data_log_dir"
+    return
+  fi
+  back_up_data_dir_and_move_snapshot_in
+  # If both are the same directory, which their names need not show, a second backup would take the snapshot away again.
+  if ! [ "$data_dir" -ef "$data_log_dir" ]; then back_up "$data_log_dir"; fi
+}
+
+# back_up DIRECTORY
+back_up() {
+  enter_dir "$1" create
+  replace_version_dir
+  flush_paths .
+}
+
+back_up_data_dir_and_move_snapshot_in() {
+  enter_dir "$data_dir" create
+  if [ ! -f "$staged" ]; then
+    echo "$data_dir/$staged is missing" >&2
+    exit 1
+  fi
+  replace_version_dir
+  # The file is moved from inside version-2, because the server's user could replace that directory with a link.
+  (enter_dir "$data_dir/version-2"; mv -T "../$staged" "$snapshot"; flush_paths .)
+  flush_paths .
+}
+
+# Replaces version-2 in the working directory with an empty one.
+replace_version_dir() {
+  # A server that was never started has no version-2 yet. It gets an empty backup.
+  if [ ! -d version-2 ]; then create_version_dir "${owner:-0:0}"; fi
+  if [ -e "$backup" ]; then
+    move_version_dir_to_numbered_copy
+  else
+    mv -T version-2 "$backup"
+  fi
+  create_version_dir_like_backup
+}
+
+# The new version-2 gets the mode and the group of the old one, on which other users such as backup jobs may depend. It belongs
+# to the server's user, because the files that we later write there get the directory's owner.
 create_version_dir_like_backup() {
-  # $1 becomes the type and permissions as `ls` prints them, $2 the octal mode, and $3 the gid.
+  # For example `drwxr-x--- 750 992`.
   # shellcheck disable=SC2046 # three words
   set -- $(stat -c '%A %a %g' "./$backup")
+  permissions=$1 mode=$2 gid=$3
   server_uid=${owner%:*}
-  case $1 in
-    drwx*) create_version_dir "${server_uid:-0}:$3" "$2" ;;
+  case $permissions in
+    drwx*) create_version_dir "${server_uid:-0}:$gid" "$mode" ;;
+    # The defaults are used in two cases. The backup is a link, whose target another user may have chosen so that we copy its
+    # mode. Or it is a directory whose owner lacks some rights, so that the server could not work with that mode.
     *) create_version_dir "${owner:-0:0}" ;;
   esac
 }
 
-# Replaces version-2 in the working directory with an empty one.
-set_version_dir_aside() {
-  # A server that was never started has no version-2 yet.
-  if [ ! -d version-2 ]; then create_version_dir "${owner:-0:0}"; fi
-  if [ -e "$backup" ]; then retire; else mv -T version-2 "$backup"; fi
-  create_version_dir_like_backup
-}
-
-enter_dir "$data_dir" create
-if [ -n "$snapshot" ] && [ ! -f "$staged" ]; then
-  echo "$data_dir/$staged is missing" >&2
-  exit 1
-fi
-set_version_dir_aside
-if [ -n "$snapshot" ]; then
-  # version-2 is entered first, because its owner could replace it with a link.
-  (enter_dir "$data_dir/version-2"; mv -T "../$staged" "$snapshot"; flush_paths .)
-fi
-flush_paths .
-
-# The two directories may be the same, which their names need not show. The snapshot must then stay in place.
-if [ -n "$snapshot" ] && [ "$data_dir" -ef "$data_log_dir" ]; then exit 0; fi
-enter_dir "$data_log_dir" create
-set_version_dir_aside
-flush_paths .
+main

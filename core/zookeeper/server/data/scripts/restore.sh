@@ -9,7 +9,7 @@ set -e
 for dir in "$data_dir" "$data_log_dir"; do
   [ -d "$dir/$backup" ] || continue
   enter_dir "$dir"
-  retire
+  move_version_dir_to_numbered_copy
   mv -T "$backup" version-2
   flush_paths .
 done
