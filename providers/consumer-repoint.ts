@@ -67,9 +67,9 @@ export const repointLifecycle: Lifecycle = {
     const args = parseResourceArgs(repointSchema, news);
     if (args.migration.finalized) return { changes: false };
     // Ask the hosts, because Pulumi's state is stale after a manual edit or a killed repointing in the other direction.
-    const { awaits: needsRepointing, drift } = await readRepointStatus(await discoverRepointArgs(args));
-    for (const line of drift.unseen) createCaller(getSelfUrn(news)).log(line);
-    return { changes: needsRepointing };
+    const { hasWork, drift } = await readRepointStatus(await discoverRepointArgs(args));
+    for (const line of drift.unchecked) createCaller(getSelfUrn(news)).log(line);
+    return { changes: hasWork };
   },
 
   async create(inputs) {
@@ -87,7 +87,7 @@ export const repointLifecycle: Lifecycle = {
     if (args.migration.finalized) return { id, props };
     try {
       const status = await readRepointStatus(await discoverRepointArgs(args));
-      const drift = [...status.drift.changed, ...status.drift.unseen];
+      const drift = [...status.drift.changed, ...status.drift.unchecked];
       logDrift(props, drift);
       return { id, props: toResourceOutputs(props, { drift }) };
     } catch (error) {

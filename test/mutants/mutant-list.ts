@@ -223,8 +223,8 @@ const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: "the preview of an undo ignores lost data",
     file: "core/operations/migration/preview-unfinished.ts",
-    text: "const notes = await warnOfFailure(context, () => listUndoOffers(context));",
-    instead: "const notes: Row[] = [];",
+    text: "const lossWarnings = await warnOfUndoLosses(context);",
+    instead: "const lossWarnings: Row[] = [];",
     caughtBy: "test/unit/model/older-data.test.ts",
     title: "keeps the servers disabled until the undo",
   },
@@ -861,8 +861,8 @@ const EXISTING_TARGET_MUTANTS: readonly Mutant[] = [
   {
     name: "existing target: the preview of a repointing overlooks a root that another has written",
     file: "core/operations/repoint/review-repoint.ts",
-    text: "if (isDueNow) await requireRootsReplaceable(",
-    instead: "if (isDueNow && isRepair) await requireRootsReplaceable(",
+    text: "if (runsNow) await requireRootsReplaceable(",
+    instead: 'if (need === "repair") await requireRootsReplaceable(',
     caughtBy: EXISTING_ROOTS_TESTS,
     title: "also in its preview",
   },
@@ -1001,7 +1001,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "the preview of a resumed move omits the next action",
     file: "core/operations/migration/preview-actions.ts",
-    text: "previewResumption(context, first.run, then)",
+    text: "previewResumption(context, first.run, announced)",
     instead: "previewResumption(context, first.run)",
     caughtBy: "test/unit/model/explorer/past-bugs.test.ts",
     title: "the preview of a resumed rollback hid the migration that follows it, and now says",
@@ -1231,9 +1231,9 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "Pegasus's meta servers go back to the old metadata after an earlier recovery has changed the replicas",
-    file: "core/operations/repoint/judge-return.ts",
-    text: "attempts.length !== excusedCount",
-    instead: "attempts.length > 0 && excusedCount === 0",
+    file: "core/operations/repoint/irreversible-steps.ts",
+    text: "return attemptCount !== 1;",
+    instead: "return false;",
     caughtBy: "test/unit/pegasus/old-metadata.test.ts",
     title: "forbids that if",
   },

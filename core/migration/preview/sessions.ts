@@ -59,8 +59,8 @@ export function formatResumptionRow(args: MigrationArgs, run: Run): Row {
   return ["Disconnects", `${who}; the cutover is over, and the sessions that it has kept stay`];
 }
 
-/** @param usesOlderData whether the undo restarts the servers on older data */
-export function formatUndoRow(run: Run, usesOlderData: boolean): Row {
+/** @param options.usesOlderData whether the undo restarts the servers on older data */
+export function formatUndoRow(run: Run, { usesOlderData }: { readonly usesOlderData: boolean }): Row {
   if (usesOlderData) return ["Sessions", "all end"];
   if (run.outcome === "done") return SESSIONS_AFTER_UNDONE_MOVE;
   const { writes } = MOVE_STATES[readMoveState(run)];

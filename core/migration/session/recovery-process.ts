@@ -40,7 +40,7 @@ type PauseState = "none" | "inherited" | "own";
  * One operation's handle on its child. `runOperation` uses it in this order:
  * 1. {@link inheritPause}, if consumers are already paused.
  * 2. The operation runs, and reports its phases to {@link caller}, which starts and arms the child.
- * 3. After a failure: {@link takeOverInheritedPause}, and {@link takeOverPidFile} before the parent tries to recover by itself.
+ * 3. After a failure: {@link takeOverInheritedPause}, and {@link replaceEarlierProcess} before the parent tries to recover by itself.
  * 4. {@link handOver}, if the parent has to leave work unfinished.
  * 5. {@link stop}, unless consumers still wait for their repointing.
  */
@@ -96,7 +96,7 @@ export class RecoveryProcess {
    * child ends when the pid file names another (`recovery-pid-file.ts`). This operation's child is armed first, so that it
    * goes on if the parent is killed.
    */
-  async takeOverPidFile(): Promise<void> {
+  async replaceEarlierProcess(): Promise<void> {
     this.armChild();
     if (this.child?.pid !== undefined) await registerRecoveryProcess(this.args, this.child.pid);
   }

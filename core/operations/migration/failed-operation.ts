@@ -27,11 +27,12 @@ import { LockLost } from "../../journal/lock-errors";
 import type { MigrationArgs } from "../../migration/inputs/args";
 import { EnsembleClaimed } from "../../migration/session/claim-guard";
 import type { RecoveryProcess } from "../../migration/session/recovery-process";
-import { RepointFailed } from "../repoint/repoint-failure";
+import { RepointFailed } from "../repoint/repoint-errors";
 import { getKnownJournal, withKnownHistory } from "./known-journal";
 import { handOverMissedHosts } from "./missed-hosts";
 import { recoverAfterFailure } from "./recover-after-failure";
-import { isAccessFailure, isCutoverUnfinished } from "./recovery-attempt";
+import { isCutoverUnfinished } from "./recovery-attempt";
+import { isAccessFailure } from "./retryable-failures";
 import { checkWritesForExitMessage, omitWritesFromExitMessage } from "./writes-after-failure";
 
 interface FailedOperation {

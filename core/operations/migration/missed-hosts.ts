@@ -5,7 +5,7 @@
  *
  * 1. An operation does not wait for such hosts, which may be gone for good. At its end, {@link handOverMissedHosts} starts a
  *    background process that waits for them.
- * 2. That process, or `pulumi-zookeeper recover`, calls {@link completeCutover} to run the deferred steps on the hosts that are back.
+ * 2. That process, or `pulumi-zookeeper recover`, calls {@link completeOnMissedHosts} to run the deferred steps on the hosts that are back.
  * 3. The background process repeats that until {@link listMissedHosts} is empty, or its time is up.
  */
 import type { Run } from "../../engine/journal";
@@ -38,7 +38,7 @@ export async function handOverMissedHosts(
 }
 
 /** Runs the deferred steps on the hosts that are back. @returns whether it has run anything */
-export async function completeCutover(session: MigrationSession): Promise<boolean> {
+export async function completeOnMissedHosts(session: MigrationSession): Promise<boolean> {
   const context = await session.readContext();
   if (!isCompletionDue(context)) return false;
 

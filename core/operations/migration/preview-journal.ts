@@ -17,7 +17,7 @@ import {
 import type { History } from "../../migration/state/history";
 import { decideNextActions, isSettled, type Action } from "../../migration/state/next";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { findUnfinishedUndoOnReachableHosts } from "./preview-actions";
+import { findRunToTidyNow } from "./tidy";
 
 interface AllowedRequest {
   readonly history: History;
@@ -53,13 +53,13 @@ export async function isMigrationUpToDate(args: MigrationArgs, caller: Caller): 
     const { history, actions, otherOwner } = await readAllowedRequest(runtime, args, caller);
     if (!isSettled(actions) || otherOwner !== undefined) return false;
     const context = { runtime, args, history };
-    const [unfinishedUndo, deferred, maintenance, hostsLackingJournal] = await Promise.all([
-      findUnfinishedUndoOnReachableHosts(context, actions),
+    const [runToTidy, deferred, maintenance, hostsLackingJournal] = await Promise.all([
+      findRunToTidyNow(context, actions),
       planDeferred(context),
       planMaintenance(context),
       history.active === "target" ? listStaleTargetHosts(runtime, args) : [],
     ]);
-    return !unfinishedUndo && !deferred && !maintenance && hostsLackingJournal.length === 0;
+    return !runToTidy && !deferred && !maintenance && hostsLackingJournal.length === 0;
   });
 }
 

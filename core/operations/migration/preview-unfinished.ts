@@ -23,7 +23,7 @@ import {
 import { formatCopyRows, observeCopy } from "./status/copy";
 
 /**
- * A failing check is only a warning, because a refusal would block `up`, which must run to undo the move and replan it.
+ * Previews the resumption of a move, with a warning for each failure that can be foreseen.
  * @param then the action that follows in the same `up`
  */
 export async function previewResumption(
@@ -40,9 +40,14 @@ export async function previewResumption(
     const { copy } = await observeCopy(context, run);
     notes.push(...formatCopyRows(copy));
   }
+
+  // If a check step fails, `up` will resume the move, fail at that step, and then undo the move. A refusal would keep `up` from
+  // running at all, and leave the move unfinished for good. So the problems are only warnings.
   notes.push(...formatProblemWarnings(context, "pulumi up is expected to fail at a check", problems));
-  // `kept` means that an undo of this run was cancelled because it would have lost data.
-  if (run.kept) notes.push(...(await warnOfFailure(context, () => listUndoOffers(context))));
+
+  // An earlier `up` may have tried to undo this move, and have _kept_ it because the undo would lose data. That is why the move is now
+  // resumed. The operator may still prefer the undo, and is shown how to accept its loss.
+  if (run.kept) notes.push(...(await warnOfUndoLosses(context)));
   return buildStepsPreview(summary, describeSteps(run.plan), notes);
 }
 
@@ -51,7 +56,7 @@ export function previewUndo(context: PreviewContext, run: Run, then: Action | un
   return describeUndoOfRun(context, run, formatNextAction(then, context.args));
 }
 
-/** Previews a rollback that only has to undo the migration. */
+/** Previews a rollback that only has to undo the migration, because no client has used the target. */
 export function previewUndoOfUnusedMove(context: PreviewContext, run: Run): Promise<Preview> {
   return describeUndoOfRun(context, run, "nothing: nobody has used the target yet");
 }
@@ -66,30 +71,34 @@ export function formatNextAction(then: Action | undefined, { active }: Migration
   );
 }
 
-async function describeUndoOfRun(
-  context: PreviewContext,
-  recorded: Run,
-  afterwards: string,
-): Promise<Preview> {
-  const { run } = checkUndo(recorded, context.args);
+async function describeUndoOfRun(context: PreviewContext, run: Run, afterwards: string): Promise<Preview> {
+  // The undo skips the steps on hosts that were removed from the arguments, so those steps are not listed.
+  const { run: runOnDeclaredHosts } = checkUndo(run, context.args);
   const summary: Row[] = [
-    ["Undoes", `the ${formatRun(run)}`],
+    ["Undoes", `the ${formatRun(runOnDeclaredHosts)}`],
     ["Then", afterwards],
   ];
-  const isLossAccepted = await isOriginLossAccepted(context, recorded);
-  // If the side that the move was leaving has lost data, it is first restarted on older data.
-  const olderData = await planDataExchange(context, recorded, isLossAccepted);
-  const notes = await warnOfFailure(context, () => listUndoOffers(context));
 
-  const undoRow = formatUndoRow(recorded, olderData !== undefined);
-  if (!olderData) return buildStepsPreview(summary, describeUndo(run), [undoRow, ...notes]);
-  const steps = [...describeSteps(olderData.plan), ...describeUndo(run)];
-  return buildStepsPreview(summary, steps, [undoRow, ...olderData.rows, ...notes]);
+  // An undo restarts the side that the move was leaving. Suppose that this side has lost files meanwhile, and the operator accepts
+  // that. The undo is then preceded by an _exchange_, which gives all its servers the best older data that has survived.
+  const isLossAccepted = await isOriginLossAccepted(context, run);
+  const exchange = await planDataExchange(context, run, isLossAccepted);
+  const lossWarnings = await warnOfUndoLosses(context);
+
+  const sessionsRow = formatUndoRow(run, { usesOlderData: exchange !== undefined });
+  if (!exchange)
+    return buildStepsPreview(summary, describeUndo(runOnDeclaredHosts), [sessionsRow, ...lossWarnings]);
+  const steps = [...describeSteps(exchange.plan), ...describeUndo(runOnDeclaredHosts)];
+  return buildStepsPreview(summary, steps, [sessionsRow, ...exchange.rows, ...lossWarnings]);
 }
 
-/** An undo is not refused for a loss, because `up` may still end the write pause by finishing the move. */
-async function listUndoOffers(context: PreviewContext): Promise<string[]> {
-  return (await offerUndoLosses(context)).map(
-    ({ fix }) => `an undo would lose data, and is expected to fail. ${fix}`,
-  );
+/**
+ * Warns of each loss of data that an undo would cause and that the operator has not accepted. The warning has the token for
+ * `acceptLoss`. It is no refusal, because an `up` that cannot undo the move may still end the write pause by finishing it.
+ */
+function warnOfUndoLosses(context: PreviewContext): Promise<Row[]> {
+  return warnOfFailure(context, async () => {
+    const adviceForEachLoss = await offerUndoLosses(context);
+    return adviceForEachLoss.map(({ fix }) => `an undo would lose data, and is expected to fail. ${fix}`);
+  });
 }

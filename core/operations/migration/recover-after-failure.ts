@@ -1,6 +1,8 @@
 /**
- * Tries to end a cutover that a failed operation has left unfinished, in the same process and under a new lock
- * (`unattended-recovery.ts`). If that takes too long, a background process takes over.
+ * If an operation fails in its cutover, writes may stay paused. This file ends that pause before the operation reports its failure.
+ *
+ * 1. For up to two minutes, this process tries to finish or undo the cutover, under a new lock (`unattended-recovery.ts`).
+ * 2. Whatever then still has to wait for a host is handed over to a _background process_, which outlives this one.
  *
  * The operation fails in any case. Its error tells the operator both the original failure and the outcome of the recovery.
  */
@@ -11,10 +13,10 @@ import { advise, SAME_COMMAND } from "../../engine/remedy";
 import type { MigrationArgs } from "../../migration/inputs/args";
 import type { Caller } from "../../migration/session/progress";
 import type { RecoveryProcess } from "../../migration/session/recovery-process";
-import { RepointFailed } from "../repoint/repoint-failure";
+import { RepointFailed } from "../repoint/repoint-errors";
 import { withKnownHistory } from "./known-journal";
 import { handOverMissedHosts } from "./missed-hosts";
-import { isWorthRetrying } from "./recovery-attempt";
+import { isWorthRetrying } from "./retryable-failures";
 import { formatErrorHeadline, recoverUnattended } from "./unattended-recovery";
 
 /** How long a failed run tries to end its cutover, before it leaves that to a background process. */
@@ -36,18 +38,19 @@ type RecoveryOutcome =
 /** @returns the error with which the operation fails */
 export async function recoverAfterFailure(
   args: MigrationArgs,
-  recovery: RecoveryProcess,
+  backgroundProcess: RecoveryProcess,
   failure: MigrationError,
 ): Promise<MigrationError> {
-  const { caller } = recovery;
+  const { caller } = backgroundProcess;
   caller.log(`the cutover has not ended, and is being recovered: ${formatErrorHeadline(failure)}`);
-  // The background process of an earlier command may still be trying to recover, and would compete for the lock. It ends once the
-  // pid file names our own process.
-  await recovery.takeOverPidFile();
+  // The background process of an earlier command may still be trying to recover, and would compete with us for the lock.
+  await backgroundProcess.replaceEarlierProcess();
 
   const outcome = await attemptRecovery(args, caller, failure);
-  // With `retry later`, the whole recovery is handed over below, which includes the missed hosts.
-  if (outcome.kind !== "retry later") await handOverMissedHosts(args, recovery);
+  // A cutover needs only a quorum, so it can end although some hosts are down and _miss_ it. The background process waits for those
+  // hosts, and completes the cutover there. With `retry later`, it takes over the whole recovery below, which includes that.
+  if (outcome.kind !== "retry later") await handOverMissedHosts(args, backgroundProcess);
+  // The hosts may be unreachable, so this comes from the journal as this process last read or wrote it.
   const activeSide = await withKnownHistory(args, ({ history }) => history.active);
 
   switch (outcome.kind) {
@@ -58,7 +61,7 @@ export async function recoverAfterFailure(
         isOnRequestedSide: activeSide === args.active,
       });
     case "retry later": {
-      const handOverNotice = await recovery.handOver();
+      const handOverNotice = await backgroundProcess.handOver();
       return createUnfinishedError(failure, outcome.error, handOverNotice);
     }
   }
@@ -95,10 +98,10 @@ function createRecoveryFailedError(
   recoveryError: MigrationError,
   { isOnRequestedSide }: { readonly isOnRequestedSide: boolean },
 ): MigrationError {
-  // A failed repointing advises repeating the command, which helps only if the arguments ask for the side that has the
-  // data. Otherwise the advice is left out. The run's last lines name the right commands in both cases.
-  const omitsAdvice = recoveryError instanceof RepointFailed && !isOnRequestedSide;
-  const reason = omitsAdvice ? recoveryError.facts : recoveryError.message;
+  // The `message` of a failed repointing consists of its `facts` and the advice to repeat the command. If the arguments ask for the
+  // side that lacks the data, that command would move the data instead of only resuming the consumer, so the advice is left out.
+  const isAdviceMisleading = recoveryError instanceof RepointFailed && !isOnRequestedSide;
+  const reason = isAdviceMisleading ? recoveryError.facts : recoveryError.message;
   // The recovery often fails for the same reason as the run, so repeated lines are dropped.
   const distinctLines = new Set(`${unwrapFailure(failure).message}\n${reason}`.split("\n"));
   return new MigrationError(recoveryError.code, [...distinctLines].join("\n"), { cause: recoveryError });

@@ -20,7 +20,7 @@ import type { History } from "../../migration/state/history";
 import { findWritePauseInJournal } from "../../migration/state/write-pause";
 import { verifyMigration, type Verification } from "../../migration/verification/verification";
 import { awaitConfirmedWrite } from "../../zookeeper/server/probe";
-import { completeCutover } from "./missed-hosts";
+import { completeOnMissedHosts } from "./missed-hosts";
 import { settleInterruptedCutover } from "./settle-cutover";
 
 /** How long the recovered ensemble may take to confirm a test write. */
@@ -34,7 +34,7 @@ export function recoverWrites(configured: MigrationArgs, caller: Caller): Promis
   return withRecoverySession(configured, caller, async (session) => {
     await requireMovesJournaled(await session.readContext());
     const wasInterrupted = await settleInterruptedCutover(session);
-    const hasActed = wasInterrupted || (await completeCutover(session));
+    const hasActed = wasInterrupted || (await completeOnMissedHosts(session));
     if (!hasActed) session.progress.log("no cutover was interrupted, and nothing was changed");
     await requireWritesResumed(session, { sendsTestWrite: hasActed });
   });

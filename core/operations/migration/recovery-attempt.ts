@@ -1,75 +1,75 @@
 /**
- * One attempt of the unattended recovery (`unattended-recovery.ts`), and the questions that decide whether an attempt is due or
- * worth repeating. A cutover can leave three kinds of work behind, which an attempt does in this order:
+ * One attempt of the unattended recovery, which ends a cutover that a failed or killed `pulumi up` has left unfinished.
+ * `unattended-recovery.ts` repeats the attempt. A cutover can leave three kinds of work behind:
  *
- * 1. The cutover was _interrupted_. The attempt finishes or undoes its move.
- * 2. The cutover has ended, but has _missed_ hosts: they were down during its commit or its undo, so their servers may still be
- *    pinned, or closed to clients. The attempt runs the deferred steps on the hosts that are back.
- * 3. The cutover has left consumers _paused_. The attempt repoints them to the side that has the data.
+ * | what is left                                                                     | what an attempt does                         |
+ * | -------------------------------------------------------------------------------- | -------------------------------------------- |
+ * | the cutover was _interrupted_                                                    | finishes or undoes its move                  |
+ * | it has ended, but _missed_ hosts that were down, which may stay pinned or closed | runs their deferred steps, if they are back  |
+ * | consumers are still _paused_                                                     | repoints them to the side that has the data  |
  *
- * `pulumi-zookeeper recover` (`recover.ts`) does only the first two.
+ * An attempt does either the first or the second, and then the third.
  */
-import { isCausedBy, requiresDecision } from "../../engine/advice";
-import { ask } from "../../engine/ask";
 import type { Consent } from "../../engine/consent";
-import { HostUnreachable, MigrationError } from "../../engine/errors";
+import { MigrationError } from "../../engine/errors";
 import { advise, repair } from "../../engine/remedy";
-import { JournalUnavailable } from "../../journal/journal-unavailable";
-import { LockHeld, LockLost, LockUnavailable } from "../../journal/lock-errors";
-import type { MigrationArgs } from "../../migration/inputs/args";
-import { EnsembleClaimed } from "../../migration/session/claim-guard";
 import type { MigrationSession } from "../../migration/session/open";
 import { listPausedConsumers, type MigrationContext } from "../../migration/state/context";
 import { decideRecovery } from "../../migration/state/next-recovery";
-import { verifyMigration } from "../../migration/verification/verification";
-import { ConsumerCutOff, RepointFailed } from "../repoint/repoint-failure";
-import { repointInOrder } from "../repoint/repoint-order";
-import { getKnownJournal } from "./known-journal";
-import { completeCutover, listMissedHosts } from "./missed-hosts";
-import { RecoveryIncomplete, requireWritesResumed } from "./recover";
+import { completeOnMissedHosts, listMissedHosts } from "./missed-hosts";
+import { requireWritesResumed } from "./recover";
+import { listResumableConsumers, resumePausedConsumers } from "./resume-consumers";
 import { settleInterruptedCutover } from "./settle-cutover";
 
 interface RecoveryGoal {
-  /** The tokens with which a rollback onto the source's own files may be finished. */
-  readonly consent: Consent | undefined;
-  /** Whether a minority of hosts that has missed the cutover also counts as work. */
+  /** The tokens that allow the recovery to finish an interrupted rollback that gives up the target's data. */
+  readonly rollbackConsent: Consent | undefined;
+  /** Whether the recovery goes on until every missed host is back. Otherwise a quorum of each ensemble is enough. */
   readonly awaitsEveryHost: boolean;
 }
 
 /** The recovery of one cutover, which may take several attempts. */
 export class CutoverRecovery {
-  /** Whether any attempt has found work to do, even if it then failed. */
-  hasActed = false;
+  /** Whether any attempt so far has found work. */
+  hasFoundWork = false;
 
   constructor(private readonly goal: RecoveryGoal) {}
 
-  isDue(context: MigrationContext): boolean {
-    if (isCutoverUnfinished(context)) return true;
-    return this.goal.awaitsEveryHost && listMissedHosts(context).length > 0;
-  }
-
-  /** @throws MigrationError unless the cutover has ended, and writes have resumed */
+  /** @throws MigrationError unless no work is left, and writes have resumed */
   async attempt(session: MigrationSession): Promise<void> {
-    const wasDue = this.isDue(await session.readContext());
-    if (wasDue) this.hasActed = true;
+    const hadWork = this.hasWork(await session.readContext());
+    if (hadWork) this.hasFoundWork = true;
 
-    const wasInterrupted = await settleInterruptedCutover(session, this.goal.consent);
-    if (!wasInterrupted) await completeCutover(session);
+    const wasInterrupted = await settleInterruptedCutover(session, this.goal.rollbackConsent);
+    if (!wasInterrupted) await completeOnMissedHosts(session);
     await resumePausedConsumers(session);
 
     // The calls above throw if they cannot settle the cutover or repoint a consumer, but they skip hosts that are still
     // down. So any work that is left now is on missed hosts.
     const context = await session.readContext();
-    if (this.isDue(context)) throw createHostsMissedError(listMissedHosts(context));
-    await confirmWritesResumed(session, context, { wasDue });
+    if (this.hasWork(context)) throw createHostsMissedError(listMissedHosts(context));
+
+    if (hadWork) {
+      // The attempt has changed servers or consumers, so a test write has to prove the result.
+      await requireWritesResumed(session, { sendsTestWrite: true });
+    } else if (listPausedConsumers(context).length > 0) {
+      // Consumers that are left to another process are no work for this recovery. But it must not report success while they are paused.
+      await requireWritesResumed(session, { sendsTestWrite: false });
+    }
+  }
+
+  hasWork(context: MigrationContext): boolean {
+    if (isCutoverUnfinished(context)) return true;
+    return this.goal.awaitsEveryHost && listMissedHosts(context).length > 0;
   }
 }
 
-/** Whether, according to the journal, a cutover may still keep clients from writing. Contacts no host. */
+/**
+ * Whether, according to the journal, any of the three kinds of work may keep clients from writing. Missed hosts count only if they are
+ * a quorum, because an ensemble serves without a minority. Contacts no host.
+ */
 export function isCutoverUnfinished(context: MigrationContext): boolean {
-  if (hasMissedQuorum(context)) return true;
-  const isInterrupted = decideRecovery(context) !== undefined;
-  return isInterrupted || listResumableConsumers(context).length > 0;
+  return hasMissedQuorum(context) || isInterrupted(context) || listResumableConsumers(context).length > 0;
 }
 
 /** Whether the missed hosts include a quorum of the source, or a quorum of the target. */
@@ -82,81 +82,8 @@ function hasMissedQuorum(context: MigrationContext): boolean {
   });
 }
 
-/** Lists the paused consumers that this process may repoint to the side that has the data. */
-export function listResumableConsumers(context: MigrationContext): MigrationArgs["consumers"] {
-  const { args, history } = context;
-  // The other process may have newer arguments, so the consumers are left to that process and to its own recovery.
-  if (hasOtherProcessPlannedSince(args)) return [];
-  return history.isSettledOn(history.active) ? listPausedConsumers(context) : [];
-}
-
-/**
- * Whether another process has planned a move or a repointing since this process last did. The history alone cannot tell, so this
- * process keeps a copy of the journal, and notes the entries that appear on the hosts although it has not written them.
- */
-function hasOtherProcessPlannedSince(args: MigrationArgs): boolean {
-  return getKnownJournal(args)?.hasForeignPlan === true;
-}
-
-/** Whether hosts, the network, the lock or the journal were unavailable. The work itself may then be repeated without an operator. */
-export function isAccessFailure(error: unknown): boolean {
-  const causes = [ConsumerCutOff, HostUnreachable, JournalUnavailable, LockHeld, LockLost, LockUnavailable];
-  return isCausedBy(error, ...causes) && !requiresDecision(error);
-}
-
-/** Whether another attempt may succeed without an operator. */
-export function isWorthRetrying(error: MigrationError): boolean {
-  if (error instanceof EnsembleClaimed) return false;
-  if (error instanceof RepointFailed) return isAccessFailure(error);
-  return !(error instanceof RecoveryIncomplete);
-}
-
-async function resumePausedConsumers(session: MigrationSession): Promise<void> {
-  const context = await session.readContext();
-  const { active } = context.history;
-  const consumers = listResumableConsumers(context);
-  if (consumers.length === 0) return;
-  await verifyBeforeResumingConsumers(context);
-
-  // A consumer that fails must not keep the others paused.
-  const failures: MigrationError[] = [];
-  for (const consumer of consumers) {
-    const request = { consumer, migration: { ...session.args, active }, to: active };
-    const outcome = await ask(repointInOrder(session, request));
-    if (outcome.state === "unknown") failures.push(outcome.error);
-  }
-  const failure = failures.find(isWorthRetrying) ?? failures[0];
-  if (failure) throw failure;
-}
-
-/**
- * Verifies the active ensemble first. If it has lost its data and writers resumed on it, going back to the other side
- * would lose their new writes too.
- */
-async function verifyBeforeResumingConsumers(context: MigrationContext): Promise<void> {
-  const { side, findings, quorumFindings } = await verifyMigration(context, { isEndOfOperation: true });
-  const critical = findings.filter(({ level }) => level === "critical");
-  if (critical.length === 0) return;
-  const findingLines = critical.map(({ text }) => text).join("\n");
-  const message = `The consumers stay paused, because the ${side} cannot be used.\n${findingLines}`;
-  // The recovery retries a missing quorum, which may return by itself. Any other critical finding needs an operator.
-  if (critical.every((finding) => quorumFindings.includes(finding)))
-    throw new MigrationError("no-quorum-yet", message);
-  throw new RecoveryIncomplete("consumers-not-resumed", message);
-}
-
-/** @param options.wasDue whether this attempt has found work to do */
-async function confirmWritesResumed(
-  session: MigrationSession,
-  context: MigrationContext,
-  { wasDue }: { readonly wasDue: boolean },
-): Promise<void> {
-  // The attempt has changed servers or consumers, so a test write has to prove the result.
-  if (wasDue) return requireWritesResumed(session, { sendsTestWrite: true });
-
-  // Nothing was due, so the ensemble gets no test write. A consumer that this process may not repoint can be paused all the
-  // same (see `listResumableConsumers`), and the recovery must then not report success.
-  if (listPausedConsumers(context).length > 0) await requireWritesResumed(session, { sendsTestWrite: false });
+function isInterrupted(context: MigrationContext): boolean {
+  return decideRecovery(context) !== undefined;
 }
 
 function createHostsMissedError(hosts: readonly string[]): MigrationError {

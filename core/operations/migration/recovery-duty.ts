@@ -14,10 +14,11 @@ import type { MigrationSession } from "../../migration/session/open";
 import { getProcessState } from "../../migration/session/process-state";
 import type { RecoveryProcess } from "../../migration/session/recovery-process";
 import { adjustPoolTimeout } from "../../migration/session/runtime";
-import { RepointFailed } from "../repoint/repoint-failure";
+import { RepointFailed } from "../repoint/repoint-errors";
 import { getKnownJournal, withKnownHistory } from "./known-journal";
 import { handOverMissedHosts } from "./missed-hosts";
-import { isAccessFailure, listResumableConsumers } from "./recovery-attempt";
+import { listResumableConsumers } from "./resume-consumers";
+import { isAccessFailure } from "./retryable-failures";
 
 /** For an operation that finds consumers already paused: puts its recovery process on duty from the start. */
 export async function inheritEarlierPause(

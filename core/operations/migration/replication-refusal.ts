@@ -1,6 +1,6 @@
 /**
  * A live rollback can pass its preflight, and still find that replication is impossible once it sets that up. The rollback is then
- * undone. But the operator needs a way back to the source, so `actions/new-move.ts` plans the rollback again in the same command,
+ * undone. But the operator needs a way back to the source, so `actions/new-rollback.ts` plans the rollback again in the same command,
  * normally by snapshot. This file recognizes the failures that qualify.
  */
 import { StepFailed } from "../../engine/execute";
@@ -19,7 +19,7 @@ import { RollbackUndone } from "./move-errors";
 const REPLICATION_STEPS = [closePort, keepSessions, replicate, restoreTimeouts, start];
 
 /** Whether a rollback was undone because a step has refused live replication, before the rollback had paused any consumer. */
-export function isReplicationRefusal(error: unknown): boolean {
+export function isReplicationRefusal(error: unknown): error is RollbackUndone {
   if (!(error instanceof RollbackUndone) || error.hadPausedConsumers) return false;
   const { cause } = error;
   // A mere failure, such as a lost host or a full disk, says nothing against live replication.

@@ -9,7 +9,7 @@ import { omitLossTokens, type RepointArgs } from "../../migration/inputs/args";
 import type { MigrationSession } from "../../migration/session/open";
 import { listUnsettledConsumers } from "../../migration/state/context";
 import { toRepointRequest } from "../repoint/repoint";
-import { RepointFailed } from "../repoint/repoint-failure";
+import { RepointFailed } from "../repoint/repoint-errors";
 import { repointInOrder } from "../repoint/repoint-order";
 import type { RepointResult } from "../repoint/repoint-report";
 import { runMaintenance, verifyOutcome } from "./actions/maintenance";

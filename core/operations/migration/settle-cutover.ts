@@ -1,94 +1,91 @@
 /**
- * Finishes or undoes a move whose cutover was interrupted, for `pulumi-zookeeper recover` and the unattended recovery. The move's
- * state decides which (`migration/state/state-table.ts`), but an attempt can reveal that the opposite is needed:
+ * Finishes or undoes a move whose cutover was interrupted, for `pulumi-zookeeper recover` and the unattended recovery. How far the
+ * move had got gives one of three decisions:
  *
- * | decision         | action                                               | reversed if                                          |
- * | ---------------- | ---------------------------------------------------- | ---------------------------------------------------- |
- * | `finish`         | resume the run                                       | the destination cannot be opened, and never was open |
- * | `undo`           | undo the run                                         | clients have already written to the destination      |
- * | `finish or undo` | either, for a rollback onto the source's older files | as for `undo`                                        |
+ * - `finish`: its commit has begun, so the run is resumed.
+ * - `undo`: its commit has not begun, so the run is undone.
+ * - `finish or undo`: it is a _lossy rollback_, which gives up a broken target and restarts the source on its older data. It is finished
+ *   if the operator's tokens still accept that loss, and undone if the target can serve all its data again.
  *
- * The two reasons exclude each other, so a decision is not reversed back and forth.
+ * Acting on a decision can reveal that the opposite is needed. The decision is then _reversed_, and made again from the journal:
  *
- * To _withdraw_ a commit is to record it as never begun, so that its move can be undone. That is possible only as long as the commit
- * has opened no server to clients.
+ * - Finishing fails because the destination cannot be opened, and never was open. The commit is _withdrawn_, that is, recorded as
+ *   never begun, so that the move can be undone.
+ * - An undo finds that clients have already written to the destination. The move can then only be finished.
+ *
+ * These two findings exclude each other, so a decision is not reversed back and forth.
  */
 import { isCausedBy } from "../../engine/advice";
 import type { Consent } from "../../engine/consent";
-import { getOppositeSide, type Move } from "../../engine/operation";
+import type { Move } from "../../engine/operation";
 import { CannotUndo } from "../../engine/undo";
 import { requireEditedCommandsTrusted } from "../../migration/declared-consumers";
 import { requirePausedConsumersDeclared } from "../../migration/preflight/clients/check-consumers";
 import { chooseResumeOrUndo } from "../../migration/prepare/interrupted-restart";
 import { checkResume, requireHostNamesUnchanged } from "../../migration/session/check-run";
 import type { MigrationSession } from "../../migration/session/open";
-import type { MigrationContext } from "../../migration/state/context";
 import type { History } from "../../migration/state/history";
-import { decideRecovery } from "../../migration/state/next-recovery";
+import { decideRecovery, type RecoveryAction } from "../../migration/state/next-recovery";
 import type { OperationRun } from "../../migration/state/operation-run";
 import { DestinationNotOpened } from "../../zookeeper/steps/cutover/commit";
 import { withUndoOnFailure } from "./failed-move";
-import { undoToleratingDestinationFailures, withdrawUnsafeCommit } from "./undo";
+import { undoToleratingDestinationFailures } from "./undo";
+import { withdrawUnsafeCommit, withdrawUnsafeCommitForRecovery } from "./withdraw-commit";
 
-/** With `reversed`, the attempt has changed the move's state in the journal, and the move now needs the opposite action. */
 type Outcome = "nothing interrupted" | "settled" | "reversed";
 
 type MoveRun = OperationRun<Move>;
 
 /**
- * @param rollbackConsent the tokens with which a rollback onto the source's older files may be finished. A recovery's session has no
- *   tokens, so the unattended recovery passes those of the `up` that has started it. They accept no other loss
+ * A recovery's session has no tokens, and so accepts no loss.
+ * @param rollbackConsent the one exception: tokens with which a lossy rollback may be finished
  * @returns false if the journal has no interrupted cutover
  */
 export async function settleInterruptedCutover(
   session: MigrationSession,
-  rollbackConsent: Consent = session.runtime.consent,
+  rollbackConsent?: Consent,
 ): Promise<boolean> {
-  let outcome = await attemptToSettle(session, rollbackConsent);
-  // A reversed decision is `finish` or `undo`, neither of which needs the tokens.
-  while (outcome === "reversed") outcome = await attemptToSettle(session, session.runtime.consent);
+  const noConsent = session.runtime.consent;
+  let outcome = await attemptToSettle(session, rollbackConsent ?? noConsent);
+  // After a reversal, the decision is `finish` or `undo`, and neither needs tokens.
+  while (outcome === "reversed") outcome = await attemptToSettle(session, noConsent);
   return outcome === "settled";
 }
 
 async function attemptToSettle(session: MigrationSession, rollbackConsent: Consent): Promise<Outcome> {
-  const context = await session.readContext();
-  const firstDecision = decideRecovery(context);
-  if (!firstDecision) return "nothing interrupted";
-  requireHostNamesUnchanged(firstDecision.run, session.args);
-  await requireEditedCommandsTrusted(context);
-  // The interrupted run may have left servers pinned. While this flag is set, a process that is told to exit first waits a while.
-  session.runtime.state.isInPinWindow = true;
-
-  await withdrawCommitIfDestinationUnfit(session, firstDecision.run);
-  // A withdrawal changes the move's state, and with it the decision.
-  const { kind, run } = decideRecovery(await session.readContext()) ?? firstDecision;
-  if (kind === "finish") return finishCutover(session, run);
-
-  const currentContext = await session.readContext();
-  try {
-    const finishesRollback =
-      kind === "finish or undo" && (await shouldFinishRollback(currentContext, run, rollbackConsent));
-    if (finishesRollback) await session.resume(run);
-    else await undoCutover(session, run, currentContext.history);
-    return "settled";
-  } catch (error) {
-    if (!(error instanceof CannotUndo)) throw error;
-    // The journal now shows the move as past its point of no return.
-    session.progress.log(error.message);
-    return "reversed";
+  const decision = await decide(session);
+  if (!decision) return "nothing interrupted";
+  const { kind, run } = decision;
+  switch (kind) {
+    case "finish":
+      return finishOrReverse(session, run);
+    case "undo": {
+      const { history } = await session.readContext();
+      return reverseIfClientsHaveWritten(session, undoMove(session, run, history));
+    }
+    case "finish or undo":
+      return reverseIfClientsHaveWritten(session, settleLossyRollback(session, run, rollbackConsent));
   }
 }
 
-/**
- * `up` gives up a destination that has no leader only if the argument `active` names the side that the move was leaving. A recovery
- * wants whichever side can serve, so it decides as if `active` named that side.
- */
-async function withdrawCommitIfDestinationUnfit(session: MigrationSession, run: MoveRun): Promise<void> {
-  const origin = getOppositeSide(run.plan.operation.to);
-  await withdrawUnsafeCommit(session.withArguments({ ...session.args, active: origin }));
+/** Decides from the journal. But if the hosts show that an interrupted commit is unsafe to resume, that commit is withdrawn first. */
+async function decide(session: MigrationSession): Promise<RecoveryAction | undefined> {
+  const context = await session.readContext();
+  const recordedDecision = decideRecovery(context);
+  if (!recordedDecision) return undefined;
+  requireHostNamesUnchanged(recordedDecision.run, session.args);
+  await requireEditedCommandsTrusted(context);
+
+  // The interrupted run may have left servers pinned, and those never resume by themselves. With this flag, a process that is told to
+  // exit gives the session some time to end the pause. The flag lasts until a commit clears it, or until the session ends.
+  session.runtime.state.isInPinWindow = true;
+
+  await withdrawUnsafeCommitForRecovery(session, recordedDecision.run);
+  // A withdrawal turns `finish` into `undo`. It does not end the move, so there is still something to decide.
+  return decideRecovery(await session.readContext()) ?? recordedDecision;
 }
 
-async function finishCutover(session: MigrationSession, run: MoveRun): Promise<Outcome> {
+async function finishOrReverse(session: MigrationSession, run: MoveRun): Promise<Outcome> {
   checkResume(run, session.args);
   try {
     await withUndoOnFailure(session, run.plan.operation.to, () => session.resume(run));
@@ -101,21 +98,36 @@ async function finishCutover(session: MigrationSession, run: MoveRun): Promise<O
   }
 }
 
-/** A rollback onto the source's older files gives up the target's data, so this is the one question for which the tokens count. */
-async function shouldFinishRollback(
-  context: MigrationContext,
-  run: MoveRun,
-  consent: Consent,
-): Promise<boolean> {
-  const runtimeWithTokens = { ...context.runtime, consent };
-  return (await chooseResumeOrUndo({ ...context, runtime: runtimeWithTokens }, run)) === "resume";
+/** An undo that finds clients' writes on the destination marks the move as past its point of no return, and throws `CannotUndo`. */
+async function reverseIfClientsHaveWritten(
+  session: MigrationSession,
+  settling: Promise<void>,
+): Promise<Outcome> {
+  try {
+    await settling;
+    return "settled";
+  } catch (error) {
+    if (!(error instanceof CannotUndo)) throw error;
+    session.progress.log(error.message);
+    return "reversed";
+  }
 }
 
-async function undoCutover(session: MigrationSession, run: MoveRun, history: History): Promise<void> {
+async function undoMove(session: MigrationSession, run: MoveRun, history: History): Promise<void> {
   const { to } = run.plan.operation;
   // If the move has paused a consumer that is no longer declared, the undo could not resume that consumer, and would end the run
   // that is the only record of its pause.
   requirePausedConsumersDeclared(session.args, history);
   session.progress.log(`the move to the ${to} was not committed, and is undone`);
   await undoToleratingDestinationFailures(session, run, { to });
+}
+
+async function settleLossyRollback(session: MigrationSession, run: MoveRun, consent: Consent): Promise<void> {
+  const context = await session.readContext();
+  // The tokens count for this one question. The steps still run without them.
+  const contextWithTokens = { ...context, runtime: { ...context.runtime, consent } };
+  const choice = await chooseResumeOrUndo(contextWithTokens, run);
+  // A failure of the resumed rollback is not followed by an undo, which has just been ruled out.
+  if (choice === "resume") await session.resume(run);
+  else await undoMove(session, run, context.history);
 }

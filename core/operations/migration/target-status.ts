@@ -6,24 +6,17 @@
  * tell which side has the data, and the target's arguments may tell where the source runs. Nothing is known about the consumers.
  */
 import { ask, type Answer } from "../../engine/ask";
+import type { ActiveSide } from "../../engine/operation";
 import type { LocalCommandOptions } from "../../migration/session/lock-holder";
 import type { RunningOperation } from "../../migration/session/running";
-import { shortenConnectTimeouts, withRuntime } from "../../migration/session/runtime";
 import { formatModes } from "../../migration/verification/verification";
-import type { EnsembleArgs, WrittenExisting } from "../../zookeeper/config/args";
-import { buildReadOnlyEnsemble, discoverExistingEnsemble } from "../../zookeeper/observation/discover";
-import {
-  combineServing,
-  verifyServing,
-  type Finding,
-  type ServingVerification,
-} from "../../zookeeper/observation/verify-serving";
+import type { EnsembleArgs } from "../../zookeeper/config/args";
+import type { Finding, Serving, ServingVerification } from "../../zookeeper/observation/verify-serving";
 import { observeEnsembleStatus, type EnsembleStatus } from "../ensemble/ensemble-status";
 import { observeEnsembleOperation } from "../ensemble/running-change";
 import { findWorstLevel, type MigrationStatus } from "./status/result";
 import { toRunningStatus } from "./status/running-status";
-
-export type SourceLocation = Pick<WrittenExisting, "hosts" | "clientPort">;
+import { observeSource, type SourceLocation } from "./status/source-alone";
 
 type StatusWithoutMigration = Omit<MigrationStatus, "active" | "finalized">;
 
@@ -52,9 +45,10 @@ async function describeRunning(
   target: EnsembleArgs,
   location: SourceLocation | undefined,
 ): Promise<StatusWithoutMigration> {
-  if (running.serving) return toRunningStatus(running);
+  const wasTargetAsked = running.serving !== undefined;
+  if (wasTargetAsked) return toRunningStatus(running);
 
-  // The target was not asked whether it serves, for example because it has no data yet. The source may be serving instead.
+  // The target is not expected to serve now, for example because it has no data yet. The source may be serving instead.
   const targetStatus = await observeEnsembleStatus(target, { isTarget: true });
   const source = await askSourceIfItHasData(targetStatus, location);
   const doesSourceServe = source?.state === "known" && source.value.acceptsWrites;
@@ -75,16 +69,23 @@ async function describeIdle(
 }
 
 /**
- * Once the data is on the target, the source's addresses may be forwarded there, so their answers would prove nothing.
+ * Asks the source whether it serves. Once the data is on the target, the source's addresses may be forwarded there, so their answers
+ * would prove nothing.
  * @returns undefined if the source was not asked
  */
 async function askSourceIfItHasData(
-  { clients }: EnsembleStatus,
+  target: EnsembleStatus,
   location: SourceLocation | undefined,
 ): Promise<Answer<ServingVerification> | undefined> {
-  const isDataOnSource = clients === "left on source" || clients === "not migrating";
-  if (!isDataOnSource || location === undefined) return undefined;
+  if (findSideWithData(target) !== "source" || location === undefined) return undefined;
   return ask(observeSource(location));
+}
+
+/** The journals on the target's hosts say where the clients were sent. If they show no migration, the data has never left the source. */
+function findSideWithData({ clients }: EnsembleStatus): ActiveSide | "unknown" {
+  if (clients === "sent here") return "target";
+  if (clients === "left on source" || clients === "not migrating") return "source";
+  return "unknown";
 }
 
 /**
@@ -97,12 +98,12 @@ function describeTargetAlone(
 ): StatusWithoutMigration {
   const findings = [...target.findings, CONSUMERS_UNKNOWN, ...sourceFailures];
   // A target that runs without the data says nothing about whether clients are served.
-  const hasData = target.clients === "sent here";
+  const serving = findSideWithData(target) === "target" ? target.serving : "unknown";
   return {
     level: findWorstLevel(findings),
     keptCopies: target.keptCopies,
     findings,
-    serving: hasData ? target.serving : "unknown",
+    serving,
     servers: {},
     ensemble: target.ensemble,
   };
@@ -111,39 +112,25 @@ function describeTargetAlone(
 /** Shows the two sides as a migration is shown: with each server's mode under `servers`, and without the target's details. */
 function describeBothSides(source: ServingVerification, target: EnsembleStatus): StatusWithoutMigration {
   const findings = [...source.findings, ...target.findings, CONSUMERS_UNKNOWN];
-  // The source has the data. A new target may run beside it, and does not count as serving. A target that must stay stopped,
-  // as after a rollback, does count if it runs.
-  const isTargetStray = target.mustStayStopped && target.serving === "target";
   return {
     level: findWorstLevel(findings),
     keptCopies: target.keptCopies,
     findings,
-    serving: combineServing(source.serving, isTargetStray ? "target" : "neither"),
+    serving: judgeServing(source, target),
     servers: { source: formatModes(source.servers), target: getMemberModes(target) },
   };
 }
 
-function getMemberModes({ ensemble }: EnsembleStatus): Record<string, string> {
-  return Object.fromEntries(Object.entries(ensemble.members).map(([name, { mode }]) => [name, mode]));
+/**
+ * The source has the data. A newly installed target runs beside it without clients, and does not count as serving. A target that must
+ * stay stopped, as after a rollback, does count if it accepts writes, because clients may still know its addresses.
+ */
+function judgeServing(source: ServingVerification, target: EnsembleStatus): Serving {
+  const isTargetStray = target.mustStayStopped && target.serving === "target";
+  if (!isTargetStray) return source.serving;
+  return source.serving === "source" ? "both" : "target";
 }
 
-/** Discovers the source's servers on their hosts, and asks them whether they serve. */
-function observeSource({ hosts, clientPort }: SourceLocation): Promise<ServingVerification> {
-  // No migration exists yet, so the runtime gets an empty id.
-  return withRuntime({ migration: "", hosts: [shortenConnectTimeouts(hosts)] }, async (runtime) => {
-    const connected = Object.keys(hosts).map((name) => runtime.host(name));
-    // Nothing is started or stopped here, so the commands are placeholders that keep the discovery from looking for
-    // real ones. The data directory gets a placeholder too if the servers are stopped and do not reveal it; it is not
-    // read here.
-    const discovered = await discoverExistingEnsemble(connected, {
-      clientPort,
-      start: "false",
-      stop: "false",
-    });
-    const ensemble = buildReadOnlyEnsemble(
-      { hosts, clientPort },
-      { ...discovered, dataDir: discovered.dataDir ?? "/" },
-    );
-    return verifyServing(ensemble.withHosts(runtime));
-  });
+function getMemberModes({ ensemble }: EnsembleStatus): Record<string, string> {
+  return Object.fromEntries(Object.entries(ensemble.members).map(([name, { mode }]) => [name, mode]));
 }

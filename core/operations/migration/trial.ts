@@ -5,20 +5,19 @@
  * The trial is journaled only in memory, so that neither a failure nor a kill affects the standby's run. All that a killed
  * trial can leave is found on the hosts themselves: a prepared forwarding, a consumer's test table, and unused fences.
  */
-import { defineProblem, MigrationError, Refusal, runAndUndo } from "../../engine/errors";
+import { MigrationError, Refusal, runAndUndo } from "../../engine/errors";
 import { execute } from "../../engine/execute";
 import { Journal, reconstructRuns, type Entry, type JournalStore } from "../../engine/journal";
 import { observeOnce } from "../../engine/observation";
-import { getOppositeSide, type ActiveSide } from "../../engine/operation";
+import { getOppositeSide } from "../../engine/operation";
 import { showProgress } from "../../engine/progress";
-import { activate, advise, SAME_COMMAND } from "../../engine/remedy";
+import { advise, SAME_COMMAND } from "../../engine/remedy";
 import { BEST_EFFORT, type Plan } from "../../engine/step";
 import { undoRun } from "../../engine/undo";
 import { getRecordedEnsemble } from "../../migration/inputs/sides";
 import { selectTrialStages } from "../../migration/plan/standby";
 import { findForwardingDrift } from "../../migration/preflight/forwarding/drift";
 import { prepareMigration } from "../../migration/prepare/migration";
-import { planRollback } from "../../migration/prepare/rollback";
 import { createStepDescriber } from "../../migration/session/check-run";
 import { crashHereIfRequested } from "../../migration/session/crash-point";
 import { getOperationHandlers } from "../../migration/session/handlers";
@@ -29,6 +28,7 @@ import type { Relay } from "../../zookeeper/relay/relay";
 import { tryCutover } from "../../zookeeper/steps/cutover/try-cutover";
 import { removeForwardingStep } from "../../zookeeper/steps/forwarding/steps";
 import { previewMigration } from "./preview";
+import { planLiveRollback } from "./standby-plan";
 
 /**
  * @param session its argument `active` is the side that replicates
@@ -101,13 +101,6 @@ async function planCutover(context: MigrationContext): Promise<Plan> {
   return plan;
 }
 
-/** @throws Refusal */
-export async function planLiveRollback(context: MigrationContext): Promise<Plan> {
-  const { plan, route } = await planRollback(context);
-  if (route.strategy !== "live") throw new Refusal([notLiveProblem("source")]);
-  return plan;
-}
-
 /** Runs the plan with a journal in memory, calls `beforeUndo` if it has succeeded, and undoes the plan in any case. */
 async function executeAndUndo(
   { args, runtime, progress, lost }: MigrationSession,
@@ -142,13 +135,3 @@ async function executeAndUndo(
     },
   );
 }
-
-export const notLiveProblem = defineProblem("standby-not-possible", (to: ActiveSide) => ({
-  where: "standby",
-  message:
-    to === "target"
-      ? "a standby (continuous replication to the target before the cutover) needs the migration's strategy argument to be auto or live."
-      : "a standby needs a live rollback. That is impossible after a migration by snapshot, if the target has no leader, " +
-        "if a host cannot be reached, or if the source is standalone, has lost members or enforces quotas.",
-  ...advise`The move also works without a standby, and then copies the data first: ${activate(to)}`,
-}));

@@ -1,14 +1,18 @@
 /**
- * Repeats `recover` without an operator until a cutover has ended: first in the run that has failed (`recover-after-failure.ts`),
- * then in its detached process. This file decides when to try again, and `recovery-attempt.ts` has what one attempt does.
+ * If `pulumi up` fails or dies in a cutover, writes may stay paused. The unattended recovery then ends the cutover without an operator:
+ * first in the process that has failed (`recover-after-failure.ts`), and then in a detached process.
+ *
+ * This file has the loop: make an attempt (`recovery-attempt.ts`), judge its failure, wait, and try again until the time is up. Each
+ * attempt has new connections, so no failure of SSH is remembered.
+ *
+ * An attempt takes the lock with the rank `recovery`. So it takes the lock away from a standby, and loses it to an operator's command.
+ * The recovery outlasts such a command, which may itself fail before it has ended the pause.
  */
-import { setTimeout as sleep } from "node:timers/promises";
-import { ask, askEach, assumeIfUnknown, isConfirmed, selectUnconfirmed } from "../../engine/ask";
+import { ask, assumeIfUnknown, isConfirmed } from "../../engine/ask";
+import type { Consent } from "../../engine/consent";
 import { formatHostList, MigrationError, Refusal } from "../../engine/errors";
 import { showProgress } from "../../engine/progress";
-import type { HostsByName } from "../../host/contract";
 import { Deadline } from "../../host/deadline";
-import { pingScript } from "../../host/reachable";
 import { addressMovedProblem } from "../../host/taken-addresses";
 import { LockHeld, LockLost } from "../../journal/lock-errors";
 import { observeTakenAddresses } from "../../migration/discovery/moved-ip-addresses";
@@ -18,65 +22,53 @@ import { findLockHolder, groupJournalHosts } from "../../migration/session/lock-
 import { withMigrationRuntime } from "../../migration/session/open";
 import type { Caller } from "../../migration/session/progress";
 import { withShortConnectTimeouts } from "../../migration/session/short-timeouts";
+import { DownHostWatch } from "./down-host-watch";
 import { withCurrentHistory } from "./known-journal";
 import { withRecoverySession } from "./recover";
-import { CutoverRecovery, isWorthRetrying } from "./recovery-attempt";
+import { CutoverRecovery } from "./recovery-attempt";
+import { isWorthRetrying } from "./retryable-failures";
 
-/** The delay between attempts doubles, because each one writes to the journal. A host that returns ends the delay. */
+/** The delay between attempts doubles, because each one writes to the journal. */
 const RETRY_DELAY_MS = { first: 1_000, longest: 30_000 };
 
-const HOST_POLL_MS = 2_000;
-
 interface RecoveryOptions {
-  /** No attempt begins after this time, or after the caller has cancelled. The time begins again after a command has had the lock. */
+  /** No further attempt is made after this time. */
   readonly timeoutMs: number;
-  /** Whether to go on until a minority that the cutover has missed is back, although the others serve. @default false */
+  /** Whether to go on until every host that was down during the cutover is back, although a quorum serves. @default false */
   readonly awaitsEveryHost?: boolean;
 }
 
+type AttemptOutcome =
+  { readonly kind: "ended" } | { readonly kind: "retry"; readonly failure: MigrationError };
+
 /**
- * Each attempt has new connections, so no failure of SSH is remembered. It takes the lock from a standby, and yields it to an
- * operator's command. The recovery outlasts that command, which may fail or be killed before it has ended the pause.
- *
- * @returns false if no cutover was interrupted, or another run has settled it
+ * @returns whether any attempt has found work to do
  * @throws MigrationError the failure of the last attempt
  */
 export async function recoverUnattended(
   configured: MigrationArgs,
-  { cancelled, ...caller }: Caller,
+  cancellableCaller: Caller,
   { timeoutMs, awaitsEveryHost = false }: RecoveryOptions,
 ): Promise<boolean> {
+  // Ctrl-C only prevents further attempts. A running attempt does not see the signal, because it is ending an outage.
+  const { cancelled, ...caller } = cancellableCaller;
   const args = withShortConnectTimeouts(configured);
-  // An operator who has set `active: target` again no longer wants the rollback, even if `acceptLoss` still has its token.
-  const consent = args.active === "source" ? toStepArguments(args).consent : undefined;
-  const recovery = new CutoverRecovery({ consent, awaitsEveryHost });
+  const recovery = new CutoverRecovery({ rollbackConsent: findRollbackConsent(args), awaitsEveryHost });
   const schedule = new RetrySchedule(timeoutMs);
-  const showWaiting = (hosts: readonly string[]) => {
-    const secondsLeft = Math.ceil(schedule.remainingMs() / 1000);
-    showProgress(caller, `recovery: waiting for ${formatHostList(hosts)} (${secondsLeft} s left)`);
-  };
 
   for (;;) {
-    const downHosts = new DownHostWatch(args, showWaiting);
+    const downHosts = new DownHostWatch(args, (hosts) => showWaitingForHosts(caller, hosts, schedule));
     try {
-      await withRecoverySession(args, { ...caller, rank: "recovery" }, (session) =>
-        downHosts.failOnReturn(recovery.attempt(session)),
-      );
-      return recovery.hasActed;
-    } catch (error) {
-      if (!(error instanceof MigrationError) || !isWorthRetrying(error)) throw error;
-      // Another run may have ended the pause in the meantime.
-      const hasEnded = await ask(withCurrentHistory(args, (context) => !recovery.isDue(context)));
-      if (isConfirmed(hasEnded)) return recovery.hasActed;
+      const outcome = await makeAttempt(args, caller, { recovery, downHosts });
+      if (outcome.kind === "ended") return recovery.hasFoundWork;
 
-      const failure = error instanceof LockHeld ? await explainHeldLock(args, error) : error;
       // The time begins again while an operator's command has the lock. It does not for another recovery, because two
       // recoveries would then prolong each other for ever.
-      if (await hasGivenWayToCommand(args, failure)) schedule.restart();
-      if (cancelled?.aborted || schedule.remainingMs() === 0) throw failure;
+      if (await hasGivenWayToCommand(args, outcome.failure)) schedule.restart();
+      if (cancelled?.aborted || schedule.remainingMs() === 0) throw outcome.failure;
 
-      showProgress(caller, `recovery: will try again: ${formatErrorHeadline(failure)}`);
-      await downHosts.sleepUntilReturn(schedule.takeDelayMs());
+      showProgress(caller, `recovery: will try again: ${formatErrorHeadline(outcome.failure)}`);
+      await downHosts.sleepUntilHostComesBack(schedule.takeDelayMs());
     } finally {
       downHosts.stop();
     }
@@ -84,32 +76,75 @@ export async function recoverUnattended(
 }
 
 /**
- * Watches the hosts that are down when an attempt begins. An attempt does not dial a host again once it has found it
- * down, but clients may be waiting for that host. So the return of one cuts both the attempt and the following delay short.
+ * The interrupted move may be a rollback that gives up the target's data. The recovery may finish it with the tokens in `acceptLoss`
+ * of the failed `up`. But if that `up` had `active: target`, the operator no longer wants the rollback, and a token is only left over.
  */
-class DownHostWatch {
-  private readonly stopped = new AbortController();
-  private readonly rejectsOnReturn: Promise<never>;
+function findRollbackConsent(args: MigrationArgs): Consent | undefined {
+  return args.active === "source" ? toStepArguments(args).consent : undefined;
+}
 
-  constructor(args: MigrationArgs, showWaiting: (hosts: readonly string[]) => void) {
-    this.rejectsOnReturn = rejectWhenHostReturns(args, this.stopped.signal, showWaiting);
-    // The promise may reject while nothing awaits it, which must not count as an unhandled rejection.
-    this.rejectsOnReturn.catch(() => undefined);
-  }
+function showWaitingForHosts(caller: Caller, hosts: readonly string[], schedule: RetrySchedule): void {
+  const secondsLeft = Math.ceil(schedule.remainingMs() / 1000);
+  showProgress(caller, `recovery: waiting for ${formatHostList(hosts)} (${secondsLeft} s left)`);
+}
 
-  /** Awaits the attempt. @throws MigrationError `recovery-host-returned` if a host returns first */
-  failOnReturn<Result>(attempt: Promise<Result>): Promise<Result> {
-    return Promise.race([attempt, this.rejectsOnReturn]);
+/** @throws the attempt's error if another attempt would not help */
+async function makeAttempt(
+  args: MigrationArgs,
+  caller: Caller,
+  { recovery, downHosts }: { readonly recovery: CutoverRecovery; readonly downHosts: DownHostWatch },
+): Promise<AttemptOutcome> {
+  try {
+    await withRecoverySession(args, { ...caller, rank: "recovery" }, (session) =>
+      downHosts.abandonIfHostComesBack(recovery.attempt(session)),
+    );
+    return { kind: "ended" };
+  } catch (error) {
+    if (!(error instanceof MigrationError) || !isWorthRetrying(error)) throw error;
+    // Another run may have ended the cutover in the meantime.
+    const hasEnded = await ask(withCurrentHistory(args, (context) => !recovery.hasWork(context)));
+    if (isConfirmed(hasEnded)) return { kind: "ended" };
+    if (error instanceof LockHeld) return { kind: "retry", failure: await explainHeldLock(args, error) };
+    return { kind: "retry", failure: error };
   }
+}
 
-  /** Sleeps for `maxMs`, or until a host has returned, which is no error here. */
-  async sleepUntilReturn(maxMs: number): Promise<void> {
-    await ask(this.failOnReturn(sleep(maxMs, undefined, { signal: this.stopped.signal })));
-  }
+/**
+ * If one host's IP address has moved to another host since the run began, both hosts' SSH logins may reach the same machine. The
+ * attempt then locks that machine twice, and is blocked by its own lock.
+ * @returns an error that says so in that case, and otherwise `error`
+ */
+async function explainHeldLock(args: MigrationArgs, error: LockHeld): Promise<MigrationError> {
+  // The arguments include what was discovered before the run, and so say which host had which address then.
+  const discoveredBeforeRun = args;
+  const movedAddresses = assumeIfUnknown(await ask(observeTakenAddresses(args, discoveredBeforeRun)), []);
+  const reachingOtherHost = movedAddresses.filter(({ takesLogin }) => takesLogin);
+  if (reachingOtherHost.length === 0) return error;
+  return new Refusal(reachingOtherHost.map(addressMovedProblem));
+}
 
-  stop(): void {
-    this.stopped.abort();
-  }
+/**
+ * Whether the attempt has failed because an operator's command has taken the lock, or holds it. That command may belong
+ * to another stack, because a host has one lock for all.
+ */
+async function hasGivenWayToCommand(args: MigrationArgs, failure: MigrationError): Promise<boolean> {
+  if (failure instanceof LockLost) return failure.wasYielded;
+  if (!(failure instanceof LockHeld)) return false;
+  const holder = await withMigrationRuntime(args, (runtime) =>
+    findLockHolder(groupJournalHosts({ runtime, args })),
+  );
+  return holder?.rank === "command";
+}
+
+/** Shortens an error to its first line. A line that ends with a colon only introduces the next, which is then included. */
+export function formatErrorHeadline({ text }: MigrationError): string {
+  const lines = text
+    .split("\n")
+    .map((line) => line.trim())
+    .filter((line) => line !== "");
+  const lastIndex = lines.findIndex((line) => !line.endsWith(":"));
+  if (lastIndex === -1) return lines.join(" ").replace(/:$/, "");
+  return lines.slice(0, lastIndex + 1).join(" ");
 }
 
 /** The time that is left for attempts, and the delay before the next one. */
@@ -136,65 +171,4 @@ class RetrySchedule {
     this.delayMs = Math.min(2 * this.delayMs, RETRY_DELAY_MS.longest);
     return delayMs;
   }
-}
-
-/** Shortens an error to its first line. A line that ends with a colon only introduces the next, which is then included. */
-export function formatErrorHeadline({ text }: MigrationError): string {
-  const lines = text
-    .split("\n")
-    .map((line) => line.trim())
-    .filter((line) => line !== "");
-  const lastIndex = lines.findIndex((line) => !line.endsWith(":"));
-  if (lastIndex === -1) return lines.join(" ").replace(/:$/, "");
-  return lines.slice(0, lastIndex + 1).join(" ");
-}
-
-/**
- * Whether the attempt has failed because an operator's command has taken the lock, or holds it. That command may belong
- * to another stack, because a host has one lock for all.
- */
-async function hasGivenWayToCommand(args: MigrationArgs, failure: MigrationError): Promise<boolean> {
-  if (failure instanceof LockLost) return failure.wasYielded;
-  if (!(failure instanceof LockHeld)) return false;
-  const holder = await withMigrationRuntime(args, (runtime) =>
-    findLockHolder(groupJournalHosts({ runtime, args })),
-  );
-  return holder?.rank === "command";
-}
-
-/**
- * If an IP address has moved since the run began, the logins of two hosts may reach the same machine, and the attempt
- * is then blocked by its own lock. Returns an error that says so in that case, and otherwise `error`.
- */
-async function explainHeldLock(args: MigrationArgs, error: LockHeld): Promise<MigrationError> {
-  const taken = assumeIfUnknown(await ask(observeTakenAddresses(args, args)), []);
-  const problems = taken.filter(({ takesLogin }) => takesLogin).map(addressMovedProblem);
-  return problems.length > 0 ? new Refusal(problems) : error;
-}
-
-/** Polls the hosts that are unreachable now, and rejects once one of them answers. Never settles if all are reachable. */
-async function rejectWhenHostReturns(
-  args: MigrationArgs,
-  signal: AbortSignal,
-  showWaiting: (hosts: readonly string[]) => void,
-): Promise<never> {
-  const downHosts = await withMigrationRuntime(args, (runtime) =>
-    listUnreachable(runtime, runtime.hostNames),
-  );
-  if (downHosts.length === 0) return new Promise(() => undefined);
-  signal.throwIfAborted();
-  showWaiting(downHosts);
-  for (;;) {
-    await sleep(HOST_POLL_MS, undefined, { signal });
-    const stillDown = await withMigrationRuntime(args, (runtime) => listUnreachable(runtime, downHosts));
-    if (stillDown.length < downHosts.length)
-      throw new MigrationError(
-        "recovery-host-returned",
-        `one of ${downHosts.join(", ")} is reachable again, so the recovery has to start over.`,
-      );
-  }
-}
-
-async function listUnreachable(hosts: HostsByName, names: readonly string[]): Promise<string[]> {
-  return selectUnconfirmed(await askEach(names, (name) => hosts.host(name).query(pingScript, {})));
 }

@@ -23,10 +23,10 @@ export interface Drift {
   /** The hosts to repoint again. */
   readonly hosts: readonly string[];
   /** Hosts whose file could not be checked, and why, one line each. */
-  readonly unseen: readonly string[];
+  readonly unchecked: readonly string[];
 }
 
-export const NO_DRIFT: Drift = { changed: [], hosts: [], unseen: [] };
+export const NO_DRIFT: Drift = { changed: [], hosts: [], unchecked: [] };
 
 /** The request's `to` is the side that the consumer should work with. */
 export async function readConsumerDrift(
@@ -43,7 +43,7 @@ export async function readConsumerDrift(
   return {
     changed: [...hostDrift.changed, ...fileDrift.changed],
     hosts: [...hostDrift.hosts, ...fileDrift.hosts],
-    unseen: fileDrift.unseen,
+    unchecked: fileDrift.unchecked,
   };
 }
 
@@ -52,7 +52,7 @@ async function readDeferredHostDrift(
   runtime: RuntimeContext,
   consumer: ConsumerArgs,
   history: History,
-): Promise<Omit<Drift, "unseen">> {
+): Promise<Omit<Drift, "unchecked">> {
   if (history.finalized || history.getConsumerState(consumer.name) !== "deferred") return NO_DRIFT;
   const { declared, removed } = readDeferredHosts(history, consumer);
   const returned = [...(await findReachable(declared.map((name) => runtime.host(name))))];
@@ -84,16 +84,16 @@ async function readFileDrift(
 
   const changed: string[] = [];
   const hosts: string[] = [];
-  const unseen: string[] = [];
+  const unchecked: string[] = [];
   for (const [{ host }, answer] of answers) {
     if (answer.state === "unknown") {
-      unseen.push(`${host} could not be checked: ${answer.error.message}`);
+      unchecked.push(`${host} could not be checked: ${answer.error.message}`);
     } else if (answer.value !== undefined) {
       changed.push(answer.value);
       hosts.push(host);
     }
   }
-  return { changed, hosts, unseen };
+  return { changed, hosts, unchecked };
 }
 
 /** The context for observing a step outside a run. */

@@ -1,28 +1,30 @@
 /**
- * After the repointing of a consumer has failed, decides whether the consumer may _return_ to its _origin_, the side that it was
- * leaving. A return undoes the whole move (`return-to-origin.ts`), so nothing may have changed on the destination yet.
+ * A move has stopped a consumer, and the consumer's repointing has then failed. Rather than stay stopped, the consumer may be able to
+ * _return_ to its _origin_, the side that it was leaving. This file decides whether that is safe, and `return-to-origin.ts` does it.
+ *
+ * A return undoes the whole move without copying anything back. So it is safe only if all of this holds:
+ * 1. The consumer's driver finds that it can start on the origin again.
+ * 2. The move was a partial one, which has left the origin serving.
+ * 3. Every consumer worked on the origin before the move, so undoing the move leaves none of them paused.
+ * 4. No other consumer has begun its repointing.
+ * 5. This consumer's repointing has changed nothing for good.
  */
 import type { ReturnVerdict } from "../../consumers/driver";
 import { getConsumerDriver, type Consumer } from "../../consumers/drivers";
 import type { MigrationError } from "../../engine/errors";
-import { StepFailed, StepHadNoEffect } from "../../engine/execute";
 import type { Run } from "../../engine/journal";
 import { movesWholeEnsemble } from "../../engine/route";
-import { listSteps, type Step } from "../../engine/step";
 import { buildConsumerContext } from "../../migration/declared-consumers";
 import type { MigrationContext } from "../../migration/state/context";
 import { readHistory, type History } from "../../migration/state/history";
 import { isRepointed } from "../../migration/state/state-table";
+import { mayHaveIrreversibleEffect } from "./irreversible-steps";
 
 const UNSAFE: ReturnVerdict = { kind: "unsafe" };
 
 /**
- * The verdict is one of:
- * - `safe`, if the consumer is stopped, its driver finds that it can start on the origin again, and the move is unused.
- * - `origin gone`, if the driver finds the consumer's data on the origin damaged or unreadable.
- * - `unsafe` in every other case, also if the driver has no `canReturn`. The consumer then stays paused.
- *
  * @param failure the error of the consumer's last repointing
+ * @returns `safe`, `unsafe`, or `origin gone` if the driver finds the consumer's data on the origin damaged or unreadable
  */
 export async function judgeReturn(
   context: MigrationContext,
@@ -33,14 +35,15 @@ export async function judgeReturn(
   // In any other state, the consumer already reaches the destination, or the move has not stopped it.
   if (history.getConsumerState(consumer.name) !== "stopped") return UNSAFE;
 
+  const failedOperation = { kind: "repoint", to: history.active } as const;
   const driver = getConsumerDriver(consumer);
-  const operation = { kind: "repoint", to: history.active } as const;
-  const driverVerdict = await driver.canReturn?.(buildConsumerContext(context, consumer, operation));
+  const driverVerdict = await driver.canReturn?.(buildConsumerContext(context, consumer, failedOperation));
+  // A driver without `canReturn` does not support a return.
   if (!driverVerdict) return UNSAFE;
   if (driverVerdict.kind !== "safe") return driverVerdict;
 
   const declared = args.consumers.map(({ name }) => name);
-  return isMoveUnused(history, { consumer: consumer.name, declared, failure }) ? driverVerdict : UNSAFE;
+  return canUndoMove(history, { consumer: consumer.name, declared, failure }) ? driverVerdict : UNSAFE;
 }
 
 interface FailedRepointing {
@@ -50,22 +53,29 @@ interface FailedRepointing {
   readonly failure: MigrationError;
 }
 
-/** Whether the consumers all worked on the origin before the last move, and none has changed anything on the destination. */
-export function isMoveUnused(history: History, { consumer, declared, failure }: FailedRepointing): boolean {
+/** Tests the conditions 2 to 5, which the journal answers. */
+export function canUndoMove(history: History, { consumer, declared, failure }: FailedRepointing): boolean {
   const move = history.findLastMoveTo(history.active);
-  // Only a partial move, which leaves the origin serving, is undone in this way.
-  if (!move?.plan.route || movesWholeEnsemble(move.plan.route)) return false;
-  const before = readHistory(history.runs.slice(0, history.runs.indexOf(move)));
-  const didAllWorkOnOrigin = declared.every((name) => isRepointed(before.getConsumerState(name)));
-  if (!didAllWorkOnOrigin) return false;
+  if (!move || !isPartialMove(move)) return false;
+  if (!didAllWorkBeforeMove(history, move, declared)) return false;
 
   const repointings = listRepointingsSinceMove(history);
-  const hasTouchedOtherConsumer = repointings.some(
-    ({ plan: { operation } }) => "consumer" in operation && operation.consumer !== consumer,
-  );
-  if (hasTouchedOtherConsumer) return false;
-
+  if (repointings.some((repointing) => concernsOtherConsumer(repointing, consumer))) return false;
   return !mayHaveIrreversibleEffect(repointings, failure);
+}
+
+function isPartialMove({ plan: { route } }: Run): boolean {
+  if (!route) return false;
+  return !movesWholeEnsemble(route);
+}
+
+/**
+ * A consumer did not work before the move if it was still waiting for its repointing from an earlier move. Before the first move there
+ * is nothing to wait for, so every consumer then counts as repointed.
+ */
+function didAllWorkBeforeMove({ runs }: History, move: Run, consumers: readonly string[]): boolean {
+  const historyBeforeMove = readHistory(runs.slice(0, runs.indexOf(move)));
+  return consumers.every((name) => isRepointed(historyBeforeMove.getConsumerState(name)));
 }
 
 /** Omits the repointings that were undone. */
@@ -74,37 +84,6 @@ export function listRepointingsSinceMove({ runs, lastMoveId }: History): Run[] {
   return since.filter(({ plan, outcome }) => plan.operation.kind === "repoint" && outcome !== "undone");
 }
 
-/**
- * Whether the repointings have begun a step that is a point of no return. The attempt that has just failed is excused if it is known
- * to have had no effect. Only that one attempt is: a run can repeat a step, and an earlier attempt at it may have had an effect.
- */
-function mayHaveIrreversibleEffect(repointings: readonly Run[], failure: MigrationError): boolean {
-  const attempts = repointings.flatMap(listIrreversibleAttempts);
-  const excusedCount = findStepWithoutEffect(failure) ? 1 : 0;
-  // Fewer attempts than excused would mean that the journal does not match the failure, which is not safe either.
-  return attempts.length !== excusedCount;
-}
-
-/**
- * Lists a step's id for each time that the run has begun a point of no return. The journal has an `intent` entry for each attempt.
- * An attempt that had no effect may have been withdrawn since, which is journaled as `undone`, and such an attempt is left out.
- */
-function listIrreversibleAttempts({ plan, entries }: Run): string[] {
-  const irreversibleIds = listSteps(plan)
-    .filter(({ pointOfNoReturn }) => pointOfNoReturn)
-    .map(({ id }) => id);
-  const attempts: string[] = [];
-  for (const entry of entries) {
-    const beginsAttempt = entry.event === "intent" && irreversibleIds.includes(entry.step);
-    if (beginsAttempt) attempts.push(entry.step);
-    const withdrawsLastAttempt = entry.event === "undone" && entry.step === attempts.at(-1);
-    if (withdrawsLastAttempt) attempts.pop();
-  }
-  return attempts;
-}
-
-/** @returns the step that has failed, if it is known to have changed nothing */
-export function findStepWithoutEffect(failure: MigrationError): Step | undefined {
-  if (failure instanceof StepFailed && failure.cause instanceof StepHadNoEffect) return failure.failed;
-  return undefined;
+function concernsOtherConsumer({ plan: { operation } }: Run, consumer: string): boolean {
+  return "consumer" in operation && operation.consumer !== consumer;
 }

@@ -2,10 +2,12 @@
  * Repoints a consumer together with the others that must not wait for it. Their own Pulumi resources then have nothing left to do,
  * so the order does not depend on how Pulumi schedules the resources. `repoint.ts` does the work on each consumer.
  *
- * Two rules give the order:
- * 1. Some consumers go first: those that this consumer is declared to come `after` and, if it can still write, the paused ones.
- * 2. A repointing first _releases_ its consumer, which ends the write pause, and may then restart the consumer's servers one by one.
- *    That can take hours. So the repointing is _suspended_ after the release, while the other paused consumers are repointed.
+ * A repointing first _releases_ its consumer, which ends the write pause. It may then restart the consumer's servers one by one, which
+ * can take hours. No other consumer should stay paused for that long. Three rules give the order:
+ *
+ * 1. The consumers that the requested one is declared to come `after` go first.
+ * 2. If the requested consumer can still write, all paused consumers go first too.
+ * 3. After its release, a repointing is _suspended_ while the consumers that are still paused are repointed.
  *
  * With the paused consumers A and B, a request for A runs as follows:
  *
@@ -14,8 +16,8 @@
  *       restart B's servers
  *     restart A's servers
  *
- * The second rule also applies to B's repointing, so the two functions below call each other. That ends, because each level suspends
- * one more consumer, and a suspended consumer is not taken up again.
+ * The rules also apply to B's repointing, so the functions below are recursive. That ends, because each level suspends one more
+ * consumer, and a suspended consumer is skipped.
  */
 import type { Consumer } from "../../consumers/drivers";
 import { sortForRepointing } from "../../consumers/order";
@@ -26,40 +28,43 @@ import { CONSUMER_STATES } from "../../migration/state/state-table";
 import { repointConsumer } from "./repoint";
 import type { RepointResult } from "./repoint-report";
 
-/**
- * @param suspended the names of the consumers whose repointings continue once this call returns
- * @returns the result for the requested consumer
- */
-export async function repointInOrder(
-  session: Session,
-  request: RepointRequest,
-  suspended: readonly string[] = [],
-): Promise<RepointResult> {
-  const repoint = (consumer: Consumer) => {
-    const afterRelease = () => repointPausedConsumers(session, request, [...suspended, consumer.name]);
-    return repointConsumer(session, { ...request, consumer }, afterRelease);
-  };
-  const history = await session.readHistory();
-  const earlierConsumers = listEarlierRepointings(
-    history,
-    request.migration.consumers,
-    request.consumer.name,
-  );
-  for (const consumer of earlierConsumers) await repoint(consumer);
-  return repoint(request.consumer);
+/** One level of the recursion. */
+interface Level {
+  readonly session: Session;
+  /** The part of a request that is the same for every consumer: the migration, and the side to repoint to. */
+  readonly goal: Omit<RepointRequest, "consumer">;
+  /** The names of the consumers whose repointings are suspended on the levels above. */
+  readonly suspended: readonly string[];
 }
 
-/** Repoints each paused consumer that need not wait for a suspended repointing. */
-async function repointPausedConsumers(
+/** @returns the result for the requested consumer */
+export function repointInOrder(
   session: Session,
-  request: RepointRequest,
-  suspended: readonly string[],
-): Promise<void> {
-  const { consumers } = request.migration;
-  for (const consumer of sortForRepointing(consumers)) {
-    const isPaused = await mayBePaused(session, consumer);
-    const mustWait = listWithPrerequisites(consumer, consumers).some(({ name }) => suspended.includes(name));
-    if (isPaused && !mustWait) await repointInOrder(session, { ...request, consumer }, suspended);
+  { consumer, ...goal }: RepointRequest,
+): Promise<RepointResult> {
+  return repointAfterEarlierConsumers({ session, goal, suspended: [] }, consumer);
+}
+
+/** Rules 1 and 2, which `listEarlierRepointings` applies. */
+async function repointAfterEarlierConsumers(level: Level, consumer: Consumer): Promise<RepointResult> {
+  const history = await level.session.readHistory();
+  const earlierConsumers = listEarlierRepointings(history, level.goal.migration.consumers, consumer.name);
+  for (const earlier of earlierConsumers) await repointAndSuspendAfterRelease(level, earlier);
+  return repointAndSuspendAfterRelease(level, consumer);
+}
+
+/** Rule 3. */
+function repointAndSuspendAfterRelease(level: Level, consumer: Consumer): Promise<RepointResult> {
+  const nextLevel = { ...level, suspended: [...level.suspended, consumer.name] };
+  const afterRelease = () => repointPausedConsumers(nextLevel);
+  return repointConsumer(level.session, { ...level.goal, consumer }, afterRelease);
+}
+
+async function repointPausedConsumers(level: Level): Promise<void> {
+  for (const consumer of sortForRepointing(level.goal.migration.consumers)) {
+    const isPaused = await mayBePaused(level.session, consumer);
+    const mustWait = isSuspended(level, consumer) || comesAfterSuspended(level, consumer);
+    if (isPaused && !mustWait) await repointAfterEarlierConsumers(level, consumer);
   }
 }
 
@@ -69,7 +74,12 @@ async function mayBePaused(session: Session, { name }: Consumer): Promise<boolea
   return CONSUMER_STATES[history.getConsumerState(name)].writes !== "continue";
 }
 
-/** Lists the consumer itself, and all those that it is declared to come `after`, directly or indirectly. */
-function listWithPrerequisites(consumer: Consumer, consumers: readonly Consumer[]): Consumer[] {
-  return sortForRepointing(consumers, [consumer]);
+function isSuspended({ suspended }: Level, { name }: Consumer): boolean {
+  return suspended.includes(name);
+}
+
+/** Whether the consumer is declared to come `after` a suspended one, directly or indirectly. */
+function comesAfterSuspended(level: Level, consumer: Consumer): boolean {
+  const withPrerequisites = sortForRepointing(level.goal.migration.consumers, [consumer]);
+  return withPrerequisites.some((other) => other !== consumer && isSuspended(level, other));
 }

@@ -21,7 +21,8 @@ import type { MigrationContext } from "../../migration/state/context";
 import type { History } from "../../migration/state/history";
 import { decideRepointAction, type RepointAction } from "../../migration/state/next-repointing";
 import { readConsumerDrift } from "./consumer-drift";
-import { concludeFailedRepointing, createDataNotMovedError } from "./repoint-failure";
+import { createDataNotMovedError } from "./repoint-errors";
+import { concludeFailedRepointing } from "./repoint-failure";
 import { reportRepointing, type RepointResult } from "./repoint-report";
 
 /**
@@ -96,8 +97,8 @@ async function repairDrift(
 ): Promise<RepointResult> {
   const { runtime, progress } = session;
   const drift = await readConsumerDrift(runtime, request, history);
-  const { changed, unseen } = drift;
-  for (const line of [...changed, ...unseen]) progress.log(line);
+  const { changed, unchecked } = drift;
+  for (const line of [...changed, ...unchecked]) progress.log(line);
   if (changed.length === 0) return { timeline: [] };
   const { plan } = await planRepoint(runtime, { ...request, staleHosts: drift.hosts }, history);
   return { timeline: buildTimeline(await session.run(plan)) };

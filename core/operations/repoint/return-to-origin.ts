@@ -13,7 +13,8 @@ import { dropCachedDiscovery } from "../../migration/discovery/saved-values";
 import { recordFailedWrites } from "../../migration/session/failed-writes";
 import type { Session } from "../../migration/session/session";
 import { isRebuildingOnTarget } from "../../migration/state/begun-writes";
-import { findStepWithoutEffect, listRepointingsSinceMove } from "./judge-return";
+import { findStepWithoutEffect } from "./irreversible-steps";
+import { listRepointingsSinceMove } from "./judge-return";
 
 /**
  * @param failure the error of the consumer's last repointing

@@ -1,6 +1,9 @@
 /**
- * What `pulumi preview` and `pulumi refresh` find for a `ConsumerRepoint`: whether the consumer (a declared service that uses
- * ZooKeeper) has to be pointed at the active side, and with which steps. Changes nothing, and takes no lock.
+ * What `pulumi preview` and `pulumi refresh` find for a `ConsumerRepoint`: whether the consumer has to be pointed at the active side,
+ * and with which steps. Changes nothing, and takes no lock.
+ *
+ * The journal says whether the consumer was repointed. If it was, its configuration files are checked for _drift_, such as a manual edit
+ * that names the wrong ensemble again. That gives one of four cases, the members of {@link Need}.
  */
 import { diffConfigFiles } from "../../consumers/config-files";
 import { describeSteps } from "../../engine/plan-text";
@@ -13,89 +16,118 @@ import { SESSIONS_AFTER_REPOINTING } from "../../migration/preview/sessions";
 import { withMigrationRuntime } from "../../migration/session/open";
 import { readMigrationHistory } from "../../migration/session/read-journal";
 import { warnOfDownHosts } from "../../migration/state/deferred-hosts";
+import type { History } from "../../migration/state/history";
 import type { Row } from "../../report/model";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { NO_DRIFT, readConsumerDrift, type Drift } from "./consumer-drift";
 import { decideAction, requireRootsReplaceable, toRepointRequest } from "./repoint";
 
+type Need =
+  /** The consumer works with the requested side, or will do so without a repointing once the move has run. */
+  | "nothing"
+  /** The data has yet to move to the requested side, and the repointing follows that move. */
+  | "repointing after the move"
+  /** The data is on the requested side, and the consumer is not. */
+  | "repointing now"
+  /** The consumer was repointed, but its files have drifted on some hosts. */
+  | "repair";
+
+interface Comparison {
+  readonly history: History;
+  readonly need: Need;
+  /** Whether the journal has both the data and the consumer on the requested side. Only then are the files checked for drift. */
+  readonly isSettled: boolean;
+  readonly drift: Drift;
+}
+
 interface RepointReview {
   /** Sorted, because the order of the hosts depends on which one is active, and that may change after the preview. */
   readonly steps: readonly string[];
-  /** Unified diffs, by host and path. Empty for a consumer with dependencies, which may edit the same files first. */
+  /** Unified diffs of the configuration files, by host and path. */
   readonly diffs: Readonly<Record<string, readonly string[]>>;
-  /** Rows for the terminal. Empty if a move comes first, because the move's preview already includes the repointing. */
+  /** Rows for the terminal. */
   readonly summary: readonly Row[];
 }
 
 interface RepointStatus {
-  /** Whether `up` has work to do, according to the hosts rather than Pulumi's state. */
-  readonly awaits: boolean;
+  /** Whether `up` has work to do, according to the journal and the files rather than Pulumi's state. */
+  readonly hasWork: boolean;
   readonly drift: Drift;
 }
 
-/**
- * | case                                                  | steps | summary                        |
- * | ----------------------------------------------------- | ----- | ------------------------------ |
- * | nothing is due                                        | none  | only what the files have shown |
- * | a repointing is due after a move that is yet to run   | all   | only what the files have shown |
- * | a repointing, or a repair of changed files, is due now | all   | the whole preview              |
- *
- * @param reviewed what the migration's own preview has chosen
- */
+/** @param reviewed what the migration's own preview has chosen */
 export async function reviewRepoint(args: RepointArgs, reviewed?: ReviewedChoices): Promise<RepointReview> {
   const request = { ...toRepointRequest(args), reviewed };
-  const { consumer, migration, to } = request;
-  return withMigrationRuntime(migration, async (runtime) => {
-    const { history, action, drift } = await compareWithRequest(runtime, request);
-    const isRepair = drift.changed.length > 0;
-    const staleHosts = isRepair ? drift.hosts : undefined;
-    const { plan, observed, route } = await planRepoint(runtime, { ...request, staleHosts }, history);
-    const isDue = action.kind !== "nothing" || isRepair;
-    const isDueNow = isDue && history.isSettledOn(to);
-    if (isDueNow) await requireRootsReplaceable({ runtime, args: migration, history }, plan);
+  return withMigrationRuntime(request.migration, (runtime) => reviewRequest(runtime, request));
+}
 
-    const steps = isDue ? listReviewedSteps(plan) : [];
-    const diffs = consumer.after?.length ? {} : diffConfigFiles(observed.files, runtime.ensemble(to));
-    const driftRows = [...drift.changed, ...drift.unseen].map((line): Row => ["Found", line]);
-    if (!isDueNow) return { steps, diffs, summary: driftRows };
-
-    const warnings = warnOfDownHosts(buildConsumerMove(migration, observed, route));
-    return { steps, diffs, summary: formatWholePreview(plan, driftRows, warnings) };
+export async function readRepointStatus(args: RepointArgs): Promise<RepointStatus> {
+  const request = toRepointRequest(args);
+  return withMigrationRuntime(request.migration, async (runtime) => {
+    const { need, isSettled, drift } = await compareWithRequest(runtime, request);
+    return { hasWork: !isSettled || need === "repair", drift };
   });
 }
 
-function formatWholePreview(plan: Plan, driftRows: readonly Row[], warnings: readonly string[]): Row[] {
+async function reviewRequest(runtime: RuntimeContext, request: RepointRequest): Promise<RepointReview> {
+  const { consumer, migration, to } = request;
+  const { history, need, drift } = await compareWithRequest(runtime, request);
+  // Planning also reads the files for the diffs, so it is done even if nothing is needed.
+  const staleHosts = need === "repair" ? drift.hosts : undefined;
+  const { plan, observed, route } = await planRepoint(runtime, { ...request, staleHosts }, history);
+  const runsNow = need === "repointing now" || need === "repair";
+  if (runsNow) await requireRootsReplaceable({ runtime, args: migration, history }, plan);
+
+  // A consumer that comes `after` others gets no diffs, because those others may edit the same files first.
+  const diffs = consumer.after?.length ? {} : diffConfigFiles(observed.files, runtime.ensemble(to));
+  switch (need) {
+    case "nothing":
+      // The rows can only name files that could not be checked.
+      return { steps: [], diffs, summary: formatDriftRows(drift) };
+    case "repointing after the move":
+      // The move's own preview already shows the repointing in the terminal.
+      return { steps: listReviewedSteps(plan), diffs, summary: [] };
+    case "repointing now":
+    case "repair": {
+      const warnings = warnOfDownHosts(buildConsumerMove(migration, observed, route));
+      return { steps: listReviewedSteps(plan), diffs, summary: formatWholePreview(plan, drift, warnings) };
+    }
+  }
+}
+
+async function compareWithRequest(runtime: RuntimeContext, request: RepointRequest): Promise<Comparison> {
+  const history = await readMigrationHistory(runtime, request.migration);
+  const isRepointingDue = decideAction(request, history).kind !== "nothing";
+  const hasDataMoved = history.isSettledOn(request.to);
+  const unsettled = { history, isSettled: false, drift: NO_DRIFT };
+  if (!hasDataMoved) return { ...unsettled, need: isRepointingDue ? "repointing after the move" : "nothing" };
+  if (isRepointingDue) return { ...unsettled, need: "repointing now" };
+
+  const drift = await readConsumerDrift(runtime, request, history);
+  return { history, isSettled: true, drift, need: drift.changed.length > 0 ? "repair" : "nothing" };
+}
+
+/**
+ * Lists the steps with which `up` compares its own plan. If the move restarts ZooKeeper on older data, the repointing gains steps that
+ * _rebuild_ the consumer's state there. They become due only after this preview, so they are left out of the comparison.
+ */
+function listReviewedSteps(plan: Plan): string[] {
+  return listSteps(plan)
+    .filter(({ role }) => role !== "rebuild")
+    .map(({ host, description }) => `${host} ${description}`)
+    .sort();
+}
+
+function formatWholePreview(plan: Plan, drift: Drift, warnings: readonly string[]): Row[] {
   return [
     ["PREVIEW", plan.title],
-    ...driftRows,
+    ...formatDriftRows(drift),
     SESSIONS_AFTER_REPOINTING,
     ...warnings.map((warning): Row => ["Warning", warning]),
     ["Steps", describeSteps(plan).join("\n")],
   ];
 }
 
-/** Whether the consumer works with the migration's active side, according to the journal and its files. */
-export async function readRepointStatus(args: RepointArgs): Promise<RepointStatus> {
-  const request = toRepointRequest(args);
-  return withMigrationRuntime(request.migration, async (runtime) => {
-    const { isSettled, drift } = await compareWithRequest(runtime, request);
-    return { awaits: !isSettled || drift.changed.length > 0, drift };
-  });
-}
-
-/** The files are compared only if the journal has the data and the consumer on the requested side. */
-async function compareWithRequest(runtime: RuntimeContext, request: RepointRequest) {
-  const history = await readMigrationHistory(runtime, request.migration);
-  const action = decideAction(request, history);
-  const isSettled = history.isSettledOn(request.to) && action.kind === "nothing";
-  const drift = isSettled ? await readConsumerDrift(runtime, request, history) : NO_DRIFT;
-  return { history, action, isSettled, drift };
-}
-
-/** Omits a rebuild, which becomes due only during the move, whose own preview announces it. */
-function listReviewedSteps(plan: Plan): string[] {
-  return listSteps(plan)
-    .filter(({ role }) => role !== "rebuild")
-    .map(({ host, description }) => `${host} ${description}`)
-    .sort();
+function formatDriftRows({ changed, unchecked }: Drift): Row[] {
+  return [...changed, ...unchecked].map((line) => ["Found", line]);
 }

@@ -14,7 +14,7 @@ test("every test that docs/internals/recovery-advice.md names exists", () => {
   expect(links.filter(([, words, path]) => !hasTestWithTitle(words, path)).map(([link]) => link)).toEqual([]);
 });
 
-test.each(["core/operations/migration/move-errors.ts", "core/operations/repoint/repoint-failure.ts"])(
+test.each(["core/operations/migration/move-errors.ts", "core/operations/repoint/repoint-errors.ts"])(
   "every error of %s has a row in docs/internals/recovery-advice.md",
   (path) => {
     const errors = [...readRepoFile(path).matchAll(/(?:super|new \w+)\(\s*"([a-z-]+)"/g)].map(

@@ -47,13 +47,13 @@ test("an unreachable host is reported, and not treated as unchanged", async () =
     changed: [
       expect.stringContaining(`ck1:${PATH} was changed since it was repointed: it names 10.9.9.9:2181`),
     ],
-    unseen: [expect.stringMatching("^ck2 could not be checked: .*no route to it")],
+    unchecked: [expect.stringMatching("^ck2 could not be checked: .*no route to it")],
     hosts: ["ck1"],
   });
 });
 
 test("a consumer that was never repointed has no drift", async () => {
-  expect(await readDriftAfterRuns(new FakeRuntime([]))).toEqual({ changed: [], hosts: [], unseen: [] });
+  expect(await readDriftAfterRuns(new FakeRuntime([]))).toEqual({ changed: [], hosts: [], unchecked: [] });
 });
 
 function buildConfigXml(address: string): string {

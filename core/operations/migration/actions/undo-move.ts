@@ -1,100 +1,131 @@
 /**
  * The action `undo`, for an unfinished move that goes in the wrong direction or no longer matches the arguments. Afterwards the
- * side that the move was leaving, its origin, serves again.
+ * side that the move was leaving, its _origin_, serves again.
  *
- * The origin may have lost data during the move. With the operator's consent it continues all the same, so there are four cases:
+ * The origin may have lost data while the move had it stopped, for example because a disk has failed. The undo then refuses to go on,
+ * unless the operator accepts the loss. The first case that applies decides:
  *
- * | case                                                   | the origin continues        | function                 |
- * | ------------------------------------------------------ | --------------------------- | ------------------------ |
- * | no loss is accepted                                    | only if it has all its data | `undoSteps`              |
- * | a stopped origin has a surviving copy of older data    | on that copy                | `undoOnOlderData`        |
- * | a loss is accepted, and a rollback is planned again    | only until that rollback    | `undoBeforeNextRollback` |
- * | a loss is accepted, and the origin remains in use      | as it is, even if empty     | `undoAndAdoptOriginData` |
+ * | case               | situation                                           | the undo                                                |
+ * | ------------------ | --------------------------------------------------- | ------------------------------------------------------- |
+ * | `older data`       | the loss is accepted, and an older copy survives    | first gives that copy to all the origin's servers       |
+ * | `no loss`          | no loss is accepted                                 | succeeds only if the origin has all its data            |
+ * | `provisional loss` | the move is a rollback, and is planned again next   | goes on, and leaves it to that plan which data survives |
+ * | `final loss`       | the origin stays in use                             | lets the origin serve what it has, even an empty tree   |
+ *
+ * Giving the servers the older copy is called the _exchange_. An interrupted exchange is finished even without a new consent.
  */
 import { getOppositeSide, type ActiveSide, type Move } from "../../../engine/operation";
+import type { Plan } from "../../../engine/step";
 import { UndoFailed } from "../../../engine/undo";
 import { planDataExchange } from "../../../migration/prepare/data-exchange";
 import { planDeferred } from "../../../migration/prepare/deferred";
 import { isOriginLossAccepted, isRollbackNext } from "../../../migration/prepare/origin-loss";
 import { offerUndoLosses } from "../../../migration/prepare/undo-losses";
 import type { MigrationSession } from "../../../migration/session/open";
+import type { MigrationContext } from "../../../migration/state/context";
 import type { OperationRun } from "../../../migration/state/operation-run";
 import { recordBaseline } from "../../../migration/verification/record-baseline";
+import type { Row } from "../../../report/model";
 import { formatFacts } from "../../../report/plan-text";
 import { checkQuorumServes } from "../../../zookeeper/observation/donor";
 import { observeEnsemble } from "../../../zookeeper/observation/observe";
+import type { AcceptedLoss } from "../../../zookeeper/steps/definition/arguments";
 import { undoToleratingDestinationFailures } from "../undo";
 import { runPlanIfDue } from "./maintenance";
 
 type MoveRun = OperationRun<Move>;
 
+/** The plan that replaces the files of the origin's servers with the older copy, and the rows that say what is lost. */
+interface DataExchange {
+  readonly plan: Plan;
+  readonly rows: readonly Row[];
+}
+
+type UndoCase =
+  | { readonly kind: "older data"; readonly exchange: DataExchange }
+  | { readonly kind: "no loss" | "provisional loss" | "final loss" };
+
 /** @throws UndoFailed if a host of the origin fails, unless a rollback follows that can do without it */
 export async function undoPendingMove(session: MigrationSession, run: MoveRun): Promise<void> {
-  const context = await session.readContext();
-  const isLossAccepted = await isOriginLossAccepted(context, run);
-  const olderData = await planDataExchange(context, run, isLossAccepted);
-  if (olderData) {
-    await session.run(olderData.plan);
-    session.progress.log(formatFacts(olderData.rows));
-  }
-
+  const undoCase = await chooseCase(await session.readContext(), run);
   try {
-    if (olderData) await undoOnOlderData(session, run);
-    else if (!isLossAccepted) await undoSteps(session, run);
-    else if (isRollbackNext(context)) await undoBeforeNextRollback(session, run);
-    else await undoAndAdoptOriginData(session, run);
+    await undoAccordingToCase(session, run, undoCase);
   } catch (error) {
+    // The undo of a rollback has to restart the target, which fails if the target is broken. That does not matter if the rollback is
+    // planned again next, because the new plan can work from the target's files.
     if (!(error instanceof UndoFailed)) throw error;
     if (!(await isTargetDownDuringRollback(session, run))) throw error;
-    // The next rollback can work from the target's files, so it does not need this undo to have restarted the target.
     session.progress.log(
       `${error.text}; the target cannot serve any more, the rollback is planned from what is left`,
     );
   }
 }
 
-/** The steps check that the origin has lost no data, and refuse otherwise. */
-async function undoSteps(session: MigrationSession, run: MoveRun): Promise<void> {
-  const leftOvers = await undoToleratingDestinationFailures(session, run, { to: run.plan.operation.to });
-  if (leftOvers.length > 0) await logLossOffers(session);
+async function chooseCase(context: MigrationContext, run: MoveRun): Promise<UndoCase> {
+  const isLossAccepted = await isOriginLossAccepted(context, run);
+  const exchange = await planDataExchange(context, run, isLossAccepted);
+  if (exchange) return { kind: "older data", exchange };
+  if (!isLossAccepted) return { kind: "no loss" };
+  return { kind: isRollbackNext(context) ? "provisional loss" : "final loss" };
 }
 
-/**
- * The origin's servers have just been given the older data. It has a later epoch, so it passes the steps' checks for lost data.
- * Those are therefore not relaxed, and can still notice a further loss.
- */
-async function undoOnOlderData(session: MigrationSession, run: MoveRun): Promise<void> {
+function undoAccordingToCase(session: MigrationSession, run: MoveRun, undoCase: UndoCase): Promise<void> {
+  switch (undoCase.kind) {
+    case "older data":
+      return undoOnOlderData(session, run, undoCase.exchange);
+    case "no loss":
+      return undoSteps(session, run);
+    case "provisional loss":
+      // This lets the undo proceed. An emptied server is still not started, and the move's copy is not given up.
+      return undoSteps(session, run, { side: getOrigin(run), acceptedLoss: "provisional" });
+    case "final loss":
+      return undoWithFinalLoss(session, run);
+  }
+}
+
+async function undoOnOlderData(
+  session: MigrationSession,
+  run: MoveRun,
+  exchange: DataExchange,
+): Promise<void> {
+  await session.run(exchange.plan);
+  session.progress.log(formatFacts(exchange.rows));
+  // The exchange raises the copy's epoch above every zxid that clients have seen, because a server would otherwise refuse them. The
+  // steps detect a loss by a zxid that has gone back, so they need no accepted loss, and can still notice a further one.
   await undoSteps(session, run);
+  // Steps that were skipped on unreachable hosts can run now, if those hosts are back.
   await runPlanIfDue(session, planDeferred);
 }
 
-/** The loss is provisional, because the next rollback decides which data survives. The origin may not serve without its data. */
-async function undoBeforeNextRollback(session: MigrationSession, run: MoveRun): Promise<void> {
-  const leftOvers = await undoToleratingDestinationFailures(session, run, {
+async function undoWithFinalLoss(session: MigrationSession, run: MoveRun): Promise<void> {
+  const origin = getOrigin(run);
+  // A final loss also lets emptied servers start, and gives up the move's copy on the destination.
+  const accepted: AcceptedLoss = { side: origin, acceptedLoss: "final" };
+  const leftOverFailures = await undoToleratingDestinationFailures(session, run, {
     to: run.plan.operation.to,
-    accepted: { side: getOrigin(run), acceptedLoss: "provisional" },
+    accepted,
   });
-  if (leftOvers.length > 0) await logLossOffers(session);
+  // Later checks require the origin to have reached a recorded zxid, its _baseline_. So that they do not report the same loss again,
+  // the origin's present zxid becomes the baseline.
+  await recordBaseline(session, origin, await session.runtime.ensemble(origin).status({ quick: true }));
+  if (leftOverFailures.length > 0) await logTokensForFurtherLosses(session);
 }
 
-/** The loss is final. What the origin has now becomes its baseline, the zxid that later checks require of it. */
-async function undoAndAdoptOriginData(session: MigrationSession, run: MoveRun): Promise<void> {
-  const origin = getOrigin(run);
-  const leftOvers = await undoToleratingDestinationFailures(session, run, {
+async function undoSteps(session: MigrationSession, run: MoveRun, accepted?: AcceptedLoss): Promise<void> {
+  const leftOverFailures = await undoToleratingDestinationFailures(session, run, {
     to: run.plan.operation.to,
-    accepted: { side: origin, acceptedLoss: "final" },
+    accepted,
   });
-  await recordBaseline(session, origin, await session.runtime.ensemble(origin).status({ quick: true }));
-  if (leftOvers.length > 0) await logLossOffers(session);
+  if (leftOverFailures.length > 0) await logTokensForFurtherLosses(session);
 }
 
 /**
- * A step on the destination refuses its undo if that would lose data, for example the only complete copy. This shows the tokens
- * with which the operator can accept such a loss.
+ * A step on the destination may have refused its undo because that would lose data, for example the only complete copy. This shows the
+ * tokens with which the operator can accept such a loss.
  */
-async function logLossOffers(session: MigrationSession): Promise<void> {
-  const offers = await offerUndoLosses(await session.readContext());
-  for (const { fix } of offers) session.progress.log(fix);
+async function logTokensForFurtherLosses(session: MigrationSession): Promise<void> {
+  const adviceForEachLoss = await offerUndoLosses(await session.readContext());
+  for (const { fix } of adviceForEachLoss) session.progress.log(fix);
 }
 
 /** Whether the move is a rollback, the arguments still ask for one, and the target has no quorum that serves. */

@@ -1,6 +1,14 @@
 /**
- * The consumers' part of a migration's status. A consumer is a declared service that uses ZooKeeper: it may be paused, have
- * configuration files that name the wrong ensemble, or have servers that are down.
+ * The consumers' part of a migration's status. Each of these three situations is reported alone, because it would explain most other
+ * findings:
+ *
+ * 1. A move has paused writes.
+ * 2. A move is unfinished.
+ * 3. ZooKeeper was restarted on older data. Consumers were _held_ for that, which keeps them from writing until their state in
+ *    ZooKeeper has been _rebuilt_, and that rebuild is still due.
+ *
+ * Otherwise the findings are the configuration files that name the wrong ensemble, the consumers' servers that are down, and the
+ * repointings that have not finished.
  */
 import { getConsumerDriver, type Consumer } from "../../../consumers/drivers";
 import { MAX_LISTED_HOSTS } from "../../../engine/errors";
@@ -16,23 +24,30 @@ import { observeWritePause } from "./write-pause";
 
 const UP_REPAIRS_IT = advise`${UP} repairs it.`;
 
-/** A pause or an unfinished move is the only finding, if there is one. */
 export async function observeConsumers(context: MigrationContext): Promise<Finding[]> {
-  const { history } = context;
-  const { move } = history;
   const pause = await observeWritePause(context);
   if (pause) return [pause];
+
+  const { move } = context.history;
   if (move && move.state !== "standby")
     return [createFinding("warning", `a ${formatUnfinishedMove(move)}.`, advise`Run ${UP}.`)];
-  if (!history.finalized) {
-    const dueRebuilds = await planConsumerRebuilds(context, history.active);
-    if (dueRebuilds.length > 0) return [CONSUMERS_HELD];
-  }
+
+  if (await isAnyConsumerHeld(context)) return [CONSUMERS_HELD];
+
   const driftFindings = await describeFileDrift(context);
   const serverFindings = await describeConsumerServers(context);
   return [...driftFindings, ...serverFindings, ...describeUnfinishedRepointings(context)];
 }
 
+async function isAnyConsumerHeld(context: MigrationContext): Promise<boolean> {
+  // After finalizing, the ensemble's own status reports held consumers.
+  if (context.history.finalized) return false;
+  // This asks the consumers' hosts, and plans a rebuild only for a consumer that is held.
+  const rebuildStages = await planConsumerRebuilds(context, context.history.active);
+  return rebuildStages.length > 0;
+}
+
+/** Reports the configuration files that were changed after the repointing, and those that could not be checked. */
 async function describeFileDrift({ runtime, args, history }: MigrationContext): Promise<Finding[]> {
   const drifts = await Promise.all(
     args.consumers.map((consumer) =>
@@ -40,25 +55,35 @@ async function describeFileDrift({ runtime, args, history }: MigrationContext): 
     ),
   );
   const findings: Finding[] = [];
-  for (const { changed, unseen } of drifts) {
+  for (const { changed, unchecked } of drifts) {
     for (const text of abridgeHostLines(changed))
       findings.push(createFinding("warning", `${text}.`, UP_REPAIRS_IT));
-    for (const text of abridgeHostLines(unseen)) findings.push({ level: "unknown", text });
+    for (const text of abridgeHostLines(unchecked)) findings.push({ level: "unknown", text });
   }
   return findings;
 }
 
-async function describeConsumerServers({ runtime, args, history }: MigrationContext): Promise<Finding[]> {
-  const describeConsumer = async (consumer: Consumer) => {
-    const driver = getConsumerDriver(consumer);
-    const outages = (await driver.describeOutages?.(runtime, consumer)) ?? [];
-    // The test of a consumer that awaits its repointing may be running, and must not be reported as a leftover.
-    if (!isRepointed(history.getConsumerState(consumer.name))) return outages;
-    const leftovers = (await driver.describeLeftovers?.(runtime, consumer)) ?? [];
-    return [...outages, ...leftovers];
-  };
-  const linesOfEachConsumer = await Promise.all(args.consumers.map(describeConsumer));
+async function describeConsumerServers(context: MigrationContext): Promise<Finding[]> {
+  const linesOfEachConsumer = await Promise.all(
+    context.args.consumers.map((consumer) => listServerFaults(context, consumer)),
+  );
   return linesOfEachConsumer.flatMap(abridgeHostLines).map((text) => ({ level: "warning", text }));
+}
+
+/**
+ * Lists the consumer's servers that are down, and its _leftovers_: temporary objects, such as ClickHouse's canary table, with which a
+ * repointing has tested the consumer, and which it has failed to remove.
+ */
+async function listServerFaults(
+  { runtime, history }: MigrationContext,
+  consumer: Consumer,
+): Promise<readonly string[]> {
+  const driver = getConsumerDriver(consumer);
+  const outages = (await driver.describeOutages?.(runtime, consumer)) ?? [];
+  // Until the repointing has finished, such an object may still be in use.
+  if (!isRepointed(history.getConsumerState(consumer.name))) return outages;
+  const leftovers = (await driver.describeLeftovers?.(runtime, consumer)) ?? [];
+  return [...outages, ...leftovers];
 }
 
 function describeUnfinishedRepointings({ args, history }: MigrationContext): Finding[] {

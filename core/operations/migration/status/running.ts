@@ -1,16 +1,10 @@
 /**
  * The status while another process holds the lock and is changing the hosts: who runs it, which step it has reached, and whether
- * clients can write. The other checks are left out, because they would report that run's work as faults.
+ * clients can write. The other checks are left out, because they would report that process's work as faults.
  *
- * The lock does not say what its holder is doing. The holder may be running the migration, or changing a managed target, which
- * takes the same lock but has a journal of its own. So both journals can contribute:
- *
- * | what                  | comes from                                       | or else from                            |
- * | --------------------- | ------------------------------------------------ | --------------------------------------- |
- * | step, and write pause | the migration's journal                          | the target's journal                    |
- * | which side serves     | the target's members, as its change defines them | the side that the migration says serves |
- *
- * `running-status.ts` judges and formats the result.
+ * The lock does not say what its holder is doing. The holder may be running the migration. Or it may be changing a managed target, for
+ * example upgrading it, which takes the same lock but has a journal of its own. So the migration's journal is read first, and the
+ * target's journal fills in what is missing.
  */
 import type { LockHolder } from "../../../journal/lock-rank";
 import type { MigrationArgs } from "../../../migration/inputs/args";
@@ -41,18 +35,23 @@ export async function observeRunning(
   options: LocalCommandOptions,
 ): Promise<MigrationStatus> {
   const { args, history } = context;
-  const migrationRun = describeRunningOperation(lock, history.runs, listConsumerNames(args));
-  const migrationPauseSeconds = measurePauseSeconds(args, history);
-  const targetChange = await observeTargetChange(context, migrationRun, options);
-
-  const running: RunningOperation = {
-    ...migrationRun,
-    step: concealSecretsInStep(migrationRun.step ?? targetChange?.step, args),
-    writesPausedSeconds: migrationPauseSeconds ?? targetChange?.writesPausedSeconds,
-    serving: targetChange?.serving ?? (await observeQuorumOfServingSide(context)),
+  const inMigrationJournal = {
+    ...describeRunningOperation(lock, history.runs, listConsumerNames(args)),
+    writesPausedSeconds: measurePauseSeconds(args, history),
   };
-  // `history.active` changes only when the move ends, which may be long after its commit.
-  return { active: findServingSide(history), finalized: history.finalized, ...toRunningStatus(running) };
+  const inTargetJournal = await observeChangeOfTarget(context, inMigrationJournal, options);
+
+  const step = concealSecretsInStep(inMigrationJournal.step ?? inTargetJournal?.step, args);
+  const writesPausedSeconds = inMigrationJournal.writesPausedSeconds ?? inTargetJournal?.writesPausedSeconds;
+  // A change of the target may add or remove members, so only that change knows which servers should form the quorum now.
+  const serving = inTargetJournal?.serving ?? (await observeQuorumOfServingSide(context));
+
+  return {
+    // `history.active` changes only when the move ends, which may be long after its commit.
+    active: findServingSide(history),
+    finalized: history.finalized,
+    ...toRunningStatus({ ...inMigrationJournal, step, writesPausedSeconds, serving }),
+  };
 }
 
 function listConsumerNames({ consumers }: MigrationArgs): string[] {
@@ -64,19 +63,18 @@ function measurePauseSeconds(args: MigrationArgs, history: History): number | un
   return measureCurrentPause(history, listConsumerNames(args), { abandoned: args.abandonedConsumers });
 }
 
-/** @returns undefined if the lock cannot belong to a change of the target */
-async function observeTargetChange(
+/** @returns undefined if the lock's holder cannot be changing the target */
+async function observeChangeOfTarget(
   { args, history }: MigrationContext,
-  migrationRun: RunningOperation,
+  inMigrationJournal: RunningOperation,
   options: LocalCommandOptions,
 ): Promise<RunningOperation | undefined> {
   if (!isManaged(args.target)) return undefined;
-  // After finalizing, the ensemble is no longer a migration's target. It stands alone, and must serve whatever is running.
-  if (history.finalized) return observeEnsembleOperation(args.target, { ...options, isTarget: false });
-
-  const isMigrationAtWork = migrationRun.step !== undefined;
-  if (isMigrationAtWork) return undefined;
-  return observeEnsembleOperation(args.target, { ...options, isTarget: true });
+  const isMigrationOpen = !history.finalized;
+  const isHolderRunningMigration = isMigrationOpen && inMigrationJournal.step !== undefined;
+  if (isHolderRunningMigration) return undefined;
+  // The target of an open migration is not expected to serve until it has the data. After finalizing, it is an ordinary ensemble.
+  return observeEnsembleOperation(args.target, { ...options, isTarget: isMigrationOpen });
 }
 
 function concealSecretsInStep(step: RunningStep | undefined, args: MigrationArgs): RunningStep | undefined {
@@ -84,7 +82,11 @@ function concealSecretsInStep(step: RunningStep | undefined, args: MigrationArgs
   return { ...step, description: concealSecrets(step.description, collectMigrationSecrets(args)) };
 }
 
-/** @returns undefined if the servers were not asked: after finalizing, and during a cutover */
+/**
+ * Asks the side that has the data whether it serves. The other process moves on meanwhile, and may begin its cutover. So if the servers
+ * do not serve, `observeServing` looks up again which ensemble must serve, before it reports an outage.
+ * @returns undefined if the servers were not asked: after finalizing, and during a cutover
+ */
 async function observeQuorumOfServingSide(context: MigrationContext): Promise<Serving | undefined> {
   const { runtime, history } = context;
   if (history.finalized) return undefined;
@@ -93,14 +95,14 @@ async function observeQuorumOfServingSide(context: MigrationContext): Promise<Se
   return observeServing(() => findEnsembleThatMustServe(context), clientHosts);
 }
 
-/**
- * Reads the journal afresh, because the run moves on while the servers are asked. If they do not serve, `observeServing` calls this
- * again to learn whether the run has begun its cutover in the meantime.
- * @returns undefined during a cutover, which stops and freezes the servers on purpose
- */
+/** Reads the journal afresh. @returns undefined during a cutover, which stops and freezes the servers on purpose */
 async function findEnsembleThatMustServe({ runtime, args }: MigrationContext): Promise<Ensemble | undefined> {
   const history = await readMigrationHistory(runtime, args);
-  const isInCutover = history.pendingMove !== undefined && measurePauseSeconds(args, history) !== undefined;
+  const isInCutover = history.pendingMove !== undefined && areWritesPaused(args, history);
   if (isInCutover) return undefined;
   return getRecordedEnsemble(runtime, history.runs, findServingSide(history));
+}
+
+function areWritesPaused(args: MigrationArgs, history: History): boolean {
+  return measurePauseSeconds(args, history) !== undefined;
 }

@@ -36,11 +36,10 @@ export async function observeStandby(
   const { to } = history.standby.plan.operation;
   const isRunning = (await findLockHolder(groupJournalHosts(context)))?.rank === "standby";
   const { copy, lag } = await observeCopy(context, history.standby, { isRunning });
-  // A lag is measured only once the destination is ready.
-  const isReady = lag !== undefined;
-  const lagTransactions = lag?.state === "known" ? lag.value : undefined;
+  const isReady = lag.state !== "not replicating";
+  const lagTransactions = lag.state === "measured" ? lag.transactions : undefined;
   const standby = { to, isRunning, isReady, lagTransactions, copy };
-  const lagFailure = lag?.state === "unknown" ? getErrorText(lag.error) : undefined;
+  const lagFailure = lag.state === "failed" ? getErrorText(lag.error) : undefined;
   const findings = isRunning
     ? judgeRunningStandby(standby, lagFailure)
     : judgeStoppedStandby(standby, lagFailure);
