@@ -2,7 +2,7 @@
 import { getErrorText, MigrationError } from "../core/engine/errors";
 import { rememberSilentHosts } from "../core/engine/observation";
 import { readUpdateMark } from "../core/migration/report/report-files";
-import { closeConnectionPool } from "../core/migration/session/runtime";
+import { closeConnectionPool } from "../core/migration/session/close-connections";
 import { observeEnsembleStatus } from "../core/operations/ensemble/ensemble-status";
 import { observeEnsembleOperation } from "../core/operations/ensemble/running-change";
 import { observeStatus } from "../core/operations/migration/migration-status";

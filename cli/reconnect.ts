@@ -1,5 +1,5 @@
 /** Implements `pulumi-zookeeper reconnect`, which makes forwarded clients look their names up again. */
-import { closeConnectionPool } from "../core/migration/session/runtime";
+import { closeConnectionPool } from "../core/migration/session/close-connections";
 import { reconnectForwardedClients } from "../core/operations/migration/reconnect";
 import { formatFacts } from "../core/report/plan-text";
 import { formatForwardedClients } from "../core/zookeeper/observation/forwarded-clients";

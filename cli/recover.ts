@@ -1,7 +1,7 @@
 /** Implements `pulumi-zookeeper recover`, which ends the write pause of an interrupted cutover. */
 import { addProgressLog } from "../core/migration/report/progress-log";
+import { closeConnectionPool } from "../core/migration/session/close-connections";
 import type { Caller } from "../core/migration/session/progress";
-import { closeConnectionPool } from "../core/migration/session/runtime";
 import { recoverWrites } from "../core/operations/migration/recover";
 import { createConsoleCaller } from "./console-caller";
 import { loadStackMigration, type StackSelection } from "./stack-state";

@@ -1,5 +1,5 @@
 /** Implements `pulumi-zookeeper standby`, which keeps the next migration or rollback prepared. */
-import { closeConnectionPool } from "../core/migration/session/runtime";
+import { closeConnectionPool } from "../core/migration/session/close-connections";
 import { discardStandby, runStandby, type StandbyOptions } from "../core/operations/migration/standby";
 import { createConsoleCaller } from "./console-caller";
 import { loadStackMigration, type StackSelection } from "./stack-state";

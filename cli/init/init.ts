@@ -9,7 +9,7 @@ import { runPulumi } from "../../core/configuration/run-pulumi";
 import { Refusal } from "../../core/engine/errors";
 import { toPortablePath } from "../../core/host/local-path";
 import { listQuorumHosts } from "../../core/migration/preflight/network/quorum-network";
-import { closeConnectionPool } from "../../core/migration/session/runtime";
+import { closeConnectionPool } from "../../core/migration/session/close-connections";
 import { requirePulumiLogin } from "../query-pulumi";
 import { chooseMove } from "./choose-strategy";
 import { adoptRunningTarget, chooseInstalledTarget } from "./choose-target";

@@ -25,7 +25,8 @@ import {
   type OtherInstallation,
 } from "../../core/migration/ownership/other-stacks";
 import type { Caller } from "../../core/migration/session/progress";
-import { shortenConnectTimeouts, withRuntime } from "../../core/migration/session/runtime";
+import { withRuntime } from "../../core/migration/session/runtime";
+import { shortenConnectTimeouts } from "../../core/migration/session/short-timeouts";
 import {
   ensembleSchema,
   getEnsembleId,

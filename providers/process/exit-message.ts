@@ -84,7 +84,7 @@ function getWriteStatus(): WriteStatus {
   const statusText = formatLastLines();
   if (statusText === undefined) return { kind: "no migration" };
   if (statusText === WRITES_NOT_PAUSED) return { kind: "not paused" };
-  const recoveries = [...getProcessState().waitingRecoveries.values()];
+  const recoveries = [...getProcessState().armedRecoveries.values()];
   const recoveryTexts = recoveries.map(({ pid }) => describeBackgroundRecovery(pid));
   return { kind: "may be paused", advice: [statusText, ...recoveryTexts].join("\n") };
 }

@@ -33,15 +33,15 @@ const LOCK_MUTANTS: readonly Mutant[] = [
   {
     name: "lock: the journal is written after the lock is lost",
     file: "core/migration/session/locked-journal.ts",
-    text: "    lock.lost.throwIfAborted();\n",
-    instead: "    void lock;\n",
+    text: "  lock.lost.throwIfAborted();\n",
+    instead: "  void lock;\n",
     caughtBy: "test/unit/journal/majority.test.ts",
     title: "writes no entry",
   },
   {
     name: "lock: the journal is written without the fencing token",
     file: "core/migration/session/locked-journal.ts",
-    text: "bound.append(path, content)",
+    text: "lockedHost.append(path, content)",
     instead: "host.append(path, content)",
     caughtBy: LOST_LOCK_TESTS,
     title: "cannot commit",
@@ -80,7 +80,7 @@ const LOCK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "lock: a run that another stack has shut out leaves its pin",
-    file: "core/migration/session/session.ts",
+    file: "core/migration/session/lock-loss.ts",
     text: "await lock.checkClaims();",
     instead: "await Promise.resolve();",
     caughtBy: RULE_TESTS,
@@ -443,7 +443,7 @@ const DATA_LOSS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "deferred work forwards without checking the firewall",
-    file: "core/migration/state/history.ts",
+    file: "core/migration/state/outstanding-steps.ts",
     text: "!startsForwarding(step)",
     instead: "(true || startsForwarding(step))",
     caughtBy: "test/unit/model/auto-forwarding.test.ts",
@@ -901,8 +901,8 @@ const EXISTING_TARGET_MUTANTS: readonly Mutant[] = [
   {
     name: "existing target: it reopens empty although a consumer names it",
     file: "core/migration/prepare/hand-back.ts",
-    text: "return servers ? checkConsumersAvoidTarget(context) : [];",
-    instead: "return servers ? [] : checkConsumersAvoidTarget(context);",
+    text: "return borrowedServers ? checkConsumersAvoidTarget(context) : [];",
+    instead: "return borrowedServers ? [] : checkConsumersAvoidTarget(context);",
     caughtBy: EXISTING_TARGET_TESTS,
     title: "until the file is corrected",
   },
@@ -936,7 +936,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a rollback first repairs the target's servers",
-    file: "core/migration/prepare/broken-hosts.ts",
+    file: "core/migration/prepare/down-target-servers.ts",
     text: "!omitted.includes(host)",
     instead: "!omitted.slice(0, 0).includes(host)",
     caughtBy: "test/unit/model/broken-hosts.test.ts",
@@ -1016,9 +1016,9 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a consumer's renamed host counts as removed",
-    file: "core/migration/session/check-run.ts",
-    text: "{ members: run.plan.consumerHosts }",
-    instead: "{}",
+    file: "core/migration/session/renamed-hosts.ts",
+    text: "run.plan.consumerHosts",
+    instead: "undefined",
     caughtBy: "test/unit/migration/check-run.test.ts",
     title: "the name of a consumer's host",
   },
@@ -1587,7 +1587,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a command and a background recovery leave the paused consumers to each other",
-    file: "core/migration/session/journal-cache.ts",
+    file: "core/migration/session/known-journal.ts",
     text: "journal.hasForeignPlan = false;",
     instead: "void journal;",
     caughtBy: "test/unit/migration/resumable-consumers.test.ts",
@@ -1595,8 +1595,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a move that was killed is forgotten, and planned again",
     file: "core/migration/state/history.ts",
-    text: "const move = finalized ? undefined : findUnfinishedMove(moves);",
-    instead: "const move = finalized ? undefined : findUnfinishedMove(moves.slice(0, 0));",
+    text: "const unfinishedMove = finalized ? undefined : findUnfinishedMove(moves);",
+    instead: "const unfinishedMove = finalized ? undefined : findUnfinishedMove(moves.slice(0, 0));",
     caughtBy: MODEL_TESTS,
   },
   {

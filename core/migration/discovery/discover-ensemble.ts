@@ -31,7 +31,8 @@ import {
   inspectInstallation,
   type HostInstallation,
 } from "../../zookeeper/steps/install/installation";
-import { shortenConnectTimeouts, withRuntime } from "../session/runtime";
+import { withRuntime } from "../session/runtime";
+import { shortenConnectTimeouts } from "../session/short-timeouts";
 import { getEnsembleHosts, NO_MIGRATION_ID, observeHosts } from "./ensemble-hosts";
 import { readRecordCopy } from "./recorded-addresses";
 

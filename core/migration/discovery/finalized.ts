@@ -11,7 +11,7 @@ import { discoverExistingTarget } from "../../zookeeper/observation/discover";
 import type { MigrationArgs, WrittenMigration } from "../inputs/args";
 import { getMigrationId } from "../inputs/migration-id";
 import { findMigrationsOfEnsemble } from "../ownership/found-migrations";
-import { shortenConnectTimeouts } from "../session/runtime";
+import { shortenConnectTimeouts } from "../session/short-timeouts";
 import { checkOperation } from "../state/allowed-operations";
 import { FINALIZED } from "../state/situation";
 import { discoverEnsembleWithoutSource } from "./discover-ensemble";

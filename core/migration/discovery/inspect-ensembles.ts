@@ -35,7 +35,7 @@ export async function inspectAfterRollback(
   written: WrittenMigration,
   { saved, history }: { readonly saved: Discovery; readonly history: History },
 ): Promise<Discovery> {
-  const areTargetServersInCustody = Boolean(readCustody(history)?.servers);
+  const areTargetServersInCustody = Boolean(readCustody(history)?.borrowedServers);
   prefetchSource(runtime, written);
   const target = areTargetServersInCustody
     ? await inspectTargetInCustody(runtime, written, saved.target)

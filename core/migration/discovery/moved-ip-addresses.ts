@@ -16,7 +16,8 @@ import { isManaged } from "../../zookeeper/config/target";
 import type { WrittenMigration } from "../inputs/args";
 import { getMigrationId } from "../inputs/migration-id";
 import type { Discovery } from "../session/process-state";
-import { shortenConnectTimeouts, withRuntime } from "../session/runtime";
+import { withRuntime } from "../session/runtime";
+import { shortenConnectTimeouts } from "../session/short-timeouts";
 import { NO_MIGRATION_ID, selectHosts } from "./ensemble-hosts";
 
 /**

@@ -17,7 +17,8 @@ import { readDiscovered, removeDiscovered, writeDiscovered } from "../../journal
 import { getEnsembleId, type EnsembleArgs, type WrittenEnsemble } from "../../zookeeper/config/args";
 import { getLostMembers, type EitherEnsemble, type WrittenMigration } from "../inputs/args";
 import type { Discovery } from "../session/process-state";
-import { shortenConnectTimeouts, withRuntime } from "../session/runtime";
+import { withRuntime } from "../session/runtime";
+import { shortenConnectTimeouts } from "../session/short-timeouts";
 import { NO_MIGRATION_ID, selectHosts } from "./ensemble-hosts";
 
 /** What is known about the addresses once a move has saved its values. */

@@ -32,7 +32,7 @@ import { isHalfOfSourceRetired, type MigrationArgs } from "../inputs/args";
 import { toGoal } from "../prepare/goal";
 import { withMigrationRuntime } from "../session/open";
 import { readMigrationHistory } from "../session/read-journal";
-import { shortenConnectTimeouts } from "../session/runtime";
+import { shortenConnectTimeouts } from "../session/short-timeouts";
 import { checkOperation } from "../state/allowed-operations";
 import { listUnsettledConsumers } from "../state/context";
 import { findServingSide, type History } from "../state/history";

@@ -18,7 +18,8 @@ import { getMigrationId } from "../inputs/migration-id";
 import { getRequestedRoute } from "../inputs/route";
 import { doSubtreesOverlap, findClaimingMove } from "../ownership/claims";
 import { mergeJournals, readHostJournals, type FoundMigration } from "../ownership/found-migrations";
-import { shortenConnectTimeouts, withRuntime } from "../session/runtime";
+import { withRuntime } from "../session/runtime";
+import { shortenConnectTimeouts } from "../session/short-timeouts";
 import type { History } from "../state/history";
 import { NO_MIGRATION_ID } from "./ensemble-hosts";
 

@@ -35,8 +35,8 @@ export function findClaimingMove(history: History): Run | undefined {
   if (firstFinishedMove) return firstFinishedMove;
 
   // In the state `tidying`, a move has been undone everywhere except on hosts that were unreachable.
-  const isUndone = history.move?.state === "tidying";
-  return isUndone ? undefined : history.move?.run;
+  const isUndone = history.unfinishedMove?.state === "tidying";
+  return isUndone ? undefined : history.unfinishedMove?.run;
 }
 
 function isRelease({ plan: { operation } }: Run): boolean {

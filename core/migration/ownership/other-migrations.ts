@@ -84,7 +84,7 @@ export function hasOutdatedCopy(
 /** Whether an unfinished move or standby keeps servers of the ensemble from serving. */
 export function isStoppedByMove(ensemble: EnsembleArgs, migration: FoundMigration): boolean {
   const { history } = migration;
-  const moveOrStandby = history.move?.run;
+  const moveOrStandby = history.unfinishedMove?.run;
   if (!moveOrStandby) return false;
 
   // Until an undo has restored a member's own files, the copy that it was given must not be mistaken for data which the
@@ -131,5 +131,5 @@ export function awaitsStartByMove(ensemble: EnsembleArgs, { history }: FoundMigr
 
 /** Whether the undo of a move has ended, except on hosts of its destination that were unreachable. */
 function isUndoneExceptOnSomeHosts(history: History): boolean {
-  return history.move?.state === "tidying";
+  return history.unfinishedMove?.state === "tidying";
 }

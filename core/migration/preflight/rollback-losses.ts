@@ -26,7 +26,7 @@ import { checkNoUnfencedQuorum } from "../../zookeeper/steps/fence/unfenced-quor
 import { stageOlderData } from "../../zookeeper/steps/older-data/stage";
 import { tail } from "../../zookeeper/steps/tail/tail";
 import { listSeenNames, type ObservedRollback } from "./facts";
-import { findLastCopiedZxid } from "./split-brain/abandoned-writes";
+import { findWriteBaseline } from "./split-brain/writes-in-original-files";
 
 /** The part of a rollback's facts that decides what it loses. */
 type LossFacts = Omit<ObservedRollback, "reachable" | "usesStandby">;
@@ -45,7 +45,7 @@ export function checkConsentToEmptySource(facts: LossFacts): Problem[] {
   if (!restartsOnOwnFiles(facts)) return [];
   const { runtime, source, members: sourceMembers, history } = facts;
   // The source's files should reach up to the last transaction that the migration has copied from them.
-  const lastCopiedZxid = toZxid(findLastCopiedZxid(history, "source")?.zxid);
+  const lastCopiedZxid = toZxid(findWriteBaseline(history, "source")?.zxid);
   const emptyMajorityProblems = checkNoEmptyMajority(source, sourceMembers, lastCopiedZxid);
   if (emptyMajorityProblems.length === 0) return [];
 

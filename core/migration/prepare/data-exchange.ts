@@ -31,7 +31,7 @@ import { listSeenNames } from "../preflight/facts";
 import type { MigrationContext } from "../state/context";
 import type { History } from "../state/history";
 import { planConsumerHolds } from "./consumer-holds";
-import { isRollbackNext } from "./origin-loss";
+import { isRollbackRetried } from "./origin-loss";
 import { isDataInMemory, listMemberData } from "./surviving-data";
 
 interface DataExchange {
@@ -78,7 +78,7 @@ export async function planDataExchange(
 
 function isExchangeDue(context: MigrationContext, move: Run, isLossAccepted: boolean): boolean {
   // The rollback that follows works from the origin's files as they are, and chooses among them by itself.
-  if (isRollbackNext(context)) return false;
+  if (isRollbackRetried(context)) return false;
   // Without consent, the undo itself refuses the loss. But an exchange that has begun must be finished in any case.
   return isLossAccepted || isExchangeInterrupted(context.history, move);
 }

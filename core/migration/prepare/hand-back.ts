@@ -1,10 +1,15 @@
 /**
- * Plans how an existing target is handed back to its owner, running and with the data that it had before. An existing target is
- * one that somebody else has installed. A migration borrows its servers or some root znodes, which `state/custody.ts` tracks.
+ * Plans how an existing target, which somebody else has installed, is handed back to its owner: running, and with the data that
+ * it had before. That is due when a migration was undone, or when `pulumi destroy` has rolled it back.
+ *
+ * `state/custody.ts` reads from the journal what the migration has borrowed:
+ * - A move of the whole ensemble borrows the *servers*. It backs up the owner's data, and replaces it with a copy. The
+ *   hand-back restores the backup, and opens the servers to clients.
+ * - A partial move borrows some *roots*, which are znodes below which it may write. The hand-back empties them.
  */
 import { defineProblem, Refusal, type Problem } from "../../engine/errors";
 import { advise, OR, repair, SAME_COMMAND } from "../../engine/remedy";
-import { buildStages, listSteps, type Plan, type Stage } from "../../engine/step";
+import { buildStages, listSteps, type Plan, type Stage, type Step } from "../../engine/step";
 import { findReachable } from "../../host/reachable";
 import { isAtOrBelow } from "../../zookeeper/protocol/znode-path";
 import { listServerNames, type Ensemble, type Server } from "../../zookeeper/server/ensemble";
@@ -23,9 +28,11 @@ import {
   findOverdueCustody,
   findWriteBound,
   readCustody,
+  type BorrowedRoots,
   type BorrowedServers,
   type Custody,
 } from "../state/custody";
+import type { History } from "../state/history";
 
 /**
  * For the deferred work after a move was undone.
@@ -57,32 +64,36 @@ export async function planFinalHandBack(context: MigrationContext): Promise<Plan
  * Refuses to give borrowed servers back while a consumer's files still name them. They reopen without the migrated
  * data, so that consumer could write to either ensemble.
  */
-export async function checkReopening(context: MigrationContext, { servers }: Custody): Promise<Problem[]> {
-  return servers ? checkConsumersAvoidTarget(context) : [];
+export async function checkReopening(
+  context: MigrationContext,
+  { borrowedServers }: Custody,
+): Promise<Problem[]> {
+  return borrowedServers ? checkConsumersAvoidTarget(context) : [];
 }
 
-async function planHandBack(context: MigrationContext, custody: Custody): Promise<Plan> {
-  const { servers } = custody;
+async function planHandBack(
+  context: MigrationContext,
+  { borrowedServers, borrowedRoots }: Custody,
+): Promise<Plan> {
   const target = context.runtime.ensemble("target");
+  const serverStages = borrowedServers ? planServerReturn(target, borrowedServers) : [];
+  const rootStages = await planRootReturn(context, borrowedRoots);
   return {
     title: "hand the target back to its owner",
     operation: { kind: "maintenance", handsBack: true },
-    stages: [
-      ...(servers ? planServerReturn(target, servers) : []),
-      ...(await planRootReturn(context, custody)),
-    ],
+    stages: [...serverStages, ...rootStages],
   };
 }
 
 /** Ends the forwarding, restores the servers' own data if a migration has replaced it, and opens them to clients. */
-function planServerReturn(target: Ensemble, { takeOverRun, wereFilled }: BorrowedServers): Stage[] {
+function planServerReturn(target: Ensemble, { backupRunId, isOwnDataReplaced }: BorrowedServers): Stage[] {
   // `opens` removes the firewall rule that has kept clients out. `servesOthers` says that the owner's clients use the server
   // from now on, so that no undo may stop it again.
   const startForOwner = (server: Server) => startStep(target, server, { opens: true, servesOthers: true });
   return buildStages(
     "clean up",
     target.mayForward ? target.servers.map(removeForwardingStep) : [],
-    wereFilled ? [restoreOwnDataStep(target, takeOverRun)] : [],
+    isOwnDataReplaced ? [restoreOwnDataStep(target, backupRunId)] : [],
     target.servers.map(startForOwner),
     [awaitQuorumStep(target, target.servers[0] as Server)],
   );
@@ -92,21 +103,20 @@ function planServerReturn(target: Ensemble, { takeOverRun, wereFilled }: Borrowe
  * Plans the step that empties the borrowed roots. It also deletes the roots and their ancestors that did not exist before the
  * move. It leaves a root alone if another application may have written there since the migration's last write.
  */
-async function planRootReturn(context: MigrationContext, { claim, claimRuns }: Custody): Promise<Stage[]> {
-  if (claim.roots.length === 0) return [];
-  // The claim comes from the journal, which is not trusted to say what may be deleted. So the arguments must cover a root too.
+async function planRootReturn(context: MigrationContext, borrowed: BorrowedRoots): Promise<Stage[]> {
+  if (borrowed.paths.length === 0) return [];
+  // The paths come from the journal, which is not trusted to say what may be deleted. So the arguments must cover a root too.
   const declaredRoots = await listDeclaredRoots(context);
-  const roots = [...new Set(claim.roots)].filter((root) => isWithinAny(root, declaredRoots));
+  const roots = [...new Set(borrowed.paths)].filter((root) => isWithinAny(root, declaredRoots));
   if (roots.length === 0) return [];
 
-  const pathsAbsentBeforeMove = claim.absent.filter((path) => isRootOrAncestor(path, roots));
-  const servingTarget = await selectServingTarget(context);
-  const lastOwnWrite = findWriteBound(context.history);
-  const step = returnRootsStep(servingTarget, {
+  const step = returnRootsStep(await selectServingTarget(context), {
     roots,
-    absent: pathsAbsentBeforeMove,
-    claimRuns,
-    bound: lastOwnWrite,
+    absent: borrowed.absentBefore.filter((path) => isRootOrAncestor(path, roots)),
+    // These runs have saved the roots' original ACLs, which the step restores.
+    claimRuns: borrowed.runIds,
+    // The target's zxid when the migration stopped writing. A later write may be another application's.
+    bound: findWriteBound(context.history),
   });
   return buildStages("clean up", [step]);
 }
@@ -139,14 +149,18 @@ function isRootOrAncestor(path: string, roots: readonly string[]): boolean {
 async function listAwaitedHosts({ runtime, history }: MigrationContext, custody: Custody): Promise<string[]> {
   const target = runtime.ensemble("target");
   const names = listServerNames(target);
-  const hasBorrowedOnlyRoots = !custody.servers;
+  const hasBorrowedOnlyRoots = !custody.borrowedServers;
   if (hasBorrowedOnlyRoots) return (await hasServingQuorum(target)) ? [] : names;
-  const outstandingSteps = [
-    ...listSteps({ stages: history.deferred }),
-    ...(history.pendingMove?.begunSteps ?? []).filter(({ undo }) => undo !== undefined),
-  ];
+  const outstandingSteps = [...listSteps({ stages: history.deferred }), ...listStepsAwaitingUndo(history)];
+  const hostsWithSteps = outstandingSteps.map(({ host }) => host);
   const reachable = await findReachable(target.servers.map(({ host }) => host));
-  return names.filter((name) => !reachable.has(name) || outstandingSteps.some(({ host }) => host === name));
+  return names.filter((name) => !reachable.has(name) || hostsWithSteps.includes(name));
+}
+
+/** An undo removes each step that it has reversed from `begunSteps`. Of the rest, some have nothing to undo. */
+function listStepsAwaitingUndo({ pendingMove }: History): Step[] {
+  if (!pendingMove) return [];
+  return pendingMove.begunSteps.filter(({ undo }) => undo !== undefined);
 }
 
 const hostsMissingProblem = defineProblem("hand-back-hosts-missing", (names: readonly string[]) => ({

@@ -11,8 +11,8 @@ import { ask } from "../../engine/ask";
 import { hasTransactionsOrPartialCopy } from "../../zookeeper/server/member-data";
 import { reviewSurvivors, type ReviewedOlderData } from "../../zookeeper/steps/older-data/survivors";
 import { findDataBaseline } from "../preflight/data/data-baseline";
-import { findLastCopiedZxid } from "../preflight/split-brain/abandoned-writes";
 import { findOverwrittenWrites } from "../preflight/split-brain/overwritten-writes";
+import { findWriteBaseline } from "../preflight/split-brain/writes-in-original-files";
 import type { MigrationContext } from "../state/context";
 import { listUsableSourceFiles, type Participants } from "./rollback-participants";
 import { listMemberData } from "./surviving-data";
@@ -32,7 +32,7 @@ export async function findLastExpendableZxid(
     const overwritten = await findOverwrittenWrites(context, "source");
     if (overwritten && runtime.consent.accepts(overwritten.loss)) return overwritten.loss.zxid?.toString();
   }
-  return findLastCopiedZxid(history, "source")?.zxid;
+  return findWriteBaseline(history, "source")?.zxid;
 }
 
 /**

@@ -20,7 +20,8 @@ import { canCloseHosts } from "../preflight/network/closable";
 import { findReplicationBlocker } from "../preflight/settings/check-live";
 import type { MigrationContext } from "../state/context";
 import type { History } from "../state/history";
-import { chooseSourceServers, listBrokenHosts, type SourceServers } from "./broken-hosts";
+import { chooseSourceServers, type SourceServers } from "./choose-source-servers";
+import { listHostsThatFailedTwice } from "./failed-hosts";
 import { listMemberData } from "./surviving-data";
 
 export interface Participants {
@@ -56,7 +57,7 @@ export async function chooseParticipants(context: MigrationContext, facts: Ensem
     lastMoveId: history.lastMoveId,
     baseline: findDataBaseline(history, "target"),
   });
-  const sourceServers = await chooseSourceServers(context, source, facts);
+  const sourceServers = await chooseSourceServers(context, source.withHosts(runtime), facts);
   return { source, target, facts, donor, sourceServers, usesStandby: false };
 }
 
@@ -105,7 +106,7 @@ function wasSourceClosableInMigration(history: History): boolean {
 export function canReplicateLive(history: History, participants: Participants): boolean {
   const { source, target, facts, donor, sourceServers } = participants;
   if (donor.chosen?.donorLeads !== true) return false;
-  const broken = listBrokenHosts(history);
+  const broken = listHostsThatFailedTwice(history);
   if (target.servers.some(({ name }) => broken.includes(name))) return false;
   if (findReplicationBlocker(source) !== undefined) return false;
   const isWholeTargetReachable = listSeenNames(facts.target).length === target.servers.length;

@@ -13,7 +13,7 @@ import { listDeferredSteps } from "./deferred-steps";
 export function checkNoStaleForwarding(context: MigrationContext): Problem[] {
   const { runtime, history } = context;
   const hasForwarded = history.runs.some(({ plan: { route } }) => route?.to === "target" && route.forwards);
-  if (!hasForwarded || !readCustody(history)?.servers) return [];
+  if (!hasForwarded || !readCustody(history)?.borrowedServers) return [];
   const outstanding = listDeferredSteps(context).flat();
   const laggingHosts = listServerNames(runtime.ensemble("source")).filter((name) =>
     outstanding.some(({ host }) => host === name),

@@ -1,9 +1,14 @@
 /**
  * Words the row of a preview that says how often clients are disconnected, and whether their ZooKeeper sessions survive. It
  * reports what the plan has decided. Pure.
+ *
+ * A move of the whole ensemble can disconnect a client at three moments:
+ * 1. The *rehearsal* restarts one follower of the source before the move.
+ * 2. The cutover disconnects every client. Their sessions survive only if the plan has the step `keepSessions`.
+ * 3. A live move suspends the expiry of TTL znodes on the destination. To end that, the new leader is restarted afterwards.
  */
 import type { Run } from "../../engine/journal";
-import { movesWholeEnsemble, type Route } from "../../engine/route";
+import { movesWholeEnsemble } from "../../engine/route";
 import type { Plan } from "../../engine/step";
 import type { Row } from "../../report/model";
 import { keepSessions } from "../../zookeeper/steps/cutover/keep-sessions";
@@ -11,7 +16,7 @@ import { resumeFollowerExpiry } from "../../zookeeper/steps/cutover/resume-expir
 import { restartFollower } from "../../zookeeper/steps/rehearsal/restart-follower";
 import { findTtlRestartTask } from "../declared-consumers";
 import type { MigrationArgs } from "../inputs/args";
-import { listConsumersStoppedBy } from "../state/consumer-state";
+import { listConsumersWithServersStopped } from "../state/fenced-consumers";
 import { readMoveState } from "../state/move-state";
 import { MOVE_STATES } from "../state/state-table";
 
@@ -27,9 +32,14 @@ export const SESSIONS_AFTER_REPOINTING: Row = [
   "of the consumer end as it is repointed; other clients keep theirs",
 ];
 
+/** Only a move that has left the source serving can be undone once it has finished. */
+const SESSIONS_AFTER_UNDONE_MOVE: Row = ["Sessions", "are kept on the source, which has never stopped"];
+
+const AT_TTL_RESTART = "when the leader restarts for TTL znodes, which postponeTtlRestart puts off";
+
 /**
- * Counts what ZooKeeper does to its clients. A consumer's own restart or reload is in that consumer's row.
- * @param options.rehearses whether one follower of the source is restarted before the move, to test the rollback
+ * Counts what ZooKeeper does to its clients. A consumer's own restart or reload is in that consumer's row. For example:
+ * `each client once, plus once if on the rehearsed follower; elected leaders step down; sessions are kept`.
  */
 export function formatDisconnectionRow(
   args: MigrationArgs,
@@ -39,23 +49,41 @@ export function formatDisconnectionRow(
   const { route } = plan;
   if (!route || !movesWholeEnsemble(route))
     return ["Disconnects", "only the consumers, whose sessions end; other clients keep theirs"];
-  const count = restartsLeader(args, plan) ? `twice: at the cutover, and ${AT_TTL_RESTART}` : "once";
-  const rehearsal = rehearses ? ", plus once if on the rehearsed follower" : "";
-  const sessions = describeSessionsAtCutover(plan, route);
-  const consequences = `${rehearsal}; elected leaders step down`;
-  if (keepSessions.isIn(plan) && route.forwards)
-    return ["Disconnects", `each client ${count}${consequences}; ${sessions}`];
+
+  const frequency = restartsLeaderForTtl(args, plan)
+    ? `twice: at the cutover, and ${AT_TTL_RESTART}`
+    : "once";
+  const counts = [`each client ${frequency}`];
+  if (rehearses) counts.push("plus once if on the rehearsed follower");
+  const disconnections = `${counts.join(", ")}; elected leaders step down`;
+
+  // A session is of use only to a client that finds the destination, which all clients do if the old addresses are forwarded.
+  const areSessionsKept = keepSessions.isIn(plan) && route.forwards;
+  if (areSessionsKept) return ["Disconnects", `${disconnections}; ${describeKeptSessions(plan)}`];
   // If sessions end, the row says so first, because Pulumi's confirmation prompt may have room for only its beginning.
-  return ["Disconnects", `${sessions}; each client ${count}${consequences}`];
+  return ["Disconnects", `${describeEndingSessions(plan)}; ${disconnections}`];
 }
 
-/** Leaves out what the interrupted run has already done to the clients. */
+function describeKeptSessions(plan: Plan): string {
+  const stopped = listConsumersWithServersStopped(plan);
+  return stopped.length > 0
+    ? `sessions are kept, except those of ${stopped.join(", ")}`
+    : "sessions are kept";
+}
+
+function describeEndingSessions(plan: Plan): string {
+  return keepSessions.isIn(plan)
+    ? "sessions end, except those of other clients that know both ensembles"
+    : "all sessions end";
+}
+
+/** For an interrupted move that `up` would resume. Leaves out what the run has already done to the clients. */
 export function formatResumptionRow(args: MigrationArgs, run: Run): Row {
   if (readMoveState(run) !== "committed") {
     const rehearses = restartFollower.isIn(run.plan) && !restartFollower.findResult(run);
     return formatDisconnectionRow(args, run.plan, { rehearses });
   }
-  const who = restartsLeader(args, run.plan) ? `each client ${AT_TTL_RESTART}` : "no client again";
+  const who = restartsLeaderForTtl(args, run.plan) ? `each client ${AT_TTL_RESTART}` : "no client again";
   return ["Disconnects", `${who}; the cutover is over, and the sessions that it has kept stay`];
 }
 
@@ -69,24 +97,10 @@ export function formatUndoRow(run: Run, { usesOlderData }: { readonly usesOlderD
     : ["Sessions", "are kept, unless they have timed out in the pause"];
 }
 
-/** Only a move that has left the source serving can be undone once it has finished. */
-const SESSIONS_AFTER_UNDONE_MOVE: Row = ["Sessions", "are kept on the source, which has never stopped"];
-
-const AT_TTL_RESTART = "when the leader restarts for TTL znodes, which postponeTtlRestart puts off";
-
-/** Whether `up` restarts the new leader after a live move, so that it deletes TTL znodes on time (`resume-expiry.ts`). */
-function restartsLeader(args: MigrationArgs, plan: Plan): boolean {
-  return resumeFollowerExpiry.isIn(plan) && findTtlRestartTask(args) === undefined;
-}
-
-/**
- * Says which sessions survive. The step in `zookeeper/steps/cutover/keep-sessions.ts` hands them to the destination.
- */
-function describeSessionsAtCutover(plan: Plan, { forwards }: Route): string {
-  if (!keepSessions.isIn(plan)) return "all sessions end";
-  if (!forwards) return "sessions end, except those of other clients that know both ensembles";
-  const stopped = listConsumersStoppedBy(plan);
-  return stopped.length > 0
-    ? `sessions are kept, except those of ${stopped.join(", ")}`
-    : "sessions are kept";
+function restartsLeaderForTtl(args: MigrationArgs, plan: Plan): boolean {
+  // The step `resumeFollowerExpiry` lets the followers expire TTL znodes again. A plan that has it leaves only the leader to do.
+  if (!resumeFollowerExpiry.isIn(plan)) return false;
+  // The arguments can postpone the restart, which then becomes a task for the operator.
+  const isPostponed = findTtlRestartTask(args) !== undefined;
+  return !isPostponed;
 }

@@ -1,22 +1,20 @@
 /**
- * Builds the summary of a planned move, which a reviewer reads first: what moves, how long writes pause, who is affected, what is
- * changed, and how to roll back. `summary-layout.ts` arranges its rows for the terminal and for the plan's page. Pure.
+ * Builds the summary of a planned move, which a reviewer reads first. It is a list of rows, each with a label and a text, such as
+ * `["Clients", "ck1, ck2: consumers; no others"]`. `summary-layout.ts` arranges them for the terminal and the plan's page. Pure.
+ *
+ * A row without a text is left out. So a rollback, which has no `review` and no `brief`, lacks the rows that come from those.
  */
-import { findLastEdits, type ConsumerState } from "../../consumers/driver";
-import { userCommand } from "../../consumers/steps/command";
+import type { ConsumerState } from "../../consumers/driver";
 import { formatHostList } from "../../engine/errors";
-import { toPlanRows } from "../../engine/plan-text";
 import type { Route } from "../../engine/route";
-import { listSteps, type Plan, type Stage, type Step } from "../../engine/step";
+import type { Plan } from "../../engine/step";
 import type { Row } from "../../report/model";
 import { isManaged, type TargetArgs } from "../../zookeeper/config/target";
 import type { LinkSpeed } from "../../zookeeper/relay/measure";
 import { startsOnOwnFiles } from "../../zookeeper/steps/service/start";
-import { buildConsumerMove, describeConsumer } from "../declared-consumers";
 import type { ExpectedPause } from "../estimates/estimate-pause";
 import type { MigrationArgs } from "../inputs/args";
 import type { ReviewedChoices } from "../inputs/route";
-import { planRepointStages } from "../plan/consumer-stages";
 import { collectPlanNotes, collectPlanWarnings } from "../preflight/plan-warnings";
 import { formatExpectedPauses } from "./expected-pause";
 import { describeForwarding, formatRollbackRows } from "./next-steps";
@@ -24,101 +22,117 @@ import type { Review, ReviewBrief } from "./review";
 import type { ClientsBrief } from "./review-clients";
 import { formatRollbackTime, formatSlowRollbackRows } from "./rollback-time";
 import { formatDisconnectionRow } from "./sessions";
+import { summarizeConsumers, type ConsumerSummary } from "./summary-consumers";
 
-/** A migration has `review` and `brief`. A rollback has `expectedPause` and `clients` in their place. */
 export interface SummaryInput {
   readonly args: MigrationArgs;
   readonly route: Route;
-  /** What the preview has chosen for the arguments that are `auto`. */
-  readonly chosen?: ReviewedChoices;
   readonly plan: Plan;
   readonly consumers: readonly ConsumerState[];
-  /** What was observed on the hosts. Present only for a move to the target. */
-  readonly review?: Review;
-  /** The short texts that go with `review`. */
-  readonly brief?: ReviewBrief;
-  /** For a rollback, which has no `brief`. */
-  readonly expectedPause?: ExpectedPause;
-  /** The operator's link, if an estimate of the pause depends on it. */
-  readonly link?: LinkSpeed;
-  /** For a rollback. */
-  readonly clients?: ClientsBrief;
+  /** What the preview has chosen for the arguments that are `auto`. */
+  readonly chosen?: ReviewedChoices;
   /** The checks before the pause that the preview has not run. */
   readonly leftToUp?: readonly string[];
+
+  // What was measured for a move in either direction. Each is absent if it could not be measured.
+
+  readonly expectedPause?: ExpectedPause;
+  /** The speed of the operator's connection to the hosts, if an estimate of the pause depends on it. */
+  readonly link?: LinkSpeed;
+  /** Who is connected to ZooKeeper. */
+  readonly clients?: ClientsBrief;
+
+  // Only a migration has these two.
+
+  /** The full description of the source and the move: the servers, the data, and what becomes of the settings. */
+  readonly review?: Review;
+  /** Short texts for the terminal: the headline, the preparation, the rehearsal, and how long a rollback would take. */
+  readonly brief?: ReviewBrief;
 }
 
-/** Rows without a text are left out. */
 export function buildSummary(input: SummaryInput): Row[] {
-  const { args, route, plan, consumers, review, brief } = input;
-  const clients = input.clients ?? brief;
-  const repointings = consumers.map((state) => ({ state, stages: planRepointStages(args, state, route) }));
-  const descriptions = consumers.map((state) => ({
-    name: state.consumer.name,
-    ...describeConsumer(buildConsumerMove(args, state, route)),
-  }));
-  const edits = repointings.map(({ stages }) => formatStepsOnOneLine(findLastEdits(stages)));
-  const restarts = repointings.map(({ stages }) => formatRestarts(stages));
-  const checks = new Set(repointings.flatMap(({ state, stages }) => listChecks(args, state, stages)));
-
-  const rows: Row[] = [
-    formatTitleRow(input),
-    ["Servers", review?.moves ?? ""],
-    ["Data", describeData(input)],
-    ["WRITES PAUSE", formatExpectedPauses(input, brief?.pause ?? input.expectedPause)],
-    ["Clients", clients ? formatClients(clients) : ""],
-    formatDisconnectionRow(args, plan, { rehearses: brief?.rehearsal !== undefined }),
-    ...descriptions.map(({ name, impact }): Row => [name, impact.join("; ")]),
-    ["Forwarding", route.forwards ? describeForwarding(route.to) : ""],
-    ["Rehearsal", brief?.rehearsal ?? ""],
-    ["Edits", joinNonEmpty(edits)],
-    ["Inherited", review?.inherited.join(" ") ?? ""],
-    ["Not inherited", formatNotInherited(review?.notInherited ?? [], args.target)],
-    ["Discovered", review?.discovered.join("; ") ?? ""],
-    ["Access", route.forwards && route.to === "target" ? FORWARDED_ACCESS : ""],
-    ["Proxy", route.forwards ? FORWARDING_PARTS : ""],
-    ["Preparation", brief?.preparation ?? ""],
-    ["Applied by", joinNonEmpty(restarts)],
-    ["Checks", joinNonEmpty([...checks])],
-    ["Checked later", input.leftToUp?.join("; ") ?? ""],
-    ...listNotes(input, descriptions).map((note): Row => ["Note", note]),
-    ...listWarnings(input, descriptions).map((warning): Row => ["Warning", warning]),
-    ...formatSlowRollbackRows(brief?.rollbackTime),
-    ...formatRollbackRows(args.active),
-    ["Duration", brief?.rollbackTime ? `a rollback takes ${formatRollbackTime(brief.rollbackTime)}` : ""],
+  const consumers = summarizeConsumers(input.args, input.route, input.consumers);
+  const rows = [
+    ...formatWhatMoves(input),
+    ...formatWhoIsAffected(input, consumers),
+    ...formatWhatChanges(input, consumers),
+    ...formatHowItRuns(input, consumers),
+    ...formatNotesAndWarnings(input, consumers),
+    ...formatWayBack(input),
   ];
   return rows.filter(([, text]) => text !== "");
 }
 
-/** What a consumer's driver says about the move. */
-interface ConsumerTexts {
-  readonly name: string;
-  readonly details: readonly string[];
-  readonly warnings: readonly string[];
+function formatWhatMoves(input: SummaryInput): Row[] {
+  const serversOfBothEnsembles = input.review?.moves ?? "";
+  return [formatTitleRow(input), ["Servers", serversOfBothEnsembles], ["Data", describeData(input)]];
+}
+
+function formatWhoIsAffected(input: SummaryInput, consumers: ConsumerSummary): Row[] {
+  const { args, route, plan, expectedPause, clients, brief } = input;
+  return [
+    ["WRITES PAUSE", formatExpectedPauses(input, expectedPause)],
+    ["Clients", clients ? formatClients(clients) : ""],
+    formatDisconnectionRow(args, plan, { rehearses: brief?.rehearsal !== undefined }),
+    ...consumers.impactRows,
+    ["Forwarding", route.forwards ? describeForwarding(route.to) : ""],
+    ["Rehearsal", brief?.rehearsal ?? ""],
+  ];
+}
+
+function formatWhatChanges({ args, route, review }: SummaryInput, consumers: ConsumerSummary): Row[] {
+  const rows: Row[] = [["Edits", consumers.edits]];
+  if (review) {
+    rows.push(
+      ["Inherited", review.inherited.join(" ")],
+      ["Not inherited", formatNotInherited(review.notInherited, args.target)],
+      ["Discovered", review.discovered.join("; ")],
+    );
+  }
+  if (route.forwards && route.to === "target") rows.push(["Access", ACCESS_TEXT]);
+  if (route.forwards) rows.push(["Proxy", PROXY_TEXT]);
+  return rows;
+}
+
+function formatHowItRuns({ brief, leftToUp = [] }: SummaryInput, consumers: ConsumerSummary): Row[] {
+  return [
+    ["Preparation", brief?.preparation ?? ""],
+    ["Applied by", consumers.restarts],
+    ["Checks", consumers.checks],
+    ["Checked later", leftToUp.join("; ")],
+  ];
+}
+
+function formatNotesAndWarnings(
+  { args, route, plan, chosen, brief, review }: SummaryInput,
+  consumers: ConsumerSummary,
+): Row[] {
+  const notes = [...consumers.notes, ...(brief?.notes ?? []), ...collectPlanNotes(plan)];
+  // Pulumi's confirmation prompt may have room for only one warning, so those about the data come first.
+  const warnings = [
+    ...(brief?.dataWarnings ?? []),
+    ...consumers.warnings,
+    ...collectPlanWarnings(args, { route, plan }, chosen),
+    ...(review?.warnings ?? []),
+  ];
+  return [
+    ...notes.map((note): Row => ["Note", note]),
+    ...warnings.map((warning): Row => ["Warning", warning]),
+  ];
+}
+
+function formatWayBack({ args, brief }: SummaryInput): Row[] {
+  const rollbackTime = brief?.rollbackTime;
+  const rows = [...formatSlowRollbackRows(rollbackTime), ...formatRollbackRows(args.active)];
+  if (rollbackTime) rows.push(["Duration", `a rollback takes ${formatRollbackTime(rollbackTime)}`]);
+  return rows;
 }
 
 function formatTitleRow({ brief, route, plan }: SummaryInput): Row {
   if (brief?.move) return ["Move", brief.move];
-  return [route.to === "source" ? "Roll back" : "Plan", plan.title];
-}
-
-function listNotes({ brief, plan }: SummaryInput, consumers: readonly ConsumerTexts[]): string[] {
-  const consumerNotes = consumers
-    .filter(({ details }) => details.length > 0)
-    .map(({ name, details }) => `${name}: ${details.join("; ")}`);
-  return [...consumerNotes, ...(brief?.notes ?? []), ...collectPlanNotes(plan)];
-}
-
-/** The confirmation may have room for only one warning, so those about the data come first. */
-function listWarnings(
-  { args, route, plan, chosen, brief, review }: SummaryInput,
-  consumers: readonly ConsumerTexts[],
-): string[] {
-  return [
-    ...(brief?.dataWarnings ?? []),
-    ...consumers.flatMap(({ name, warnings }) => warnings.map((warning) => `${name}: ${warning}`)),
-    ...collectPlanWarnings(args, { route, plan }, chosen),
-    ...(review?.warnings ?? []),
-  ];
+  if (route.to === "source") return ["Roll back", plan.title];
+  // This migration was planned from the arguments alone, without observing the hosts.
+  return ["Plan", plan.title];
 }
 
 const STRATEGY_DESCRIPTIONS: Readonly<Record<Route["strategy"], string>> = {
@@ -134,10 +148,10 @@ function describeData({ plan, route: { to, strategy }, review }: SummaryInput): 
   return STRATEGY_DESCRIPTIONS[startsOnOwnFiles(plan) ? "none" : strategy];
 }
 
-const FORWARDING_PARTS =
+const PROXY_TEXT =
   "while they forward, those hosts have a proxy, firewall rules that lead to it, and a service that restores both";
 
-const FORWARDED_ACCESS =
+const ACCESS_TEXT =
   "the old hosts' firewalls still decide who may use the old addresses, the new servers see the old hosts' addresses instead " +
   "of the clients', and monitors of the old addresses stay green";
 
@@ -159,38 +173,13 @@ function formatNotInherited(settings: readonly string[], target: TargetArgs): st
 const MAX_SHOWN_CLIENTS = 2;
 
 function formatClients({ consumerHosts, otherClients }: ClientsBrief): string {
-  const shown = otherClients.slice(0, MAX_SHOWN_CLIENTS);
-  if (otherClients.length > shown.length)
-    shown.push(`${otherClients.length - shown.length} more on the page`);
-  const consumers = consumerHosts.length > 0 ? [`${formatHostList(consumerHosts)}: consumers`] : [];
-  // The other clients come first, because they may be cut off, and the confirmation may abridge this row.
-  if (shown.length > 0) return [...shown, ...consumers].join("; ");
-  return consumers.length > 0 ? `${consumers[0]}; no others` : "none are connected";
-}
+  if (otherClients.length === 0 && consumerHosts.length === 0) return "none are connected";
+  if (otherClients.length === 0) return `${formatHostList(consumerHosts)}: consumers; no others`;
 
-/**
- * Formats the steps that switch the consumers to the other ensemble, such as `ck1, ck2 restart (/usr/local/sbin/ck
- * restart)`.
- */
-function formatRestarts(stages: readonly Stage[]): string {
-  return formatStepsOnOneLine(listSteps({ stages }).filter(({ role }) => role === "restart"));
-}
-
-function listChecks({ verify }: MigrationArgs, state: ConsumerState, stages: readonly Stage[]): string[] {
-  const builtInChecks = listSteps({ stages })
-    .filter(({ kind, verifies }) => verifies !== undefined && kind !== userCommand.kind)
-    .map(({ brief, description }) => brief ?? description);
-  const userChecks = (verify[state.consumer.name] ?? []).map(({ run }) => run);
-  return [...builtInChecks, ...userChecks];
-}
-
-function formatStepsOnOneLine(steps: readonly Step[]): string {
-  const briefSteps = steps.map((step): Step => ({ ...step, description: step.brief ?? step.description }));
-  // Within one stage, the same step on several hosts becomes one row.
-  const rows = toPlanRows({ stages: [{ phase: "repoint", steps: briefSteps }] });
-  return joinNonEmpty(rows.map(({ hosts, description }) => `${formatHostList(hosts)} ${description}`));
-}
-
-function joinNonEmpty(parts: readonly string[]): string {
-  return parts.filter((part) => part !== "").join("; ");
+  // The other clients come first, because they may be cut off, and the confirmation prompt may abridge this row.
+  const parts = otherClients.slice(0, MAX_SHOWN_CLIENTS);
+  const hiddenCount = otherClients.length - parts.length;
+  if (hiddenCount > 0) parts.push(`${hiddenCount} more on the page`);
+  if (consumerHosts.length > 0) parts.push(`${formatHostList(consumerHosts)}: consumers`);
+  return parts.join("; ");
 }

@@ -1,8 +1,13 @@
 /**
- * Tells `waiting-consumers.ts` what a finished step of a move or a repointing means for a consumer's writes. Pure.
+ * Says what a finished step means for a consumer's writes, so that `waiting-consumers.ts` can show in the terminal whether any
+ * consumer is waiting. A consumer's pause begins in a move, and ends in that move or in the consumer's repointing. Pure.
  *
- * A move stops a consumer in its phase `fence`, where a step's *role* says how hard that is. After a step with the role `fence`,
- * the consumer's clients cannot write. After a step with the role `suspend`, they can write until the consumer's lease ends.
+ * A move affects a consumer in one of three ways:
+ * - `paused`: the move stops the consumer, or cuts it off from the data. Its clients wait until it is repointed.
+ * - `suspended`: the move stops only the consumer's coordinator, such as Pegasus's meta servers. The other servers go on serving
+ *   for some seconds, which is the consumer's *lease* (unrelated to the lease of a frozen ZooKeeper server). If the repointing
+ *   brings the coordinator back in time, that renews the lease, and the clients notice nothing.
+ * - `reconnecting`: the move forwards the consumer's connections. Its clients wait only until it has reconnected.
  */
 import type { StepEvent } from "../../engine/progress";
 import {
@@ -18,33 +23,32 @@ import { resumesAtCutover, serviceLeaseSchema, writableSchema } from "../../engi
 /** The events of the steps that a plan has finished, by step id. */
 type FinishedSteps = ReadonlyMap<string, StepEvent>;
 
-/** Says how the move affects the consumer. The table in `waiting-consumers.ts` describes the three cases. */
+// The steps of a move.
+
 export function classifyConsumer(move: Plan, consumer: string): "paused" | "suspended" | "reconnecting" {
-  const roles = listConsumerSteps(move, "fence", consumer).map(({ role }) => role);
-  if (roles.includes("suspend") && !roles.includes("fence")) return "suspended";
+  const stoppingSteps = listConsumerSteps(move, "fence", consumer);
+  const stopsCoordinator = stoppingSteps.some(({ role }) => role === "suspend");
+  const stopsClients = stoppingSteps.some(({ role }) => role === "fence");
+  if (stopsCoordinator && !stopsClients) return "suspended";
   return resumesAtCutover({ plan: move }, consumer) ? "reconnecting" : "paused";
 }
 
-/** Whether the step belongs to a stage that stops writes at once. A stage that only suspends a consumer does not. */
-export function stopsWrites({ plan, step }: StepEvent): boolean {
+/** A stage that only suspends a consumer does not count, because its clients can still write. */
+export function isInStageThatStopsWrites({ plan, step }: StepEvent): boolean {
   return plan.stages.some((stage) => stopsWritesAtOnce(stage) && containsStep(stage, step));
 }
 
-/** Whether the step belongs to the first stage that stops writes or suspends a consumer. */
+/** Here a stage that only suspends a consumer counts too, because the pause follows from it when the lease ends. */
 export function isInFirstStageOfPause({ plan, step }: StepEvent): boolean {
   const firstStage = plan.stages.find(blocksWrites);
   return firstStage !== undefined && containsStep(firstStage, step);
 }
 
-/** If the step has suspended this consumer, returns when its lease ends, in milliseconds since the epoch. */
-export function readLeaseEnd({ step, result }: StepEvent, consumer: string): number | undefined {
-  const servesUntil = serviceLeaseSchema.safeParse(result).data?.servesUntil;
-  if (servesUntil === undefined || step.params["consumer"] !== consumer) return undefined;
+/** If the step has stopped this consumer's coordinator, returns when the lease ends, in milliseconds since the epoch. */
+export function readLeaseEnd(event: StepEvent, consumer: string): number | undefined {
+  const servesUntil = readLeaseResult(event)?.servesUntil;
+  if (servesUntil === undefined || event.step.params["consumer"] !== consumer) return undefined;
   return Date.parse(servesUntil);
-}
-
-export function hasRenewedLease({ result }: StepEvent): boolean {
-  return serviceLeaseSchema.safeParse(result).data?.renewsLease === true;
 }
 
 /**
@@ -56,11 +60,14 @@ export function hasReconnected(move: Plan, consumer: string, finishedSteps: Fini
   return checks.every(({ id }) => hasFoundWritable(finishedSteps.get(id)));
 }
 
-export function hasFoundWritable(event: StepEvent | undefined): boolean {
-  return writableSchema.safeParse(event?.result).data?.writableAt !== undefined;
+// The steps of a repointing.
+
+/** Whether the step has started the consumer's coordinator again. */
+export function hasRenewedLease(event: StepEvent): boolean {
+  return readLeaseResult(event)?.renewsLease === true;
 }
 
-/** Whether a repointing has finished the last stage in which the consumer's clients cannot write. */
+/** Whether the repointing has finished the last stage in which the consumer's clients cannot write. */
 export function hasPassedEndOfPause(
   { plan: { stages }, step }: StepEvent,
   finishedSteps: FinishedSteps,
@@ -72,20 +79,40 @@ export function hasPassedEndOfPause(
   return stages[lastIndex]?.steps.every(({ id }) => finishedSteps.has(id)) === true;
 }
 
-/**
- * Returns the index of a repointing's stage that resumes the writers or, if none were paused, that first verifies the restarted
- * servers. Clients can write during the later checks, such as the canary.
- */
+/** Returns the index of the repointing's stage after which the consumer's clients can write. */
 function findLastStageOfPause(stages: readonly Stage[]): number {
+  // 1. If the consumer's writers were paused, it is the stage that resumes them.
   const releaseIndex = stages.findLastIndex(({ phase }) => phase === "release");
   if (releaseIndex !== -1) return releaseIndex;
-  const restartIndex = stages.findLastIndex(({ steps }) =>
-    steps.some(({ role }) => role === "restart" || role === "rebuild"),
+
+  // 2. Otherwise it is the first verification after the last restart of a server, or rebuild of the consumer's znodes.
+  // Clients can write during any later checks, such as the canary.
+  const restartIndex = stages.findLastIndex(
+    (stage) => hasRole(stage, "restart") || hasRole(stage, "rebuild"),
   );
   const verificationIndex = stages.findIndex(
-    ({ steps }, index) => index > restartIndex && steps.some(({ role }) => role === "verify"),
+    (stage, index) => index > restartIndex && hasRole(stage, "verify"),
   );
-  return verificationIndex === -1 ? stages.length - 1 : verificationIndex;
+  if (verificationIndex !== -1) return verificationIndex;
+
+  // 3. Without a verification, the pause lasts until the end.
+  return stages.length - 1;
+}
+
+// For both kinds of run.
+
+/** Whether the step is a consumer's health check that has seen it accept writes. The results of other steps lack that time. */
+export function hasFoundWritable(event: StepEvent | undefined): boolean {
+  return writableSchema.safeParse(event?.result).data?.writableAt !== undefined;
+}
+
+/** Only the steps that stop or start a coordinator have these fields in their results. */
+function readLeaseResult({ result }: StepEvent) {
+  return serviceLeaseSchema.safeParse(result).data;
+}
+
+function hasRole({ steps }: Stage, role: Step["role"]): boolean {
+  return steps.some((step) => step.role === role);
 }
 
 function listConsumerSteps(plan: Plan, phase: Stage["phase"], consumer: string): Step[] {

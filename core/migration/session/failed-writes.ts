@@ -17,7 +17,7 @@ import type { Session } from "./session";
  */
 export async function recordFailedWrites(session: Session): Promise<void> {
   const history = await session.readHistory();
-  const roots = [...new Set(readCustody(history)?.claim.roots)];
+  const roots = [...new Set(readCustody(history)?.borrowedRoots.paths)];
   if (roots.length === 0) return;
   const serving = await selectServingTarget(session);
   if (serving.servers.length === 0) return;

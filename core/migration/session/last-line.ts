@@ -6,7 +6,7 @@
  *       Or return to source: …
  *
  * This contacts no host, because a process that is told to exit has no time for that. It has two sources, which
- * `journal-cache.ts` keeps in memory:
+ * `known-journal.ts` keeps in memory:
  * - The journal tells which consumers are paused, and suggests whether ZooKeeper is.
  * - A run that has failed has also asked the servers. Their answer overrules what the journal suggests about them.
  */
@@ -15,7 +15,7 @@ import { getOppositeSide, type ActiveSide } from "../../engine/operation";
 import { formatActivateCommand, RECOVER } from "../../engine/remedy";
 import { readHistory, type History } from "../state/history";
 import { findWritePauseInJournal, type WritePause } from "../state/write-pause";
-import type { KnownJournal, ObservedWrites, RequestedState } from "./journal-cache";
+import type { KnownJournal, ObservedWrites, RequestedState } from "./known-journal";
 import { getProcessState } from "./process-state";
 
 export const WRITES_NOT_PAUSED = "Writes are not paused.";
@@ -58,7 +58,7 @@ export function formatWriteStatus(
 
   // ZooKeeper serves, whatever the journal suggests. A consumer may still be stopped, which only the journal can tell.
   if (observed.state === "serving") {
-    const areConsumersPaused = pause?.of === "consumers";
+    const areConsumersPaused = pause?.cause === "consumers";
     if (areConsumersPaused) return formatPause(pause, request);
     return formatServingStatus(history, request.consumers, observed);
   }
@@ -66,13 +66,13 @@ export function formatWriteStatus(
   // ZooKeeper was not seen to serve. The journal adds the commands, and a label such as "(state: armed)".
   const outage = formatOutage(observed);
   if (!pause) return `${outage}.`;
-  const stateLabel = pause.state;
+  const { stateLabel } = pause;
   return formatPause({ ...pause, headline: `${outage} ${stateLabel}` }, request);
 }
 
 /** Formats the headline of a pause, followed by the commands that end it. */
 function formatPause(
-  { headline, to: destination, next: nextCommand }: WritePause,
+  { headline, destination, nextCommand }: WritePause,
   { active: requestedSide, omitsCommands }: RequestedState & StatusOptions,
 ): string {
   if (omitsCommands) return `${headline}.`;

@@ -14,9 +14,10 @@ import { getMigrationId } from "../inputs/migration-id";
 import { toStepArguments } from "../inputs/step-arguments";
 import type { MigrationContext } from "../state/context";
 import { listDeferrableHosts } from "../state/deferred-hosts";
-import { checkResume, checkUndo, createStepDescriber, isTrustedEntry } from "./check-run";
+import { checkResume, prepareUndo } from "./check-run";
 import { ClaimGuard } from "./claim-guard";
-import { trackJournal } from "./journal-cache";
+import { trackJournal } from "./known-journal";
+import { createStepDescriber, isTrustedEntry } from "./match-arguments";
 import { getProcessState } from "./process-state";
 import type { Caller } from "./progress";
 import { listJournalHosts, listSourceJournalHosts } from "./read-journal";
@@ -107,14 +108,14 @@ function toSessionOptions(args: MigrationArgs): Omit<SessionOptions, "opened" | 
   const consumers = args.consumers.map(({ name }) => name);
   return {
     journalHosts: listJournalHosts(args),
-    sourceHosts: listSourceJournalHosts(args).length,
+    sourceHostCount: listSourceJournalHosts(args).length,
     concealed: collectMigrationSecrets(args),
     // Any host can write to the journal, so its entries and runs are checked against the arguments.
     trust: {
       describe: createStepDescriber(args),
       isTrusted: (entry, begins) => isTrustedEntry(entry, begins, args),
       checkResume: (run) => checkResume(run, args),
-      checkUndo: (run) => checkUndo(run, args),
+      prepareUndo: (run) => prepareUndo(run, args),
     },
     watch: (journal) =>
       trackJournal(journal, {

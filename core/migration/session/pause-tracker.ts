@@ -1,55 +1,64 @@
 /**
- * Follows the events of a run, to know at each progress line whether writers are waiting. A run keeps them waiting in two ways,
- * which can overlap:
- * - A whole *phase* blocks writes, for example because it has stopped a consumer.
+ * Follows the events of a run, to tell the progress output two things: whether writers are waiting now, and whether the output
+ * still owes the line `WRITES RESUMED`.
+ *
+ * A run keeps writers waiting in two ways, which can overlap:
+ * - A whole *phase* blocks writes, for example because it has stopped a consumer. That pause lasts until the next phase begins.
  * - A *step* reports that writes are paused, and later that they have resumed, as each attempt at a cutover does.
  *
- * | event                                 | paused by the phase       | paused by a step                |
- * | ------------------------------------- | ------------------------- | ------------------------------- |
- * | a phase begins                        | if it blocks writes       | no, unless the phase is an undo |
- * | a step pauses writes                  | unchanged                 | yes                             |
- * | writes resume after a step's pause    | unchanged                 | no                              |
- * | writes resume without a step's pause  | no                        | no                              |
+ * The line is owed from the beginning of a pause until somebody reports its end. That can be later than the pause's last phase,
+ * as in this sequence:
+ *
+ * | after this event                            | `isPaused` | `owesResumeLine` |
+ * | ------------------------------------------- | ---------- | ---------------- |
+ * | a phase begins that blocks writes           | yes        | yes              |
+ * | a step pauses writes, and then resumes them | yes        | yes              |
+ * | a phase begins that does not block writes   | no         | yes              |
+ * | the final verification finds writes working | no         | no               |
  */
 import type { PhaseEvent } from "../../engine/progress";
 
 export class PauseTracker {
   private isPausedByPhase = false;
   private isPausedByStep = false;
-  /** Whether a pause was shown, and no line has said yet that it is over. */
-  owesResumeLine = false;
+  /** Whether a phase has blocked writes, or a step's pause has outlasted its phase, and nobody has reported the end. */
+  private isEndUnreported = false;
 
   get isPaused(): boolean {
     return this.isPausedByPhase || this.isPausedByStep;
   }
 
+  get owesResumeLine(): boolean {
+    return this.isPausedByStep || this.isEndUnreported;
+  }
+
   beginPhase({ phase, blocksWrites = false }: PhaseEvent): void {
-    if (blocksWrites || this.isPausedByStep) {
-      this.owesResumeLine = true;
-    } else if (phase === "clean up") {
-      // The move has finished. Each consumer that is still stopped will report the end of its own pause.
-      this.owesResumeLine = false;
-    }
+    const wasPausedByStep = this.isPausedByStep;
     this.isPausedByPhase = blocksWrites;
-    // A step's pause ends with the phase that has reported it, unless the run has failed there and is being undone.
-    if (phase !== "undo") this.isPausedByStep = false;
+    // A step's pause ends with the phase that has reported it, unless the run has failed there and is now being undone.
+    this.isPausedByStep = wasPausedByStep && phase === "undo";
+
+    if (blocksWrites || wasPausedByStep) {
+      this.isEndUnreported = true;
+    } else if (phase === "clean up") {
+      // The move has finished, and owes no line. Each consumer that is still stopped will report the end of its own pause.
+      this.isEndUnreported = false;
+    }
   }
 
   /** A step has reported that writes are paused. */
   beginStepPause(): void {
     this.isPausedByStep = true;
-    this.owesResumeLine = true;
   }
 
   /** Writes were reported to work again. */
   endPause(): void {
     if (this.isPausedByStep) {
-      // For example, an attempt at the cutover was aborted. A consumer that the phase has stopped goes on waiting.
+      // Only the step's pause ends, as when an attempt at the cutover is aborted. A consumer that the phase has stopped waits on.
       this.isPausedByStep = false;
-      this.owesResumeLine = this.isPausedByPhase;
     } else {
       this.isPausedByPhase = false;
-      this.owesResumeLine = false;
     }
+    this.isEndUnreported = this.isPausedByPhase;
   }
 }

@@ -1,24 +1,30 @@
 /**
- * Executes, resumes and undoes plans for a session, by handing the engine the session's hosts, journal and step handlers. A run
- * that was read from the hosts may be forged, so it is validated first. `Session` in `session.ts` documents the public methods.
+ * Executes, resumes and undoes plans for a session, by handing the engine the session's hosts, journal and step handlers.
+ *
+ * Root on any host can write to the journal, so a run that was read from there may be forged. It is validated against the
+ * arguments before it is resumed or undone. The exception is a plan that this session has made itself, so that a move which
+ * has just failed can always be undone. A standby never gets that exception, because an earlier command has planned it.
  */
 import { randomBytes } from "node:crypto";
 import { isHostDown } from "../../consumers/down-hosts";
 import { execute } from "../../engine/execute";
-import type { Execution } from "../../engine/execution";
 import { computeFingerprint } from "../../engine/fingerprint";
 import { formatRun, Journal, reconstructRuns, type JournalStore, type Run } from "../../engine/journal";
 import type { Plan, Step } from "../../engine/step";
 import { toStoredPlan, type StepDescriber } from "../../engine/stored-plan";
-import { revertToStandby, undoRun } from "../../engine/undo";
+import * as undoEngine from "../../engine/undo";
 import type { IsTrusted } from "../../journal/copy-policy";
 import { applyAcceptedLoss, type AcceptedLoss } from "../../zookeeper/steps/definition/arguments";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { findRecordedTraits } from "../inputs/traits";
+import type { PreparedUndo } from "./check-run";
 import { getOperationHandlers } from "./handlers";
 import type { Caller } from "./progress";
 
-export type RunOptions = Pick<Execution<RuntimeContext>, "afterRelease">;
+export interface RunOptions {
+  /** Awaited once the plan's phase `release` has resumed a consumer's writers, before any later stage. @default nothing */
+  readonly afterRelease?: () => Promise<void>;
+}
 
 /** Validates runs that were read from the hosts. See `session/check-run.ts`. */
 export interface RunValidator {
@@ -28,8 +34,11 @@ export interface RunValidator {
   readonly isTrusted: IsTrusted;
   /** @throws Refusal if a remaining step does not match the arguments */
   checkResume(run: Run): void;
-  /** @returns the run to undo, and the steps that are skipped because their hosts were removed from the arguments */
-  checkUndo(run: Run): { readonly run: Run; readonly skipped: readonly Step[] };
+  /**
+   * Validates the run, and returns a copy that skips the undo on hosts which were removed from the arguments.
+   * @throws Refusal if another step to be undone does not match the arguments
+   */
+  prepareUndo(run: Run): PreparedUndo;
 }
 
 export interface ResumeOptions extends RunOptions {
@@ -47,7 +56,7 @@ interface PlanRunnerOptions {
 }
 
 export class PlanRunner {
-  /** The fingerprints of this session's own plans. They need no validation, so a failed move can always be undone. */
+  /** The fingerprints of this session's own plans. */
   private readonly ownPlans = new Set<string>();
 
   constructor(private readonly options: PlanRunnerOptions) {}
@@ -57,17 +66,21 @@ export class PlanRunner {
     return reconstructRuns(await store.read(), trust.describe);
   }
 
+  /** Writes a new plan to the journal, and executes it. */
   async run(newPlan: Plan, options?: RunOptions): Promise<Run> {
     const { store, owner } = this.options;
     const id = createRunId();
-    const runs = await this.readRuns();
-    const plan = { ...newPlan, sourceTraits: newPlan.sourceTraits ?? findRecordedTraits(runs) };
+    const earlierRuns = await this.readRuns();
+    const plan = inheritSourceTraits(newPlan, earlierRuns);
     this.ownPlans.add(computeFingerprint(toStoredPlan(plan)));
-    const journal = await Journal.begin(store, { run: id, owner, plan, number: runs.length }, getCurrentTime);
+    // Runs are numbered from 0, which orders them in the journal.
+    const number = earlierRuns.length;
+    const journal = await Journal.begin(store, { run: id, owner, plan, number }, getCurrentTime);
     await execute({ ...options, ...this.buildExecution(plan), journal });
     return this.rereadRun(id);
   }
 
+  /** Executes the steps that an interrupted run has not finished. */
   async resume(run: Run, { skippedKinds = [], ...options }: ResumeOptions = {}): Promise<Run> {
     const { trust, caller } = this.options;
     if (!this.isOwnPlan(run)) trust.checkResume(run);
@@ -88,28 +101,27 @@ export class PlanRunner {
     return this.executeRest(await this.rereadRun(standby.id));
   }
 
-  revertToStandby(run: Run): Promise<boolean> {
-    const { trust, runtime, caller } = this.options;
-    return revertToStandby(trust.checkUndo(run).run, {
-      journal: this.resumeJournal(run),
-      handlers: getOperationHandlers(run.plan.operation),
-      runtime,
-      progress: caller,
-    });
+  /**
+   * Undoes only the steps that {@link continueStandby} has appended, so that the run is a standby again.
+   * @returns false if one of them could not be undone. The caller must then undo the whole run.
+   */
+  revertToStandby(recorded: Run): Promise<boolean> {
+    const { run } = this.options.trust.prepareUndo(recorded);
+    return undoEngine.revertToStandby(run, this.buildUndoExecution(recorded));
   }
 
-  async undoRun(recorded: Run, accepted?: AcceptedLoss): Promise<void> {
-    const { trust, runtime, caller } = this.options;
-    const { run, skipped } = this.isOwnPlan(recorded)
-      ? { run: recorded, skipped: [] }
-      : trust.checkUndo(recorded);
+  /**
+   * Undoes a run, finished or not.
+   * @param acceptedLoss names an ensemble to which the undo may return although it has lost data, because the operator accepts that
+   */
+  async undoRun(recorded: Run, acceptedLoss?: AcceptedLoss): Promise<void> {
+    const { runtime, caller } = this.options;
+    const { run, skipped } = this.validateForUndo(recorded);
     for (const { host, id } of skipped)
       caller.log(`${host}  ${JSON.stringify(id)} is not undone: this host was removed from the arguments`);
-    await undoRun(run, {
-      journal: this.resumeJournal(run),
-      handlers: getOperationHandlers(run.plan.operation),
-      runtime: applyAcceptedLoss(runtime, accepted),
-      progress: caller,
+    await undoEngine.undoRun(run, {
+      ...this.buildUndoExecution(run),
+      runtime: applyAcceptedLoss(runtime, acceptedLoss),
     });
   }
 
@@ -141,6 +153,20 @@ export class PlanRunner {
     };
   }
 
+  private validateForUndo(run: Run): PreparedUndo {
+    return this.isOwnPlan(run) ? { run, skipped: [] } : this.options.trust.prepareUndo(run);
+  }
+
+  private buildUndoExecution(run: Run) {
+    const { runtime, caller } = this.options;
+    return {
+      journal: this.resumeJournal(run),
+      handlers: getOperationHandlers(run.plan.operation),
+      runtime,
+      progress: caller,
+    };
+  }
+
   private resumeJournal(run: Run): Journal {
     return Journal.resume(this.options.store, run, getCurrentTime);
   }
@@ -154,6 +180,14 @@ export class PlanRunner {
   private isOwnPlan({ entries: [first] }: Run): boolean {
     return first?.event === "begin" && this.ownPlans.has(computeFingerprint(first.plan));
   }
+}
+
+/**
+ * Steps need the source's *traits*, such as its version and limits, which a move observes and stores in its plan. Any other plan,
+ * such as that of deferred work, takes them from the latest move.
+ */
+function inheritSourceTraits(plan: Plan, runs: readonly Run[]): Plan {
+  return { ...plan, sourceTraits: plan.sourceTraits ?? findRecordedTraits(runs) };
 }
 
 /** Returns an id such as `20261128T011022345Z-9f3c1a`. */

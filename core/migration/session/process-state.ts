@@ -10,7 +10,7 @@ import type {
   DiscoveredExisting,
   DiscoveredTarget,
 } from "../../zookeeper/discovery/discovered-values";
-import type { KnownJournal } from "./journal-cache";
+import type { KnownJournal } from "./known-journal";
 import { SessionQueue } from "./session-queue";
 import type { WaitingConsumers } from "./waiting-consumers";
 
@@ -22,7 +22,7 @@ export class ProcessState {
 
   // Caches of what was read from the hosts.
 
-  /** The entries that the sessions have read and written, by migration id (`journal-cache.ts`). */
+  /** The entries that the sessions have read and written, by migration id (`known-journal.ts`). */
   readonly journals = new Map<string, KnownJournal>();
   /**
    * The discovered arguments that are saved on the hosts, so that repointing does not read them again during the write
@@ -37,7 +37,7 @@ export class ProcessState {
   /** The path of the program that `recovery-process.ts` starts. Only the provider sets it; without it, nothing is started. */
   recoveryProgram?: string;
   /** The child processes that will end the pause if this process exits, by migration id (`recovery-process.ts`). */
-  readonly waitingRecoveries = new Map<string, ChildProcess>();
+  readonly armedRecoveries = new Map<string, ChildProcess>();
   /** The consumers that cannot write at present, by migration id (`waiting-consumers.ts`). */
   readonly waitingConsumers = new Map<string, WaitingConsumers>();
 

@@ -10,8 +10,8 @@ import { listMemberNames } from "../../zookeeper/config/args";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { MigrationArgs, WrittenMigration } from "../inputs/args";
 import { readHistory, type History } from "../state/history";
-import { createStepDescriber, isTrustedEntry } from "./check-run";
-import { readJournal } from "./locked-journal";
+import { createStepDescriber, isTrustedEntry } from "./match-arguments";
+import { readJournal } from "./unlocked-journal";
 
 export async function readMigrationHistory(runtime: RuntimeContext, args: MigrationArgs): Promise<History> {
   return toHistory(await readMigrationEntries(runtime, args), args);

@@ -74,7 +74,7 @@ export function measureCurrentPause(
   const pause = findWritePauseInJournal(history, { consumers, abandonedConsumers: abandoned });
   if (!pause) return undefined;
   // The pause can outlast the move that began it, while consumers await their repointing.
-  const hasMoveFinished = pause.to === history.active;
+  const hasMoveFinished = pause.destination === history.active;
   const move = hasMoveFinished ? history.findLastMoveTo(history.active) : history.pendingMove;
   return move ? measureSecondsSince(findWritesPausedTime(move), now) : undefined;
 }

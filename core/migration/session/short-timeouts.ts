@@ -1,6 +1,7 @@
 /** For work that must not wait for a host that is down, such as a recovery during a write pause, or `status`. */
+import { mapValues } from "../../engine/json";
+import type { Hosts } from "../../host/contract";
 import type { WrittenMigration } from "../inputs/args";
-import { shortenConnectTimeouts } from "./runtime";
 
 /** Returns the same arguments, with a single short connection attempt for each host of both ensembles. */
 export function withShortConnectTimeouts<Args extends WrittenMigration>(args: Args): Args {
@@ -10,4 +11,17 @@ export function withShortConnectTimeouts<Args extends WrittenMigration>(args: Ar
     source: { ...source, hosts: shortenConnectTimeouts(source.hosts) },
     target: { ...target, hosts: shortenConnectTimeouts(target.hosts) },
   };
+}
+
+const QUICK_DIAL_SECONDS = 5;
+
+/**
+ * Returns the same hosts with a single, short connection attempt. For queries that must not wait for a host that is
+ * down, even if it has answered before.
+ */
+export function shortenConnectTimeouts(hosts: Hosts): Hosts {
+  return mapValues(hosts, (host) => {
+    const perDialTimeout = Math.min(host.connection.perDialTimeout ?? QUICK_DIAL_SECONDS, QUICK_DIAL_SECONDS);
+    return { ...host, connection: { ...host.connection, dialErrorLimit: 1, perDialTimeout } };
+  });
 }

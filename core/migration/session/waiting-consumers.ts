@@ -25,8 +25,8 @@ import {
   hasReconnected,
   hasRenewedLease,
   isInFirstStageOfPause,
+  isInStageThatStopsWrites,
   readLeaseEnd,
-  stopsWrites,
 } from "./consumer-pause-steps";
 
 export class WaitingConsumers {
@@ -81,7 +81,7 @@ export class WaitingConsumers {
   private followMoveStep(event: StepEvent, consumer: string): void {
     switch (classifyConsumer(event.plan, consumer)) {
       case "paused":
-        if (stopsWrites(event)) this.awaitingRepointing.add(consumer);
+        if (isInStageThatStopsWrites(event)) this.awaitingRepointing.add(consumer);
         return;
       case "suspended": {
         const leaseEnd = readLeaseEnd(event, consumer);
@@ -92,7 +92,7 @@ export class WaitingConsumers {
       }
       case "reconnecting":
         if (hasReconnected(event.plan, consumer, this.finishedSteps)) this.reconnecting.delete(consumer);
-        else if (stopsWrites(event)) this.reconnecting.add(consumer);
+        else if (isInStageThatStopsWrites(event)) this.reconnecting.add(consumer);
         return;
     }
   }

@@ -1,57 +1,86 @@
 /**
- * Reads the state in which the finished moves and the repointings have left a consumer. A move may *fence* a consumer,
- * which stops its writers or its servers, and a *repointing* then gives it the new addresses and resumes it.
- * `state-table.ts` says what each state means, and also which consumers an unfinished move pauses. Pure.
+ * Reads from the journal where a consumer stands after the last finished move. That move has taken the data to the other
+ * ensemble, and may have stopped the consumer's servers or paused its writers. A *repointing*, which is a later run, then gives
+ * the consumer the new addresses and resumes it. `state-table.ts` says what the commands do in each state. Pure.
  */
-import { userCommand } from "../../consumers/steps/command";
 import type { Run } from "../../engine/journal";
-import type { ActiveSide } from "../../engine/operation";
-import { listPhaseSteps, listSteps, type Plan } from "../../engine/step";
+import type { ActiveSide, Move } from "../../engine/operation";
+import { listPhaseSteps, listSteps } from "../../engine/step";
 import { involvesConsumer, resumesAtCutover } from "../../engine/timeline";
-import { awaitWritersDisconnected } from "../../zookeeper/steps/fence/await-writers-disconnected";
-import { listConsumersFencedBy } from "./move-state";
+import { listConsumersWithServersStopped, listStillFencedConsumers } from "./fenced-consumers";
+import { isDone, isMove, type OperationRun } from "./operation-run";
 
 export type ConsumerStateName =
-  "settled" | "deferred" | "forwarded" | "paused" | "stopped" | "cut off" | "added" | "resumed";
+  /** The consumer was repointed after the move, or no move has affected it. */
+  | "settled"
+  /** It was repointed, except on hosts that were down. */
+  | "deferred"
+  /** It is not repointed yet, but works through the old addresses, which are forwarded. */
+  | "forwarded"
+  /** Its addresses are forwarded, but the move has paused its writers, or its repointing has stopped it. */
+  | "paused"
+  /** The move has stopped its servers or, without forwarding, paused its writers. */
+  | "stopped"
+  /** The move has stopped nothing of it, but has taken the data away without forwarding. */
+  | "cut off"
+  /** It was declared after a migration without forwarding, so no run knows which side it uses. */
+  | "added"
+  /** It was not forwarded. Its repointing has resumed its writers, but has not finished. */
+  | "resumed";
 
-/**
- * Returns the state of the first row that applies, judging by the last finished move and the repointings since.
- *
- * | case                                          | state                                   |
- * | --------------------------------------------- | --------------------------------------- |
- * | no move has finished | `settled` |
- * | a repointing has finished | `settled`, or `deferred` if it has left out a host |
- * | the move forwards, and has not stopped the consumer's servers | `forwarded` or `paused` |
- * | the journal does not know the consumer | `added`, or `settled` after a rollback |
- * | the repointing under way has resumed the writers | `resumed` |
- * | a move has fenced the consumer | `stopped` |
- * | any other | `cut off` |
- *
- * @param runs all runs of the migration, oldest first
- */
+/** The runs that decide one consumer's state. */
+interface ConsumerRuns {
+  readonly consumer: string;
+  /** The last finished move. */
+  readonly move: OperationRun<Move>;
+  /** All runs up to and including that move. */
+  readonly runsThroughMove: readonly Run[];
+  /** The consumer's repointings since that move. */
+  readonly repointings: readonly Run[];
+}
+
+/** @param runs all runs of the migration, oldest first */
 export function readConsumerState(runs: readonly Run[], consumer: string): ConsumerStateName {
-  const move = runs.findLast(({ plan, outcome }) => plan.operation.kind === "move" && outcome === "done");
-  // No move has finished. The kind is tested again only to narrow the type.
-  if (move?.plan.operation.kind !== "move") return "settled";
-  const active = move.plan.operation.to;
-  const runsUntilMove = runs.slice(0, runs.indexOf(move) + 1);
-  const repointingsSinceMove = runs
-    .slice(runsUntilMove.length)
-    .filter((run) => isRepointingOf(run, consumer));
+  const move = runs.filter(isMove).findLast(isDone);
+  if (!move) return "settled";
+  const afterMove = runs.indexOf(move) + 1;
+  const repointings = runs.slice(afterMove).filter((run) => isRepointingOf(run, consumer));
 
-  const finishedRepointing = findFinishedRepointing(repointingsSinceMove, consumer);
+  const finishedRepointing = findFinishedRepointing(repointings, consumer);
   if (finishedRepointing) return listHostsDeferredBy(finishedRepointing).length > 0 ? "deferred" : "settled";
 
-  const repointingUnderWay = findRepointingUnderWay(repointingsSinceMove, active);
-  const isForwarded = move.plan.route?.forwards && !listConsumersStoppedBy(move.plan).includes(consumer);
-  if (isForwarded) return readForwardedState(move, repointingUnderWay, consumer);
+  const consumerRuns = { consumer, move, runsThroughMove: runs.slice(0, afterMove), repointings };
+  // Forwarding is of no use to a consumer whose servers are stopped.
+  const isForwarded =
+    move.plan.route?.forwards && !listConsumersWithServersStopped(move.plan).includes(consumer);
+  return isForwarded ? readForwardedState(consumerRuns) : readUnforwardedState(consumerRuns);
+}
 
+/** For a consumer that is not repointed yet, and can reach the data through the old addresses. */
+function readForwardedState({ consumer, move, repointings }: ConsumerRuns): ConsumerStateName {
+  const repointing = findRepointingUnderWay(repointings, move.plan.operation.to);
+  if (repointing && hasResumedWriters(repointing)) return "forwarded";
+  const hasRepointingStoppedWrites = repointing?.begunSteps.some(({ role }) => role === "fence");
+  if (hasRepointingStoppedWrites) return "paused";
+  const hasMovePausedWriters = !resumesAtCutover(move, consumer);
+  return hasMovePausedWriters ? "paused" : "forwarded";
+}
+
+/** For a consumer that is not repointed yet, and needs that to reach the data. */
+function readUnforwardedState({
+  consumer,
+  move,
+  runsThroughMove,
+  repointings,
+}: ConsumerRuns): ConsumerStateName {
+  const active = move.plan.operation.to;
   const isInJournal =
-    repointingsSinceMove.length > 0 || runsUntilMove.some((run) => involvesConsumer(run, consumer));
+    repointings.length > 0 || runsThroughMove.some((run) => involvesConsumer(run, consumer));
   // A consumer that was declared only after a rollback has never left the source.
   if (!isInJournal) return active === "source" ? "settled" : "added";
-  if (repointingUnderWay && hasResumedWriters(repointingUnderWay)) return "resumed";
-  return listFencedConsumers(runsUntilMove).includes(consumer) ? "stopped" : "cut off";
+  const repointing = findRepointingUnderWay(repointings, active);
+  if (repointing && hasResumedWriters(repointing)) return "resumed";
+  return listStillFencedConsumers(runsThroughMove).includes(consumer) ? "stopped" : "cut off";
 }
 
 /** Returns the last of the repointings, if it leads to the active side and has not ended. */
@@ -59,30 +88,6 @@ function findRepointingUnderWay(repointings: readonly Run[], active: ActiveSide)
   const last = repointings.at(-1);
   if (last?.plan.operation.kind !== "repoint" || last.outcome !== undefined) return undefined;
   return last.plan.operation.to === active ? last : undefined;
-}
-
-/**
- * The state of a consumer whose addresses are forwarded. It is paused only while the move or its repointing has stopped
- * its writes.
- */
-function readForwardedState(move: Run, repointing: Run | undefined, consumer: string): ConsumerStateName {
-  if (repointing && hasResumedWriters(repointing)) return "forwarded";
-  if (repointing?.begunSteps.some(({ role }) => role === "fence")) return "paused";
-  return resumesAtCutover(move, consumer) ? "forwarded" : "paused";
-}
-
-/**
- * Lists the consumers that a move has begun to fence, and that no repointing has finished with since. Only the journal
- * knows these names once their declarations have been removed.
- */
-export function listFencedConsumers(runs: readonly Run[]): string[] {
-  const fenced = new Set<string>();
-  for (const run of runs) {
-    const { operation } = run.plan;
-    if (operation.kind === "move") for (const name of listConsumersFencedBy(run)) fenced.add(name);
-    if (operation.kind === "repoint" && run.outcome === "done") fenced.delete(operation.consumer);
-  }
-  return [...fenced];
 }
 
 export function findFinishedRepointing(runs: readonly Run[], consumer: string): Run | undefined {
@@ -102,15 +107,7 @@ function isRepointingOf({ plan: { operation } }: Run, consumer: string): boolean
   return operation.kind === "repoint" && operation.consumer === consumer;
 }
 
-/** Lists the consumers whose own servers the plan fences, as opposed to only their writers. */
-export function listConsumersStoppedBy(plan: Plan): string[] {
-  const writerKinds: readonly string[] = [userCommand.kind, awaitWritersDisconnected.kind];
-  const names = listPhaseSteps(plan, "fence")
-    .filter(({ kind }) => !writerKinds.includes(kind))
-    .map(({ params }) => params["consumer"]);
-  return [...new Set(names.filter((name) => typeof name === "string"))];
-}
-
+/** A repointing resumes the writers in its phase `release`. A step that was skipped because its host was down counts as done. */
 function hasResumedWriters({ plan, results, deferred }: Run): boolean {
   const release = listPhaseSteps(plan, "release");
   return release.length > 0 && release.every(({ id }) => results.has(id) || deferred.has(id));

@@ -1,100 +1,115 @@
 /**
- * Derives from the journal what a migration has borrowed from the owner of an existing target, that is, an ensemble which
- * somebody else has installed. What the migration has borrowed is called its custody. Pure.
+ * Derives from the journal a migration's *custody*: what it has borrowed from the owner of an existing target, that is, an
+ * ensemble which somebody else has installed. Pure.
  *
  * | move           | borrows          | with the step                                                     |
  * | -------------- | ---------------- | ----------------------------------------------------------------- |
- * | whole ensemble | the servers      | `takeOver`, which sets the servers' own data aside                |
+ * | whole ensemble | the servers      | `takeOver`, which backs up the servers' own data                  |
  * | partial        | some root znodes | `claimRoots`, which checks that nothing is stored below the roots |
  *
- * Both are handed back (`prepare/hand-back.ts`) as soon as the move is undone. Once a migration has finished, they are kept
- * through its rollback, until `pulumi destroy`. Finalizing leaves the target to its owner with the new data.
+ * The custody lasts until a *hand-back* has finished (`prepare/hand-back.ts`), or until finalizing leaves the target to its owner
+ * with the new data. Its state says when the hand-back is due:
+ *
+ * | the runs so far, for example                  | state          | handed back                   |
+ * | --------------------------------------------- | -------------- | ----------------------------- |
+ * | a migration that is under way, or was undone  | `attempted`    | as soon as the move is undone |
+ * | a finished migration, and perhaps a rollback  | `migrated`     | by `pulumi destroy`           |
+ * | the same, and then a migration that is undone | `migrated`     | by `pulumi destroy`           |
+ * | any of these, and an interrupted hand-back    | `handing back` | by the next run               |
  */
 import type { Run } from "../../engine/journal";
 import { listSteps } from "../../engine/step";
 import { recordWriteBound, type WriteBound } from "../../zookeeper/steps/custody/own-znodes";
-import { claimRoots, type RootClaim } from "../../zookeeper/steps/custody/roots";
+import { claimRoots } from "../../zookeeper/steps/custody/roots";
 import { takeOver } from "../../zookeeper/steps/custody/take-over";
+import { requireStepId } from "../../zookeeper/steps/definition/stored-values";
 import type { History } from "./history";
 
 export interface Custody {
-  /**
-   * - `borrowed`: no migration has finished, so the move is under way or was undone.
-   * - `used`: a migration has finished, and may have been rolled back.
-   * - `returning`: the hand-back has begun.
-   */
-  readonly state: "borrowed" | "used" | "returning";
-  /** Absent unless the servers were borrowed. */
-  readonly servers?: BorrowedServers;
-  /**
-   * `roots` has the root znodes that partial moves have borrowed. `absent` has those of the roots and their ancestors that
-   * did not exist before, and that the hand-back therefore deletes.
-   */
-  readonly claim: RootClaim;
-  /** The ids of the runs that have claimed those roots, oldest first. */
-  readonly claimRuns: readonly string[];
+  readonly state: "attempted" | "migrated" | "handing back";
+  /** Absent unless a move of the whole ensemble has borrowed the servers. */
+  readonly borrowedServers?: BorrowedServers;
+  /** Its lists are empty unless a partial move has borrowed roots. */
+  readonly borrowedRoots: BorrowedRoots;
 }
 
 export interface BorrowedServers {
-  /** The id of the run that has set the servers' own data aside. */
-  readonly takeOverRun: string;
-  /** Whether a finished migration has given the servers its data. The undo of a move restores their own data. */
-  readonly wereFilled: boolean;
+  /** The id of the run that has backed up the servers' own data. */
+  readonly backupRunId: string;
+  /** Whether a finished migration has replaced the servers' own data with a copy, so that the hand-back must restore the backup. */
+  readonly isOwnDataReplaced: boolean;
+}
+
+export interface BorrowedRoots {
+  /** The root znodes. A path that several runs have borrowed is repeated. */
+  readonly paths: readonly string[];
+  /** Those of the roots and their ancestors that did not exist before, and that the hand-back therefore deletes. */
+  readonly absentBefore: readonly string[];
+  /** The ids of the runs that have borrowed the roots, oldest first. */
+  readonly runIds: readonly string[];
 }
 
 /** @returns undefined if the migration has borrowed nothing, as with a target that this package installs */
 export function readCustody({ runs, finalized }: History): Custody | undefined {
   if (finalized) return undefined;
-  const lastHandBackIndex = runs.findLastIndex((run) => isHandBack(run) && isDone(run));
-  const runsSinceHandBack = runs.slice(lastHandBackIndex + 1);
-  if (!runsSinceHandBack.some(hasBorrowed)) return undefined;
-
-  const claimingRuns = runsSinceHandBack.filter(hasClaimedRoots);
+  const runsInCustody = listRunsInCustody(runs);
+  if (runsInCustody.length === 0) return undefined;
   return {
-    state: readCustodyState(runsSinceHandBack),
-    servers: readBorrowedServers(runsSinceHandBack),
-    claim: mergeClaims(claimingRuns),
-    claimRuns: claimingRuns.map(({ id }) => id),
+    state: readCustodyState(runsInCustody),
+    borrowedServers: readBorrowedServers(runsInCustody),
+    borrowedRoots: readBorrowedRoots(runsInCustody),
   };
 }
 
-/** @param runs at least one of them has borrowed something */
+/** A finished hand-back ends a custody. The next one begins with the first run that borrows something afterwards. */
+function listRunsInCustody(runs: readonly Run[]): Run[] {
+  const lastHandBackIndex = runs.findLastIndex((run) => isHandBack(run) && isDone(run));
+  const laterRuns = runs.slice(lastHandBackIndex + 1);
+  const firstBorrowingIndex = laterRuns.findIndex(hasBorrowed);
+  return firstBorrowingIndex === -1 ? [] : laterRuns.slice(firstBorrowingIndex);
+}
+
 function readCustodyState(runs: readonly Run[]): Custody["state"] {
-  // An unfinished hand-back no longer counts if a later move has borrowed the target again.
-  const sinceLastBorrowing = runs.slice(runs.findLastIndex(hasBorrowed));
-  if (sinceLastBorrowing.some(isHandBack)) return "returning";
-  // A finished migration still counts if a later move has borrowed the target again, and was then undone.
-  const sinceFirstBorrowing = runs.slice(runs.findIndex(hasBorrowed));
-  return sinceFirstBorrowing.some(isFinishedMove) ? "used" : "borrowed";
+  // An interrupted hand-back no longer counts if a later move has borrowed the target again.
+  const isHandingBack = runs.findLastIndex(isHandBack) > runs.findLastIndex(hasBorrowed);
+  if (isHandingBack) return "handing back";
+  return runs.some(isFinishedMove) ? "migrated" : "attempted";
 }
 
 function readBorrowedServers(runs: readonly Run[]): BorrowedServers | undefined {
   const takeOvers = runs.filter(hasBegunTakeOver);
-  // The first move that has finished has replaced the owner's data, so the hand-back restores what that move has set aside.
+  // The first move that has finished has replaced the owner's data, so that move's backup is the one to restore.
   const firstFinished = takeOvers.find(isDone);
-  if (firstFinished) return { takeOverRun: firstFinished.id, wereFilled: true };
-  // Every move so far was undone or is under way.
+  if (firstFinished) return { backupRunId: firstFinished.id, isOwnDataReplaced: true };
+  // Every move so far is under way or was undone, and an undo restores the owner's data by itself.
   const [firstAttempt] = takeOvers;
-  if (firstAttempt) return { takeOverRun: firstAttempt.id, wereFilled: false };
+  if (firstAttempt) return { backupRunId: firstAttempt.id, isOwnDataReplaced: false };
   return undefined;
 }
 
-function mergeClaims(claimingRuns: readonly Run[]): RootClaim {
+function readBorrowedRoots(runs: readonly Run[]): BorrowedRoots {
+  const claimingRuns = runs.filter(hasClaimedRoots);
   const claims = claimingRuns.flatMap(({ plan }) => claimRoots.findParams(plan) ?? []);
-  return { roots: claims.flatMap(({ roots }) => roots), absent: claims.flatMap(({ absent }) => absent) };
+  return {
+    paths: claims.flatMap(({ roots }) => roots),
+    absentBefore: claims.flatMap(({ absent }) => absent),
+    runIds: claimingRuns.map(({ id }) => id),
+  };
 }
 
 /** Whether the servers of an existing target have the data of a finished migration, whether or not it was rolled back. */
 export function holdsCopy(history: History): boolean {
   const custody = readCustody(history);
-  return custody?.state === "used" && custody.servers?.wereFilled === true;
+  if (custody?.state !== "migrated") return false;
+  // A partial migration finishes without replacing the servers' data.
+  return custody.borrowedServers?.isOwnDataReplaced === true;
 }
 
 /** Returns what has to be handed back without waiting for `pulumi destroy`, once no move or standby needs it. */
 export function findOverdueCustody(history: History): Custody | undefined {
   const custody = readCustody(history);
   const isIdle = history.isSettledOn("source") && !history.standby;
-  const isDue = custody?.state === "borrowed" || custody?.state === "returning";
+  const isDue = custody?.state === "attempted" || custody?.state === "handing back";
   return isIdle && isDue ? custody : undefined;
 }
 
@@ -106,25 +121,32 @@ export function findWriteBound({ runs }: History): WriteBound | undefined {
   return runs.flatMap(listWriteBounds).at(-1);
 }
 
+/** An undo leaves the written znodes on the target, so the bound of an undone run counts too. */
 function listWriteBounds(run: Run): WriteBound[] {
-  // An undo leaves the written znodes on the target, so the bound of an undone run counts too. Unlike `run.results`,
-  // `run.found` keeps the results of undone steps.
-  const includingUndone = { results: run.found };
   const recordingSteps = listSteps(run.plan).filter(({ kind }) => kind === recordWriteBound.kind);
-  return recordingSteps.flatMap(({ id }) => recordWriteBound.findResult(includingUndone, id)?.bound ?? []);
+  return recordingSteps.flatMap(
+    ({ id }) => recordWriteBound.findResult(includeUndoneResults(run), id)?.bound ?? [],
+  );
 }
 
+/** An undo removes a step's result from `run.results`, but not from `run.found`. */
+function includeUndoneResults(run: Run): Pick<Run, "results"> {
+  return { results: run.found };
+}
+
+/** Also true of a run that was undone since. */
 function hasBorrowed(run: Run): boolean {
   return hasBegunTakeOver(run) || hasClaimedRoots(run);
 }
 
-/** Searches the journal's entries instead of `begunSteps`, from which an undo removes the steps that it has reversed. */
+/** The step changes the servers, so it counts from the journal's entry `intent`, which is written before a step begins. */
 function hasBegunTakeOver({ entries }: Run): boolean {
-  return entries.some((entry) => entry.event === "intent" && entry.step === takeOver.id);
+  return entries.some((entry) => entry.event === "intent" && entry.step === requireStepId(takeOver));
 }
 
+/** The step finds out whether the roots are free, so it counts only once it has a result. */
 function hasClaimedRoots(run: Run): boolean {
-  return run.found.has(String(claimRoots.id));
+  return includeUndoneResults(run).results.has(requireStepId(claimRoots));
 }
 
 function isHandBack({ plan: { operation } }: Run): boolean {

@@ -14,7 +14,7 @@ export interface RecoveryAction {
 
 /** @returns undefined if no move keeps anybody from writing */
 export function decideRecovery(context: MigrationContext): RecoveryAction | undefined {
-  const { move } = context.history;
+  const move = context.history.unfinishedMove;
   if (!move) return undefined;
   const { recover } = MOVE_STATES[move.state];
   if (recover === "nothing") return undefined;

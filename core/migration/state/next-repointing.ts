@@ -1,6 +1,13 @@
 /**
- * Decides what a consumer's resource does once the data has moved, and which other consumers go first. Like `next.ts`, which
- * decides about the move itself, this reads only the journal's history. Pure.
+ * Decides what a consumer's resource does once the data has moved, and which other consumers go first. A *repointing* is the run
+ * that gives one consumer the new addresses. Like `next.ts`, which decides about the move itself, this reads only the journal. Pure.
+ *
+ * | the consumer's last repointing               | action                                                     |
+ * | -------------------------------------------- | ---------------------------------------------------------- |
+ * | led to the other side                        | repoint                                                    |
+ * | has ended, or there is none                  | nothing, unless a later move has affected the consumer     |
+ * | was interrupted, and its plan is still right | resume                                                     |
+ * | was interrupted, and its plan is outdated    | repoint with a new plan, unless only deferred hosts remain |
  */
 import type { ConsumerArgs } from "../../consumers/driver";
 import { sortForRepointing } from "../../consumers/order";
@@ -11,7 +18,6 @@ import type { History } from "./history";
 import type { OperationRun } from "./operation-run";
 import { CONSUMER_STATES, isRepointed } from "./state-table";
 
-/** What a consumer's resource does once the data has moved. */
 export type RepointAction =
   | { readonly kind: "nothing" }
   | { readonly kind: "resume"; readonly run: OperationRun<Repointing> }
@@ -28,31 +34,40 @@ export function decideRepointAction(
   const lastSide = last?.plan.operation.to ?? "source";
   if (lastSide !== to) return { kind: "repoint" };
 
-  // No repointing is under way. A later move may still have paused the consumer again.
-  if (!last || last.outcome !== undefined)
+  const isInterrupted = last !== undefined && last.outcome === undefined;
+  if (!isInterrupted)
     return { kind: isRepointed(history.getConsumerState(consumer)) ? "nothing" : "repoint" };
+
   if (isResumable(history, last) && isStillWanted(last)) return { kind: "resume", run: last };
-  // A `deferred` consumer is repointed except on hosts that were down. Its unfinished run was only for those that came
-  // back, and need not be repeated here, because the next run finds such hosts by itself.
-  return { kind: history.getConsumerState(consumer) === "deferred" ? "nothing" : "repoint" };
+
+  // In the state `deferred`, an earlier repointing has finished, except on hosts that were down. The interrupted run was only
+  // for those hosts. They need no action here, because every `pulumi up` looks for them, and repoints the ones that are back
+  // (`operations/repoint/consumer-drift.ts`).
+  const areOnlyDeferredHostsLeft = history.getConsumerState(consumer) === "deferred";
+  return { kind: areOnlyDeferredHostsLeft ? "nothing" : "repoint" };
 }
 
 /**
- * Lists the consumers that await repointing and must go before the given one: its dependencies and, if it keeps working
- * meanwhile, the consumers that are paused. A rolling change can take hours, and must not prolong their pause.
+ * Lists the consumers that await repointing and must go before the named one, in their order:
+ * - Its dependencies, which its argument `after` names.
+ * - If it keeps working meanwhile, also the consumers that are paused, with their dependencies. Restarting its servers one at
+ *   a time can take hours, and must not prolong their pause.
  */
 export function listEarlierRepointings<Consumer extends ConsumerArgs>(
   { getConsumerState }: History,
-  consumers: readonly Consumer[],
-  consumer: string,
+  allConsumers: readonly Consumer[],
+  consumerName: string,
 ): Consumer[] {
-  if (isRepointed(getConsumerState(consumer))) return [];
+  const awaitsRepointing = (name: string) => !isRepointed(getConsumerState(name));
   const canWrite = (name: string) => CONSUMER_STATES[getConsumerState(name)].writes === "continue";
-  const pausedConsumers = canWrite(consumer) ? consumers.filter(({ name }) => !canWrite(name)) : [];
-  const requestedConsumer = consumers.filter(({ name }) => name === consumer);
-  const sorted = sortForRepointing(consumers, [...pausedConsumers, ...requestedConsumer]);
-  const position = sorted.findIndex(({ name }) => name === consumer);
-  return sorted.slice(0, position).filter(({ name }) => !isRepointed(getConsumerState(name)));
+  if (!awaitsRepointing(consumerName)) return [];
+
+  const moreUrgent = canWrite(consumerName) ? allConsumers.filter(({ name }) => !canWrite(name)) : [];
+  const wanted = [...moreUrgent, ...allConsumers.filter(({ name }) => name === consumerName)];
+  // This takes the dependencies of each wanted consumer from `allConsumers`, and inserts them before it.
+  const wantedWithDependencies = sortForRepointing(allConsumers, wanted);
+  const position = wantedWithDependencies.findIndex(({ name }) => name === consumerName);
+  return wantedWithDependencies.slice(0, position).filter(({ name }) => awaitsRepointing(name));
 }
 
 /** Whether the rest of an unfinished repointing's plan is still right. */
@@ -65,7 +80,10 @@ function isResumable(history: History, repointing: Run): boolean {
   return !hasLostStepOutcome(repointing);
 }
 
-/** Whether the run was interrupted in the middle of a step that demands a new plan in that case. */
+/**
+ * Whether the run was interrupted in the middle of a step whose outcome cannot be observed afterwards, such as Pegasus's rebuild
+ * of its metadata. Such a step has `replansIfInterrupted`. The journal's entry `intent` is written just before a step begins.
+ */
 function hasLostStepOutcome({ begunSteps, entries }: Run): boolean {
   const findLastEntry = (id: string) => entries.findLast((entry) => "step" in entry && entry.step === id);
   return begunSteps.some(

@@ -15,7 +15,7 @@ export function findRecordedName({ members }: Plan, { name, address }: Member): 
 }
 
 /** Gives the steps of a move the current names of their hosts, and drops the steps of former members. */
-export function toCurrentHosts(plan: Plan, steps: readonly Step[], current: readonly Member[]): Step[] {
+export function renameStepHosts(plan: Plan, steps: readonly Step[], current: readonly Member[]): Step[] {
   const translated: Step[] = [];
   for (const step of steps) {
     const isOnMember = Object.hasOwn(plan.members ?? {}, step.host);
@@ -29,20 +29,27 @@ export function toCurrentHosts(plan: Plan, steps: readonly Step[], current: read
   return translated;
 }
 
+export interface RenamedHost {
+  readonly oldName: string;
+  readonly newName: string;
+}
+
 /**
- * Lists the hosts whose address has another name now, each with its recorded and its current name.
+ * Lists the hosts whose address has another name now.
+ * @param recordedMembers the addresses that a plan has recorded, by the names of that time
  * @param current the addresses of the same kind of hosts, by their current names
  */
 export function listRenamedMembers(
-  { members = {} }: Pick<Plan, "members">,
+  recordedMembers: Readonly<Record<string, string>> | undefined,
   current: Readonly<Record<string, string>>,
-): { readonly recorded: string; readonly name: string }[] {
+): RenamedHost[] {
+  const members = recordedMembers ?? {};
   const renamed = [];
   for (const [recorded, address] of Object.entries(members)) {
     const isNewNameOfAddress = (name: string) => current[name] === address && members[name] !== address;
     const name = Object.keys(current).find(isNewNameOfAddress);
     if (name === undefined || current[recorded] === address) continue;
-    renamed.push({ recorded, name });
+    renamed.push({ oldName: recorded, newName: name });
   }
   return renamed;
 }

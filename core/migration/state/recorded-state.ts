@@ -19,7 +19,7 @@ export function readRecordedState({
   history,
 }: Pick<MigrationContext, "args" | "history">): RecordedState {
   if (history.finalized) return { consumers: {} };
-  const { move } = history;
+  const move = history.unfinishedMove;
   const declared = toDeclaredConsumers(args);
   const names = [...declared.consumers, ...listUndeclaredConsumers(history, declared)];
   return {

@@ -70,7 +70,7 @@ type UnfinishedMoveClass =
   { readonly kind: "none" } | { readonly kind: "standby" | "half done"; readonly operation: Move };
 
 function classifyUnfinishedMove(history: History): UnfinishedMoveClass {
-  const { move } = history;
+  const move = history.unfinishedMove;
   if (!move) return { kind: "none" };
   // The move is undone, except on hosts that were down and that no client needs.
   if (move.state === "tidying") return { kind: "none" };

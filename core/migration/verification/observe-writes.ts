@@ -4,7 +4,7 @@ import { getOppositeSide, type ActiveSide } from "../../engine/operation";
 import { verifyServing } from "../../zookeeper/observation/verify-serving";
 import { canServeClients } from "../../zookeeper/steps/cutover/commit";
 import { getRecordedEnsemble } from "../inputs/sides";
-import type { ObservedWrites } from "../session/journal-cache";
+import type { ObservedWrites } from "../session/known-journal";
 import type { MigrationContext } from "../state/context";
 import { findForwardingSideIgnoringPendingMove } from "../state/forwarding";
 import { findServingSide, type History } from "../state/history";

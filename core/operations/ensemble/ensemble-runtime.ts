@@ -3,8 +3,9 @@
  * always called `target`, even if it stands alone. No lock is taken.
  */
 import { listHostNames } from "../../arguments/hosts";
-import { shortenConnectTimeouts, withRuntime } from "../../migration/session/runtime";
+import { withRuntime } from "../../migration/session/runtime";
 import { collectEnsembleSecrets } from "../../migration/session/secrets";
+import { shortenConnectTimeouts } from "../../migration/session/short-timeouts";
 import { getEnsembleId, type EnsembleArgs } from "../../zookeeper/config/args";
 import { buildInstallArguments } from "../../zookeeper/steps/definition/arguments";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";

@@ -9,7 +9,7 @@
 import { ask } from "../../engine/ask";
 import { reconstructRuns } from "../../engine/journal";
 import { advise, UP } from "../../engine/remedy";
-import { readJournal } from "../../migration/session/locked-journal";
+import { readJournal } from "../../migration/session/unlocked-journal";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
 import {
   createFinding,

@@ -18,7 +18,7 @@ import { listHostNames } from "../../arguments/hosts";
 import { ask } from "../../engine/ask";
 import { reconstructRuns, type Run } from "../../engine/journal";
 import { findMigrationsOfEnsemble, type FoundMigration } from "../../migration/ownership/found-migrations";
-import { readJournal } from "../../migration/session/locked-journal";
+import { readJournal } from "../../migration/session/unlocked-journal";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { hasTransactions, type MemberData } from "../../zookeeper/server/member-data";

@@ -5,7 +5,7 @@
 import { listHostNames } from "../../arguments/hosts";
 import { reconstructRuns } from "../../engine/journal";
 import type { Hosts } from "../../host/contract";
-import { shortenConnectTimeouts } from "../../migration/session/runtime";
+import { shortenConnectTimeouts } from "../../migration/session/short-timeouts";
 import { requireAllowed } from "../../migration/state/allowed-operations";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
 import { isServing } from "../../zookeeper/steps/install/drift";

@@ -12,7 +12,7 @@ import { reconstructRuns } from "../../engine/journal";
 import { listSteps } from "../../engine/step";
 import type { FoundMigration } from "../../migration/ownership/found-migrations";
 import { findDataBaseline } from "../../migration/preflight/data/data-baseline";
-import { readJournal } from "../../migration/session/locked-journal";
+import { readJournal } from "../../migration/session/unlocked-journal";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
 import { checkDataIntact, describeMissingWrites } from "../../zookeeper/observation/data-intact";
 import type { ServerStatus } from "../../zookeeper/server/ensemble";

@@ -7,7 +7,7 @@ import { prefetch } from "../../engine/observation";
 import { readFinalizedIds } from "../../migration/discovery/finalized-marks";
 import { checkInstallationUnclaimed } from "../../migration/ownership/claim-conflicts";
 import { findMigrationsOfEnsemble, type FoundMigration } from "../../migration/ownership/found-migrations";
-import { readJournal } from "../../migration/session/locked-journal";
+import { readJournal } from "../../migration/session/unlocked-journal";
 import { requireAllowed } from "../../migration/state/allowed-operations";
 import type { Situation } from "../../migration/state/situation";
 import type { EnsembleArgs } from "../../zookeeper/config/args";

@@ -5,8 +5,9 @@
 import { listHostNames } from "../../arguments/hosts";
 import { MigrationError } from "../../engine/errors";
 import type { Entry } from "../../engine/journal";
-import { readJournal } from "../../migration/session/locked-journal";
-import { shortenConnectTimeouts, withRuntime } from "../../migration/session/runtime";
+import { withRuntime } from "../../migration/session/runtime";
+import { shortenConnectTimeouts } from "../../migration/session/short-timeouts";
+import { readJournal } from "../../migration/session/unlocked-journal";
 import { getEnsembleId, type WrittenEnsemble } from "../../zookeeper/config/args";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { NotOwner } from "./session";

@@ -1,6 +1,6 @@
 /** Reads a managed ensemble's own journal, which records its installations, changes and removals. Takes no lock. */
 import { reconstructRuns, type Run } from "../../engine/journal";
-import { readJournal } from "../../migration/session/locked-journal";
+import { readJournal } from "../../migration/session/unlocked-journal";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 
 export async function readRuns(runtime: RuntimeContext): Promise<Run[]> {

@@ -5,10 +5,8 @@
 import type { Problem } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import type { Plan } from "../../engine/step";
-import {
-  findLastCopiedZxid,
-  formatStrayWrites,
-} from "../../migration/preflight/split-brain/abandoned-writes";
+import { formatStrayWrites } from "../../migration/preflight/split-brain/abandoned-writes";
+import { findWriteBaseline } from "../../migration/preflight/split-brain/writes-in-original-files";
 import type { History } from "../../migration/state/history";
 import { formatServers, type Ensemble } from "../../zookeeper/server/ensemble";
 import { readWritesSince } from "../../zookeeper/server/writes-since";
@@ -26,7 +24,7 @@ export async function checkRemovalLosesNoWrites(
   const latest = findLatestMove(histories);
   if (!latest || !hasAbandoned(latest.move.plan, ensemble)) return [];
   const side = latest.history.active === "source" ? "target" : "source";
-  const copied = findLastCopiedZxid(latest.history, side);
+  const copied = findWriteBaseline(latest.history, side);
   const writes = await readWritesSince(ensemble, copied);
   if (writes.state === "absent") return [];
   // Logs that cannot be read now normally count as writes. But if the rollback could not read them either, it has

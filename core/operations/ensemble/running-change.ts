@@ -4,15 +4,15 @@
  */
 import { ask, assumeIfUnknown } from "../../engine/ask";
 import { reconstructRuns, type Run } from "../../engine/journal";
-import { createDescriberFor } from "../../migration/session/check-run";
 import { findLockHolder, type LocalCommandOptions } from "../../migration/session/lock-holder";
-import { readJournal } from "../../migration/session/locked-journal";
+import { createDescriberFor } from "../../migration/session/match-arguments";
 import {
   describeRunningOperation,
   measureSecondsSince,
   observeServing,
   type RunningOperation,
 } from "../../migration/session/running";
+import { readJournal } from "../../migration/session/unlocked-journal";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
 import type { Serving } from "../../zookeeper/observation/verify-serving";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";

@@ -62,7 +62,7 @@ async function decideOnUndo(
   const obstacle = findObstacleToUndo(error);
   if (obstacle) return leaveAsItIs(obstacle);
 
-  const { move } = await session.readHistory();
+  const { unfinishedMove: move } = await session.readHistory();
   if (!move) return leaveAsItIs(error);
   const { run, state } = move;
 

@@ -4,7 +4,7 @@
  */
 import type { MigrationArgs } from "../../migration/inputs/args";
 import { getMigrationId } from "../../migration/inputs/migration-id";
-import { updateKnownEntries, type KnownJournal } from "../../migration/session/journal-cache";
+import { updateKnownEntries, type KnownJournal } from "../../migration/session/known-journal";
 import { withMigrationRuntime } from "../../migration/session/open";
 import { getProcessState } from "../../migration/session/process-state";
 import { readMigrationEntries, toHistory } from "../../migration/session/read-journal";

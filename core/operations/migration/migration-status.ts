@@ -19,9 +19,9 @@ import {
   groupJournalHosts,
   type LocalCommandOptions,
 } from "../../migration/session/lock-holder";
-import { readJournal } from "../../migration/session/locked-journal";
 import { withMigrationRuntime } from "../../migration/session/open";
 import { readMigrationHistory, toHistory } from "../../migration/session/read-journal";
+import { readJournal } from "../../migration/session/unlocked-journal";
 import type { MigrationContext } from "../../migration/state/context";
 import { findServingSide, type History } from "../../migration/state/history";
 import { readRecordedState } from "../../migration/state/recorded-state";

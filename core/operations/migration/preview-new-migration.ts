@@ -145,7 +145,9 @@ async function describePlan(
       brief,
       consumers,
       leftToUp: checksLeftToUp,
+      expectedPause: brief.pause,
       link: linkSpeed,
+      clients: brief,
     },
     caller,
   );

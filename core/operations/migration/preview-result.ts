@@ -7,7 +7,7 @@ import {
   type CheckOptions,
   type CheckResults,
 } from "../../migration/preview/preview-checks";
-import type { ShownPlan } from "../../migration/report/plan-page";
+import type { WrittenPlanPage } from "../../migration/report/plan-page";
 import { collectMigrationSecrets } from "../../migration/session/secrets";
 import type { MigrationContext } from "../../migration/state/context";
 import { concealSecrets } from "../../report/conceal";
@@ -16,7 +16,7 @@ import type { Row } from "../../report/model";
 export type Preview = PlannedPreview | RefusedPreview | SettledPreview;
 
 /** `up` has work to do, which `summary` describes for the terminal. */
-export type PlannedPreview = ShownPlan & {
+export type PlannedPreview = WrittenPlanPage & {
   /** What the operator has reviewed. `up` compares its own plan with it. */
   readonly plan: object;
   /** What the preview has chosen for a move that has yet to begin, and `up` keeps. */

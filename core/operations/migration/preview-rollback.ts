@@ -15,7 +15,7 @@ import { measureLinkForPause } from "../../migration/estimates/estimate-repointi
 import { reviewRollbackClients } from "../../migration/preview/review-clients";
 import { formatRollbackTime, measureRollbackTime } from "../../migration/preview/rollback-time";
 import { formatDisconnectionRow } from "../../migration/preview/sessions";
-import { writePlanPage, type ShownPlan } from "../../migration/report/plan-page";
+import { writePlanPage, type WrittenPlanPage } from "../../migration/report/plan-page";
 import type { Caller } from "../../migration/session/progress";
 import type { MigrationContext } from "../../migration/state/context";
 import type { History } from "../../migration/state/history";
@@ -73,7 +73,7 @@ async function writeRollbackPage(
     checksLeftToUp,
   }: { readonly rollback: ChosenRollback; readonly checksLeftToUp: readonly string[] },
   caller: Caller,
-): Promise<ShownPlan> {
+): Promise<WrittenPlanPage> {
   const { runtime, args } = context;
   const { plan, route, consumers, chosen } = rollback;
   const expectedPause = await estimatePause(context, rollback);

@@ -7,7 +7,7 @@ import { planDataExchange } from "../../migration/prepare/data-exchange";
 import { isOriginLossAccepted } from "../../migration/prepare/origin-loss";
 import { offerUndoLosses } from "../../migration/prepare/undo-losses";
 import { formatResumptionRow, formatUndoRow } from "../../migration/preview/sessions";
-import { checkUndo } from "../../migration/session/check-run";
+import { prepareUndo } from "../../migration/session/check-run";
 import type { Action } from "../../migration/state/next";
 import type { OperationRun } from "../../migration/state/operation-run";
 import type { Row } from "../../report/model";
@@ -73,7 +73,7 @@ export function formatNextAction(then: Action | undefined, { active }: Migration
 
 async function describeUndoOfRun(context: PreviewContext, run: Run, afterwards: string): Promise<Preview> {
   // The undo skips the steps on hosts that were removed from the arguments, so those steps are not listed.
-  const { run: runOnDeclaredHosts } = checkUndo(run, context.args);
+  const { run: runOnDeclaredHosts } = prepareUndo(run, context.args);
   const summary: Row[] = [
     ["Undoes", `the ${formatRun(runOnDeclaredHosts)}`],
     ["Then", afterwards],

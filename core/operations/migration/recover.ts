@@ -84,7 +84,7 @@ async function checkTestWrite({ side, open }: Verification): Promise<string[]> {
 /** Only the journal shows a pause such as a consumer's. What it says about frozen servers is ignored, as they were just observed. */
 function describeJournaledPause(history: History, args: MigrationArgs): string[] {
   const pause = findWritePauseInJournal(history, toDeclaredConsumers(args));
-  if (!pause || pause.of === "frozen servers") return [];
+  if (!pause || pause.cause === "frozen servers") return [];
   return [`${pause.headline}.`];
 }
 

@@ -8,12 +8,12 @@
  * `runOperation` calls these functions at the beginning and at the end of each operation. They ask the _known journal_, which is the
  * in-memory copy of the journal that the operations of this process share.
  */
+import { adjustPoolTimeout } from "../../host/ssh/connection-pool";
 import type { MigrationArgs } from "../../migration/inputs/args";
-import type { KnownJournal } from "../../migration/session/journal-cache";
+import type { KnownJournal } from "../../migration/session/known-journal";
 import type { MigrationSession } from "../../migration/session/open";
 import { getProcessState } from "../../migration/session/process-state";
 import type { RecoveryProcess } from "../../migration/session/recovery-process";
-import { adjustPoolTimeout } from "../../migration/session/runtime";
 import { RepointFailed } from "../repoint/repoint-errors";
 import { getKnownJournal, withKnownHistory } from "./known-journal";
 import { handOverMissedHosts } from "./missed-hosts";

@@ -7,7 +7,7 @@ import { ask } from "../../engine/ask";
 import { showProgress } from "../../engine/progress";
 import type { MigrationArgs } from "../../migration/inputs/args";
 import { getMigrationId } from "../../migration/inputs/migration-id";
-import { updateKnownEntries, type ObservedWrites } from "../../migration/session/journal-cache";
+import { updateKnownEntries, type ObservedWrites } from "../../migration/session/known-journal";
 import { withMigrationRuntime } from "../../migration/session/open";
 import { getProcessState } from "../../migration/session/process-state";
 import type { Caller } from "../../migration/session/progress";

@@ -9,15 +9,11 @@ import { createMoveOperation } from "../../../core/engine/operation";
 import { listSteps, type JsonObject, type Step } from "../../../core/engine/step";
 import { JOURNAL_FORMAT, toStoredPlan } from "../../../core/engine/stored-plan";
 import { attachArgumentFingerprint } from "../../../core/migration/plan/choices";
-import {
-  checkResume,
-  checkUndo,
-  createStepDescriber,
-  isTrustedEntry,
-} from "../../../core/migration/session/check-run";
+import { checkResume, prepareUndo } from "../../../core/migration/session/check-run";
 import type { MigrationArgs } from "../../../core/migration/inputs/args";
 import { planOperationOffline } from "../../../core/migration/plan/offline";
 import { getMoveEnsembles } from "../../../core/migration/inputs/sides";
+import { createStepDescriber, isTrustedEntry } from "../../../core/migration/session/match-arguments";
 import { rereadFromJournal, buildFakeRun } from "../engine/fake-execution";
 import { buildEnsembleInput, EXISTING_ENSEMBLE, buildHostArgs } from "../zookeeper/samples";
 import { getRequestedRoute } from "../../../core/migration/inputs/route";
@@ -63,7 +59,7 @@ function buildRunWithAllStepsBegun(args: MigrationArgs, operation: Operation = M
 
 /** Returns the refusal messages for resuming and for undoing the run with these arguments, each empty if accepted. */
 function listResumeAndUndoRefusals(run: Run, args: MigrationArgs): string[] {
-  return [checkResume, checkUndo].map((check) => {
+  return [checkResume, prepareUndo].map((check) => {
     try {
       check(rereadFromJournal(run, createStepDescriber(args)), args);
       return "";
@@ -344,7 +340,7 @@ describe("after the user has changed", () => {
     const without = buildArgs({ consumers: [pg] });
     expect(listResumeAndUndoRefusals(run, without)[1]).toContain('{"consumer":"ck","list":"pause"');
     const resumed = { ...run, begunSteps: run.begunSteps.filter(({ kind }) => kind !== "user.command") };
-    const { run: remaining, skipped } = checkUndo(
+    const { run: remaining, skipped } = prepareUndo(
       rereadFromJournal(resumed, createStepDescriber(without)),
       without,
     );

@@ -3,7 +3,7 @@ import type { Entry } from "../../../core/engine/journal";
 import { createMoveOperation } from "../../../core/engine/operation";
 import { JOURNAL_FORMAT } from "../../../core/engine/stored-plan";
 import { getMigrationId } from "../../../core/migration/inputs/migration-id";
-import { trackJournal } from "../../../core/migration/session/journal-cache";
+import { trackJournal } from "../../../core/migration/session/known-journal";
 import { getProcessState } from "../../../core/migration/session/process-state";
 import { readHistory } from "../../../core/migration/state/history";
 import { listResumableConsumers } from "../../../core/operations/migration/resume-consumers";

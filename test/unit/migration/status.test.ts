@@ -1,4 +1,5 @@
 /** Tests the last line of a run, which says whether writes are paused and which command to run. */
+import { trackJournal } from "../../../core/migration/session/known-journal";
 import { buildEnsembleInput, buildHostArgs, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 import { parseMigration } from "../inputs";
 import { listPausedConsumers } from "../../../core/migration/state/context";
@@ -14,7 +15,6 @@ import {
   WRITES_NOT_PAUSED,
 } from "../../../core/migration/session/last-line";
 import { getProcessState } from "../../../core/migration/session/process-state";
-import { trackJournal } from "../../../core/migration/session/journal-cache";
 import { MemoryStore, buildTestPlan, buildFakeRun, fakeStep } from "../engine/fake-execution";
 
 const stopping = fakeStep("pause ck", { params: { consumer: "ck" } });

@@ -81,7 +81,15 @@ test.each([
       otherClients: [],
     };
     const [route, plan] = [getRequestedRoute(args, "target"), planMoveOffline(args, "target")];
-    const summary = buildSummary({ args, route, plan, brief, consumers: [] });
+    const summary = buildSummary({
+      args,
+      route,
+      plan,
+      brief,
+      expectedPause: brief.pause,
+      clients: brief,
+      consumers: [],
+    });
     expect(summary.map((row) => row.join(" ")).join("\n")).toMatch(expected);
   },
 );
@@ -107,6 +115,8 @@ test("the page opens with what is done by hand, and has at most ten rows for any
   const input = {
     args,
     brief,
+    expectedPause: brief.pause,
+    clients: brief,
     route: getRequestedRoute(args, "target"),
     plan: planMoveOffline(args, "target"),
   };

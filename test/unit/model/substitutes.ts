@@ -11,7 +11,7 @@ import type * as ReadArguments from "../../../core/arguments/read";
 import type * as SerialQueue from "../../../core/engine/serial-queue";
 import type { Host, HostArgs, Hosts } from "../../../core/host/contract";
 import type { OpenHostOptions } from "../../../core/host/ssh";
-import type * as CheckRun from "../../../core/migration/session/check-run";
+import type * as MatchArguments from "../../../core/migration/session/match-arguments";
 import type * as ProcessStates from "../../../core/migration/session/process-state";
 import type { MigrationArgs } from "../../../core/migration/inputs/args";
 
@@ -157,7 +157,7 @@ export const SUBSTITUTES: Readonly<Record<string, (loadActual: () => never) => o
   "core/report/conceal.ts": (loadActual: () => object) => ({ ...loadActual(), collectSecrets: () => [] }),
 
   // These pure functions would take a quarter of the time.
-  "core/migration/session/check-run.ts": (loadActual: () => typeof CheckRun) => ({
+  "core/migration/session/match-arguments.ts": (loadActual: () => typeof MatchArguments) => ({
     ...loadActual(),
     createStepDescriber: memoize(
       (args: MigrationArgs) => memoize(loadActual().createStepDescriber(args), ({ params }) => params),

@@ -22,7 +22,7 @@ import { verifyCopy } from "../../../zookeeper/steps/tree/verify-copy";
 import { findMigrationsOfEnsemble } from "../../ownership/found-migrations";
 import type { MigrationContext } from "../../state/context";
 import type { History } from "../../state/history";
-import { toCurrentHosts } from "../../state/recorded-members";
+import { renameStepHosts } from "../../state/recorded-members";
 
 /** Returns the history of this migration, and of other migrations to the target's hosts that are back on their source. */
 export async function findHistoriesOfTarget({
@@ -53,7 +53,7 @@ export function isMoveToTarget({ plan: { operation } }: Run): boolean {
  * have been renamed since, so the result has the names that they have in `target` now.
  */
 function listDestinationHosts(plan: Plan, target: Ensemble): string[] {
-  const steps = toCurrentHosts(plan, listSteps(plan), target.servers);
+  const steps = renameStepHosts(plan, listSteps(plan), target.servers);
   return steps.filter(({ kind }) => kind === awaitQuorum.kind || kind === start.kind).map(({ host }) => host);
 }
 

@@ -32,7 +32,7 @@ import type { ObservedMigration } from "../facts";
 export async function checkRootsUnused(move: ObservedMigration): Promise<Problem[]> {
   if (!needsRootClaim(move)) return [];
   // An earlier move of the whole ensemble has taken the servers from their owner and stopped them.
-  const hasTakenOverServers = readCustody(move.history)?.servers !== undefined;
+  const hasTakenOverServers = readCustody(move.history)?.borrowedServers !== undefined;
   if (hasTakenOverServers) return [targetTakenOverProblem()];
   const tooWide = checkRootsNotWider(move.route.roots ?? [], listRebuiltRoots(move.consumers));
   if (tooWide.length > 0) return tooWide;
@@ -66,7 +66,7 @@ export function checkRootsNotWider(roots: readonly string[], consumerRoots: read
  */
 export async function checkClaimedRoots(context: MigrationContext): Promise<Problem[]> {
   const { runtime, history } = context;
-  const roots = [...new Set(readCustody(history)?.claim.roots)];
+  const roots = [...new Set(readCustody(history)?.borrowedRoots.paths)];
   if (roots.length === 0) return [];
   const serving = await selectServingTarget(context);
   if (serving.servers.length === 0)
@@ -144,7 +144,7 @@ function needsRootClaim({ args, route }: ObservedMigration): boolean {
  * hold this migration's own copy.
  */
 function listUnclaimedRoots(move: ObservedMigration): string[] {
-  const claimed = readCustody(move.history)?.claim.roots ?? [];
+  const claimed = readCustody(move.history)?.borrowedRoots.paths ?? [];
   return listNeededRoots(move).filter(
     (root) => !claimed.some((claimedRoot) => isAtOrBelow(root, claimedRoot)),
   );

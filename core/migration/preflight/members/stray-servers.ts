@@ -10,7 +10,7 @@ import type { Ensemble } from "../../../zookeeper/server/ensemble";
 import { mayHostBeUp } from "../../../zookeeper/server/probe-without-login";
 import { start } from "../../../zookeeper/steps/service/start";
 import type { History } from "../../state/history";
-import { toCurrentHosts } from "../../state/recorded-members";
+import { renameStepHosts } from "../../state/recorded-members";
 import { listUnfinishedMovesAfter } from "../split-brain/abandoned-writes";
 
 /**
@@ -27,7 +27,7 @@ export async function checkStrayServers(
 ): Promise<Problem[]> {
   const move = findLastMoveTo(active);
   const leftRunning = listUnfinishedMovesAfter(move, runs)
-    .flatMap(({ plan, begunSteps }) => toCurrentHosts(plan, begunSteps, ensemble.servers))
+    .flatMap(({ plan, begunSteps }) => renameStepHosts(plan, begunSteps, ensemble.servers))
     .filter(({ kind }) => kind === start.kind)
     .map(({ host }) => host);
   const peers = ensemble.selectServers(reachable).servers;

@@ -61,7 +61,7 @@ function isTargetLeftToOwner({ args, history }: MigrationContext): boolean {
 }
 
 /** An undone move stays pending, in the state `tidying`, until every host of its destination has dropped the copy. */
-function isUndoIncomplete({ move }: History): boolean {
+function isUndoIncomplete({ unfinishedMove: move }: History): boolean {
   return move?.state === "tidying";
 }
 

@@ -3,8 +3,10 @@
  * and stopped it for good. Such writes exist if somebody has started the servers again. The active side lacks them, so
  * whatever replaces or deletes the abandoned data looks for them first.
  *
- * The journal records the last zxid that the move has copied, and anything in the ensemble's logs beyond that zxid was
- * written later. The logs are read from the disks, so the servers need not run.
+ * The transaction logs are read from the disks, so the servers need not run. The result, `Writes`, has one of three states:
+ * - `absent`: no client has written.
+ * - `known`: clients have written, and the value lists what.
+ * - `unknown`: no write was found, but too few logs can be read to rule one out.
  */
 import { ABSENT } from "../../../engine/fact";
 import type { Run } from "../../../engine/journal";
@@ -13,12 +15,25 @@ import { hasBackup } from "../../../zookeeper/server/data/backup";
 import type { WriteBaseline } from "../../../zookeeper/server/data/changes-after";
 import type { Ensemble, Server } from "../../../zookeeper/server/ensemble";
 import { collectWrites, formatWriteList, type Writes } from "../../../zookeeper/server/writes-since";
-import { seed } from "../../../zookeeper/steps/seed/seed";
-import { tail } from "../../../zookeeper/steps/tail/tail";
 import { getRecordedEnsemble } from "../../inputs/sides";
 import type { MigrationContext } from "../../state/context";
-import type { History } from "../../state/history";
-import { readWritesInCopiedFiles, readWritesInOriginalFiles, toEndOfEpoch } from "./server-writes";
+import { readWritesInCopiedFiles } from "./writes-in-copied-files";
+import {
+  findLastCopiedTransaction,
+  findWriteBaseline,
+  readWritesInOriginalFiles,
+} from "./writes-in-original-files";
+
+/** What the journal says about the inactive side. */
+interface Abandonment {
+  readonly side: ActiveSide;
+  /** The last finished move away from that side, if there is one. */
+  readonly move: Run | undefined;
+  /** The transaction after which a write is new. Undefined if no finished move has copied the whole ensemble. */
+  readonly baseline: WriteBaseline | undefined;
+  /** The unfinished attempts since then to move back to that side. Each may have replaced some servers' files. */
+  readonly laterMoves: readonly Run[];
+}
 
 /** Reads what clients have written on the inactive side since a finished move abandoned it. */
 export async function readWritesSinceAbandoned(
@@ -26,53 +41,42 @@ export async function readWritesSinceAbandoned(
   side: ActiveSide,
 ): Promise<Writes> {
   const ensemble = getRecordedEnsemble(runtime, history.runs, side);
-  const abandoningMove = history.findLastMoveTo(getOppositeSide(side));
-  // Several undos can be unfinished at once, each on the hosts that it could not reach.
-  const unfinishedMoves = listUnfinishedMovesAfter(abandoningMove, history.runs);
-  const lastCopied = findLastCopiedZxid(history, side);
-  // If no rollback has copied the target, then it was never abandoned, or the loss of all its data was accepted. The
-  // source gets no such exception, because it has had data from the start.
-  const hasNothingToProtect = side === "target" && !lastCopied;
+  const move = history.findLastMoveTo(getOppositeSide(side));
+  const abandonment: Abandonment = {
+    side,
+    move,
+    laterMoves: listUnfinishedMovesAfter(move, history.runs),
+    baseline: findWriteBaseline(history, side),
+  };
+  return collectWrites(ensemble, (server) => readWritesOnServer(server, abandonment));
+}
 
-  return collectWrites(ensemble, async (server) => {
-    // If an unfinished move has replaced the server's files with a copy, it has checked the original files first. So
-    // only the copy can have new writes.
-    const replacingMove = await findMoveThatReplacedFiles(server, unfinishedMoves);
-    if (replacingMove) return readWritesInCopiedFiles(server, replacingMove);
-    if (hasNothingToProtect) return ABSENT;
-    return readWritesInOriginalFiles(server, abandoningMove, lastCopied);
-  });
+async function readWritesOnServer(
+  server: Server,
+  { side, move, baseline, laterMoves }: Abandonment,
+): Promise<Writes> {
+  // A later move has checked the original files before it replaced them with a copy. So only the copy can have new writes.
+  const replacingMove = await findMoveThatReplacedFiles(server, laterMoves);
+  if (replacingMove) return readWritesInCopiedFiles(server, replacingMove);
+
+  // The target has no baseline before the first rollback, or after a rollback that copied nothing, because the operator gave
+  // up all of the target's data and restarted the source on its own files. Either way, nothing there needs protection.
+  if (side === "target" && !baseline) return ABSENT;
+
+  // The source has had data from the start. So if the source has no baseline, the result is `unknown`.
+  return readWritesInOriginalFiles(server, move, baseline);
 }
 
 /** Reads what clients have written on an ensemble since the unfinished `move` pinned it. */
 export function readWritesSincePinned(ensemble: Ensemble, move: Run): Promise<Writes> {
-  const lastCopied = findLastCopiedBy(move);
-  return collectWrites(ensemble, (server) => readWritesInOriginalFiles(server, move, lastCopied));
+  const baseline = findLastCopiedTransaction(move);
+  return collectWrites(ensemble, (server) => readWritesInOriginalFiles(server, move, baseline));
 }
 
 /**
- * Returns the side's last transaction that was copied to the other side, or undefined if no finished move has copied the whole
- * ensemble.
+ * Lists the moves since `move`, or since the beginning, that are neither done nor completely undone. There can be several,
+ * because a move whose undo could not reach a host stays unfinished, and does not keep a new move from running.
  */
-export function findLastCopiedZxid(history: History, side: ActiveSide): WriteBaseline | undefined {
-  const move = history.findLastMoveTo(getOppositeSide(side));
-  if (!move) return undefined;
-  const lastCopied = findLastCopiedBy(move);
-  if (!lastCopied) return undefined;
-  // A rollback, unlike a migration, may run with the operator's consent to leave the latest writes behind on the target.
-  // The whole epoch then counts as copied, so that those writes are not reported as a new loss.
-  const seedParams = seed.findParams(move.plan);
-  const wereLaterWritesGivenUp = side === "target" && seedParams?.acceptsLoss;
-  return wereLaterWritesGivenUp ? toEndOfEpoch(lastCopied) : lastCopied;
-}
-
-/** The step `tail` copies the last transactions. Its `lastZxid` is the last one of the ensemble that it copies from. */
-function findLastCopiedBy(move: Run): WriteBaseline | undefined {
-  const zxid = tail.findResult(move)?.lastZxid;
-  return zxid === undefined ? undefined : { zxid };
-}
-
-/** Lists the moves since `move`, or since the beginning, that are neither done nor completely undone. */
 export function listUnfinishedMovesAfter(move: Run | undefined, runs: readonly Run[]): Run[] {
   const laterRuns = move ? runs.slice(runs.indexOf(move) + 1) : runs;
   return laterRuns.filter(({ plan, outcome }) => plan.operation.kind === "move" && outcome === undefined);

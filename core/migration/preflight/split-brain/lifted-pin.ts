@@ -1,15 +1,16 @@
 /**
- * Keeps a move from opening its destination to clients if the ensemble that it has left may have been used again.
+ * Keeps a later `pulumi up` from opening a move's destination to clients, if the ensemble that the move has left may have been
+ * used again.
  *
  * Before its commit, a move *pins* the ensemble that it leaves: it stops a quorum of the servers, and disables them so that they
- * cannot start. If the destination then fails to open, nobody can write, and an operator may end that outage by enabling the
- * pinned servers by hand. They then have the latest writes, which opening the destination would lose.
+ * cannot start. The commit then opens the destination's servers. If their hosts are down at that moment, the move still
+ * finishes, and the opening of some or all servers is *deferred* to a later run. Until then, perhaps nobody can write, and an
+ * operator may end that outage by enabling the pinned servers by hand. Those then have the latest writes. Even while they are
+ * down again, opening the destination would lose these writes, and allow two ensembles that accept clients.
  */
 import { askEach, RETHROW_FAILED, selectConfirmed } from "../../../engine/ask";
-import type { Loss } from "../../../engine/consent";
 import { defineProblem, type Problem } from "../../../engine/errors";
-import { getOppositeSide, type ActiveSide } from "../../../engine/operation";
-import { advise, OR, repair, SAME_COMMAND, type Advice } from "../../../engine/remedy";
+import type { ActiveSide } from "../../../engine/operation";
 import {
   formatServers,
   listServerNames,
@@ -26,40 +27,37 @@ import type { History } from "../../state/history";
 import { formatStrayWrites, readWritesSinceAbandoned } from "./abandoned-writes";
 import { toDisableRemedy } from "./disable-remedy";
 import { hasOpenServer } from "./open-servers";
+import { checkUnconfirmedPinAccepted } from "./unconfirmed-pin";
 
-/**
- * For a finished move that has yet to open some servers of its destination: refuses if somebody has enabled and used
- * the pinned side meanwhile, or may have. That side need not run now. Even while it is down, it has the latest writes,
- * and would come back as a second ensemble that accepts clients.
- *
- * @param side the side that the move has pinned
- */
+/** Whether clients have used the pinned ensemble since the move. */
+type Usage =
+  | { readonly state: "unused" }
+  /** Some servers were seen to be enabled, and the logs have clients' writes. */
+  | { readonly state: "used"; readonly enabled: readonly Server[]; readonly writes: Writes }
+  /** The hosts do not show whether a quorum has served. `suspects` are all servers that were not seen to be disabled. */
+  | { readonly state: "unconfirmed"; readonly suspects: readonly Server[] };
+
+/** @param side the side that the last finished move has pinned */
 export async function checkPinnedSideUnused(context: MigrationContext, side: ActiveSide): Promise<Problem[]> {
   const { runtime, history } = context;
   if (!isOpeningDeferred(history)) return [];
   // A later move or standby enables the pinned servers itself, because they are its destination.
   if (history.pendingMove || history.standby) return [];
 
-  // 1. Ask the hosts whether their servers are still disabled. If a host does not answer, its server may be enabled.
   const pinned = getRecordedEnsemble(runtime, history.runs, side);
-  const answers = await askEach(pinned.servers, (server) => server.isDisabled(), RETHROW_FAILED);
-  const seenDisabled = selectConfirmed(answers, (isDisabled) => isDisabled);
-  const seenEnabled = selectConfirmed(answers, (isDisabled) => !isDisabled);
-  const possiblyEnabled = pinned.servers.filter((server) => !seenDisabled.includes(server));
-  const mayHaveQuorum = pinned.includesQuorum(possiblyEnabled);
-  if (seenEnabled.length === 0 && !mayHaveQuorum) return [];
-
-  // 2. The pin may have been lifted, so look for clients' writes in the logs.
-  const writes = await readWritesSinceAbandoned(context, side);
-  if (writes.state === "absent") return [];
-  if (writes.state === "known" && seenEnabled.length > 0)
-    return [abandonedSideUsedProblem(pinned, seenEnabled, writes)];
-
-  // 3. Nothing is proven either way. The operator has to decide, if a quorum may have run unnoticed. Once a server of the
-  // destination is open, however, keeping its other members closed protects nothing.
-  if (!mayHaveQuorum || (await hasDestinationOpened(context))) return [];
-  const hosts = listServerNames({ servers: possiblyEnabled });
-  return checkUnconfirmedPinAccepted(context, pinned, { hosts, run: history.lastMoveId });
+  const usage = await observeUsage(context, pinned);
+  switch (usage.state) {
+    case "unused":
+      return [];
+    case "used":
+      return [abandonedSideUsedProblem(pinned, usage.enabled, usage.writes)];
+    case "unconfirmed": {
+      // Once a server of the destination is open, keeping its other members closed protects nothing.
+      if (await hasDestinationOpened(context)) return [];
+      const hosts = listServerNames({ servers: usage.suspects });
+      return checkUnconfirmedPinAccepted(context, pinned, { hosts, run: history.lastMoveId });
+    }
+  }
 }
 
 /** Whether a server of the active side has yet to be opened to clients, because it has missed the commit. */
@@ -67,48 +65,34 @@ export function isOpeningDeferred({ deferred }: History): boolean {
   return deferred.some(({ steps }) => steps.some(({ kind }) => kind === openPort.kind));
 }
 
-/** Asks the servers only if the journal does not confirm that the commit has opened them. */
+async function observeUsage(context: MigrationContext, pinned: Ensemble): Promise<Usage> {
+  const answers = await askEach(pinned.servers, (server) => server.isDisabled(), RETHROW_FAILED);
+  const disabled = selectConfirmed(answers, (isDisabled) => isDisabled);
+  const enabled = selectConfirmed(answers, (isDisabled) => !isDisabled);
+  // The suspects are the enabled servers, and those whose hosts do not answer.
+  const suspects = pinned.servers.filter((server) => !disabled.includes(server));
+  const couldQuorumHaveServed = pinned.includesQuorum(suspects);
+  const isPinIntact = enabled.length === 0 && !couldQuorumHaveServed;
+  if (isPinIntact) return { state: "unused" };
+
+  const writes = await readWritesSinceAbandoned(context, pinned.side);
+  const areWritesRuledOut = writes.state === "absent";
+  if (areWritesRuledOut) return { state: "unused" };
+  const areWritesFound = writes.state === "known";
+  if (areWritesFound && enabled.length > 0) return { state: "used", enabled, writes };
+
+  // Two cases remain: too few logs can be read, or the logs have writes although every server that answers is disabled.
+  return couldQuorumHaveServed ? { state: "unconfirmed", suspects } : { state: "unused" };
+}
+
 async function hasDestinationOpened(context: MigrationContext): Promise<boolean> {
   const { runtime, history } = context;
   const destination = getRecordedEnsemble(runtime, history.runs, history.active);
-  if (!isCommitUnconfirmed(history.findLastMoveTo(history.active))) return true;
-  return hasOpenServer(context, destination);
+  // A commit ends with a test write on the destination. If that write has not succeeded, the move still finishes, but the
+  // journal marks its commit as unconfirmed, and only the servers can tell whether they are open.
+  if (isCommitUnconfirmed(history.findLastMoveTo(history.active))) return hasOpenServer(context, destination);
+  return true;
 }
-
-/**
- * Asks for the operator's consent to open the destination, although some hosts cannot show that they are still pinned.
- * @param hosts those hosts
- * @param run the id of the move that has pinned them
- */
-export function checkUnconfirmedPinAccepted(
-  { runtime: { consent } }: MigrationContext,
-  pinned: Ensemble,
-  { hosts, run }: Pick<Loss, "hosts" | "run">,
-): Problem[] {
-  const destination = getOppositeSide(pinned.side);
-  // The operator reads this loss as "The target would continue from the commit. That loses nothing if …".
-  const loss: Loss = {
-    kind: "unconfirmed-pin",
-    continues: destination,
-    outcome: `from the commit. That loses nothing if, as you vouch, nobody has enabled and started ${hosts.join(", ")} by hand`,
-    run,
-    hosts,
-    zxid: undefined, // No lost transaction can be named, because the logs of these hosts cannot be read.
-  };
-  return consent.accepts(loss) ? [] : [pinUnconfirmedProblem(pinned, hosts, consent.offer(loss))];
-}
-
-const pinUnconfirmedProblem = defineProblem(
-  "pin-unconfirmed",
-  (pinned: Ensemble, hosts: readonly string[], offer: Advice) => ({
-    where: hosts.join(", "),
-    message:
-      "these hosts cannot be examined. " +
-      `An interrupted cutover has stopped the ${pinned.side} on them, but somebody may have started it again since. ` +
-      `If clients have written there, finishing the move to the ${getOppositeSide(pinned.side)} would lose those writes.`,
-    ...advise`Bring ${repair(hosts, "them")} back, and run ${SAME_COMMAND} again. ${OR}Or finish the move without examining them. ${offer}`,
-  }),
-);
 
 const abandonedSideUsedProblem = defineProblem(
   "abandoned-side-used",

@@ -17,8 +17,9 @@ import {
 } from "../../../zookeeper/server/ensemble";
 import type { Writes } from "../../../zookeeper/server/writes-since";
 import type { MigrationContext } from "../../state/context";
-import { findLastCopiedZxid, formatStrayWrites, readWritesSinceAbandoned } from "./abandoned-writes";
+import { formatStrayWrites, readWritesSinceAbandoned } from "./abandoned-writes";
 import { toDisableRemedy } from "./disable-remedy";
+import { findWriteBaseline } from "./writes-in-original-files";
 
 /** @param side the destination of the move */
 export async function checkOverwrittenWrites(
@@ -43,7 +44,7 @@ export async function findOverwrittenWrites(
   const { runtime, history } = context;
   const writes = await readWritesSinceAbandoned(context, side);
   if (writes.state === "absent") return undefined;
-  const copied = findLastCopiedZxid(history, side)?.zxid;
+  const copied = findWriteBaseline(history, side)?.zxid;
   return { writes, loss: await describeDiscardedWrites(runtime.ensemble(side), copied, history.lastMoveId) };
 }
 

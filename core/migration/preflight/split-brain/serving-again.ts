@@ -12,9 +12,10 @@ import {
   formatSupervisorStopHints,
 } from "../../../zookeeper/steps/fence/check-fenced";
 import type { MigrationContext } from "../../state/context";
-import { findLastCopiedZxid, formatStrayWrites, readWritesSinceAbandoned } from "./abandoned-writes";
+import { formatStrayWrites, readWritesSinceAbandoned } from "./abandoned-writes";
 import { toDisableRemedy } from "./disable-remedy";
 import { acceptsClients } from "./open-servers";
+import { findWriteBaseline } from "./writes-in-original-files";
 
 const STANDBY_RULE = "A firewall rule should keep clients out while it replicates.";
 const WRITES_NOT_COPIED_NOTE =
@@ -42,7 +43,7 @@ export async function reportServersOpenToClients(
  */
 function isReinstalled({ history }: MigrationContext, servers: readonly ServerStatus[]): boolean {
   const zxid = findHighestZxid(servers);
-  const copied = findLastCopiedZxid(history, "target");
+  const copied = findWriteBaseline(history, "target");
   return zxid !== undefined && copied !== undefined && zxid < BigInt(copied.zxid);
 }
 

@@ -19,7 +19,7 @@ import type { Plan } from "../../../engine/step";
 import { UndoFailed } from "../../../engine/undo";
 import { planDataExchange } from "../../../migration/prepare/data-exchange";
 import { planDeferred } from "../../../migration/prepare/deferred";
-import { isOriginLossAccepted, isRollbackNext } from "../../../migration/prepare/origin-loss";
+import { isOriginLossAccepted, isRollbackRetried } from "../../../migration/prepare/origin-loss";
 import { offerUndoLosses } from "../../../migration/prepare/undo-losses";
 import type { MigrationSession } from "../../../migration/session/open";
 import type { MigrationContext } from "../../../migration/state/context";
@@ -66,7 +66,7 @@ async function chooseCase(context: MigrationContext, run: MoveRun): Promise<Undo
   const exchange = await planDataExchange(context, run, isLossAccepted);
   if (exchange) return { kind: "older data", exchange };
   if (!isLossAccepted) return { kind: "no loss" };
-  return { kind: isRollbackNext(context) ? "provisional loss" : "final loss" };
+  return { kind: isRollbackRetried(context) ? "provisional loss" : "final loss" };
 }
 
 function undoAccordingToCase(session: MigrationSession, run: MoveRun, undoCase: UndoCase): Promise<void> {

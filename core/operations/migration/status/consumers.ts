@@ -15,8 +15,8 @@ import { MAX_LISTED_HOSTS } from "../../../engine/errors";
 import { advise, UP } from "../../../engine/remedy";
 import { planConsumerRebuilds } from "../../../migration/prepare/consumer-holds";
 import { listUnsettledConsumers, type MigrationContext } from "../../../migration/state/context";
+import { formatUnfinishedMove } from "../../../migration/state/pause-headlines";
 import { isRepointed } from "../../../migration/state/state-table";
-import { formatUnfinishedMove } from "../../../migration/state/write-pause";
 import { createFinding, type Finding } from "../../../zookeeper/observation/verify-serving";
 import { CONSUMERS_HELD } from "../../ensemble/ensemble-status";
 import { readConsumerDrift } from "../../repoint/consumer-drift";
@@ -28,7 +28,7 @@ export async function observeConsumers(context: MigrationContext): Promise<Findi
   const pause = await observeWritePause(context);
   if (pause) return [pause];
 
-  const { move } = context.history;
+  const { unfinishedMove: move } = context.history;
   if (move && move.state !== "standby")
     return [createFinding("warning", `a ${formatUnfinishedMove(move)}.`, advise`Run ${UP}.`)];
 

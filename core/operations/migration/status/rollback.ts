@@ -12,7 +12,7 @@ import { hasStoppedSource } from "../../../migration/inputs/route";
 import { getRecordedEnsemble } from "../../../migration/inputs/sides";
 import { checkUserCommands } from "../../../migration/preflight/hosts/check-commands";
 import { checkRollbackPython } from "../../../migration/preflight/hosts/check-python";
-import { chooseSourceServers } from "../../../migration/prepare/broken-hosts";
+import { chooseSourceServers } from "../../../migration/prepare/choose-source-servers";
 import { planRollback } from "../../../migration/prepare/rollback";
 import { runPreviewChecks } from "../../../migration/preview/preview-checks";
 import { collectMigrationSecrets } from "../../../migration/session/secrets";
@@ -49,7 +49,7 @@ export async function observeOldHosts(context: MigrationContext): Promise<Rollba
     observeEnsemble(runtime.ensemble("target"), { findsSupervisors: false }),
     checkUserCommands(runtime, { ...args, consumers: [], verify: {} }),
   ]);
-  const ensemble = getRecordedEnsemble(runtime, history.runs, "source");
+  const ensemble = getRecordedEnsemble(runtime, history.runs, "source").withHosts(runtime);
   const { usable, problems, warnings } = await chooseSourceServers(context, ensemble, { source, target });
   const pythonProblems = await checkRollbackPython(context, usable, target);
   return { findings: toFindings(context, [...problems, ...pythonProblems, ...commandProblems], warnings) };

@@ -1,6 +1,7 @@
 /** Asks a source whether it serves, if nothing is known about it but its hosts and its client port. Changes nothing. */
 import { NO_MIGRATION_ID } from "../../../migration/discovery/ensemble-hosts";
-import { shortenConnectTimeouts, withRuntime } from "../../../migration/session/runtime";
+import { withRuntime } from "../../../migration/session/runtime";
+import { shortenConnectTimeouts } from "../../../migration/session/short-timeouts";
 import type { WrittenExisting } from "../../../zookeeper/config/args";
 import { buildReadOnlyEnsemble, discoverExistingEnsemble } from "../../../zookeeper/observation/discover";
 import { verifyServing, type ServingVerification } from "../../../zookeeper/observation/verify-serving";

@@ -30,7 +30,7 @@ export async function observeWritePause(context: MigrationContext): Promise<Find
 
 /** False if the hosts show that the pause in the journal has ended, or will end by itself. */
 async function isPauseConfirmed(context: MigrationContext, pause: WritePause): Promise<boolean> {
-  switch (pause.of) {
+  switch (pause.cause) {
     case "consumers":
       // The journal is right about consumers that are stopped or not repointed.
       return true;
@@ -66,14 +66,14 @@ export async function isQuorumPinned({ runtime, history }: MigrationContext): Pr
  * the headline becomes `WRITES ARE PAUSED: an unfinished cutover has frozen the source (state: armed)`.
  */
 function formatHeadline(pause: WritePause, active: ActiveSide): string {
-  if (pause.of !== "frozen servers") return pause.headline;
-  return `WRITES ARE PAUSED: an unfinished cutover has frozen the ${active} ${pause.state}`;
+  if (pause.cause !== "frozen servers") return pause.headline;
+  return `WRITES ARE PAUSED: an unfinished cutover has frozen the ${active} ${pause.stateLabel}`;
 }
 
 /** In the advice, `RECOVER` prints its command. `OR` prints nothing, and marks where an alternative begins. */
 function adviseEndingPause(pause: WritePause, removedConsumers: readonly string[]): Advice {
   const up = nameUpCommand(removedConsumers);
-  if (pause.next !== "recover") return advise`Run ${up}.`;
+  if (pause.nextCommand !== "recover") return advise`Run ${up}.`;
   return advise`Start no server by hand. First run ${RECOVER}, which resumes writes on the ensemble that has the data.
     ${OR}Afterwards, or instead, run pulumi cancel if the stack is locked, and ${up}.`;
 }

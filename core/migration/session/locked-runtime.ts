@@ -1,0 +1,62 @@
+/**
+ * Derives a session's runtime from the one that `runtime.ts` has opened. It uses the same connections, but its commands carry the
+ * lock's fencing token, so that a run which has lost the lock cannot change a host.
+ */
+import type { Host } from "../../host/contract";
+import type { Lock } from "../../journal/lock";
+import { bindArgumentsToHosts } from "../../zookeeper/steps/definition/arguments";
+import type { RuntimeContext, SessionState } from "../../zookeeper/steps/definition/runtime";
+import { runUserCommand } from "./user-command";
+
+/** Awaited before each script that changes a host, which it can refuse by throwing. */
+type ChangeGuard = (host: Host) => Promise<void>;
+
+interface SessionParts {
+  /** What the steps of the session share. */
+  readonly state: SessionState;
+  readonly beforeChange?: ChangeGuard;
+}
+
+export function bindToLock(
+  opened: RuntimeContext,
+  lock: Lock,
+  { state, beforeChange }: SessionParts,
+): RuntimeContext {
+  const lockedHosts = new Map<string, Host>();
+  const locked: RuntimeContext = {
+    ...opened,
+    // The ensembles of `opened` would reach their servers through its unlocked hosts, so they are connected anew. The callback
+    // is called only when an ensemble is looked up, by which time `locked` exists.
+    ...bindArgumentsToHosts(opened, () => locked),
+    // Steps stop their background work at this signal, which a session must also give when it loses the lock.
+    ending: abortOnAny([opened.ending, lock.lost]),
+    state,
+    host(name) {
+      const host = lockedHosts.get(name) ?? guardScripts(lock.getLockedView(opened.host(name)), beforeChange);
+      lockedHosts.set(name, host);
+      return host;
+    },
+    async command(command) {
+      // Once the lock is lost, the hosts refuse this run's commands. A user's command may run on this machine instead,
+      // where nothing would refuse it, so the lock is checked here.
+      lock.lost.throwIfAborted();
+      return runUserCommand(locked, command);
+    },
+  };
+  return locked;
+}
+
+function abortOnAny(signals: readonly AbortSignal[]): AbortSignal {
+  const controller = new AbortController();
+  for (const signal of signals) signal.addEventListener("abort", () => controller.abort());
+  return controller.signal;
+}
+
+/**
+ * Guards `exec`, which runs this package's scripts that change a host. The host's other methods, such as those that write files
+ * or run a user's command, are protected only by the lock.
+ */
+function guardScripts(host: Host, beforeChange: ChangeGuard | undefined): Host {
+  if (!beforeChange) return host;
+  return { ...host, exec: (...args) => beforeChange(host).then(() => host.exec(...args)) };
+}
