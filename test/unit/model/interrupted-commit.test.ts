@@ -125,18 +125,31 @@ describe.each(["live", "snapshot"])("a migration (%s) that was killed at its com
   });
 });
 
-test("with weighted votes, a commit is not resumed while a single server cannot confirm its pin", async () => {
+describe("with weighted votes, a commit is not resumed while a single server cannot confirm its pin", () => {
   const scenario = SCENARIOS.find(({ title }) => title === "migration (live)")!;
   const command = { ...scenario, active: "target" as const };
-  const cluster = await prepareCluster(scenario);
-  for (const { disk } of getMembers(cluster, "source"))
-    disk.write(SERVER_CONFIG, `${String(disk.read(SERVER_CONFIG))}\ngroup.1=1:2:3\nweight.3=3`);
-  let killed: Cluster | undefined;
-  const atCrashPoint = () => {
-    if (readJournal(cluster.servers[0]!).includes('"intent","step":"commit"'))
-      killed ??= copyCluster(cluster);
-  };
-  await runPulumiUp(cluster, { ...command, atCrashPoint });
-  applyEvent(killed!, { name: "power-off", args: ["zk-old3"] });
-  expect(await runPulumiUp(killed!, command)).toContain("[pin-unconfirmed]");
+  let killed: Cluster;
+
+  beforeAll(async () => {
+    const cluster = await prepareCluster(scenario);
+    for (const { disk } of getMembers(cluster, "source"))
+      disk.write(SERVER_CONFIG, `${String(disk.read(SERVER_CONFIG))}\ngroup.1=1:2:3\nweight.3=3`);
+    const atCrashPoint = () => {
+      if (readJournal(cluster.servers[0]!).includes('"intent","step":"commit"'))
+        killed ??= copyCluster(cluster);
+    };
+    await runPulumiUp(cluster, { ...command, atCrashPoint });
+    applyEvent(killed, { name: "power-off", args: ["zk-old3"] });
+  });
+
+  test("if the target has its data", async () => {
+    expect(await runPulumiUp(copyCluster(killed), command)).toContain("[pin-unconfirmed]");
+  });
+
+  test("if the target has lost its data, and cannot show that it has never opened", async () => {
+    const cluster = copyCluster(killed);
+    applyEvent(cluster, { name: "wipe", args: NEW });
+    applyEvent(cluster, { name: "cut-ssh", args: ["zk-new1"] });
+    expect(await runPulumiUp(cluster, command)).toContain("[pin-unconfirmed]");
+  });
 });

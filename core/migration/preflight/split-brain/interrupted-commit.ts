@@ -13,7 +13,7 @@
  * | holds                             | is fit to take over | resume, which is the normal case                                |
  * | holds                             | is unfit            | withdraw if safe, else resume                                   |
  * | is unconfirmed, as hosts are down | has its data        | resume, with the operator's consent unless clients can reach it |
- * | is unconfirmed                    | has lost data       | withdraw if safe, else resume without asking                    |
+ * | is unconfirmed                    | has lost data       | withdraw if safe, else resume with the same consent             |
  * | was lifted                        | any                 | withdraw if safe, else refuse until `from` is given up again    |
  *
  * If a commit is resumed although the destination has lost data, the final verification reports the loss.
@@ -92,8 +92,8 @@ export async function decideInterruptedCommit(
       return (await isWithdrawalSafe(observed)) ? withdraw : RESUME;
     }
     case "unconfirmed":
-      if (!hasDestinationLostData) return resumeWithConsent(context, observed, pin.unreachableHosts);
-      return (await isWithdrawalSafe(observed)) ? withdraw : RESUME;
+      if (hasDestinationLostData && (await isWithdrawalSafe(observed))) return withdraw;
+      return resumeWithConsent(context, observed, pin.unreachableHosts);
     case "lifted": {
       if (await isWithdrawalSafe(observed)) return withdraw;
       // The operator must stop the servers of `from` again, and give up what clients have written there.
