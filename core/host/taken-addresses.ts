@@ -36,7 +36,7 @@ export interface AddressedServer {
   readonly clientPort?: number;
   readonly inContainers?: boolean;
   /** For a server of the target, a path that its installation has created. It tells the machines apart if their keys do not. */
-  readonly installedPath?: string;
+  readonly identifyingFile?: string;
 }
 
 interface ObservedServer extends AddressedServer {
@@ -176,9 +176,9 @@ async function isMachineOfSuspect(
   // counted as present, a run would try to lock the same machine twice, and wait for itself.
   if (owner.side === suspect.side) return servers.indexOf(suspect) < servers.indexOf(owner);
   // Across the ensembles, the target's installation shows which side the machine is on.
-  const installedPath = owner.installedPath ?? suspect.installedPath;
-  if (installedPath === undefined) return false;
-  const machineSide = (await pathExists(suspect.host, installedPath)) ? "target" : "source";
+  const identifyingFile = owner.identifyingFile ?? suspect.identifyingFile;
+  if (identifyingFile === undefined) return false;
+  const machineSide = (await pathExists(suspect.host, identifyingFile)) ? "target" : "source";
   return machineSide === suspect.side;
 }
 

@@ -132,7 +132,7 @@ async function readInstallations(
     { migration: getEnsembleId(args), hosts: [hostsToAsk] },
     (runtime) => {
       const hosts = runtime.hostNames.map((name) => runtime.host(name));
-      return findOtherInstallations(hosts, { args, caller, lacksToken: treatsSameUrnAsOwn });
+      return findOtherInstallations(hosts, { args, caller, treatsSameUrnAsOwn });
     },
   );
   for (const [name, { cause, error }] of failures) {

@@ -11,7 +11,7 @@ import { planPartialMove } from "../../core/migration/plan/partial";
 import {
   checkClaimedRoots,
   checkRootsBeforeRepointing,
-} from "../../core/migration/preflight/data/target-roots";
+} from "../../core/migration/preflight/data/claimed-roots";
 import { planFinalHandBack } from "../../core/migration/prepare/hand-back";
 import { planRepoint } from "../../core/migration/prepare/repoint";
 import { recordFailedWrites } from "../../core/migration/session/failed-writes";

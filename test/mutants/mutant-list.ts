@@ -230,8 +230,8 @@ const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "every consumer needs a stopped target",
-    file: "core/migration/plan/consumer-stages.ts",
-    text: "!state.past?.knowsOnlySource",
+    file: "core/migration/plan/repoint-fence-check.ts",
+    text: "!past?.knowsOnlySource",
     instead: "true",
     caughtBy: "test/unit/migration/repoint-stages.test.ts",
     title: "never given its addresses",
@@ -263,7 +263,7 @@ const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: "a stray server is probed on the usual election port",
     file: "core/migration/preflight/members/stray-servers.ts",
-    text: "...(move?.plan.sourceTraits?.electionPorts ?? [])",
+    text: "...(migration?.plan.sourceTraits?.electionPorts ?? [])",
     instead: "3888",
     caughtBy: "test/unit/model/unreachable-hosts.test.ts",
     title: "only on its own election port",
@@ -547,7 +547,7 @@ const DATA_LOSS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "the copy of an undone move is taken for the ensemble's data",
-    file: "core/migration/ownership/other-migrations.ts",
+    file: "core/migration/ownership/unfinished-move.ts",
     text: "hostsWithJournal.includes(host)",
     instead: "hostsWithJournal.length === 0",
     caughtBy: "test/unit/model/explorer/explorer.test.ts",
@@ -852,9 +852,9 @@ const EXISTING_TARGET_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "existing target: a repointing empties a root that another has written since the move",
-    file: "core/migration/preflight/data/target-roots.ts",
-    text: "replacesZnodes && isTargetUnused",
-    instead: "replacesZnodes && !isTargetUnused",
+    file: "core/migration/preflight/data/claimed-roots.ts",
+    text: "replacesZnodes && canTellForeignZnodes",
+    instead: "replacesZnodes && !canTellForeignZnodes",
     caughtBy: EXISTING_ROOTS_TESTS,
     title: "a repointing",
   },
@@ -1351,9 +1351,9 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "finalizing ignores forwarded clients",
-    file: "core/migration/preflight/forwarding/forwarded-clients.ts",
-    text: "reportClientsOfOldAddresses(clients)",
-    instead: "reportClientsOfOldAddresses(clients.slice(0, 0))",
+    file: "core/migration/preflight/forwarding/forwarding-unused.ts",
+    text: "formatCurrentClients(clients).map(oldAddressesInUseProblem)",
+    instead: "formatCurrentClients(clients.slice(0, 0)).map(oldAddressesInUseProblem)",
     caughtBy: "test/unit/migration/finalize.test.ts",
   },
   {

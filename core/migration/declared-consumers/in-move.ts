@@ -3,7 +3,7 @@
  * consumer is stopped. Works from the state that `observe.ts` has returned, and contacts no host. An *offline* plan is
  * made from the arguments alone, so its consumers have no observed facts.
  */
-import type { ConsumerHistory, ConsumerMove, ConsumerState } from "../../consumers/driver";
+import type { ConsumerArgs, ConsumerHistory, ConsumerMove, ConsumerState } from "../../consumers/driver";
 import { getConsumerDriver } from "../../consumers/drivers";
 import { checkConsumerPortAvailable, selectPlainOrTlsEnsembles } from "../../consumers/secure";
 import type { Problem } from "../../engine/errors";
@@ -99,4 +99,12 @@ export function listConsumersOnTarget(
  */
 export function predictStateAfterMove({ consumer, facts }: ConsumerState): ConsumerState {
   return { consumer, earlierFacts: facts };
+}
+
+/**
+ * Whether the consumer's program continues its session after reconnecting. The driver of any other program has `listSessions`,
+ * so that the cutover can end the sessions that the program would leave behind.
+ */
+export function resumesSessions(consumer: ConsumerArgs): boolean {
+  return getConsumerDriver(consumer).listSessions === undefined;
 }

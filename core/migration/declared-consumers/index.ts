@@ -3,6 +3,7 @@
  * nothing about migrations, so this folder gives them their input from the arguments and the journal.
  */
 
+export * from "./driver-context";
 export * from "./hosts";
 export * from "./in-move";
 export * from "./observe";

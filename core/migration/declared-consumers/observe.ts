@@ -1,60 +1,56 @@
 /**
- * Observes a migration's consumers on their hosts, through their drivers, before a move or a repointing is planned. Hosts that
- * are down are left out if the consumer can do without them (`state/deferred-hosts.ts`).
+ * Observes a migration's consumers on their hosts, through their drivers, before a move or a repointing is planned.
+ *
+ * Some consumers keep working although a few of their hosts are down. Such hosts are *deferred*: the driver is shown a
+ * consumer without them, and a later `pulumi up` repoints them (`state/deferred-hosts.ts`).
  */
 import { listHostNames } from "../../arguments/hosts";
 import { loadConfigFiles, type LoadedConfigFile } from "../../consumers/config-files";
 import { findDownHostsAfresh } from "../../consumers/down-hosts";
-import type {
-  CommonFacts,
-  ConsumerContext,
-  ConsumerHistory,
-  ConsumerState,
-  Deferral,
-  PrecedingMove,
-} from "../../consumers/driver";
+import type { CommonFacts, ConsumerContext, ConsumerState, Deferral } from "../../consumers/driver";
 import { getConsumerDeclaration, getConsumerDriver, type Consumer } from "../../consumers/drivers";
-import { selectPlainOrTlsEnsembles } from "../../consumers/secure";
 import { askEach, listEvidence } from "../../engine/ask";
-import type { Run } from "../../engine/journal";
-import type { ActiveSide, Move, Repointing } from "../../engine/operation";
-import { getMoveEnsembles } from "../inputs/sides";
-import type { ConsumerStateName } from "../state/consumer-state";
+import type { ActiveSide } from "../../engine/operation";
 import type { MigrationContext } from "../state/context";
-import { getDeferralLimit, omitHosts, readDeferredHosts } from "../state/deferred-hosts";
-import type { History } from "../state/history";
-import { CONSUMER_STATES, isRepointed } from "../state/state-table";
+import { getDeferralLimit, omitHosts } from "../state/deferred-hosts";
+import { buildConsumerContext, type ConsumerOperation } from "./driver-context";
 import { requireTrustedCommands } from "./trusted-commands";
-
-/** The operation for which a consumer is observed, and the side to which that leads. */
-type ConsumerOperation = Pick<Move | Repointing, "kind" | "to">;
 
 /** Observes all consumers concurrently, before a move to the given side. */
 export function observeConsumers(context: MigrationContext, to: ActiveSide): Promise<ConsumerState[]> {
   const { consumers } = context.args;
   return Promise.all(
-    consumers.map((consumer) => observeConsumerWithoutDownHosts(context, consumer, { kind: "move", to })),
+    consumers.map((consumer) => observeConsumerDeferringDownHosts(context, consumer, { kind: "move", to })),
   );
 }
 
 /**
- * Observes the consumer without its hosts that are down. If it cannot do without them, all its hosts are observed, and
- * its driver's checks then report those that are down.
+ * Finds the consumer's hosts that are down, and observes the remaining hosts. If too many are down, all hosts are
+ * observed instead, so that the driver's checks report those that do not answer.
  */
-export async function observeConsumerWithoutDownHosts(
+export async function observeConsumerDeferringDownHosts(
   context: MigrationContext,
   consumer: Consumer,
   operation: ConsumerOperation,
 ): Promise<ConsumerState> {
   const deferral = await findDeferral(context, consumer);
   if (!deferral) return observeConsumer(context, consumer, operation);
-  const state = await observeConsumer(context, consumer, { ...operation, downHosts: deferral.downHosts });
+  const state = await observeRemainingHosts(context, consumer, { operation, downHosts: deferral.downHosts });
   return { ...state, deferral };
+}
+
+/** Observes the consumer on all of its hosts, and defers none. */
+export function observeConsumer(
+  context: MigrationContext,
+  consumer: Consumer,
+  operation: ConsumerOperation,
+): Promise<ConsumerState> {
+  return observeRemainingHosts(context, consumer, { operation, downHosts: [] });
 }
 
 /**
  * Finds the hosts that are down, and how many more may go down.
- * @returns undefined if the consumer cannot do without them
+ * @returns undefined if the consumer needs all of its hosts, or if more are down than it can do without
  */
 async function findDeferral(
   { runtime }: MigrationContext,
@@ -67,17 +63,19 @@ async function findDeferral(
   return { downHosts, spareHostCount: maxDownHosts - downHosts.length };
 }
 
-/** @param options.downHosts the hosts to leave out. @default none */
-export async function observeConsumer(
+async function observeRemainingHosts(
   context: MigrationContext,
   consumer: Consumer,
-  { downHosts = [], ...operation }: ConsumerOperation & { readonly downHosts?: readonly string[] },
+  { operation, downHosts }: { readonly operation: ConsumerOperation; readonly downHosts: readonly string[] },
 ): Promise<ConsumerState> {
-  // The driver gets only the reachable part of the consumer. The history is still read for the whole consumer, because
-  // it lists the hosts that an earlier repointing has deferred, and these may be the ones that are down.
+  // The context is built for the whole consumer, because its history must also cover the hosts that are down: an
+  // earlier repointing may have deferred these very hosts. Only then is the consumer replaced with its reachable part.
   const reachablePart = omitHosts(consumer, downHosts);
-  const wholeContext = buildConsumerContext(context, consumer, operation);
-  const driverContext = { ...wholeContext, consumer: reachablePart, downHosts };
+  const driverContext = {
+    ...buildConsumerContext(context, consumer, operation),
+    consumer: reachablePart,
+    downHosts,
+  };
   const { past } = driverContext;
 
   // A driver observes by running some of the consumer's commands, so their programs must be trustworthy. If a move has
@@ -87,21 +85,26 @@ export async function observeConsumer(
 
   const [facts, meetsOlderData] = await Promise.all([
     getConsumerDriver(consumer).observe(driverContext),
-    observeMeetsOlderData(driverContext),
+    isHeldAfterMoveToOlderData(driverContext),
   ]);
   const files = await loadReadableFiles(driverContext, facts);
   return { consumer: reachablePart, past, facts, files, meetsOlderData };
 }
 
 /**
- * Whether the destination has older data than the consumer has seen. A move to older data *holds* such a consumer, that
- * is, keeps it from writing, so a repointing learns the answer by looking for the hold.
- * @returns undefined before a move, whose own preparation knows which data it brings, and for a driver that needs no
- *   hold
+ * A move may restart ZooKeeper on data that is older than what the consumer has seen. Some consumers would then damage
+ * their own data, so the move *holds* them: it keeps them from writing until their state is rebuilt. The repointing has
+ * to do that rebuilding, and learns that it is needed by looking for the hold on the consumer's hosts.
+ * @returns undefined if the question does not arise, or if the answer depends on a host that is down
  */
-async function observeMeetsOlderData(driverContext: ConsumerContext<Consumer>): Promise<boolean | undefined> {
+async function isHeldAfterMoveToOlderData(
+  driverContext: ConsumerContext<Consumer>,
+): Promise<boolean | undefined> {
+  // Before a move there is nothing to look for, because the move itself knows whether it brings older data.
   if (driverContext.operation !== "repoint") return undefined;
-  return getConsumerDriver(driverContext.consumer).olderData?.procedure?.isHeld(driverContext);
+  // Only the drivers of consumers that need a hold have such a procedure.
+  const holdProcedure = getConsumerDriver(driverContext.consumer).olderData?.procedure;
+  return holdProcedure?.isHeld(driverContext);
 }
 
 /**
@@ -133,46 +136,4 @@ export async function mayHaveWritten(
   const driver = getConsumerDriver(consumer);
   if (!driver.hasPossibleWrites) return false;
   return driver.hasPossibleWrites(buildConsumerContext(context, consumer, { kind: "move", to }));
-}
-
-/** Builds the input with which a driver queries the consumer's hosts. */
-export function buildConsumerContext(
-  { runtime, args, history }: MigrationContext,
-  consumer: Consumer,
-  { kind: operation, to: side }: ConsumerOperation,
-): ConsumerContext<Consumer> {
-  const { from, to } = selectPlainOrTlsEnsembles(consumer, getMoveEnsembles(args, side));
-  return {
-    runtime,
-    consumer,
-    from: from.withHosts(runtime),
-    to: to.withHosts(runtime),
-    past: getConsumerHistory(history, consumer),
-    operation,
-  };
-}
-
-/** Tells a driver what earlier runs have done to its consumer. */
-function getConsumerHistory(history: History, consumer: Consumer): ConsumerHistory {
-  const { name } = consumer;
-  const state = history.getConsumerState(name);
-  return {
-    precedingMove: findPrecedingMove(history, state),
-    placement: history.getPlacement(name),
-    hasRunningWriters: state !== "stopped" && state !== "paused",
-    knowsOnlySource: !history.runs.some((run) => isRepointingToTarget(run, name)),
-    deferredHosts: readDeferredHosts(history, consumer).declared,
-    findLastResult: history.findLastResult,
-  };
-}
-
-function findPrecedingMove(history: History, state: ConsumerStateName): PrecedingMove {
-  const move = history.findLastMoveTo(history.active);
-  if (!move || isRepointed(state)) return { kind: "none" };
-  if (CONSUMER_STATES[state].reachesData === "by forwarding") return { kind: "forwarded", plan: move.plan };
-  return { kind: "fenced", id: move.id, plan: move.plan };
-}
-
-function isRepointingToTarget({ plan: { operation } }: Run, consumerName: string): boolean {
-  return operation.kind === "repoint" && operation.consumer === consumerName && operation.to === "target";
 }

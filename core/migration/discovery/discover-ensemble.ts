@@ -1,9 +1,14 @@
 /**
- * Completes the arguments of a managed ensemble, which this package installs: how its servers are run, their ids, and the
- * settings that they inherit from the source. The values are discovered once, at installation, and saved on its hosts
- * (`journal/discovered.ts`).
+ * Completes the arguments of a managed ensemble with four values that the user does not give:
+ * - `service`: whether systemd or zkServer.sh runs the servers.
+ * - `inherited`: the settings that the ensemble takes over from the old servers, whose hosts are in the argument
+ *   `inheritFrom`.
+ * - `origin`: the version and the members of the first installation.
+ * - `installedIds`: the server ids of the current members.
+ *
+ * The first three must never change, so they are discovered once, and saved on the ensemble's hosts before anything is
+ * installed.
  */
-import { listHostNames } from "../../arguments/hosts";
 import { askEach, listEvidence, RETHROW_FAILED, type Answers } from "../../engine/ask";
 import { prefetch } from "../../engine/observation";
 import type { AddressRecord } from "../../host/address-record";
@@ -12,8 +17,6 @@ import { readDiscovered, removeDiscovered, writeDiscovered } from "../../journal
 import {
   formatEnsembleConnectString,
   getEnsembleId,
-  getHostAddress,
-  getVersion,
   type EnsembleArgs,
   type WrittenEnsemble,
 } from "../../zookeeper/config/args";
@@ -26,100 +29,63 @@ import {
 import { buildReadOnlyEnsemble, discoverExistingEnsemble } from "../../zookeeper/observation/discover";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
 import { observeSettings } from "../../zookeeper/observation/observe-settings";
-import {
-  findServerId,
-  inspectInstallation,
-  type HostInstallation,
-} from "../../zookeeper/steps/install/installation";
+import { inspectInstallation, type HostInstallation } from "../../zookeeper/steps/install/installation";
 import { withRuntime } from "../session/runtime";
 import { shortenConnectTimeouts } from "../session/short-timeouts";
 import { getEnsembleHosts, NO_MIGRATION_ID, observeHosts } from "./ensemble-hosts";
+import { listInstalledHosts, loadOrDeriveInstalledValues } from "./installed-ensemble";
 import { readRecordCopy } from "./recorded-addresses";
 
-/** @param written the arguments as the user has written them, with some values left out */
+/** @param written the arguments as the user has written them */
 export async function discoverEnsemble(written: WrittenEnsemble): Promise<EnsembleArgs> {
+  // During a migration, operators may point the hosts' DNS names at other machines. The migration therefore leaves a
+  // copy of its *address record* for the ensemble, which says where each name led before. The hosts are dialled at
+  // those addresses.
   const addressRecord = await readRecordCopy(written);
+  // The option `migration` names a directory on the hosts. An ensemble has such a directory too, under its own id.
   const options = { migration: getEnsembleId(written), hosts: [written.hosts], addressRecord };
   const discovered = await observeHosts(options, (runtime) =>
-    inspectEnsemble(runtime, written, addressRecord),
+    discoverEnsembleValues(runtime, written, addressRecord),
   );
   return completeEnsembleArgs(written, { ...discovered, addressRecord });
 }
 
-/**
- * For the target of a finalized migration. `inheritFrom` names the old hosts, and is dropped so that they are not
- * contacted.
- */
+/** For the target of a finalized migration, whose old hosts must not be contacted any more. */
 export function discoverEnsembleWithoutSource(written: WrittenEnsemble): Promise<EnsembleArgs> {
   return discoverEnsemble({ ...written, inheritFrom: undefined });
 }
 
-/**
- * Discovers how the ensemble's servers are run, and which settings they inherit. There are three cases:
- * 1. Some host is installed. The ensemble then keeps its current service, and inherits nothing new.
- * 2. No host is installed, but an interrupted installation has saved its values, which are used again.
- * 3. Neither is so, and the values for a first installation are discovered.
- */
-export async function inspectEnsemble(
+/** Discovers the values that the header lists, on hosts that are already open. */
+export async function discoverEnsembleValues(
   runtime: Connections,
   written: WrittenEnsemble,
   addressRecord: AddressRecord | undefined,
 ): Promise<DiscoveredEnsemble> {
-  const { saved, answers } = await readHosts(runtime, written, addressRecord);
+  // This only warms up the cache of reads while the saved values are fetched. The result is the same without it.
+  prefetch(() => askWhatIsInstalled(runtime, written));
+  const saved = await readDiscovered(
+    [getEnsembleHosts(runtime, written)],
+    getEnsembleId(written),
+    discoveredEnsembleSchema,
+  );
+  const answers = saved
+    ? await askWithoutWaitingForDownHosts(written, addressRecord)
+    : await askWhatIsInstalled(runtime, written);
   const installations = listEvidence(answers);
 
+  // Case 1: some host is installed. The ensemble keeps its current service, and inherits nothing new.
   const installedHosts = listInstalledHosts(answers, written);
-  if (installedHosts.length > 0) return describeInstalledEnsemble(written, installedHosts, saved);
+  if (installedHosts.length > 0) return loadOrDeriveInstalledValues(written, installedHosts, saved);
 
+  // Case 2: an installation has saved its values, and was interrupted before it had configured a host.
   const hasEveryHostAnswered = installations.length === answers.length;
   if (saved) return resumeFirstInstallation(saved, { hasEveryHostAnswered });
 
+  // Case 3: nothing has happened yet.
   return discoverForFirstInstallation(written, installations);
 }
 
-/** Saves the discovered values on the ensemble's hosts. Called before anything is installed. */
-export function saveEnsembleDiscovery(runtime: Connections, args: EnsembleArgs): Promise<void> {
-  // Only values that never change are saved, so an interrupted write cannot make the hosts disagree. That excludes the
-  // server ids, which are read from zoo.cfg, and the address record, which a migration saves (`recorded-addresses.ts`).
-  const discovered = discoveredEnsembleSchema.parse({
-    service: args.service,
-    inherited: args.inherited,
-    // The version and the members of the first installation.
-    origin: args.origin ?? { version: args.version, connectString: formatEnsembleConnectString(args) },
-  });
-  return writeDiscovered(getEnsembleHosts(runtime, args), getEnsembleId(args), discovered);
-}
-
-export function deleteEnsembleDiscovery(
-  runtime: Connections,
-  args: EnsembleArgs,
-  names: readonly string[],
-): Promise<void> {
-  const hosts = names.map((name) => runtime.host(name));
-  return removeDiscovered(hosts, getEnsembleId(args));
-}
-
-/** Reads the saved values, and asks each host what is installed there. */
-async function readHosts(
-  runtime: Connections,
-  written: WrittenEnsemble,
-  addressRecord: AddressRecord | undefined,
-): Promise<{ saved: DiscoveredEnsemble | undefined; answers: Answers<Host, HostInstallation> }> {
-  const id = getEnsembleId(written);
-  // The inspection starts now, so that it overlaps with reading the saved values. Either call below gets its results
-  // from the cache of `engine/observation.ts`, except that new connections repeat the reads that have not finished yet.
-  prefetch(() => inspectHosts(runtime, written));
-  const saved = await readDiscovered([getEnsembleHosts(runtime, written)], id, discoveredEnsembleSchema);
-  if (!saved) return { saved, answers: await inspectHosts(runtime, written) };
-
-  // Any one host of an installed ensemble knows the ids of all members, so there is no need to wait for hosts that are
-  // down.
-  const impatient = { migration: id, hosts: [shortenConnectTimeouts(written.hosts)], addressRecord };
-  const answers = await withRuntime(impatient, (connections) => inspectHosts(connections, written));
-  return { saved, answers };
-}
-
-function inspectHosts(
+function askWhatIsInstalled(
   runtime: Connections,
   written: WrittenEnsemble,
 ): Promise<Answers<Host, HostInstallation>> {
@@ -127,65 +93,25 @@ function inspectHosts(
   return askEach(hosts, (host) => inspectInstallation(host, written), RETHROW_FAILED);
 }
 
-interface InstalledHost extends HostInstallation {
-  readonly host: Host;
-}
-
-/** Lists the hosts that have answered, and have a release that this package has installed, or the requested release. */
-function listInstalledHosts(
-  answers: Answers<Host, HostInstallation>,
-  written: WrittenEnsemble,
-): InstalledHost[] {
-  const installedHosts: InstalledHost[] = [];
-  for (const [host, answer] of answers) {
-    if (answer.state === "unknown") continue;
-    const { versions, isManaged } = answer.value;
-    const isInstalled = versions.some((version) => isManaged || version === getVersion(written));
-    if (isInstalled) installedHosts.push({ ...answer.value, host });
-  }
-  return installedHosts;
-}
-
 /**
- * Returns the saved values. If those are lost, the service and the origin are derived from the installed hosts instead.
+ * Asks through new connections with a short timeout. That is enough once the values are saved, because only the server
+ * ids remain to be read, and any one installed host knows them all.
  */
-async function describeInstalledEnsemble(
+function askWithoutWaitingForDownHosts(
   written: WrittenEnsemble,
-  installedHosts: readonly InstalledHost[],
-  savedOnMostHosts: DiscoveredEnsemble | undefined,
-): Promise<DiscoveredEnsemble> {
-  // Hosts that are about to be added have no saved values, and may be the majority. So if most hosts have none, the
-  // read is repeated on only the installed hosts.
-  const hosts = installedHosts.map(({ host }) => host);
-  const saved =
-    savedOnMostHosts ?? (await readDiscovered([hosts], getEnsembleId(written), discoveredEnsembleSchema));
-  // Every installed host has at least one version.
-  const version = installedHosts[0]?.versions[0] as string;
-  const derived: DiscoveredEnsemble = {
-    service: installedHosts.some(({ hasUnit }) => hasUnit) ? "systemd" : "zkServer",
-    origin: { version, connectString: formatEnsembleConnectString(written) },
+  addressRecord: AddressRecord | undefined,
+): Promise<Answers<Host, HostInstallation>> {
+  const options = {
+    migration: getEnsembleId(written),
+    hosts: [shortenConnectTimeouts(written.hosts)],
+    addressRecord,
   };
-  return { ...derived, ...saved, installedIds: findInstalledIds(written, installedHosts) };
-}
-
-/** Returns the server id of each host that the installed members list as a voter, by its name. */
-function findInstalledIds(
-  { hosts }: WrittenEnsemble,
-  installed: readonly HostInstallation[],
-): Record<string, number> {
-  const voterLists = installed.map(({ voters }) => voters);
-  const ids = new Map<string, number>();
-  for (const name of listHostNames(hosts)) {
-    const serverId = findServerId(voterLists, getHostAddress(hosts, name));
-    if (serverId !== undefined) ids.set(name, serverId);
-  }
-  return Object.fromEntries(ids);
+  return withRuntime(options, (runtime) => askWhatIsInstalled(runtime, written));
 }
 
 /**
- * An installation has saved its values, but has not configured any host. The user may still choose another release,
- * whose own defaults then apply, so the saved origin is dropped. It is kept if a host that did not answer may be
- * installed.
+ * As long as nothing is installed, the user may still choose another release, whose own defaults then apply. So the
+ * saved origin is dropped, unless a host that has not answered may be installed after all.
  */
 function resumeFirstInstallation(
   saved: DiscoveredEnsemble,
@@ -217,4 +143,25 @@ function findInheritedSettings(from: { hosts: Hosts; clientPort?: number }): Pro
     const facts = await observeEnsemble(ensemble, { findsSupervisors: false });
     return selectInheritedSettings(await observeSettings(ensemble, facts)).inherited;
   });
+}
+
+/** Saves the discovered values on the ensemble's hosts. Called before anything is installed. */
+export function saveEnsembleDiscovery(runtime: Connections, args: EnsembleArgs): Promise<void> {
+  // Only values that never change are saved, so an interrupted write cannot make the hosts disagree. That excludes the
+  // server ids, which are read from zoo.cfg, and the address record, which a migration saves (`recorded-addresses.ts`).
+  const discovered = discoveredEnsembleSchema.parse({
+    service: args.service,
+    inherited: args.inherited,
+    origin: args.origin ?? { version: args.version, connectString: formatEnsembleConnectString(args) },
+  });
+  return writeDiscovered(getEnsembleHosts(runtime, args), getEnsembleId(args), discovered);
+}
+
+export function deleteEnsembleDiscovery(
+  runtime: Connections,
+  args: EnsembleArgs,
+  names: readonly string[],
+): Promise<void> {
+  const hosts = names.map((name) => runtime.host(name));
+  return removeDiscovered(hosts, getEnsembleId(args));
 }

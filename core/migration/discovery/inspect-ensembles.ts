@@ -16,7 +16,7 @@ import type { WrittenMigration } from "../inputs/args";
 import type { Discovery } from "../session/process-state";
 import { readCustody } from "../state/custody";
 import type { History } from "../state/history";
-import { inspectEnsemble } from "./discover-ensemble";
+import { discoverEnsembleValues } from "./discover-ensemble";
 import { getEnsembleHosts } from "./ensemble-hosts";
 
 export async function inspectBeforeFirstMove(
@@ -60,7 +60,7 @@ function inspectSource(
   saved?: Discovery,
 ): Promise<Discovery["source"]> {
   // The address record covers both ensembles, and is saved among the target's values.
-  if (isManaged(source)) return inspectEnsemble(runtime, source, saved?.target.addressRecord);
+  if (isManaged(source)) return discoverEnsembleValues(runtime, source, saved?.target.addressRecord);
   return discoverExistingEnsemble(getEnsembleHosts(runtime, source), source, saved?.source);
 }
 
@@ -69,7 +69,7 @@ function inspectTarget(
   { target }: WrittenMigration,
   saved?: DiscoveredTarget,
 ): Promise<DiscoveredTarget> {
-  if (isManaged(target)) return inspectEnsemble(runtime, target, saved?.addressRecord);
+  if (isManaged(target)) return discoverEnsembleValues(runtime, target, saved?.addressRecord);
   return discoverExistingTarget(runtime, target, saved);
 }
 

@@ -12,7 +12,7 @@ import { discoverMissingSupervisors } from "../../zookeeper/observation/discover
 import type { WrittenMigration } from "../inputs/args";
 import { requestsWholeEnsemble } from "../inputs/route";
 import type { Discovery } from "../session/process-state";
-import { inspectEnsemble } from "./discover-ensemble";
+import { discoverEnsembleValues } from "./discover-ensemble";
 import { getEnsembleHosts } from "./ensemble-hosts";
 
 /** If anything is added, the result has `isAmended`, which makes the next move save it (`saveAmendedDiscovery`). */
@@ -53,7 +53,7 @@ async function discoverMissingServerIds(
   if (!savedIds) return undefined;
   const hasEveryId = listHostNames(target.hosts).every((name) => Object.hasOwn(savedIds, name));
   if (hasEveryId) return undefined;
-  const { installedIds } = await inspectEnsemble(runtime, target, addressRecord);
+  const { installedIds } = await discoverEnsembleValues(runtime, target, addressRecord);
   return installedIds ? { installedIds } : undefined;
 }
 

@@ -1,15 +1,19 @@
 /**
  * Asks for consent before a migration is finalized without old hosts that may have newer writes than the target.
  *
- * The old hosts alone are a quorum of the journal, so a rollback can complete without the target's hosts learning of
- * it. If the user then declares at least half of the old hosts gone for good ("retired", see `retired-source.ts`), the
- * remaining journal may wrongly show the data on the target. There are two signs of such a rollback, and a check for
- * each:
- * - The remaining journal shows the beginning of a rollback: {@link requireRollbackUndoable}.
+ * The danger arises like this:
+ * 1. The target's hosts are down, and the user rolls back. The old hosts alone are a quorum of the journal, so the
+ *    rollback can complete without the target's hosts learning of it.
+ * 2. Clients write to the source.
+ * 3. At least half of the old hosts are lost. The user declares them gone for good (*retired*, with the argument
+ *    `sourceRetired`), and finalizes. The journal on the remaining hosts still shows the data on the target.
+ *
+ * Such a rollback may have left two signs, and there is a check for each:
+ * - The remaining journal shows the beginning of a rollback, but no end: {@link checkInterruptedRollback}.
  * - Pulumi's state says that the source is active: {@link checkRetiringSourceWithData}.
  */
 import type { Loss } from "../../engine/consent";
-import { defineProblem, Refusal, type Problem } from "../../engine/errors";
+import { defineProblem, type Problem } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import { advise, OR, repair, unset, UP, type Advice } from "../../engine/remedy";
 import { hasServingQuorum } from "../../zookeeper/server/quorum";
@@ -18,54 +22,65 @@ import type { MigrationContext } from "../state/context";
 import type { History } from "../state/history";
 
 /**
- * Checks that finalizing may undo an interrupted rollback without the old hosts, which alone know how it has ended.
- * - If the target does not serve, the rollback may have fenced it and switched to the source. The target is then never
- *   reopened, whatever the user accepts.
- * - If the target serves, this rollback cannot have committed. But the target's hosts may have been switched off for a
- *   while, and a second rollback may have started the source meanwhile. So the user must give up any writes that the
- *   source has accepted.
- *
- * @throws Refusal unless the target serves, and the user has accepted that loss
+ * Finalizing first undoes an interrupted rollback, which would reopen the target. Only the retired hosts know how far
+ * that rollback has really got, so this check goes by whether the target serves.
  */
-export async function requireRollbackUndoable({ runtime, args, history }: MigrationContext): Promise<void> {
-  const rollback = findInterruptedRollback(history);
-  if (!rollback || !isHalfOfSourceRetired(args)) return;
-
+export async function checkInterruptedRollback({
+  runtime,
+  args,
+  history,
+}: MigrationContext): Promise<Problem[]> {
+  const rollback = findRollbackToUndo(history);
+  if (!rollback || !isHalfOfSourceRetired(args)) return [];
   const { retiredHosts = [] } = args;
-  const doesTargetServe = await hasServingQuorum(runtime.ensemble("target"));
-  if (!doesTargetServe) throw new Refusal([targetMayBeFencedProblem(retiredHosts)]);
 
+  // If the target does not serve, the rollback may have fenced it and switched to the source. No consent reopens it
+  // then.
+  const doesTargetServe = await hasServingQuorum(runtime.ensemble("target"));
+  if (!doesTargetServe) return [targetMayBeFencedProblem(retiredHosts)];
+
+  // The target serves, so this rollback has not committed. But the target's hosts may have been switched off for a
+  // while, and a second rollback may have started the source meanwhile. The user must give up what clients may have
+  // written there.
   const loss = describeRetiredWrites(retiredHosts, rollback.id);
-  if (!runtime.consent.accepts(loss))
-    throw new Refusal([rollbackUnknownProblem(retiredHosts, runtime.consent.offer(loss))]);
+  if (runtime.consent.accepts(loss)) return [];
+  return [rollbackUnknownProblem(retiredHosts, runtime.consent.offer(loss))];
 }
 
-function findInterruptedRollback({ pendingMove, isSettledOn }: History): Run | undefined {
+function findRollbackToUndo(history: History): Run | undefined {
+  const { pendingMove } = history;
   if (!pendingMove) return undefined;
-  // A move stays pending after its undo if some hosts were unreachable, but the target then counts as settled.
-  const isAlreadyUndone = isSettledOn("target");
   const { to, standby } = pendingMove.plan.operation;
-  const isRollback = to === "source" && !standby;
-  return isRollback && !isAlreadyUndone ? pendingMove : undefined;
+  // A standby for a rollback only copies data, and never makes the source serve.
+  if (to !== "source" || standby) return undefined;
+  // An undo that had to skip unreachable hosts leaves its rollback pending, although the clients are back on the
+  // target.
+  const areClientsBackOnTarget = history.isSettledOn("target");
+  return areClientsBackOnTarget ? undefined : pendingMove;
 }
 
 /**
- * Refuses to retire the source without consent to the loss of its writes. Call this only if the last successful
- * `pulumi up` had `active: source`.
- * @param previousUp the arguments of that `pulumi up`, unvalidated
+ * Refuses to retire the source without consent to the loss of its writes, if the last successful `pulumi up` has left
+ * the data on the source.
+ * @param storedOnSource the arguments of that `pulumi up`, unvalidated. Undefined if it has left the data on the target
  */
 export function checkRetiringSourceWithData(
   { runtime, args, history }: MigrationContext,
-  previousUp: { readonly acceptLoss: unknown },
+  storedOnSource: { readonly acceptLoss: unknown } | undefined,
 ): Problem[] {
-  if (!isHalfOfSourceRetired(args)) return [];
+  if (!storedOnSource || !isHalfOfSourceRetired(args)) return [];
   const { retiredHosts = [] } = args;
-  // Suppose that the user sets the token for this loss, but then brings the old hosts back and rolls back once more.
-  // The remaining journal may look the same afterwards, so the token that is still set would accept a new loss. To
-  // prevent that, the token depends on the tokens that were already set during the rollback.
+  // A consent token is a hash of the loss's fields, including `evidence`. A token must not fit a later loss, as it
+  // could here:
+  // 1. The user puts token A for this loss into `acceptLoss`, but then gets the old hosts back.
+  // 2. The user rolls back once more, with A still set, and the target's hosts miss that rollback too.
+  // 3. The old hosts are lost again. The remaining journal looks as before, so A would accept the loss of the new
+  // writes.
+  // The `acceptLoss` of the last `pulumi up` contains A in step 3 but not in step 1, so hashing it yields a new token
+  // B.
   const loss = {
     ...describeRetiredWrites(retiredHosts, history.lastMoveId),
-    evidence: previousUp.acceptLoss,
+    evidence: storedOnSource.acceptLoss,
   };
   if (runtime.consent.accepts(loss)) return [];
   return [retiredWithDataProblem(retiredHosts, runtime.consent.offer(loss))];

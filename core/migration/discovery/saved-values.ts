@@ -19,8 +19,8 @@ import {
 import type { MigrationArgs, WrittenMigration } from "../inputs/args";
 import { getProcessState, type Discovery } from "../session/process-state";
 import { getEnsembleHosts } from "./ensemble-hosts";
+import { deleteIdentifyingFiles, writeIdentifyingFiles } from "./identifying-file";
 import { getCacheKey, getSavedValuesId } from "./ids";
-import { deleteIdentifyingFiles, writeIdentifyingFiles } from "./moved-ip-addresses";
 import { deleteRecordCopy, saveRecordCopy } from "./recorded-addresses";
 
 /**

@@ -1,13 +1,12 @@
 /**
- * Measures and words what a migration copies, what it cannot move, and how long writes pause, for the preview. Sizes are given
- * as upper bounds (`plan/bounds.ts`), so that the text stays the same between the preview and `pulumi up`.
+ * Measures and words what a migration copies, what it cannot move, and how long writes pause, for the preview. Sizes
+ * are given as upper bounds (`plan/bounds.ts`), so that the text stays the same between the preview and `pulumi up`.
  */
 import type { ConsumerArgs } from "../../consumers/driver";
-import { getConsumerDriver } from "../../consumers/drivers";
 import type { TreeSummary } from "../../zookeeper/protocol/files/tree-summary";
 import { formatSessionLossWarnings } from "../../zookeeper/steps/cutover/connected-sessions";
 import { getServerLimits, listUnsupportedZnodeKinds } from "../../zookeeper/steps/seed/server-limits";
-import { buildConsumerMove, isForwardedDuringMove } from "../declared-consumers";
+import { buildConsumerMove, isForwardedDuringMove, resumesSessions } from "../declared-consumers";
 import { formatBytesUpperBound, formatCountUpperBound } from "../plan/bounds";
 import { estimatePreparationTime } from "../preflight/data/load";
 import { measureSourceTree, surveyRoots } from "../preflight/data/source-data";
@@ -49,37 +48,61 @@ export async function describeData(facts: ObservedMigration): Promise<DataReview
     case "tree":
       return describeSubtrees(facts);
     case "none":
-      return {
-        size: "nothing",
-        data: "nothing: the consumer rebuilds its own",
-        cannotMove: [],
-        pause: "from the stop of the meta servers until every partition is healthy",
-      };
+      return NOTHING_COPIED;
   }
 }
 
+/**
+ * The strategy `none` is for Pegasus, whose meta servers rebuild their znodes from the partitions that hold its data.
+ */
+const NOTHING_COPIED: DataReview = {
+  size: "nothing",
+  data: "nothing: the consumer rebuilds its own",
+  cannotMove: [],
+  pause: "from the stop of the meta servers until every partition is healthy",
+};
+
 async function describeLiveMove(facts: ObservedMigration): Promise<DataReview> {
-  const { args, route } = facts;
-  const { size, data, cannotMove, preparation } = await describeWholeTree(facts);
-  const foreignSessionLosses =
-    args.acceptForeignClients && !route.forwards ? await formatSessionLossWarnings(facts.source) : [];
-  const notForwarded = listNotForwardedConsumers(facts);
-  // Only the driver of a program that never resumes a session has `listSessions`.
-  const neverResumesSession = args.consumers.some((consumer) => getConsumerDriver(consumer).listSessions);
-  const endsSessions = notForwarded.length > 0 || neverResumesSession;
-  const consumerSessions = endsSessions ? ["sessions and ephemerals of the consumers"] : [];
-  const waitsForRepointing = ({ name, writers }: ConsumerArgs) =>
-    notForwarded.includes(name) || (writers?.pause?.length ?? 0) > 0;
-  const waitingNames = args.consumers.filter(waitsForRepointing).map(({ name }) => name);
-  const consumerPause = waitingNames.length > 0 ? `; for ${waitingNames.join(", ")} until repointed` : "";
+  const tree = await describeWholeTree(facts);
+  const otherClientsSessions = await listLostSessionsOfOtherClients(facts);
+  const hasLeader = facts.sourceFacts.leader !== undefined;
   return {
-    size: `${size}; replicated live, before writes pause`,
-    data,
-    preparation,
-    cannotMove: [...consumerSessions, ...cannotMove, ...foreignSessionLosses],
-    pause: `at most ${args.maxPauseSeconds} s until the commit, whatever the data; the commit has no limit${consumerPause}`,
-    expectedPause: facts.sourceFacts.leader && (await estimateCutoverPause(args, facts.source)),
+    size: `${tree.size}; replicated live, before writes pause`,
+    data: tree.data,
+    preparation: tree.preparation,
+    cannotMove: [...listLostSessionsOfConsumers(facts), ...tree.cannotMove, ...otherClientsSessions],
+    pause: describeLivePause(facts),
+    expectedPause: hasLeader ? await estimateCutoverPause(facts.args, facts.source) : undefined,
   };
+}
+
+/** Without forwarding, the session of an undeclared client is kept only if its server is willing to list it. */
+async function listLostSessionsOfOtherClients({ args, route, source }: ObservedMigration): Promise<string[]> {
+  return args.acceptForeignClients && !route.forwards ? formatSessionLossWarnings(source) : [];
+}
+
+/** A consumer keeps its sessions only if it is forwarded, and if its program resumes a session after reconnecting. */
+function listLostSessionsOfConsumers(facts: ObservedMigration): string[] {
+  const areAllForwarded = listNotForwardedConsumers(facts).length === 0;
+  if (areAllForwarded && facts.args.consumers.every(resumesSessions)) return [];
+  return ["sessions and ephemerals of the consumers"];
+}
+
+/** Writes pause until the commit. A consumer waits longer if it is not forwarded, or if the move pauses its writers. */
+function describeLivePause(facts: ObservedMigration): string {
+  const { maxPauseSeconds, consumers } = facts.args;
+  const untilCommit = `at most ${maxPauseSeconds} s until the commit, whatever the data; the commit has no limit`;
+
+  const notForwarded = listNotForwardedConsumers(facts);
+  const waitingNames = consumers
+    .filter((consumer) => notForwarded.includes(consumer.name) || hasPauseCommands(consumer))
+    .map(({ name }) => name);
+  if (waitingNames.length === 0) return untilCommit;
+  return `${untilCommit}; for ${waitingNames.join(", ")} until repointed`;
+}
+
+function hasPauseCommands({ writers }: ConsumerArgs): boolean {
+  return (writers?.pause?.length ?? 0) > 0;
 }
 
 function listNotForwardedConsumers({ args, route, consumers }: ObservedMigration): string[] {
@@ -100,36 +123,32 @@ async function describeSnapshotMove(facts: ObservedMigration): Promise<DataRevie
   };
 }
 
+type TreeReview = Pick<DataReview, "size" | "data" | "cannotMove" | "preparation"> & {
+  readonly znodes: number;
+};
+
 /** Describes the data that a live move and a move by snapshot both copy. */
-async function describeWholeTree(facts: ObservedMigration) {
+async function describeWholeTree(facts: ObservedMigration): Promise<TreeReview> {
   const { tree, znodes } = await measureSourceTree(facts);
   const limits = getServerLimits(facts.target, facts.args.makeZnodesPersistent);
-  const bytes = tree?.dataBytes
-    ? `, under ${formatBytesUpperBound(tree.dataBytes)} in the newest snapshot`
-    : "";
+  const count = `under ${formatCountUpperBound(znodes)} znodes`;
   return {
-    size: `under ${formatCountUpperBound(znodes)} znodes${bytes}`,
-    data: facts.standby ? `under ${formatCountUpperBound(znodes)} znodes` : formatDataSize(znodes, tree),
+    size: formatShortSize(count, tree),
+    // With a standby, no snapshot is read. The long form would then wrongly say that the data is only in the logs.
+    data: facts.standby ? count : formatLongSize(count, tree),
     cannotMove: tree && listUnsupportedZnodeKinds(limits).has("ttl") ? formatTtlLossNotice(tree) : [],
     znodes,
     preparation: await estimatePreparationTime(facts),
   };
 }
 
-async function describeSubtrees(facts: ObservedMigration): Promise<DataReview> {
-  const { roots, ...survey } = await surveyRoots(facts);
-  const size = `under ${formatCountUpperBound(survey.znodes)} znodes, under ${formatBytesUpperBound(survey.bytes)}`;
-  return {
-    size: `${roots.join(", ")}: ${size}`,
-    data: `below ${roots.join(", ")}: ${size}; ephemerals stay behind`,
-    cannotMove: [],
-    pause: "none in ZooKeeper",
-    pauseParts: "the consumers are stopped while the last changes are copied and compared",
-  };
+/** @param tree a summary of the source's newest snapshot, if one was read */
+function formatShortSize(count: string, tree: TreeSummary | undefined): string {
+  if (!tree?.dataBytes) return count;
+  return `${count}, under ${formatBytesUpperBound(tree.dataBytes)} in the newest snapshot`;
 }
 
-function formatDataSize(znodes: number, tree: TreeSummary | undefined): string {
-  const count = `under ${formatCountUpperBound(znodes)} znodes`;
+function formatLongSize(count: string, tree: TreeSummary | undefined): string {
   if (!tree?.dataBytes) return `${count}; any data is so far only in the transaction logs`;
   const { bytes, path } = tree.largest;
   return `${count}; under ${formatBytesUpperBound(tree.dataBytes)} in the newest snapshot, where the largest is ${path} (under ${formatBytesUpperBound(bytes)})`;
@@ -142,4 +161,16 @@ function formatDataSize(znodes: number, tree: TreeSummary | undefined): string {
 function formatTtlLossNotice({ ttls }: TreeSummary): string[] {
   if (ttls.count === 0) return [];
   return [`the expiry of TTL znodes, for example ${ttls.paths[0]}: they become persistent, as accepted`];
+}
+
+async function describeSubtrees(facts: ObservedMigration): Promise<DataReview> {
+  const { roots, ...survey } = await surveyRoots(facts);
+  const size = `under ${formatCountUpperBound(survey.znodes)} znodes, under ${formatBytesUpperBound(survey.bytes)}`;
+  return {
+    size: `${roots.join(", ")}: ${size}`,
+    data: `below ${roots.join(", ")}: ${size}; ephemerals stay behind`,
+    cannotMove: [],
+    pause: "none in ZooKeeper",
+    pauseParts: "the consumers are stopped while the last changes are copied and compared",
+  };
 }

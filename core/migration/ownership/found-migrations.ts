@@ -98,3 +98,10 @@ export function mergeJournals(
     };
   });
 }
+
+/**
+ * Whether the migration's finalizing has completed, or its data is back on the source and no standby uses the target.
+ */
+export function isMigrationOver({ history }: FoundMigration): boolean {
+  return history.finalized || (history.isSettledOn("source") && !history.standby);
+}

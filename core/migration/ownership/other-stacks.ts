@@ -1,18 +1,16 @@
 /**
- * Finds the ensembles that other stacks have installed on a host, so that no stack reconfigures another's servers.
+ * Finds the ensembles that other stacks have installed on some hosts, so that no stack reconfigures another's servers.
  * `installation-conflicts.ts` decides which of them are in the way. The search has two rounds:
- * 1. The *owner entries* of every ensemble's journal are read on all hosts. An owner is a Pulumi resource. It is
- *    identified by the *instance token* in its state (`session/owner.ts`), and its URN is recorded mainly for messages.
- * 2. The installed releases are read (`installed-releases.ts`). A release's zoo.cfg shows whether the ensemble is still
+ * 1. On all hosts, read which Pulumi resource *owns* each ensemble there (`owner-entries.ts`).
+ * 2. On each host, read the owners' installed releases. A release's zoo.cfg shows whether the ensemble is still
  *    installed, and which directories and ports it needs even while it is stopped.
+ *
+ * An owner is identified by its *instance token*, which is kept in its Pulumi state. Its URN is not enough, because a
+ * resource's replacement has the same URN.
  */
-import { isDeepStrictEqual } from "node:util";
 import { askEach, listEvidence, type Answer, type Answers, type FailedRequest } from "../../engine/ask";
-import { findOwningResource, getStackName, type Entry, type Owner } from "../../engine/journal";
+import { getStackName, type Owner } from "../../engine/journal";
 import type { Host } from "../../host/contract";
-import { defineScript, splitFirstWord } from "../../host/script";
-import { parseJournals } from "../../journal/remote-journal";
-import { getMigrationDirectory, STATE_DIRECTORY } from "../../journal/state-directory";
 import {
   getEnsembleId,
   getReleaseDirectory,
@@ -20,6 +18,12 @@ import {
   type WrittenEnsemble,
 } from "../../zookeeper/config/args";
 import { readReleases, type InstalledRelease } from "./installed-releases";
+import {
+  findLatestOwner,
+  listAddressesWithOwner,
+  readJournalCopies,
+  type JournalCopy,
+} from "./owner-entries";
 
 export interface OtherInstallation extends Omit<InstalledRelease, "home" | "members"> {
   /** The owner as `takeOverFrom` names it: `project/stack@TOKEN`, or {@link UNKNOWN_OWNER}. */
@@ -35,55 +39,57 @@ const SHOWN_TOKEN_LENGTH = 8;
 /** The resource that wants to install or change an ensemble on the hosts. */
 interface Claimant {
   readonly args: WrittenEnsemble;
-  /** A resource that is not created yet has no `instance` token. */
+  /** The resource's URNs and its instance token. A resource that is not created yet has no token. */
   readonly caller: { readonly urns?: readonly string[]; readonly instance?: string };
-  /** Whether the resource exists and has a token, but Pulumi has not passed it on, as in the provider's `check`. */
-  readonly lacksToken?: boolean;
+  /** Set for an existing resource whose token is not at hand, as in the provider's `check`. Its URN then has to do. */
+  readonly treatsSameUrnAsOwn?: boolean;
 }
 
-/** The owner entries of one ensemble's journal, as one host has them. */
-interface JournalCopy {
-  readonly host: Host;
-  readonly id: string;
-  readonly entries: readonly Entry[];
+interface SearchResult {
+  readonly others: OtherInstallation[];
+  /** By name, the hosts that could not be read, and so may have more installations. */
+  readonly failures: Map<string, FailedRequest>;
 }
 
 /**
- * Lists the installations on the hosts that have an owner. With a claimant, it leaves out the claimant's own, and adds
- * those without a known owner that the claimant would reconfigure.
- * @returns the installations, and by name the hosts that could not be read, and so may have more
+ * Lists every installation on the hosts that has an owner. For a stack that does not exist yet, and so owns none of
+ * them.
  */
-export async function findOtherInstallations(
+export function findOwnedInstallations(hosts: readonly Host[]): Promise<SearchResult> {
+  return searchHosts(hosts, (host, copies) => readInstallations(host, listOwnedEnsembles(host, copies)));
+}
+
+/**
+ * Lists the installations that have another owner than the claimant, and those without an owner that it would
+ * reconfigure.
+ */
+export function findOtherInstallations(hosts: readonly Host[], claimant: Claimant): Promise<SearchResult> {
+  return searchHosts(hosts, async (host, copies) => {
+    const ensemblesOfOthers = listOwnedEnsembles(host, copies).filter(
+      ({ owner }) => !isClaimant(owner, claimant),
+    );
+    const owned = await readInstallations(host, ensemblesOfOthers);
+    const ownerless = await findOwnerless(host, copies, claimant.args);
+    return [...owned, ...ownerless];
+  });
+}
+
+/**
+ * Runs the two rounds of the header. The second round, `searchHost`, skips the hosts that the first could not reach.
+ */
+async function searchHosts(
   hosts: readonly Host[],
-  claimant?: Claimant,
-): Promise<{ others: OtherInstallation[]; failures: Map<string, FailedRequest> }> {
+  searchHost: (host: Host, copies: readonly JournalCopy[]) => Promise<OtherInstallation[]>,
+): Promise<SearchResult> {
   const journalAnswers = await askEach(hosts, readJournalCopies);
   const copies = listEvidence(journalAnswers).flat();
 
   const reachedHosts = journalAnswers.filter(([, answer]) => wasHostReached(answer)).map(([host]) => host);
-  const installationAnswers = await askEach(reachedHosts, async (host) => {
-    const owned = await findOwnedByOthers(host, copies, claimant);
-    const ownerless = claimant ? await findOwnerless(host, copies, claimant.args) : [];
-    return [...owned, ...ownerless];
-  });
+  const installationAnswers = await askEach(reachedHosts, (host) => searchHost(host, copies));
 
-  // If both requests have failed on a host, the journal's failure overwrites the other.
+  // If both rounds have failed on a host, the failure of the first round is the one that is kept.
   const failures = new Map([...listFailures(installationAnswers), ...listFailures(journalAnswers)]);
   return { others: listEvidence(installationAnswers).flat(), failures };
-}
-
-/** Returns one pair of an ensemble's id and a line of its journal for each owner entry on the host. */
-export const readOwnersScript = defineScript<{ stateDir: string }>(__dirname, "scripts/read-owners.sh", {
-  isShared: true,
-}).returning((output) => output.all("entry").map(splitFirstWord));
-
-async function readJournalCopies(host: Host): Promise<JournalCopy[]> {
-  const lines = await host.query(readOwnersScript, { stateDir: STATE_DIRECTORY });
-  const ensembleIds = new Set(lines.map(([id]) => id));
-  return [...ensembleIds].map((id) => {
-    const texts = lines.filter(([ensembleId]) => ensembleId === id).map(([, text]) => text);
-    return { host, id, entries: parseJournals(texts, getMigrationDirectory(id)) };
-  });
 }
 
 /** The cause `failed` means that the host is up, and only the command has failed there. */
@@ -99,45 +105,47 @@ function listFailures(answers: Answers<Host, unknown>): [hostName: string, Faile
   return failures;
 }
 
-async function findOwnedByOthers(
-  host: Host,
-  copies: readonly JournalCopy[],
-  claimant: Claimant | undefined,
-): Promise<OtherInstallation[]> {
-  const others: OtherInstallation[] = [];
-  for (const copy of copies.filter((candidate) => candidate.host === host)) {
-    const owner = findLatestOwner(copy, copies);
-    if (!owner?.installDir) continue;
-    if (claimant && isClaimant(owner, claimant)) continue;
-    const releases = await readReleases(host, owner.installDir);
-    const release = releases.find(({ id }) => id === copy.id);
-    if (release) others.push({ ...release, owner: formatOwner(owner) });
+interface OwnedEnsemble {
+  readonly id: string;
+  readonly owner: Owner;
+  readonly installDir: string;
+}
+
+function listOwnedEnsembles(host: Host, allCopies: readonly JournalCopy[]): OwnedEnsemble[] {
+  const ensembles: OwnedEnsemble[] = [];
+  for (const copy of allCopies.filter((candidate) => candidate.host === host)) {
+    const owner = findLatestOwner(copy, allCopies);
+    // The host also has the journals of migrations, which name no ensemble's owner and no installation directory.
+    if (owner?.installDir) ensembles.push({ id: copy.id, owner, installDir: owner.installDir });
   }
-  return others;
+  return ensembles;
 }
 
-/**
- * Returns the current owner of the ensemble in `copy`. This host may have missed a takeover, so the copies on other
- * hosts are read too. But unrelated ensembles with the same port and directory have the same id, so a copy counts only
- * if it also has this host's last entry.
- */
-function findLatestOwner(copy: JournalCopy, copies: readonly JournalCopy[]): Owner | undefined {
-  const lastEntry = findOwningResource(copy.entries, "ensemble");
-  const isSameEnsemble = ({ id, entries }: JournalCopy) =>
-    id === copy.id && entries.some((entry) => isDeepStrictEqual(entry, lastEntry));
-  const allEntries = copies.filter(isSameEnsemble).flatMap(({ entries }) => entries);
-  return findOwningResource(allEntries, "ensemble");
-}
-
-function isClaimant(owner: Owner, { caller: { urns = [], instance }, lacksToken }: Claimant): boolean {
+function isClaimant(
+  owner: Owner,
+  { caller: { urns = [], instance }, treatsSameUrnAsOwn }: Claimant,
+): boolean {
   if (instance !== undefined && owner.instance === instance) return true;
-  const hasSameUrn = urns.some((urn) => owner.by.includes(urn));
-  // A first installation that was killed has never saved its token in Pulumi's state. The same command must be able to
-  // resume it.
-  if (owner.isInstalling) return hasSameUrn;
-  // Without its token, an existing resource has nothing else to compare.
-  if (lacksToken) return hasSameUrn;
-  return false;
+  const { by: ownerUrns, isInstalling } = owner;
+  const hasSameUrn = urns.some((urn) => ownerUrns.includes(urn));
+  if (!hasSameUrn) return false;
+  // A first installation that was killed has recorded its token on the hosts, but never in Pulumi's state. The same
+  // command must be able to resume that installation, so the URN is enough in that case too.
+  return Boolean(isInstalling || treatsSameUrnAsOwn);
+}
+
+/** Leaves out the ensembles that no longer have a release on the host. */
+async function readInstallations(
+  host: Host,
+  ensembles: readonly OwnedEnsemble[],
+): Promise<OtherInstallation[]> {
+  const installations: OtherInstallation[] = [];
+  for (const { id, owner, installDir } of ensembles) {
+    const releases = await readReleases(host, installDir);
+    const release = releases.find((candidate) => candidate.id === id);
+    if (release) installations.push({ ...release, owner: formatOwner(owner) });
+  }
+  return installations;
 }
 
 /** Returns `project/stack@TOKEN`. */
@@ -151,9 +159,9 @@ async function findOwnerless(
   copies: readonly JournalCopy[],
   args: WrittenEnsemble,
 ): Promise<OtherInstallation[]> {
-  const addressesWithOwner = copies
-    .filter(({ entries }) => findOwningResource(entries, "ensemble")?.installDir === args.installDir)
-    .map((copy) => copy.host.address);
+  // The installation would change whatever is in its directory, so an owner of any ensemble in that directory counts.
+  // The hosts are listed by address, because that is how a zoo.cfg names the members.
+  const addressesWithOwner = listAddressesWithOwner(copies, args.installDir);
   if (addressesWithOwner.includes(host.address)) return [];
 
   const release = await findAffectedRelease(host, args);

@@ -72,9 +72,8 @@ export function toMoveArgs(move: DataMove): MoveArgs {
     resumeChecks: move.resumeChecks,
     hasForwardedClients: hasForwardedClients || undefined,
     makeZnodesPersistent: args.makeZnodesPersistent,
-    // Even an empty list here tells the planners to keep the sessions of other clients. They use the addresses to
-    // recognise the consumers' sessions among them.
-    consumerAddresses: hasOtherClients ? (clients?.addresses ?? []) : undefined,
+    keepsOtherSessions: hasOtherClients,
+    consumerAddresses: clients?.consumerAndWriterAddresses,
     writerAddresses: args.consumers.flatMap(({ writers }: ConsumerArgs) => writers?.addresses ?? []),
   };
 }

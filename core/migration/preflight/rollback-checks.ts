@@ -22,7 +22,7 @@ import {
   checkCommandHostsUp,
   checkDownHostsStopped,
 } from "./clients/deferred-hosts";
-import { checkForeignClients, reportForeignClients } from "./clients/foreign-clients";
+import { checkClientsOfReplacedSource, checkForeignClients } from "./clients/foreign-clients";
 import type { Ensembles, ObservedRollback, ObservedTarget } from "./facts";
 import { checkPortsForwarded } from "./forwarding/check-forwarding";
 import { checkSourceConnectionLimit } from "./forwarding/connection-limits";
@@ -136,7 +136,7 @@ async function checkSourceClients(context: ObservedRollback): Promise<Problem[]>
   const clients = await classifyClients(context, source.withHosts(context.runtime), facts);
   const stop = { fix: formatStopInstructions(source), remedies: [toDisableRemedy(source.servers)] };
   const advice = advise`Find out whose it is, and end it for the time of the rollback. ${OR}Or cut it off. ${stop}`;
-  const problems = reportForeignClients(clients, { side: "source", isRollback: true });
+  const problems = checkClientsOfReplacedSource(clients);
   return problems.map((problem) => ({ ...problem, ...advice }));
 }
 

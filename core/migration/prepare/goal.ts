@@ -1,6 +1,6 @@
 /** Converts the user's arguments to the goal that `state/next.ts` decides from. */
 import { isHalfOfSourceRetired, type MigrationArgs } from "../inputs/args";
-import { matchesArgumentFingerprint } from "../plan/choices";
+import { hasSameChoices } from "../plan/choices";
 import type { Goal } from "../state/next";
 
 export function toGoal(args: MigrationArgs): Goal {
@@ -9,6 +9,6 @@ export function toGoal(args: MigrationArgs): Goal {
     finalized: args.finalized,
     isSourceRetired: isHalfOfSourceRetired(args),
     consumers: args.consumers.map(({ name }) => name),
-    isStillWanted: ({ plan }) => matchesArgumentFingerprint(plan, args),
+    isStillWanted: ({ plan }) => hasSameChoices(plan, args),
   };
 }

@@ -22,7 +22,7 @@ import { startStep } from "../../zookeeper/steps/service/start";
 import { listRebuiltRoots, observeConsumers } from "../declared-consumers";
 import { getRequestedRoute } from "../inputs/route";
 import { checkConsumersAvoidTarget } from "../preflight/clients/target-addresses";
-import { selectServingTarget } from "../preflight/data/target-roots";
+import { selectServingTarget } from "../preflight/data/serving-target";
 import type { MigrationContext } from "../state/context";
 import {
   findOverdueCustody,

@@ -30,7 +30,7 @@ import {
   removeForwardingStep,
 } from "../../zookeeper/steps/forwarding/steps";
 import { findForwardingDrift } from "../preflight/forwarding/drift";
-import { checkNewAddressesUnused } from "../preflight/forwarding/forwarded-clients";
+import { checkNewAddressesUnused } from "../preflight/forwarding/forwarding-unused";
 import { checkForwardingRepair } from "../preflight/forwarding/repair";
 import type { MigrationContext } from "../state/context";
 import { listDeferredHosts } from "../state/deferred-hosts";

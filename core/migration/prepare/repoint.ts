@@ -6,12 +6,12 @@ import { formatOperation, type ActiveSide, type Repointing } from "../../engine/
 import type { Route } from "../../engine/route";
 import type { Plan } from "../../engine/step";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { buildConsumerMove, checkConsumer, observeConsumerWithoutDownHosts } from "../declared-consumers";
+import { buildConsumerMove, checkConsumer, observeConsumerDeferringDownHosts } from "../declared-consumers";
 import type { MigrationArgs } from "../inputs/args";
 import { chooseRepointRoute } from "../inputs/repoint-route";
 import type { ReviewedChoices } from "../inputs/route";
 import { checkRouteAfterMove } from "../inputs/route-checks";
-import { attachArgumentFingerprint } from "../plan/choices";
+import { recordArguments } from "../plan/choices";
 import { planRepointStages } from "../plan/consumer-stages";
 import { checkAllHostsUpForOlderData } from "../preflight/clients/deferred-hosts";
 import type { History } from "../state/history";
@@ -35,7 +35,7 @@ export async function planRepoint(
 ): Promise<{ plan: Plan; observed: ConsumerState; route: Route }> {
   const operation: Repointing = { kind: "repoint", consumer: consumer.name, to };
   const context = { runtime, args: migration, history };
-  const observed = { ...(await observeConsumerWithoutDownHosts(context, consumer, operation)), staleHosts };
+  const observed = { ...(await observeConsumerDeferringDownHosts(context, consumer, operation)), staleHosts };
   const route = chooseRepointRoute(migration, history, { to, reviewed });
   const problems = [
     ...checkConsumer(buildConsumerMove(migration, observed, route), { healthMatters: false }),
@@ -50,7 +50,7 @@ export async function planRepoint(
     operation: deferredHosts.length > 0 ? { ...operation, deferredHosts } : operation,
     stages: planRepointStages(migration, observed, route),
   };
-  return { plan: attachArgumentFingerprint(plan, migration), observed, route };
+  return { plan: recordArguments(plan, migration), observed, route };
 }
 
 /**

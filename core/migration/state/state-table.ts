@@ -230,3 +230,13 @@ export const CONSUMER_STATES: Readonly<Record<ConsumerStateName, ConsumerRule>> 
 export function isRepointed(state: ConsumerStateName): boolean {
   return CONSUMER_STATES[state].up !== "repoint";
 }
+
+/** Whether the consumer awaits its repointing, and meanwhile has addresses that lead to the data through the forwarding. */
+export function isReachingDataByForwarding(state: ConsumerStateName): boolean {
+  return CONSUMER_STATES[state].reachesData === "by forwarding";
+}
+
+/** Whether a run has stopped the consumer's servers or paused its writers, and nothing has resumed them yet. */
+export function hasMoveHaltedWriters(state: ConsumerStateName): boolean {
+  return state === "stopped" || state === "paused";
+}

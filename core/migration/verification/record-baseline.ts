@@ -11,7 +11,8 @@ import { areWritesMissing, checkDataIntact } from "../../zookeeper/observation/d
 import { findHighestZxid } from "../../zookeeper/protocol/srvr";
 import type { ServerStatus } from "../../zookeeper/server/ensemble";
 import { getRecordedEnsemble } from "../inputs/sides";
-import { describeBaselineLoss, findDataBaseline } from "../preflight/data/data-baseline";
+import { describeBaselineLoss } from "../preflight/data/baseline-loss";
+import { findDataBaseline } from "../preflight/data/data-baseline";
 import type { MigrationSession } from "../session/open";
 import type { Session } from "../session/session";
 import { listUnsettledConsumers, type MigrationContext } from "../state/context";

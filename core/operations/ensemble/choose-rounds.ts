@@ -12,12 +12,9 @@
  * current data is elsewhere. The rounds are then adapted, so that they start no stopped server.
  */
 import { requireNoProblems } from "../../engine/errors";
+import { isAbandonedByMigration, isAbandonedByRollback } from "../../migration/ownership/abandoned-ensemble";
 import type { FoundMigration } from "../../migration/ownership/found-migrations";
-import {
-  awaitsStartByMove,
-  isAbandonedByMigration,
-  isAbandonedByRollback,
-} from "../../migration/ownership/other-migrations";
+import { awaitsStartByMove } from "../../migration/ownership/unfinished-move";
 import { needsChange } from "../../zookeeper/steps/install/drift";
 import { isDead } from "../../zookeeper/steps/install/observe";
 import {

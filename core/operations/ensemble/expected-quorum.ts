@@ -13,8 +13,8 @@
 import { ask, assumeIfUnknown } from "../../engine/ask";
 import type { Run } from "../../engine/journal";
 import type { Operation } from "../../engine/operation";
+import { isAbandonedByRollback } from "../../migration/ownership/abandoned-ensemble";
 import { findMigrationsOfEnsemble, type FoundMigration } from "../../migration/ownership/found-migrations";
-import { isAbandonedByRollback } from "../../migration/ownership/other-migrations";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";

@@ -7,8 +7,11 @@
  */
 import { getMigrationDirectory } from "../../journal/state-directory";
 import { readFinalizedIds } from "../../migration/discovery/finalized-marks";
-import { findMigrationsOfEnsemble, type FoundMigration } from "../../migration/ownership/found-migrations";
-import { isMigrationOver } from "../../migration/ownership/other-migrations";
+import {
+  findMigrationsOfEnsemble,
+  isMigrationOver,
+  type FoundMigration,
+} from "../../migration/ownership/found-migrations";
 import { isSourceOf } from "../../migration/ownership/recorded-ensembles";
 import { readHistory } from "../../migration/state/history";
 import { FINALIZED, readSituation, type Situation } from "../../migration/state/situation";

@@ -4,13 +4,13 @@
  * current data. Changes nothing.
  */
 import { listHostNames } from "../../arguments/hosts";
-import type { FoundMigration } from "../../migration/ownership/found-migrations";
 import {
   hasOutdatedCopy,
   isAbandonedByMigration,
-  isStoppedByMove,
   listRemainingConsumers,
-} from "../../migration/ownership/other-migrations";
+} from "../../migration/ownership/abandoned-ensemble";
+import type { FoundMigration } from "../../migration/ownership/found-migrations";
+import { isStoppedByMove } from "../../migration/ownership/unfinished-move";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
 import { formatEnableCommand } from "../../zookeeper/server/disable";
 import type { Ensemble } from "../../zookeeper/server/ensemble";

@@ -8,7 +8,8 @@
 import { requireNoProblems, type Problem } from "../../engine/errors";
 import { advise, OR, repair, SAME_COMMAND, unset, UP_WITH_REFRESH } from "../../engine/remedy";
 import { getRecordedEnsemble } from "../../migration/inputs/sides";
-import { findDataBaseline, offerBaselineLoss } from "../../migration/preflight/data/data-baseline";
+import { offerBaselineLoss } from "../../migration/preflight/data/baseline-loss";
+import { findDataBaseline } from "../../migration/preflight/data/data-baseline";
 import { checkNamesForMove } from "../../migration/preflight/network/moved-names";
 import { listDeferredSteps } from "../../migration/prepare/deferred-steps";
 import type { MigrationContext } from "../../migration/state/context";

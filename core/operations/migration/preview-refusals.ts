@@ -28,7 +28,8 @@ type Verdict =
 /** Also plans the deferred steps, because one of the checks depends on whether there are any. */
 export async function checkWork(context: PreviewContext, actions: readonly Action[]): Promise<Verdict> {
   // 1. The arguments must agree with Pulumi's state, with other migrations on the same hosts, and with the journal.
-  const retirementProblems = listRetirementProblems(context);
+  // If Pulumi's state has the data on the source, declaring its hosts gone for good (retired) needs consent.
+  const retirementProblems = checkRetiringSourceWithData(context, context.storedOnSource);
   if (retirementProblems.length > 0) return { kind: "refused", problems: retirementProblems };
   await requireOwnEnsembles(context);
   await checkMigration(context);
@@ -42,16 +43,6 @@ export async function checkWork(context: PreviewContext, actions: readonly Actio
   await checkBeforeActions(context, actions);
   if (actions.some(({ kind }) => kind === "finalize")) await checkBeforeFinalize(context);
   return { kind: "passed", work };
-}
-
-/**
- * To finalize without old hosts that cannot be reached, the operator declares them _retired_, that is, gone for good. If the last
- * `pulumi up` has left the data on the source, retiring its hosts gives up writes, and so needs consent.
- */
-function listRetirementProblems(context: PreviewContext): Problem[] {
-  const { storedOnSource: lastUpOnSource } = context;
-  if (!lastUpOnSource) return [];
-  return checkRetiringSourceWithData(context, lastUpOnSource);
 }
 
 /** Refuses if the ensemble that the last move has left behind accepts clients again. */

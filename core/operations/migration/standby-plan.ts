@@ -10,7 +10,7 @@ import type { Plan } from "../../engine/step";
 import { saveMigrationDiscovery } from "../../migration/discovery/saved-values";
 import type { MigrationArgs } from "../../migration/inputs/args";
 import { getRequestedRoute, type ReviewedChoices } from "../../migration/inputs/route";
-import { attachArgumentFingerprint } from "../../migration/plan/choices";
+import { recordArguments } from "../../migration/plan/choices";
 import { selectStandbyStages } from "../../migration/plan/standby";
 import { prepareMigration } from "../../migration/prepare/migration";
 import { planRollback } from "../../migration/prepare/rollback";
@@ -33,7 +33,7 @@ export async function planStandby(session: MigrationSession): Promise<Plan> {
   await checkMigration(context);
   const movePlan = await (to === "target" ? planLiveMigration(context, progress) : planLiveRollback(context));
   const operation: Move = { kind: "move", to, standby: true };
-  return attachArgumentFingerprint({ ...movePlan, operation, stages: selectStandbyStages(movePlan) }, args);
+  return recordArguments({ ...movePlan, operation, stages: selectStandbyStages(movePlan) }, args);
 }
 
 async function planLiveMigration(context: MigrationContext, progress: Progress): Promise<Plan> {

@@ -16,7 +16,7 @@ import type { Progress } from "../../engine/progress";
 import { discoverMigration } from "../../migration/discovery/discover";
 import type { MigrationArgs } from "../../migration/inputs/args";
 import { getMigrationId } from "../../migration/inputs/migration-id";
-import { isAbandonedByRollback } from "../../migration/ownership/other-migrations";
+import { isAbandonedByRollback } from "../../migration/ownership/abandoned-ensemble";
 import { withMigrationRuntime, withSessionOnHosts } from "../../migration/session/open";
 import { findOtherOwner, formatPreviousOwnerMessage } from "../../migration/session/owner";
 import type { Caller } from "../../migration/session/progress";

@@ -13,8 +13,8 @@ import type { Plan } from "../../engine/step";
 import { buildTimeline } from "../../engine/timeline";
 import { requireTrustedCommands } from "../../migration/declared-consumers";
 import type { RepointArgs } from "../../migration/inputs/args";
-import { matchesArgumentFingerprint } from "../../migration/plan/choices";
-import { checkRootsBeforeRepointing } from "../../migration/preflight/data/target-roots";
+import { hasSameChoices } from "../../migration/plan/choices";
+import { checkRootsBeforeRepointing } from "../../migration/preflight/data/claimed-roots";
 import { planRepoint, type RepointRequest } from "../../migration/prepare/repoint";
 import type { Session } from "../../migration/session/session";
 import type { MigrationContext } from "../../migration/state/context";
@@ -51,7 +51,7 @@ export async function repointConsumer(
 
 /** Decides by the journal whether the consumer needs a new repointing, the resumption of one, or nothing. */
 export function decideAction({ consumer, migration, to }: RepointRequest, history: History): RepointAction {
-  const isStillWanted = (run: Run) => matchesArgumentFingerprint(run.plan, migration);
+  const isStillWanted = (run: Run) => hasSameChoices(run.plan, migration);
   return decideRepointAction(history, { consumer: consumer.name, to }, isStillWanted);
 }
 

@@ -21,8 +21,8 @@ list_ancestors() (
   done
 )
 
-# descends_from ANCESTOR_PID PID
-descends_from() { list_ancestors "$2" | grep -qxF -e "$1"; }
+# is_self_or_ancestor_of ANCESTOR_PID PID
+is_self_or_ancestor_of() { list_ancestors "$2" | grep -qxF -e "$1"; }
 
 # list_descendants PID
 # Prints the process itself and all of its descendants.

@@ -49,7 +49,7 @@ test.each([
   async (holder, code, moved) => {
     const servers = [
       fakeServer("source", OLD, [OLD, NEW]),
-      { ...fakeServer("target", NEW, [OLD, NEW]), installedPath: "/installed" },
+      { ...fakeServer("target", NEW, [OLD, NEW]), identifyingFile: "/installed" },
     ];
     for (const { host } of servers) host.run = async () => ({ code, stdout: "", stderr: "" });
     expect(await findTakenAddresses(servers)).toEqual([{ ...moved, holder, takesLogin: true }]);

@@ -8,7 +8,7 @@ import type { Operation, Repointing } from "../../../core/engine/operation";
 import { createMoveOperation } from "../../../core/engine/operation";
 import { listSteps, type JsonObject, type Step } from "../../../core/engine/step";
 import { JOURNAL_FORMAT, toStoredPlan } from "../../../core/engine/stored-plan";
-import { attachArgumentFingerprint } from "../../../core/migration/plan/choices";
+import { recordArguments } from "../../../core/migration/plan/choices";
 import { checkResume, prepareUndo } from "../../../core/migration/session/check-run";
 import type { MigrationArgs } from "../../../core/migration/inputs/args";
 import { planOperationOffline } from "../../../core/migration/plan/offline";
@@ -50,10 +50,7 @@ const OPERATIONS = (["target", "source"] as const).flatMap((to): Operation[] => 
 
 /** Builds a run in which every step has begun and none has finished. */
 function buildRunWithAllStepsBegun(args: MigrationArgs, operation: Operation = MIGRATION): Run {
-  const plan = attachArgumentFingerprint(
-    { ...planOperationOffline(args, operation), title: "", operation },
-    args,
-  );
+  const plan = recordArguments({ ...planOperationOffline(args, operation), title: "", operation }, args);
   return buildFakeRun({ plan, begunSteps: listSteps(plan) });
 }
 
@@ -103,7 +100,7 @@ test("a run with steps and values that depend on observed facts is resumed and u
   const args = buildArgs();
   const { from, to } = getMoveEnsembles(args, "source");
   const clients = {
-    addresses: ["fe80::1"],
+    consumerAndWriterAddresses: ["fe80::1"],
     consumerHosts: [],
     direct: [],
     foreign: [],

@@ -3,7 +3,7 @@ import type { Run } from "../../../core/engine/journal";
 import type { Operation } from "../../../core/engine/operation";
 import { createMoveOperation } from "../../../core/engine/operation";
 import { listSteps } from "../../../core/engine/step";
-import { attachArgumentFingerprint } from "../../../core/migration/plan/choices";
+import { recordArguments } from "../../../core/migration/plan/choices";
 import type { MigrationArgs } from "../../../core/migration/inputs/args";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { createStepDescriber } from "../../../core/migration/session/match-arguments";
@@ -31,7 +31,7 @@ const args = ({ source, consumer, migration }: Change = {}): MigrationArgs =>
   });
 
 const getChoicesFingerprint = (args: MigrationArgs, operation: Operation) =>
-  attachArgumentFingerprint({ ...buildTestPlan(), operation }, args).choices;
+  recordArguments({ ...buildTestPlan(), operation }, args).choices;
 
 const BACK = createMoveOperation("source");
 const REPOINT: Operation = { kind: "repoint", consumer: "ck", to: "target" };

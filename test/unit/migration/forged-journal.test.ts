@@ -8,7 +8,7 @@ import { createMoveOperation } from "../../../core/engine/operation";
 import { listSteps } from "../../../core/engine/step";
 import { JOURNAL_FORMAT, toStoredPlan, type StoredPlan } from "../../../core/engine/stored-plan";
 import { getMigrationDirectory } from "../../../core/journal/state-directory";
-import { attachArgumentFingerprint } from "../../../core/migration/plan/choices";
+import { recordArguments } from "../../../core/migration/plan/choices";
 import type { MigrationArgs } from "../../../core/migration/inputs/args";
 import { moveData } from "../../../core/operations/migration/move";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
@@ -116,7 +116,7 @@ test("a forged run is not resumed, though it has the fingerprint of the argument
   writeJournal(
     args,
     buildInterruptedMoveEntries(buildTouchStep(proof), {
-      choices: attachArgumentFingerprint(planMoveOffline(args, "target"), args).choices,
+      choices: recordArguments(planMoveOffline(args, "target"), args).choices,
     }),
   );
   expect(await runPreview(args)).toContain(`touch ${proof}`);

@@ -1,4 +1,5 @@
 /** Tests when the checks of a migration run, and how often. The hosts are fakes. */
+import { warnOfShortInitLimit } from "../../../core/migration/preflight/data/data-warnings";
 import { setServerState, OLD, buildMigrationArgs, fake, NEW, runPreview } from "./fake-migration";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { CommandFailed } from "../../../core/engine/errors";
@@ -11,7 +12,6 @@ import {
   warnOfOtherNetwork,
 } from "../../../core/migration/preflight/network/quorum-network";
 import { toStepArguments } from "../../../core/migration/inputs/step-arguments";
-import { warnOfShortInitLimit } from "../../../core/migration/preflight/warnings";
 import { SNAPSHOT_END_MARK } from "../../../core/zookeeper/protocol/files/snapshot";
 import { listFilesScript } from "../../../core/zookeeper/server/data/data-directory";
 import { readHistory } from "../../../core/migration/state/history";

@@ -4,14 +4,14 @@ import type { ActiveSide, Operation } from "../../../core/engine/operation";
 import { createMoveOperation, formatOperation } from "../../../core/engine/operation";
 import type { Plan, Step } from "../../../core/engine/step";
 import { JOURNAL_FORMAT, toStoredPlan } from "../../../core/engine/stored-plan";
+import { listRemainingConsumers } from "../../../core/migration/ownership/abandoned-ensemble";
 import { readHistory } from "../../../core/migration/state/history";
 import {
   findMigrationsOnHosts,
   readJournalsScript,
 } from "../../../core/migration/ownership/found-migrations";
-import { listRemainingConsumers } from "../../../core/migration/ownership/other-migrations";
 import { RELEASE_PLAN } from "../../../core/migration/ownership/claims";
-import { attachArgumentFingerprint } from "../../../core/migration/plan/choices";
+import { recordArguments } from "../../../core/migration/plan/choices";
 import { Refusal } from "../../../core/engine/errors";
 import { reconstructRuns } from "../../../core/engine/journal";
 import { observeClaims } from "../../../core/migration/ownership/observe-claims";
@@ -93,7 +93,7 @@ describe("another migration", () => {
 
   /** Builds the journal of a migration whose arguments differ from the sample's by `changes`. */
   function buildJournalOf(changes: object, runs: readonly RunSpec[], at = "2026-01-02T03:04:05Z"): Entry[] {
-    const { places, endpoints } = attachArgumentFingerprint(
+    const { places, endpoints } = recordArguments(
       { ...buildTestPlan([]), operation: MIGRATION },
       parseWith(changes),
     );

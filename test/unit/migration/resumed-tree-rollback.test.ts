@@ -1,7 +1,7 @@
 /** A rollback by `tree` deletes what the target lacks, and may have been interrupted because the target lost its data. */
 import { buildHistoryAfterMove, buildMigrationArgs, fake, NEW, setServerState } from "./fake-migration";
 import { checkBeforeActions } from "../../../core/operations/migration/checks";
-import { attachArgumentFingerprint } from "../../../core/migration/plan/choices";
+import { recordArguments } from "../../../core/migration/plan/choices";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { toGoal } from "../../../core/migration/prepare/goal";
 import { toStepArguments } from "../../../core/migration/inputs/step-arguments";
@@ -24,7 +24,7 @@ function checkBeforeResuming(stat: { ctime: number; cversion: number }, options:
   const results = new Map([["verify copy", { znodes: 4, bytes: 0, copiedZxid: "1", stamps: [STAMP] }]]);
   const history = readHistory([
     ...buildHistoryAfterMove(args, results).runs,
-    buildFakeRun({ id: "run-2", plan: attachArgumentFingerprint(planMoveOffline(args, "source"), args) }),
+    buildFakeRun({ id: "run-2", plan: recordArguments(planMoveOffline(args, "source"), args) }),
   ]);
   const actions = decideNextActions(history, toGoal(args));
   expect(actions.map(({ kind }) => kind)).toEqual(["resume"]);

@@ -1,13 +1,15 @@
 /**
- * Refuses a move that would cut off *foreign* clients: those that belong to no declared consumer (`clients.ts`), so
- * that nothing gives them the new addresses. It is also refused if there are *unlisted* connections, which a server
- * counts but its host does not show, because these may be foreign too.
+ * Refuses a move that would cut off *foreign* clients: those that belong to no declared consumer, so that nothing gives
+ * them the new addresses. A server may also count more connections than its host shows among its sockets. Nobody knows
+ * whose these *unlisted* connections are, so they are refused too.
  *
- * | move      | side   | its clients are disconnected because | `acceptForeignClients` overrides the refusal |
- * | --------- | ------ | ------------------------------------ | -------------------------------------------- |
- * | migration | source | the source is stopped                | yes ({@link checkForeignClients})            |
- * | rollback  | target | the target is stopped                | yes ({@link checkForeignClients})            |
- * | rollback  | source | its data is replaced, if it serves   | no ({@link reportForeignClients})            |
+ * A move disconnects clients in three cases:
+ * 1. A migration stops the source.
+ * 2. A rollback stops the target.
+ * 3. A rollback finds that somebody has started the source again, and has to stop it in order to replace its data.
+ *
+ * In the first two cases, the user can set `acceptForeignClients` to cut the clients off, and the problems here advise
+ * that. In the third case the option has no effect, so the caller replaces their advice.
  */
 import { defineProblem, type Problem } from "../../../engine/errors";
 import type { ActiveSide } from "../../../engine/operation";
@@ -25,56 +27,61 @@ const ACCEPT_FOREIGN_CLIENTS = setting("acceptForeignClients", true);
 
 type OtherClients = Pick<ClassifiedClients, "foreign" | "completeness">;
 
-/** A row of the table above. */
-interface DisconnectingMove {
+/** One case of the header. */
+interface Shutdown {
+  readonly stoppedSide: ActiveSide;
   readonly isRollback: boolean;
-  readonly side: ActiveSide;
 }
 
-/** Checks the clients of the side that a move stops, unless the user has accepted cutting them off. */
+const MIGRATION_STOPS_SOURCE: Shutdown = { stoppedSide: "source", isRollback: false };
+const ROLLBACK_STOPS_TARGET: Shutdown = { stoppedSide: "target", isRollback: true };
+const ROLLBACK_REPLACES_SOURCE: Shutdown = { stoppedSide: "source", isRollback: true };
+
+/**
+ * Cases 1 and 2: checks the clients of the side that the move leaves, unless the user has accepted cutting them off.
+ */
 export function checkForeignClients(
   args: Pick<MigrationArgs, "acceptForeignClients">,
   others: OtherClients,
   stoppedSide: ActiveSide = "source",
 ): Problem[] {
   if (args.acceptForeignClients) return [];
-  // Only a rollback stops the target.
-  return reportForeignClients(others, { side: stoppedSide, isRollback: stoppedSide === "target" });
+  return reportClients(others, stoppedSide === "source" ? MIGRATION_STOPS_SOURCE : ROLLBACK_STOPS_TARGET);
 }
 
-/**
- * Returns a problem for each foreign client, and for each server that may have more, regardless of
- * `acceptForeignClients`.
- */
-export function reportForeignClients(clients: OtherClients, move: DisconnectingMove): Problem[] {
+/** Case 3: checks the clients of a source that serves although a rollback is about to replace its data. */
+export function checkClientsOfReplacedSource(others: OtherClients): Problem[] {
+  return reportClients(others, ROLLBACK_REPLACES_SOURCE);
+}
+
+/** Returns a problem for each foreign client, and for each server that may have more. */
+function reportClients(clients: OtherClients, shutdown: Shutdown): Problem[] {
   const problems: Problem[] = [];
   for (const [client, count] of countConnectionsByClient(clients.foreign))
-    problems.push(foreignClientProblem(client, count, move));
+    problems.push(foreignClientProblem(client, count, shutdown));
   for (const [server, completeness] of clients.completeness)
-    problems.push(...checkUnlistedConnections(server, completeness, move));
+    problems.push(...checkUnlistedConnections(server, completeness, shutdown));
   return problems;
 }
 
-function checkUnlistedConnections(
-  server: string,
-  completeness: Completeness,
-  { side, isRollback }: DisconnectingMove,
-): Problem[] {
+/** @param completeness whether the host has listed all connections that the server counts */
+function checkUnlistedConnections(server: string, completeness: Completeness, shutdown: Shutdown): Problem[] {
   switch (completeness.kind) {
     case "complete":
       return [];
     case "incomplete": {
+      // This completes the message's "the check found …".
       const finding = `that it counts ${formatConnectionCount(completeness.count)} more than its host shows`;
-      return [unlistedConnectionsProblem(server, side, finding)];
+      return [unlistedConnectionsProblem(server, shutdown.stoppedSide, finding)];
     }
     case "requestFailed":
       // The host is up, but has failed to list the connections. A rollback can do without one of the old hosts.
-      if (isRollback && side === "source") return [];
+      if (shutdown === ROLLBACK_REPLACES_SOURCE) return [];
       return [offerCuttingOff(unobservedProblem(server, "its clients", completeness.failure))];
     case "unknown":
       // The server hangs, or its host is down. That must not block a rollback, for which it may be the very reason.
-      if (isRollback) return [];
-      return [unlistedConnectionsProblem(server, side, completeness.reason)];
+      if (shutdown.isRollback) return [];
+      return [unlistedConnectionsProblem(server, shutdown.stoppedSide, completeness.reason)];
   }
 }
 
@@ -101,7 +108,7 @@ const unlistedConnectionsProblem = defineProblem(
 
 export const foreignClientProblem = defineProblem(
   "foreign-clients",
-  (where: string, count: number, { side, isRollback }: DisconnectingMove) => {
+  (where: string, count: number, { stoppedSide: side, isRollback }: Shutdown) => {
     const firstAdvice = isRollback
       ? "Find out whose it is."
       : "With a live move and forwardClientPort, it keeps working through the old addresses; set strategy: live and forwardClientPort: true to see what prevents that. Or find out whose it is.";

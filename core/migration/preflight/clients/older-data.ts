@@ -1,6 +1,7 @@
 /**
- * Checks and describes what it means for the consumers if ZooKeeper restarts on *older data*, and so forgets writes that it has
- * acknowledged. That happens in a rollback without the target's files, and when a managed ensemble has lost its newest data.
+ * Checks and describes what it means for the consumers if ZooKeeper restarts on *older data*, and so forgets writes
+ * that it has acknowledged. That happens in a rollback without the target's files, and when a managed ensemble has lost
+ * its newest data.
  */
 import type { ConsumerArgs } from "../../../consumers/driver";
 import { getConsumerDriver, type Consumer } from "../../../consumers/drivers";
@@ -9,14 +10,24 @@ import type { ActiveSide } from "../../../engine/operation";
 import type { Row } from "../../../report/model";
 import { buildConsumerContext } from "../../declared-consumers";
 import type { MigrationContext } from "../../state/context";
-import { CONSUMER_STATES } from "../../state/state-table";
+import { isReachingDataByForwarding } from "../../state/state-table";
 
-/** Lists the consumers that may have reached the side since it became active. The others have nothing to lose there. */
-export function listConsumersThatUsed({ args, history }: MigrationContext, side: ActiveSide): Consumer[] {
+/**
+ * Lists the consumers that may have used the active side, whose writes are about to be lost. The others have nothing to
+ * lose.
+ */
+export function listConsumersThatUsed(
+  { args, history }: MigrationContext,
+  activeSide: ActiveSide,
+): Consumer[] {
   return args.consumers.filter(({ name }) => {
-    const { on, perhapsOn } = history.getPlacement(name);
-    const { reachesData } = CONSUMER_STATES[history.getConsumerState(name)];
-    return on === side || perhapsOn === side || reachesData === "by forwarding";
+    const placement = history.getPlacement(name);
+    const worksThere = placement.on === activeSide;
+    // An interrupted repointing may already have started the consumer's servers on its destination.
+    const mayHaveStartedThere = placement.perhapsOn === activeSide;
+    // A forwarded consumer still has the other side's addresses, but the forwarding always leads to the active side.
+    const isForwardedThere = isReachingDataByForwarding(history.getConsumerState(name));
+    return worksThere || mayHaveStartedThere || isForwardedThere;
   });
 }
 
@@ -44,12 +55,13 @@ const UNDECLARED_CLICKHOUSE_WARNING =
   "a ClickHouse that is not declared as a consumer loses inserts unless its tables are detached first";
 
 /**
- * Returns the rows that the preview shows.
- * @param data what the ensemble continues with, and what is lost
+ * Returns the rows that the preview shows, each a label and a text.
+ * @param data a text that says what the ensemble continues with, and what is lost
  */
 export function describeOlderData(data: string, consumers: readonly ConsumerArgs[]): Row[] {
   const adviceRows: Row[] = [];
-  // A loss of data comes first, because the confirmation may have room for only one warning.
+  // This warning precedes the consumers' own warnings, because it is about a loss of data, and the prompt that asks the
+  // operator to confirm may show only the first warning.
   const warningRows: Row[] = [["Warning", UNDECLARED_CLICKHOUSE_WARNING]];
   for (const consumer of consumers) {
     const { olderData } = getConsumerDriver(consumer);

@@ -8,7 +8,7 @@ import { isManaged } from "../../../zookeeper/config/target";
 import { listServerNames } from "../../../zookeeper/server/ensemble";
 import type { StoppedTarget } from "../../../zookeeper/steps/tree/start-target";
 import type { MigrationContext } from "../../state/context";
-import { isMoveToTarget } from "./earlier-copies";
+import { isMoveToTarget } from "./earlier-migrations";
 
 /**
  * Finds out whether a move has to start the target first, and which of its servers have outdated data.

@@ -1,6 +1,6 @@
 /**
  * Refuses a migration that would replace data on the target which exists nowhere else. A new move may replace only what earlier
- * moves have copied there, because the source has all of that. `earlier-copies.ts` finds those copies in the journals.
+ * moves have copied there, because the source has all of that. The files `earlier-*.ts` find those copies in the journals.
  */
 import type { Problem } from "../../../engine/errors";
 import {
@@ -14,7 +14,9 @@ import { holdsCopy } from "../../state/custody";
 import type { History } from "../../state/history";
 import { classifyClients } from "../clients/clients";
 import { checkOverwrittenWrites } from "../split-brain/overwritten-writes";
-import { findHistoriesOfTarget, findOwnerOfWholeCopy, listCopiedTrees } from "./earlier-copies";
+import { findHistoriesOfTarget } from "./earlier-migrations";
+import { listCopiedTrees } from "./earlier-tree-copies";
+import { findOwnerOfWholeCopy } from "./earlier-whole-copy";
 
 /** Returns the problems that forbid replacing all the target's data. */
 export async function checkTargetReplaceable(

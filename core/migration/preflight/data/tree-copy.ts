@@ -1,9 +1,15 @@
 /**
- * Checks that the strategy `tree` can copy its subtrees (the *roots*) exactly, and copy them back. It works as an ordinary
- * client, so ACLs can keep it from reading or writing a znode, and it cannot reproduce containers and TTL znodes.
+ * Checks that the strategy `tree` can copy its subtrees (the *roots*) exactly, and copy them back. It works as an
+ * ordinary client, which has two limits:
+ * - ACLs can keep it from reading or writing a znode. Every znode is copied there and, in a rollback, back, so its ACL
+ *   is tested against both ensembles. An `AclSubject` says how one ensemble treats ACLs: whether they restrict our
+ *   login, and which schemes it accepts.
+ * - It cannot reproduce containers and TTL znodes. These are refused, unless the user has set `makeZnodesPersistent`.
+ *
+ * A `Namespace` is a client's access to one ensemble's tree, and a *survey* is a walk over the roots that notes the
+ * unusual ACLs.
  */
 import type { Problem } from "../../../engine/errors";
-import type { ActiveSide } from "../../../engine/operation";
 import type { Route } from "../../../engine/route";
 import { isEnabled } from "../../../zookeeper/config/setting-values";
 import { getTargetSettings, isManaged } from "../../../zookeeper/config/target";
@@ -17,27 +23,29 @@ import {
   type AclSubject,
   type Namespace,
 } from "../../../zookeeper/tree";
+import type { TreeSurvey } from "../../../zookeeper/tree/survey";
 import { omitServers } from "../../inputs/sides";
 import type { MigrationContext } from "../../state/context";
+import type { History } from "../../state/history";
 import type { ObservedMigration } from "../facts";
 import { hasAuthProvider } from "../settings/check-live";
+import { openServingTarget } from "./serving-target";
 import { surveyRoots } from "./source-data";
-import { openServingTarget } from "./target-roots";
 
 export async function checkTreeMigration(migration: ObservedMigration): Promise<Problem[]> {
   const { args, source } = migration;
   const survey = await surveyRoots(migration);
-  const { namespace } = survey;
-  const target = toTargetAclSubject(migration, namespace);
-  const obstacles = await listAclObstacles(namespace, survey, [toAclSubject(namespace), target]);
-  const aclProblems = obstacles.flatMap(({ problems }) => problems);
+  const { namespace: sourceNamespace, roots, excluded } = survey;
+
+  const bothSides = [toAclSubject(sourceNamespace), toTargetAclSubject(migration, sourceNamespace)];
+  const aclProblems = await checkAcls(sourceNamespace, survey, bothSides);
   if (args.makeZnodesPersistent) return aclProblems;
-  const expiring = await checkNoExpiringZnodes(source, survey);
+  const expiring = await checkNoExpiringZnodes(source, { roots, excluded });
   return [...aclProblems, ...expiring.problems];
 }
 
 /**
- * Checks the ACLs on both sides, because the rollback reads the target's znodes and replaces the source's.
+ * Surveys the trees of both ensembles, because the rollback reads the target's znodes and replaces the source's.
  * @param notServing the servers of both sides that do not serve
  */
 export async function checkTreeRollback(
@@ -46,27 +54,49 @@ export async function checkTreeRollback(
   notServing: ReadonlySet<string>,
 ): Promise<Problem[]> {
   if (roots.length === 0) return [];
-  const selectServing = (side: ActiveSide) => omitServers(runtime.ensemble(side), notServing);
-  const migration = history.findLastMoveTo("target");
-  const copyParams = migration ? copyBulk.findParams(migration.plan) : undefined;
-  const excluded = copyParams?.excluded ?? [];
-  const subtrees = { from: selectServing("target"), to: selectServing("source"), roots, excluded };
-  const spec = buildTreeCopySpec(runtime, subtrees);
-  const sides = [spec.from, spec.to];
-  const obstacles = await Promise.all(
-    sides.map(async (side) =>
-      listAclObstacles(side, await surveyTree(side, roots, spec), sides.map(toAclSubject)),
-    ),
-  );
-  const aclProblems = obstacles.flat().flatMap(({ problems }) => problems);
+  const target = omitServers(runtime.ensemble("target"), notServing);
+  const source = omitServers(runtime.ensemble("source"), notServing);
+  const excluded = listPathsExcludedByMigration(history);
+  const {
+    from: targetNamespace,
+    to: sourceNamespace,
+    excluded: isExcluded,
+  } = buildTreeCopySpec(runtime, { from: target, to: source, roots, excluded });
+
+  const surveyAndCheckAcls = async (namespace: Namespace) => {
+    const survey = await surveyTree(namespace, roots, { excluded: isExcluded });
+    return checkAcls(namespace, survey, [toAclSubject(targetNamespace), toAclSubject(sourceNamespace)]);
+  };
+  const problemsBySide = await Promise.all([
+    surveyAndCheckAcls(targetNamespace),
+    surveyAndCheckAcls(sourceNamespace),
+  ]);
+  const aclProblems = problemsBySide.flat();
   if (args.makeZnodesPersistent) return aclProblems;
-  const expiring = await checkNoExpiringZnodes(subtrees.from, subtrees);
+  const expiring = await checkNoExpiringZnodes(target, { roots, excluded });
   return [...aclProblems, ...expiring.problems];
 }
 
+/** A rollback leaves out the same paths below the roots as the migration did. */
+function listPathsExcludedByMigration(history: History): readonly string[] {
+  const migration = history.findLastMoveTo("target");
+  if (!migration) return [];
+  return copyBulk.findParams(migration.plan)?.excluded ?? [];
+}
+
+/** Refuses the znodes of one surveyed tree whose ACLs would stop the copy on either side. */
+async function checkAcls(
+  namespace: Namespace,
+  survey: TreeSurvey,
+  bothSides: readonly AclSubject[],
+): Promise<Problem[]> {
+  const obstacles = await listAclObstacles(namespace, survey, bothSides);
+  return obstacles.flatMap(({ problems }) => problems);
+}
+
 /**
- * Describes how the target treats ACLs: whether they restrict our login, and which schemes it accepts. An existing target is
- * asked. A target that we install may not exist yet, so its arguments have to tell.
+ * An existing target is asked how it treats ACLs. A managed target may not be installed yet, so its arguments have to
+ * tell.
  */
 function toTargetAclSubject(migration: ObservedMigration, source: Namespace): AclSubject {
   const { target } = migration.args;
@@ -76,6 +106,8 @@ function toTargetAclSubject(migration: ObservedMigration, source: Namespace): Ac
   return {
     name: "target",
     async isExempt() {
+      // We log in to both ensembles with the same credentials, so our identities on the source are those on the target
+      // too.
       const identities = (await source.identities?.()) ?? [];
       return isEnabled(settings, "skipACL") || identities.some(({ id }) => id === superDigest);
     },

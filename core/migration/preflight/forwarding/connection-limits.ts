@@ -1,6 +1,17 @@
 /**
- * Checks that forwarded clients fit within the destination's `maxClientCnxns`. ZooKeeper applies that limit to each client
- * address, and all clients that one host forwards arrive from that host's address. Pure.
+ * Checks that forwarded clients fit within the destination's `maxClientCnxns`. Pure.
+ *
+ * ZooKeeper applies that limit to each client address. But all clients that one host forwards arrive from that host's
+ * address, and so have to share it. The proxy on the forwarding host divides it like this:
+ * - All clients together get at most the destination's limit (`total`).
+ * - One client address gets at most half of that, so that it cannot lock the others out.
+ * - One client address also keeps the limit that it had on the forwarding host's own server (`perAddress`).
+ *
+ * For example, if both ensembles have the default of 60, one old host forwards 60 connections in all, and 30 for one
+ * address. A limit of 0 means none.
+ *
+ * So a limit can be too low in two ways. If the current connections do not fit, the move is refused. If they fit, but
+ * one address could open fewer connections than before, the preview warns.
  */
 import type { ComparedWarning } from "../../../engine/compared-warning";
 import type { Problem } from "../../../engine/errors";
@@ -16,31 +27,20 @@ import type { Client } from "../../../zookeeper/observation/clients";
 import type { EnsemblePair } from "../../../zookeeper/server/ensemble";
 import { getConnectionLimits } from "../../../zookeeper/server/forwarding-pairs";
 
+/** One client address gets at most the destination's limit divided by this. */
+const SHARE_DIVISOR = 2;
+
 /**
- * The advised limit, as a multiple of the current connections. The proxy gives one client address at most half of the
- * destination's limit, and the rest leaves room for connections that are opened later.
+ * The advised limit, as a multiple of the current connections. If all came from one address, twice as many would barely
+ * do.
  */
 const HEADROOM_FACTOR = 3;
 
 /**
- * Returns a `maxClientCnxns` for the target that passes {@link checkConnectionLimit}, and causes no warning.
- * @param perAddress the limit that the proxy applies to each client address
+ * Checks the target's limit before a migration. Assumes the worst case, in which all clients reconnect through one old
+ * host.
  */
-export function recommendConnectionLimit(clients: readonly Client[], perAddress: number): number {
-  return Math.max(HEADROOM_FACTOR * clients.length, getSufficientLimit(perAddress));
-}
-
-/**
- * Returns the destination's `maxClientCnxns` at which one forwarded client address still gets `perAddress` connections,
- * or ZooKeeper's default if that is lower. It is twice as much, because the proxy gives one address at most half of the
- * limit.
- */
-function getSufficientLimit(perAddress: number): number {
-  return 2 * Math.min(perAddress, DEFAULT_MAX_CLIENT_CONNECTIONS);
-}
-
-/** Checks the target's limit before a migration. Assumes the worst case, in which all clients reconnect through one old host. */
-export function checkConnectionLimit(clients: readonly Client[], target: TargetArgs): Problem[] {
+export function checkTargetConnectionLimit(clients: readonly Client[], target: TargetArgs): Problem[] {
   const limit = readInteger(getTargetSettings(target), "maxClientCnxns");
   if (fitsThroughOneProxy(clients, limit)) return [];
   return [
@@ -50,31 +50,14 @@ export function checkConnectionLimit(clients: readonly Client[], target: TargetA
       message:
         `the limit of ${limit} for each address leaves too little room for the source's connections. ` +
         "With forwardClientPort, they may all come through one old host.",
-      fix: `To go on, ${formatSettingAdvice(target, "maxClientCnxns", HEADROOM_FACTOR * clients.length)}. A value of 0 means no limit.`,
+      fix: `To go on, ${formatSettingAdvice(target, "maxClientCnxns", getLimitForCurrentClients(clients))}. A value of 0 means no limit.`,
     },
   ];
 }
 
 /**
- * Warns if a forwarded client would get fewer connections than it may have now. The advised value is never below the source's
- * limit, so `warnings.ts` shows this warning instead of the general one about a lowered `maxClientCnxns`.
- */
-export function warnOfSharedConnectionLimit(move: EnsemblePair, target: TargetArgs): ComparedWarning[] {
-  // The proxy applies the source's `maxClientCnxns` to each client address, and the target's to all of them together.
-  const { perAddress: sourceLimit, total: targetLimit } = getConnectionLimits(move);
-  const isUnlimited = targetLimit === 0;
-  if (isUnlimited || targetLimit >= getSufficientLimit(sourceLimit)) return [];
-  const shareOfOneAddress = Math.ceil(targetLimit / 2);
-  const advised = Math.max(sourceLimit, getSufficientLimit(sourceLimit));
-  return [
-    `maxClientCnxns is ${sourceLimit} on the old servers, and ${targetLimit} on the new ones. The clients that an old host forwards share that limit, ` +
-      `and one address gets at most ${shareOfOneAddress} of its connections. To make room, ${formatSettingAdvice(target, "maxClientCnxns", advised)}`,
-  ];
-}
-
-/**
- * Checks the source's limit before a rollback. That limit cannot be raised, so the clients are assumed to stay spread over the
- * hosts as they are. A client that is refused at one address tries the next.
+ * Checks the source's limit before a rollback. That limit cannot be raised, so the clients are assumed to stay spread
+ * over the hosts as they are. A client that is refused at one address tries the next.
  */
 export function checkSourceConnectionLimit(move: EnsemblePair, clients: readonly Client[]): Problem[] {
   const { total: limit } = getConnectionLimits(move);
@@ -91,14 +74,51 @@ export function checkSourceConnectionLimit(move: EnsemblePair, clients: readonly
     }));
 }
 
-/** Such as `the source's assumed maxClientCnxns of 60`. */
-export function formatDestinationLimit(move: EnsemblePair): string {
-  const { side, maxClientCnxns } = move.to;
-  return `the ${side}'s ${maxClientCnxns === undefined ? "assumed " : ""}maxClientCnxns of ${getConnectionLimits(move).total}`;
+/**
+ * Warns before a migration if one forwarded client address would get fewer connections than the source allows it now.
+ */
+export function warnOfSharedConnectionLimit(move: EnsemblePair, target: TargetArgs): ComparedWarning[] {
+  const { perAddress: sourceLimit, total: targetLimit } = getConnectionLimits(move);
+  const limitForFullShare = getLimitForFullShare(sourceLimit);
+  const isUnlimited = targetLimit === 0;
+  if (isUnlimited || targetLimit >= limitForFullShare) return [];
+
+  const shareOfOneAddress = Math.ceil(targetLimit / SHARE_DIVISOR);
+  // A value below the source's limit would only lead to another warning, about a lowered setting.
+  const advised = Math.max(sourceLimit, limitForFullShare);
+  return [
+    `maxClientCnxns is ${sourceLimit} on the old servers, and ${targetLimit} on the new ones. The clients that an old host forwards share that limit, ` +
+      `and one address gets at most ${shareOfOneAddress} of its connections. To make room, ${formatSettingAdvice(target, "maxClientCnxns", advised)}`,
+  ];
+}
+
+/** Returns a `maxClientCnxns` for a new target that is too low in neither of the two ways. */
+export function recommendConnectionLimit(clients: readonly Client[], sourceLimit: number): number {
+  return Math.max(getLimitForCurrentClients(clients), getLimitForFullShare(sourceLimit));
+}
+
+/** The destination's limit at which the current connections fit through one proxy, with room for more. */
+function getLimitForCurrentClients(clients: readonly Client[]): number {
+  return HEADROOM_FACTOR * clients.length;
+}
+
+/**
+ * The destination's limit at which one address can still open as many connections as the source allows. A source's
+ * limit counts only up to ZooKeeper's default, so that a generous limit such as 2000 need not be doubled.
+ */
+function getLimitForFullShare(sourceLimit: number): number {
+  const connectionsOfOneAddress = Math.min(sourceLimit, DEFAULT_MAX_CLIENT_CONNECTIONS);
+  return SHARE_DIVISOR * connectionsOfOneAddress;
 }
 
 function fitsThroughOneProxy(clients: readonly Client[], total: number): boolean {
   const addresses = clients.map(({ peer }) => peer.address);
   // A `perAddress` of 0 means no limit, so only the destination's limit is tested.
   return findReachedLimits(addresses, { perAddress: 0, total }).length === 0;
+}
+
+/** Such as `the source's assumed maxClientCnxns of 60`. */
+export function formatDestinationLimit(move: EnsemblePair): string {
+  const { side, maxClientCnxns } = move.to;
+  return `the ${side}'s ${maxClientCnxns === undefined ? "assumed " : ""}maxClientCnxns of ${getConnectionLimits(move).total}`;
 }

@@ -1,26 +1,12 @@
 /**
- * Checks that the argument `forwardClientPort` can take effect. With it, the old hosts proxy their client port to the target
- * after a live move, so that clients keep their sessions without being reconfigured.
+ * Checks that the argument `forwardClientPort` can take effect. With it, the old hosts proxy their client port to the
+ * target after a live move, so that clients keep their sessions without being reconfigured.
  */
-import { getConsumerDriver } from "../../../consumers/drivers";
 import { Refusal, type Problem } from "../../../engine/errors";
 import type { Route } from "../../../engine/route";
-import { formatSessionLossWarnings } from "../../../zookeeper/steps/cutover/connected-sessions";
-import { buildConsumerMove, isForwardedDuringMove } from "../../declared-consumers";
-import { type MigrationArgs } from "../../inputs/args";
+import type { MigrationArgs } from "../../inputs/args";
 import { findMigrationRoute } from "../../inputs/route";
 import { findServingSide, type History } from "../../state/history";
-import type { ObservedMigration } from "../facts";
-
-/**
- * The cutover keeps the sessions of forwarded clients, and ends those of the consumers that it stops. Refuses a source
- * that does not answer the four-letter word `cons`, if that is the only way to tell these sessions apart.
- */
-export async function checkSessionsIdentifiable({ args, source }: ObservedMigration): Promise<Problem[]> {
-  if (!needsConsToFindSessions(args)) return [];
-  const consWarnings = await formatSessionLossWarnings(source);
-  return consWarnings.length > 0 ? [CONS_REQUIRED_PROBLEM] : [];
-}
 
 /** Refuses `forwardClientPort: true` with a strategy that cannot forward. */
 export function checkForwardingRoute({ forwardClientPort }: MigrationArgs, route: Route): Problem[] {
@@ -38,12 +24,16 @@ export function checkForwardingRoute({ forwardClientPort }: MigrationArgs, route
 }
 
 /**
- * Refuses a value of `forwardClientPort` that contradicts the finished migration, because it could not take effect. A
- * rollback accepts any value, and afterwards `false` ends the forwarding on the new hosts.
+ * The move decides once whether the old hosts forward. If the user changes `forwardClientPort` afterwards, nothing
+ * would happen, so the change is refused instead of being ignored.
  */
 export function refuseChangedForwarding(args: MigrationArgs, history: History): void {
   const { forwardClientPort } = args;
-  if (forwardClientPort === "auto" || args.active === "source") return;
+  if (forwardClientPort === "auto") return;
+  // A rollback is a new move, and accepts any value. Afterwards, `false` ends the forwarding on the new hosts.
+  const isRollbackRequested = args.active === "source";
+  if (isRollbackRequested) return;
+
   const route = findRouteThatReachedTarget(history);
   if (!route || history.finalized) return;
   const hasForwarded = route.forwards ?? false;
@@ -60,29 +50,14 @@ export function refuseChangedForwarding(args: MigrationArgs, history: History): 
   ]);
 }
 
-/** Returns the route of the migration after which the target serves, even if its run has not finished. */
+/** Returns the route of the move that has put the data on the target, or undefined if the data is on the source. */
 function findRouteThatReachedTarget(history: History): Route | undefined {
-  const { pendingMove, active } = history;
-  if (pendingMove?.plan.operation.to === "target" && findServingSide(history) === "target")
-    return pendingMove.plan.route;
-  return active === "target" ? findMigrationRoute(history) : undefined;
+  // The target serves from the move's commit on, but the journal calls it active only once the clean-up has finished
+  // too.
+  const { pendingMove } = history;
+  const isCommittedButUnfinished =
+    pendingMove?.plan.operation.to === "target" && findServingSide(history) === "target";
+  if (isCommittedButUnfinished) return pendingMove.plan.route;
+  const hasFinishedOnTarget = history.active === "target";
+  return hasFinishedOnTarget ? findMigrationRoute(history) : undefined;
 }
-
-/** Whether a consumer is stopped for the move and cannot report its sessions, which the cutover must end. */
-function needsConsToFindSessions(args: MigrationArgs): boolean {
-  const route: Route = { to: "target", strategy: "live", forwards: true };
-  return args.consumers.some(
-    (consumer) =>
-      !getConsumerDriver(consumer).listSessions &&
-      !isForwardedDuringMove(buildConsumerMove(args, { consumer }, route)),
-  );
-}
-
-const CONS_REQUIRED_PROBLEM: Problem = {
-  code: "forwarding-needs-cons",
-  where: "source",
-  message:
-    "a server does not answer cons. Forwarding needs that command to tell the sessions of restarted consumers " +
-    "from those that are kept.",
-  fix: "Add cons to 4lw.commands.whitelist of the old servers.",
-};

@@ -1,28 +1,51 @@
 /**
- * Finds out whether a user's start or stop command would act on the server that really runs, for `check-service.ts`. It
- * understands `systemctl`, `supervisorctl` and `zkServer.sh`, and accepts any other command unchecked. It starts and stops nothing.
+ * Finds out whether a user's start or stop command would act on the server that really runs. A command that names the
+ * wrong unit or the wrong zoo.cfg would otherwise fail only in the middle of a move. Nothing is started or stopped
+ * here.
+ *
+ * | the command calls | it fits if                                                                              |
+ * | ----------------- | --------------------------------------------------------------------------------------- |
+ * | `supervisorctl`   | the same command with the verb `pid` reports the server's process                       |
+ * | `systemctl`       | the server's process belongs to one of the units that it names                          |
+ * | `zkServer.sh`     | the script would read a zoo.cfg with the running server's `dataDir`, and can find Java  |
+ *
+ * Any other command is accepted unchecked.
  */
 import { posix } from "node:path";
 import type { Host } from "../../../host/contract";
 import { defineScript } from "../../../host/script";
 import { resolveProcessPath } from "../../../zookeeper/discovery/running-config";
-import { areLiteralArgs, parseShellCommands, type CommandWords } from "./parse-shell-commands";
+import { parseControlCommand, runsOnHost, type ControlCommand } from "./control-command";
 
+/** `args` are the units. */
 export const checkUnitsScript = defineScript<{ pid: number; args: readonly string[] }>(
   __dirname,
   "scripts/check-units.sh",
 ).returning((output) => ({ isOutside: output.has("outside") }));
 
+/**
+ * - `missing`: the zoo.cfg that the command would read does not exist.
+ * - `different`: that file has another `dataDir` than the running server's.
+ * - `java`: zkServer.sh would find no Java.
+ */
+type ConfigMismatch = "missing" | "different" | "java";
+
 export const compareConfigScript = defineScript<{
+  /** The zoo.cfg that the command would read. */
   config: string;
+  /** The same path below /proc/PID/root, where the file is if the server runs in a container. */
   configSeenByServer: string;
+  /** The zoo.cfg that the server was started with, also reached through /proc/PID. */
   runningConfig: string;
+  /** The directory of zkServer.sh. Without it, the script does not look for Java. */
   bin?: string;
+  /** The words before zkServer.sh, such as `runuser -u zookeeper --`, through which the script looks for Java. */
   args: readonly string[];
 }>(__dirname, "scripts/compare-config.sh").returning(
-  (output) => output.first("mismatch") as "missing" | "different" | "java" | undefined,
+  (output) => output.first("mismatch") as ConfigMismatch | undefined,
 );
 
+/** Runs `args`, and returns their output unless that is the pid of the server or of one of its ancestors. */
 const checkSupervisorctlScript = defineScript<{ pid: number; args: readonly string[] }>(
   __dirname,
   "scripts/check-supervisorctl.sh",
@@ -34,23 +57,6 @@ interface RunningServer {
   /** The zoo.cfg that the process was started with. */
   readonly configPath: string | undefined;
 }
-
-/** A command such as `sudo -n systemctl stop zookeeper`, split at the program that controls the server. */
-interface ControlCommand {
-  readonly words: CommandWords;
-  /** The words before that program. */
-  readonly prefix: readonly string[];
-  readonly program: string;
-  readonly args: readonly string[];
-}
-
-/** Programs that may precede the actual command, as in the commands that `init` writes. */
-const PREPARATIONS = ["cd", "install"];
-
-/** An assignment such as `ZOOCFGDIR=…`, or a command substitution. Either may select another configuration. */
-const DEPENDS_ON_ENVIRONMENT = /\b[A-Z_]+=|\$\(/;
-
-const CONTROL_PROGRAM = /(^|\/)(systemctl|supervisorctl|zkServer\.sh)$/;
 
 /** @returns a clause that says why the command would miss the server, or undefined if it fits or is not understood */
 export async function explainCommandMismatch(
@@ -64,29 +70,6 @@ export async function explainCommandMismatch(
   return explainZkServerMismatch(server, command);
 }
 
-/** Understands only a single, literal command. */
-function parseControlCommand(text: string): ControlCommand | undefined {
-  const [words, ...laterCommands] = parseShellCommands(text).filter(
-    ([program]) => !PREPARATIONS.includes(program),
-  );
-  if (!words || laterCommands.length > 0) return undefined;
-  if (!areLiteralArgs(words) || DEPENDS_ON_ENVIRONMENT.test(text)) return undefined;
-  const programIndex = words.findIndex((word) => CONTROL_PROGRAM.test(word));
-  if (programIndex === -1) return undefined;
-  const [program = "", ...args] = words.slice(programIndex);
-  return { words, prefix: words.slice(0, programIndex), program, args };
-}
-
-/**
- * Whether the program runs on the host itself: directly, or through `sudo` or `runuser`. Behind any other prefix, such
- * as `docker exec`, its answers would be about other files and pids.
- */
-function runsOnHost({ prefix }: ControlCommand): boolean {
-  const changesOnlyUser = [undefined, "runuser", "sudo"].includes(prefix[0]);
-  return changesOnlyUser && !/\b(docker|podman)\b/.test(prefix.join(" "));
-}
-
-/** Runs the same command with the verb `pid`, which must report the server's process. */
 async function explainSupervisorctlMismatch(
   { host, pid }: RunningServer,
   command: ControlCommand,
@@ -101,22 +84,25 @@ async function explainSupervisorctlMismatch(
   return `but that supervisord reports "${answer}" instead of pid ${pid}`;
 }
 
-/** The server's process must belong to one of the units that follow the verb. */
+/**
+ * Unlike the other two, this test runs no part of the user's command. Its script skips a server in a container by
+ * itself.
+ */
 async function explainSystemctlMismatch(
   { host, pid }: RunningServer,
   { args }: ControlCommand,
 ): Promise<string | undefined> {
-  const units = args.filter((arg) => !arg.startsWith("-")).slice(1);
+  // The first word that is no option is the verb.
+  const [, ...units] = args.filter((arg) => !arg.startsWith("-"));
   const { isOutside } = await host.query(checkUnitsScript, { pid, args: units });
   return isOutside ? `while pid ${pid} does not run in ${units.join(", ")}` : undefined;
 }
 
-/** The script must read a configuration with the server's `dataDir`, and find Java. */
 async function explainZkServerMismatch(
   { host, pid, configPath }: RunningServer,
   command: ControlCommand,
 ): Promise<string | undefined> {
-  const { path, isSpelledOut } = locateZkServerConfig(command);
+  const { path, isFullPathGiven } = locateZkServerConfig(command);
   if (configPath === undefined || !path.startsWith("/")) return undefined;
   const canLookForJava = runsOnHost(command) && command.program.startsWith("/");
   const mismatch = await host.query(compareConfigScript, {
@@ -126,19 +112,24 @@ async function explainZkServerMismatch(
     bin: canLookForJava ? posix.dirname(command.program) : undefined,
     args: command.prefix,
   });
-  if (mismatch === undefined) return undefined;
-  if (mismatch === "java") return "which finds no Java outside a login shell";
-  // Report a missing file only if the command names its full path. Otherwise zkEnv.sh may look in a directory other
-  // than conf/.
-  if (mismatch === "missing") return isSpelledOut ? `but ${path} does not exist` : undefined;
-  return `which uses ${posix.normalize(path)}, while the server runs on ${configPath}`;
+  switch (mismatch) {
+    case undefined:
+      return undefined;
+    case "java":
+      return "which finds no Java outside a login shell";
+    case "missing":
+      // Unless the command gives the file's full path, `path` is only our guess at where zkServer.sh looks.
+      return isFullPathGiven ? `but ${path} does not exist` : undefined;
+    case "different":
+      return `which uses ${posix.normalize(path)}, while the server runs on ${configPath}`;
+  }
 }
 
-/** The syntax is `zkServer.sh [--config DIRECTORY] VERB [FILE]`. */
-function locateZkServerConfig({ program, args }: ControlCommand): { path: string; isSpelledOut: boolean } {
+/** Finds the zoo.cfg in `zkServer.sh [--config DIRECTORY] VERB [FILE]`. The defaults are `../conf` and `zoo.cfg`. */
+function locateZkServerConfig({ program, args }: ControlCommand): { path: string; isFullPathGiven: boolean } {
   const hasDirectory = args[0] === "--config";
   const directory = hasDirectory ? args[1] : `${posix.dirname(program)}/../conf`;
   const [, file = "zoo.cfg"] = hasDirectory ? args.slice(2) : args;
-  if (file.startsWith("/")) return { path: file, isSpelledOut: true };
-  return { path: `${directory}/${file}`, isSpelledOut: false };
+  if (file.startsWith("/")) return { path: file, isFullPathGiven: true };
+  return { path: `${directory}/${file}`, isFullPathGiven: false };
 }

@@ -25,10 +25,31 @@ const PLAIN_PROGRAM = /^[\w./+@%:,-]+$/;
 
 /** For `cd /opt && X=1 bin/run start >log`, returns `[["cd", "/opt"], ["bin/run", "start"]]`. */
 export function parseShellCommands(text: string): CommandWords[] {
+  const { commands, isCutShort } = splitIntoSimpleCommands(tokenize(text));
+  const knownCommands = takeKnownCommands(commands);
+  if (isCutShort || !text.trim().includes("\n")) return knownCommands;
+  // The tokenizer treats a newline as a space, which merges the commands of several lines. Only the first program is
+  // certain then.
+  return knownCommands.slice(0, 1).map(([program]) => [program]);
+}
+
+function tokenize(text: string): ParseEntry[] {
+  try {
+    return parse<string>(text, () => UNKNOWN);
+  } catch {
+    return [];
+  }
+}
+
+/** Returns the words of each command that is certain to run, without its redirections. */
+function splitIntoSimpleCommands(tokens: readonly ParseEntry[]): {
+  commands: string[][];
+  isCutShort: boolean;
+} {
   const commands: string[][] = [];
   let words: string[] = [];
   let isRedirectTarget = false;
-  for (const token of tokenize(text)) {
+  for (const token of tokens) {
     if (typeof token === "string" || "pattern" in token) {
       // A glob is as unknown as a variable.
       if (!isRedirectTarget) words.push(typeof token === "string" ? token : UNKNOWN);
@@ -43,26 +64,10 @@ export function parseShellCommands(text: string): CommandWords[] {
       words = [];
     } else {
       // After any other operator nothing is certain, not even that the current words are a command.
-      return takeKnownCommands(commands);
+      return { commands, isCutShort: true };
     }
   }
-  const knownCommands = takeKnownCommands([...commands, words]);
-  if (!text.trim().includes("\n")) return knownCommands;
-  // For multi-line text, return only the first program: the parser treats a newline as a space, which merges commands.
-  return knownCommands.slice(0, 1).map(([program]) => [program]);
-}
-
-/** Whether no argument contains a variable or a glob, which have become {@link UNKNOWN}, or a command in backticks. */
-export function areLiteralArgs(args: readonly string[]): boolean {
-  return args.every((arg) => !/[\0`]/.test(arg));
-}
-
-function tokenize(text: string): ParseEntry[] {
-  try {
-    return parse<string>(text, () => UNKNOWN);
-  } catch {
-    return [];
-  }
+  return { commands: [...commands, words], isCutShort: false };
 }
 
 /**
@@ -72,11 +77,25 @@ function tokenize(text: string): ParseEntry[] {
 function takeKnownCommands(commands: readonly string[][]): CommandWords[] {
   const knownCommands: CommandWords[] = [];
   for (const words of commands) {
-    const programIndex = words.findIndex((word) => !ASSIGNMENT.test(word));
-    const [program, ...args] = words.slice(Math.max(programIndex, 0));
-    const setsPath = words.slice(0, programIndex).some((word) => word.startsWith("PATH="));
-    if (program === undefined || setsPath || !PLAIN_PROGRAM.test(program)) break;
-    knownCommands.push([program, ...args]);
+    const command = toKnownCommand(words);
+    if (!command) break;
+    knownCommands.push(command);
   }
   return knownCommands;
+}
+
+/** Drops the assignments before the program. Returns undefined if only the shell could tell which program runs. */
+function toKnownCommand(words: readonly string[]): CommandWords | undefined {
+  const programIndex = words.findIndex((word) => !ASSIGNMENT.test(word));
+  // The command is empty, or only sets variables.
+  if (programIndex === -1) return undefined;
+  const assignments = words.slice(0, programIndex);
+  if (assignments.some((assignment) => assignment.startsWith("PATH="))) return undefined;
+  const [program = "", ...args] = words.slice(programIndex);
+  return PLAIN_PROGRAM.test(program) ? [program, ...args] : undefined;
+}
+
+/** Whether no argument contains a variable or a glob, which have become {@link UNKNOWN}, or a command in backticks. */
+export function areLiteralArgs(args: readonly string[]): boolean {
+  return args.every((arg) => !/[\0`]/.test(arg));
 }

@@ -1,11 +1,17 @@
 /**
- * Refuses to start an ensemble beside a member that an abandoned move has started and could not stop.
+ * Refuses a rollback while a *stray* server may be running on one of the source's hosts. A stray server comes about
+ * like this:
+ * 1. An earlier attempt at the rollback gives the source a copy of the data, and starts its servers.
+ * 2. The attempt fails, and one host cannot be reached over SSH, so that the undo cannot stop its server.
+ * 3. The target serves on, and the copy becomes outdated.
  *
- * Such a member runs on an outdated copy. If it replicated live, its epoch is far ahead, so it would win the next
- * election (`FastLeaderElection`), and the other members would drop every later write to match it.
+ * The new attempt can neither stop that server nor replace its data. If the server replicated live, its epoch is far
+ * ahead, so it would win the next election (`FastLeaderElection`), and the other members would drop every later write
+ * to match it.
  */
 import { filterConcurrently } from "../../../engine/concurrently";
 import { defineProblem, type Problem } from "../../../engine/errors";
+import type { Run } from "../../../engine/journal";
 import type { Ensemble } from "../../../zookeeper/server/ensemble";
 import { mayHostBeUp } from "../../../zookeeper/server/probe-without-login";
 import { start } from "../../../zookeeper/steps/service/start";
@@ -14,30 +20,40 @@ import { renameStepHosts } from "../../state/recorded-members";
 import { listUnfinishedMovesAfter } from "../split-brain/abandoned-writes";
 
 /**
- * Suspects the unreachable hosts on which an unfinished move has started a server, and refuses those that their peers
- * find to be up. A host that is down does not prevent the move: its server cannot vote now, and a server that was
- * replicating does not start again after a reboot.
+ * Refuses each host that may have a stray server, and that its peers find to be up. A host that is down does not
+ * prevent the rollback: its server cannot vote now, and a server that was replicating does not start again after a
+ * reboot.
  *
- * @param reachable the names of the servers that the move can stop and refill
+ * @param reachable the names of the source's servers whose hosts answer over SSH
  */
 export async function checkStrayServers(
-  { runs, findLastMoveTo, active }: History,
-  ensemble: Ensemble,
+  history: History,
+  source: Ensemble,
   reachable: readonly string[],
 ): Promise<Problem[]> {
-  const move = findLastMoveTo(active);
-  const leftRunning = listUnfinishedMovesAfter(move, runs)
-    .flatMap(({ plan, begunSteps }) => renameStepHosts(plan, begunSteps, ensemble.servers))
-    .filter(({ kind }) => kind === start.kind)
-    .map(({ host }) => host);
-  const peers = ensemble.selectServers(reachable).servers;
-  const suspects = ensemble.servers.filter(
-    ({ name }) => leftRunning.includes(name) && !reachable.includes(name),
+  // This is the migration that is being rolled back. Every unfinished move since was an attempt at its rollback.
+  const migration = history.findLastMoveTo(history.active);
+  const attempts = listUnfinishedMovesAfter(migration, history.runs);
+  const startedHosts = attempts.flatMap((attempt) => listStartedHosts(attempt, source));
+  const suspects = source.servers.filter(
+    ({ name }) => startedHosts.includes(name) && !reachable.includes(name),
   );
+
   // A firewall may drop the peers' packets to the client port, but a server that can vote answers on its election port.
-  const ports = [ensemble.clientPort, ...(move?.plan.sourceTraits?.electionPorts ?? [])];
+  // The migration has recorded the source's election ports.
+  const ports = [source.clientPort, ...(migration?.plan.sourceTraits?.electionPorts ?? [])];
+  const peers = source.selectServers(reachable).servers;
   const strays = await filterConcurrently(suspects, (server) => mayHostBeUp(server, peers, ports));
   return strays.map(({ name }) => strayServerProblem(name));
+}
+
+/**
+ * Lists the hosts on which the run has begun to start a server. The user may have renamed them since, so the names are
+ * translated.
+ */
+function listStartedHosts({ plan, begunSteps }: Run, source: Ensemble): string[] {
+  const steps = renameStepHosts(plan, begunSteps, source.servers);
+  return steps.filter(({ kind }) => kind === start.kind).map(({ host }) => host);
 }
 
 const strayServerProblem = defineProblem("stray-server-may-lead", (where: string) => ({

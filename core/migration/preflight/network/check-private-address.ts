@@ -1,6 +1,14 @@
 /**
- * Finds ports that the old servers keep on a private network, and that the new ones would open on a public address. A new server
- * binds its `address`, which defaults to the one that SSH dials. If that is public, binding it protects nothing.
+ * Finds ports that the old servers keep on a private network, and that the new servers would open on a public address.
+ *
+ * An old server may bind a port to one private address, with a setting such as `clientPortAddress`. The target inherits
+ * that setting, but each new server gets its own `address` as the value. That defaults to the address which SSH dials,
+ * and if it is public, the binding no longer protects anything. The user can give the server a private `address`. Or
+ * the user lists the setting in `target.notInherited`, which leaves it out, so that the server listens on all addresses
+ * by choice.
+ *
+ * In the comparison of the two ensembles' ports, the binding `own` means that a server listens on one address of its
+ * host.
  */
 import { BlockList, isIP } from "node:net";
 import { askEach, assumeIfUnknown, listEvidence } from "../../../engine/ask";
@@ -15,26 +23,27 @@ import type { Ensemble, Server } from "../../../zookeeper/server/ensemble";
 import type { MigrationFacts, ObservedMigration } from "../facts";
 import { listQuorumHosts } from "./quorum-network";
 
-/** Refuses client, admin and metrics ports that would become public, unless `target.notInherited` lists their address settings. */
+/** Refuses client, admin and metrics ports that would become public. */
 export async function checkAddressesStayPrivate(move: ObservedMigration): Promise<Problem[]> {
   const addressKeys = listBoundAddressKeys(move);
-  const inheritsBinding = addressKeys.some((key) => !move.args.target.notInherited.includes(key));
-  if (!inheritsBinding) return [];
-  const [publicOld, publicNew] = await Promise.all([
+  const { notInherited } = move.args.target;
+  const inheritedKeys = addressKeys.filter((key) => !notInherited.includes(key));
+  if (inheritedKeys.length === 0) return [];
+
+  const [publicOldServers, publicNewServers] = await Promise.all([
     selectPublicServers(move.source),
     selectPublicServers(move.target),
   ]);
-  const isAlreadyPublic = publicOld.length > 0;
+  const isAlreadyPublic = publicOldServers.length > 0;
   if (isAlreadyPublic) return [];
-  const advisedKeys = [...new Set([...move.args.target.notInherited, ...addressKeys])];
-  return publicNew.map((server) => publicAddressProblem(server, advisedKeys));
+  const advisedNotInherited = [...new Set([...notInherited, ...addressKeys])];
+  return publicNewServers.map((server) => publicAddressProblem(server, advisedNotInherited));
 }
 
 /** Lists the address settings, such as `clientPortAddress`, of the ports that both ensembles bind to one address. */
 function listBoundAddressKeys({ settings }: ObservedMigration): string[] {
   const addressKeys: string[] = [];
   for (const { source, target } of settings.ports) {
-    // The binding `own` means that a server listens on one address of its host.
     const isBoundOnBothSides = source.binding === "own" && target.binding === "own";
     if (isBoundOnBothSides && isBindable(target.role)) addressKeys.push(ADDRESS_KEYS[target.role]);
   }
@@ -42,29 +51,41 @@ function listBoundAddressKeys({ settings }: ObservedMigration): string[] {
 }
 
 /**
- * Warns of a quorum port that would become public. It gives the whole tree to whoever joins, regardless of ACLs, unless the
- * quorum uses SASL or TLS.
+ * Warns of a quorum port that would become public. It gives the whole tree to whoever joins, regardless of ACLs, unless
+ * the quorum uses SASL or TLS.
  */
 export async function warnOfPublicQuorum(move: MigrationFacts): Promise<ComparedWarning[]> {
-  const isBound = move.settings.ports.some(
-    ({ source, target }) => target.role === "quorum" && source.role === "quorum" && source.binding === "own",
-  );
-  if (!isBound) return [];
-  const publicNew = await selectPublicServers(move.target);
-  if (publicNew.length === 0) return [];
-  const quorumHosts = listQuorumHosts(move.sourceFacts);
-  const answers = await askEach(move.source.servers, ({ host }) => resolveNames(host, quorumHosts));
-  const oldAddresses = listEvidence(answers).flatMap((resolved) => [...resolved.values()].flat());
-  const isAlreadyPublic = oldAddresses.some(isPublicAddress);
+  if (!doesSourceBindQuorumToOneAddress(move)) return [];
+  const publicNewServers = await selectPublicServers(move.target);
+  if (publicNewServers.length === 0) return [];
+  const isAlreadyPublic = (await resolveOldQuorumAddresses(move)).some(isPublicAddress);
   if (isAlreadyPublic) return [];
   return [
     "the old servers open their quorum and election ports only at private addresses, but the new ones open them at " +
-      `${publicNew.map(({ address }) => address).join(", ")}. ACLs do not protect these ports. ` +
+      `${publicNewServers.map(({ address }) => address).join(", ")}. ACLs do not protect these ports. ` +
       "Set target.hosts.NAME.address to a private address before the installation, or restrict them with a firewall",
   ];
 }
 
-/** Leaves out hosts that are down, which other checks report. */
+/**
+ * The target's binding does not matter here. Bound or not, a new server's quorum port is open at the server's
+ * `address`.
+ */
+function doesSourceBindQuorumToOneAddress({ settings }: MigrationFacts): boolean {
+  const quorumPorts = settings.ports.filter(
+    ({ source, target }) => target.role === "quorum" && source.role === "quorum",
+  );
+  return quorumPorts.some(({ source }) => source.binding === "own");
+}
+
+/** Resolves the hosts of the source's `server.N` lines, on each old host that answers. */
+async function resolveOldQuorumAddresses({ source, sourceFacts }: MigrationFacts): Promise<string[]> {
+  const quorumHosts = listQuorumHosts(sourceFacts);
+  const answers = await askEach(source.servers, ({ host }) => resolveNames(host, quorumHosts));
+  return listEvidence(answers).flatMap((addressesByName) => [...addressesByName.values()].flat());
+}
+
+/** Selects the servers whose `address` is public. Leaves out hosts that are down, which other checks report. */
 function selectPublicServers({ servers }: Ensemble): Promise<Server[]> {
   return filterConcurrently(servers, async ({ host, address }) => {
     const answer = await askUnlessDown(host, "its own name", resolveNames(host, [address]));

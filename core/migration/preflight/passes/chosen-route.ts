@@ -9,8 +9,8 @@ import type { RouteChoice } from "../../inputs/route";
 import { checkCommandHostsUp, checkDownHostsStopped } from "../clients/deferred-hosts";
 import { checkForeignClients, foreignClientProblem } from "../clients/foreign-clients";
 import type { ObservedMigration } from "../facts";
-import { checkNewAddressesUnused } from "../forwarding/forwarded-clients";
 import { checkForwardingRoute } from "../forwarding/forwarding";
+import { checkNewAddressesUnused } from "../forwarding/forwarding-unused";
 import { runChecks, type Check } from "../run-checks";
 import { LIVE_CHECKS } from "./live-support";
 

@@ -13,9 +13,9 @@ import {
   checkPortsForwarded,
   checkTopologyAllowsForwarding,
 } from "../forwarding/check-forwarding";
-import { checkConnectionLimit } from "../forwarding/connection-limits";
+import { checkTargetConnectionLimit } from "../forwarding/connection-limits";
 import { checkForwardedIdentities } from "../forwarding/forwarded-identities";
-import { checkSessionsIdentifiable } from "../forwarding/forwarding";
+import { checkSessionsIdentifiable } from "../forwarding/identifiable-sessions";
 import { checkUnitsDoNotFilter } from "../forwarding/unit-address-filter";
 import { checkReservedAddress } from "../network/check-reserved-address";
 import { runChecks, type Check } from "../run-checks";
@@ -40,7 +40,7 @@ const FORWARDING_CHECKS: readonly Check[] = [
   ({ sourceFacts }) => checkTopologyAllowsForwarding(sourceFacts),
   ({ source, sourceFacts }) => checkUnitsDoNotFilter(source, sourceFacts),
   ({ source, target, clients }) => checkPortsForwarded({ from: source, to: target }, clients.listed),
-  ({ args, clients }) => checkConnectionLimit(clients.listed, args.target),
+  ({ args, clients }) => checkTargetConnectionLimit(clients.listed, args.target),
   ({ args }) => checkClientNamesNotVerified(args.target),
   checkSessionsIdentifiable,
   checkForwardedIdentities,

@@ -5,7 +5,7 @@
 import type { Run } from "../../../engine/journal";
 import type { ActiveSide, Move } from "../../../engine/operation";
 import type { Plan } from "../../../engine/step";
-import { attachArgumentFingerprint } from "../../../migration/plan/choices";
+import { recordArguments } from "../../../migration/plan/choices";
 import type { MigrationSession } from "../../../migration/session/open";
 import type { OperationRun } from "../../../migration/state/operation-run";
 import { withUndoOnFailure } from "../failed-move";
@@ -19,7 +19,7 @@ export async function executeAsNewRun(
   planned: Plan,
   { to }: { readonly to: ActiveSide },
 ): Promise<Run> {
-  const plan = attachArgumentFingerprint(planned, session.args);
+  const plan = recordArguments(planned, session.args);
   return withUndoOnFailure(session, to, () => session.run(plan));
 }
 
@@ -29,7 +29,7 @@ export async function executeAfterStandby(
   planned: Plan,
   { to, standby }: { readonly to: ActiveSide; readonly standby: OperationRun<Move> },
 ): Promise<Run> {
-  const plan = attachArgumentFingerprint(planned, session.args);
+  const plan = recordArguments(planned, session.args);
   await prepareContinuation(session, standby);
   return withUndoOnFailure(session, to, () => session.continueStandby(standby, plan));
 }

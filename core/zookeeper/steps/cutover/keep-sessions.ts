@@ -61,7 +61,7 @@ const paramsSchema = z.object({
 
 type Context = StepContextFor<typeof paramsSchema, { server: Server }>;
 
-export function keepSessionsStep(move: MoveArgs, { donor }: MoveFacts, time: QueryTime): Step {
+export function listSessionsToKeepStep(move: MoveArgs, { donor }: MoveFacts, time: QueryTime): Step {
   const {
     from,
     to,

@@ -1,7 +1,7 @@
 /** Models of the scripts that install, change and remove a managed ensemble, on hosts without systemd. */
 import { readReleaseSettingsScript } from "../../../../core/migration/ownership/installed-releases";
-import { readOwnersScript } from "../../../../core/migration/ownership/other-stacks";
 import { makeDirectoriesScript } from "../../../../core/host/safe-paths";
+import { readOwnersScript } from "../../../../core/migration/ownership/owner-entries";
 import {
   listDirectoryScript,
   resolveDirectoriesScript,

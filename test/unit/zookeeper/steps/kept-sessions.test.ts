@@ -4,7 +4,7 @@ import { listSteps, type JsonObject } from "../../../../core/engine/step";
 import { readSocketsScript } from "../../../../core/host/sockets";
 import { toStepArguments } from "../../../../core/migration/inputs/step-arguments";
 import { planRepointStages } from "../../../../core/migration/plan/consumer-stages";
-import { keepSessions, keepSessionsStep } from "../../../../core/zookeeper/steps/cutover/keep-sessions";
+import { keepSessions, listSessionsToKeepStep } from "../../../../core/zookeeper/steps/cutover/keep-sessions";
 import {
   buildKeptSessionFilter,
   listAnswersOfRun,
@@ -70,9 +70,9 @@ function setUpMove(options: object, side: ActiveSide = "target", sourceVersion =
     setProcesses(name: string, ...processes: FakeProcess[]) {
       fakeSockets(runtime.host(name), { processes });
     },
-    async applyKeepSessionsStep(asked: Parameters<typeof keepSessionsStep>[2] = "before replication") {
+    async applyKeepSessionsStep(asked: Parameters<typeof listSessionsToKeepStep>[2] = "before replication") {
       const facts = { donor: from.servers[0]?.name } as MoveFacts;
-      const step = keepSessionsStep(move as unknown as MoveArgs, facts, asked);
+      const step = listSessionsToKeepStep(move as unknown as MoveArgs, facts, asked);
       const result = await keepSessions.handler.apply({
         ...createTestContext(step, runtime),
         has: (id) => results.has(id),

@@ -63,6 +63,7 @@ test("a live migration replicates to a closed target before the fence, and leave
       describeSteps(
         buildPlan({
           route: { ...MIGRATION, strategy: "live", forwards: false },
+          keepsOtherSessions: true,
           consumerAddresses: ["10.0.0.9"],
         }),
       ),

@@ -18,7 +18,7 @@ exit_if_container() {
   set +f
   main_pid=$1 is_removed_on_stop=$2 name=${3#/} restart_policy=$4
 
-  descends_from "$main_pid" "$pid" || exit_with_obstacle "the container $name, but is not started by it"
+  is_self_or_ancestor_of "$main_pid" "$pid" || exit_with_obstacle "the container $name, but is not started by it"
   if [ "$is_removed_on_stop" = true ]; then
     exit_with_obstacle "the container $name, which is removed when it stops (--rm)"
   fi

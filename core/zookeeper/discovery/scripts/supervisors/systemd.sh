@@ -30,7 +30,7 @@ is_supervising_unit() {
   case $1 in rc-local.service | cloud-*.service) return 1 ;; esac
   main_pid=$(get_unit_property MainPID)
   if [ "$main_pid" != 0 ]; then
-    descends_from "$main_pid" "$pid"
+    is_self_or_ancestor_of "$main_pid" "$pid"
   else
     # The unit has no main process, as when it is generated from an init script.
     can_unit_stop_server "$(get_unit_property KillMode)" "$(get_unit_property ExecStop)"
