@@ -1,4 +1,5 @@
 /** Tests which programs a shell command is certain to start. No program is returned if only a shell could tell. */
+import { parseControlCommand } from "../../../core/migration/preflight/hosts/control-command";
 import { parseShellCommands } from "../../../core/migration/preflight/hosts/parse-shell-commands";
 
 test.each<[string, string[][]]>([
@@ -18,10 +19,16 @@ test.each<[string, string[][]]>([
   ["which pm2 && pm2 stop zk || supervisorctl stop zk", [["which", "pm2"]]],
   ["$ZK_HOME/bin/zkServer.sh stop; ls", []],
   ["echo a\nsystemclt stop", [["echo"]]],
+  ["supervisorctl stop zk\nsleep 1; pkill java || true", [["supervisorctl"]]],
   ["stop_it() { kill 1; }; stop_it", []],
   ["cat <<EOF; rm x\nEOF", []],
   ["${", []],
   ["", []],
 ])("%j", (text, programs) => {
   expect(parseShellCommands(text)).toEqual(programs);
+});
+
+test("a stop command of several lines is not compared with the server, because its arguments are unknown", () => {
+  expect(parseControlCommand("systemctl stop zookeeper\n")?.args).toEqual(["stop", "zookeeper"]);
+  expect(parseControlCommand("systemctl stop zookeeper\nsleep 1")).toBeUndefined();
 });

@@ -3,7 +3,12 @@
  * `command-mismatch.ts` can test it. A command that only a shell could interpret is not recognized, because a working
  * command must never be refused. Pure.
  */
-import { areLiteralArgs, parseShellCommands, type CommandWords } from "./parse-shell-commands";
+import {
+  areLiteralArgs,
+  hasSeveralLines,
+  parseShellCommands,
+  type CommandWords,
+} from "./parse-shell-commands";
 
 /** A command such as `sudo -n systemctl stop zookeeper`, split at the program that controls the server. */
 export interface ControlCommand {
@@ -24,6 +29,8 @@ const CONTROL_PROGRAM = /(^|\/)(systemctl|supervisorctl|zkServer\.sh)$/;
 
 /** @returns undefined unless the text is a single command without variables, which calls one of the three programs */
 export function parseControlCommand(text: string): ControlCommand | undefined {
+  // For a text of several lines, the parser finds only the first program, without its arguments.
+  if (hasSeveralLines(text)) return undefined;
   const [words, ...laterCommands] = parseShellCommands(text).filter(
     ([program]) => !PREPARATIONS.includes(program),
   );

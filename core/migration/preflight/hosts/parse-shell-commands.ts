@@ -25,12 +25,15 @@ const PLAIN_PROGRAM = /^[\w./+@%:,-]+$/;
 
 /** For `cd /opt && X=1 bin/run start >log`, returns `[["cd", "/opt"], ["bin/run", "start"]]`. */
 export function parseShellCommands(text: string): CommandWords[] {
-  const { commands, isCutShort } = splitIntoSimpleCommands(tokenize(text));
-  const knownCommands = takeKnownCommands(commands);
-  if (isCutShort || !text.trim().includes("\n")) return knownCommands;
+  const knownCommands = takeKnownCommands(splitIntoSimpleCommands(tokenize(text)));
+  if (!hasSeveralLines(text)) return knownCommands;
   // The tokenizer treats a newline as a space, which merges the commands of several lines. Only the first program is
   // certain then.
   return knownCommands.slice(0, 1).map(([program]) => [program]);
+}
+
+export function hasSeveralLines(text: string): boolean {
+  return text.trim().includes("\n");
 }
 
 function tokenize(text: string): ParseEntry[] {
@@ -42,10 +45,7 @@ function tokenize(text: string): ParseEntry[] {
 }
 
 /** Returns the words of each command that is certain to run, without its redirections. */
-function splitIntoSimpleCommands(tokens: readonly ParseEntry[]): {
-  commands: string[][];
-  isCutShort: boolean;
-} {
+function splitIntoSimpleCommands(tokens: readonly ParseEntry[]): string[][] {
   const commands: string[][] = [];
   let words: string[] = [];
   let isRedirectTarget = false;
@@ -64,10 +64,10 @@ function splitIntoSimpleCommands(tokens: readonly ParseEntry[]): {
       words = [];
     } else {
       // After any other operator nothing is certain, not even that the current words are a command.
-      return { commands, isCutShort: true };
+      return commands;
     }
   }
-  return { commands: [...commands, words], isCutShort: false };
+  return [...commands, words];
 }
 
 /**
