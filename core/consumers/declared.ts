@@ -1,52 +1,96 @@
 /**
- * Finds the hosts, commands, accepted losses and stack secrets in a consumer's arguments, whatever its kind. Each driver's zod
- * schema labels those arguments with metadata, such as `.meta({ mark: "command" })`, so that the migration need not know their
- * names.
+ * Finds the hosts, the commands and other special arguments of a consumer, whatever its kind.
+ *
+ * Each kind of consumer has its own argument names, which the migration does not know. So a driver's zod schema *marks* the
+ * arguments, for example `restart: z.string().meta({ mark: "command" })`, and this file collects them by mark:
+ *
+ * | mark          | example                  | collected in | may it change while a run is unfinished? |
+ * | ------------- | ------------------------ | ------------ | ---------------------------------------- |
+ * | `hosts`       | Pegasus's `metas`        | `hosts`      | yes                                      |
+ * | `command`     | `restart`                | `commands`   | yes                                      |
+ * | `correctable` | `healthTimeoutSeconds`   | nothing      | yes                                      |
+ * | `acceptsLoss` | Pegasus's `skipBadNodes` | `accepted`   | no                                       |
+ * | no mark       | `configPath`             | nothing      | no, unless it is a secret                |
+ *
+ * Apart from its mark, an argument can have the flags `secret`, `namesFiles` and `stackSecret`.
  */
 import { z } from "zod";
 import { toPerHostCommands } from "../arguments/hosts";
 import { getFieldMetadata, isMap, resolveSchema, type FieldMetadata } from "../arguments/schema-lookup";
 import type { Hosts, UserCommand } from "../host/contract";
 
+/** Arguments are identified by their dotted paths, such as `writers.pause`. */
 export interface ConsumerDeclaration {
   /** The hosts of the consumer's servers, which connect to the ensemble. */
   readonly hosts: Hosts;
-  /** The user's commands, keyed by argument path. */
+  /** The user's commands, by path. */
   readonly commands: Readonly<Record<string, readonly UserCommand[]>>;
   /** The paths of the arguments with which the user has accepted a loss of data. */
   readonly accepted: readonly string[];
-  /** The arguments that determine what a run does, as opposed to how. A run is resumed only if these are unchanged. */
-  readonly choices: Readonly<Record<string, unknown>>;
-  /** The subset of `choices` that names the edited files. */
-  readonly places: Readonly<Record<string, unknown>>;
+  /**
+   * The values that must not change while a run is unfinished, by path. If the user changes such a value, the next
+   * `pulumi up` undoes the interrupted run and plans again, instead of resuming it.
+   */
+  readonly fixedDuringRun: Readonly<Record<string, unknown>>;
+  /**
+   * The fixed values that have the flag `namesFiles`, such as `configPath`. If the user changes such a value, an interrupted
+   * repointing cannot even be undone, because the undo would restore another file than the one that was edited.
+   */
+  readonly fileArguments: Readonly<Record<string, unknown>>;
+}
+
+/** One argument, with the mark and the flags from its schema. */
+interface Field extends FieldMetadata {
+  /** Such as `["writers", "pause"]`. */
+  readonly path: readonly string[];
+  readonly value: unknown;
 }
 
 export function extractConsumerDeclaration(schema: z.ZodType, args: unknown): ConsumerDeclaration {
   const fields = listFields(schema, args);
-  const selectSetFields = (mark: FieldMetadata["mark"]) =>
-    fields.filter((field) => field.mark === mark && field.value);
-  const hosts = Object.assign({}, ...selectSetFields("hosts").map(({ value }) => value)) as Hosts;
-
-  const commands: Record<string, readonly UserCommand[]> = {};
-  for (const { path, value } of selectSetFields("command")) {
-    // A command that is a plain string runs on each of the consumer's hosts.
-    commands[path.join(".")] =
-      typeof value === "string" ? toPerHostCommands(hosts, value) : (value as UserCommand[]);
-  }
-
-  const choices = fields.filter(isChoice);
+  const hostMaps = selectSetFields(fields, "hosts").map(({ value }) => value);
+  const hosts = Object.assign({}, ...hostMaps) as Hosts;
+  const fixedFields = fields.filter((field) => !mayChangeDuringRun(field));
   return {
     hosts,
-    choices: indexByPath(choices),
-    places: indexByPath(choices.filter(({ namesFiles }) => namesFiles)),
-    commands,
-    accepted: selectSetFields("acceptsLoss").map(({ path }) => path.join(".")),
+    commands: collectCommands(fields, hosts),
+    accepted: selectSetFields(fields, "acceptsLoss").map(({ path }) => path.join(".")),
+    fixedDuringRun: indexByPath(fixedFields),
+    fileArguments: indexByPath(fixedFields.filter(({ namesFiles }) => namesFiles)),
   };
 }
 
-/** Secrets, hosts, commands and arguments marked `correctable` may change while a run is unfinished. */
-function isChoice({ mark, secret }: Field): boolean {
-  return !secret && (mark === undefined || mark === "acceptsLoss");
+/**
+ * Lists every argument that the schema defines, and descends into nested objects. An object with a mark counts as one argument.
+ * @param value what the user has written for this part of the schema, if anything
+ */
+function listFields(schema: unknown, value?: unknown, path: readonly string[] = []): Field[] {
+  const metadata = getFieldMetadata(schema);
+  const resolvedSchema = resolveSchema(schema, value);
+  if (metadata.mark || !(resolvedSchema instanceof z.ZodObject)) return [{ ...metadata, path, value }];
+  return Object.entries(resolvedSchema.shape).flatMap(([key, fieldSchema]) =>
+    listFields(fieldSchema, isMap(value) ? value[key] : undefined, [...path, key]),
+  );
+}
+
+/** Selects the arguments with this mark that are neither omitted nor false. */
+function selectSetFields(fields: readonly Field[], mark: FieldMetadata["mark"]): Field[] {
+  return fields.filter((field) => field.mark === mark && field.value);
+}
+
+function mayChangeDuringRun({ mark, secret }: Field): boolean {
+  if (secret) return true;
+  return mark === "hosts" || mark === "command" || mark === "correctable";
+}
+
+function collectCommands(fields: readonly Field[], hosts: Hosts): ConsumerDeclaration["commands"] {
+  const commands: Record<string, readonly UserCommand[]> = {};
+  for (const { path, value } of selectSetFields(fields, "command")) {
+    // A plain string runs on each of the consumer's hosts. In a list, each command names its own host.
+    commands[path.join(".")] =
+      typeof value === "string" ? toPerHostCommands(hosts, value) : (value as UserCommand[]);
+  }
+  return commands;
 }
 
 function indexByPath(fields: readonly Field[]): Record<string, unknown> {
@@ -54,28 +98,20 @@ function indexByPath(fields: readonly Field[]): Record<string, unknown> {
 }
 
 /**
- * Lists the stack secrets that apply to every consumer with this schema, each with the path of the argument that it
- * fills.
+ * A secret that the user sets once in the stack, with `pulumi config set --secret KEY`, for all consumers of one kind. For
+ * example, the key `clickhousePassword` fills the argument `query.password` of every ClickHouse consumer.
  */
-export function listStackSecrets(schema: z.ZodType) {
-  return listFields(schema, undefined)
-    .map(({ stackSecret, path }) => (stackSecret ? { ...stackSecret, path } : undefined))
-    .filter((secret) => secret !== undefined);
-}
-
-/** One argument, with the metadata from its schema. */
-interface Field extends FieldMetadata {
-  /** The path of the argument, such as `["writers", "pause"]`. */
+export interface StackSecret {
+  readonly key: string;
+  readonly description: string;
+  /** The argument that the secret fills, such as `["query", "password"]`. */
   readonly path: readonly string[];
-  readonly value: unknown;
 }
 
-/** Flattens nested objects into their arguments. An object that has a mark counts as one argument. */
-function listFields(schema: unknown, value: unknown, path: readonly string[] = []): Field[] {
-  const metadata = getFieldMetadata(schema);
-  const resolvedSchema = resolveSchema(schema, value);
-  if (metadata.mark || !(resolvedSchema instanceof z.ZodObject)) return [{ ...metadata, path, value }];
-  return Object.entries(resolvedSchema.shape).flatMap(([key, fieldSchema]) =>
-    listFields(fieldSchema, isMap(value) ? value[key] : undefined, [...path, key]),
-  );
+export function listStackSecrets(schema: z.ZodType): StackSecret[] {
+  const secrets: StackSecret[] = [];
+  for (const { stackSecret, path } of listFields(schema)) {
+    if (stackSecret) secrets.push({ ...stackSecret, path });
+  }
+  return secrets;
 }

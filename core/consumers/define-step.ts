@@ -26,11 +26,11 @@ import {
 } from "../zookeeper/steps/definition/define-step";
 import type { Arguments } from "../zookeeper/steps/definition/runtime";
 import { extractConsumerDeclaration } from "./declared";
-import type { ConsumerArgs, ConsumerEndpoints, ConsumerSchema } from "./driver";
+import type { ConsumerAndEnsembles, ConsumerArgs, ConsumerSchema } from "./driver";
 import { selectPlainOrTlsEnsembles } from "./secure";
 
 /** A consumer with its arguments (`Args`), the ensemble that it leaves (`from`), and its destination (`to`). */
-export interface Subject<Args> extends ConsumerEndpoints<Args> {
+export interface Subject<Args> extends ConsumerAndEnsembles<Args> {
   /**
    * An observed value, such as a path, that a planner passes to the step's `describe`. It is not stored in the params, because
    * the journal is not trusted with paths, and so it is absent when the step runs.
@@ -39,7 +39,7 @@ export interface Subject<Args> extends ConsumerEndpoints<Args> {
 }
 
 /** What `observe` and `apply` of a consumer's step get. */
-export type ConsumerStepContext<Args, Params = unknown> = StepContext<Params> & ConsumerEndpoints<Args>;
+export type ConsumerStepContext<Args, Params = unknown> = StepContext<Params> & ConsumerAndEnsembles<Args>;
 
 /** A subject as it is stored in a step's params, such as `{ consumer: "ck", to: "target" }`. */
 const storedSubjectSchema = z.object({ consumer: nameParam, to: sideParam });

@@ -1556,15 +1556,15 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a rolling restart takes the last replica of a partition",
-    file: "core/consumers/steps/service-health.ts",
+    file: "core/consumers/steps/stand-ins.ts",
     text: "if (blockingHosts.length === 0) return;",
     instead: "if (blockingHosts.length >= 0) return;",
     caughtBy: "test/unit/model/deferred-hosts.test.ts",
   },
   {
     name: "a rolling restart risks an unclean election that the preview has warned of",
-    file: "core/consumers/steps/service-health.ts",
-    text: "missing.mayLoseWrites || ",
+    file: "core/consumers/steps/stand-ins.ts",
+    text: "if (mayLoseWrites) return downHosts;",
     instead: "",
     caughtBy: "test/unit/model/deferred-hosts.test.ts",
   },

@@ -6,7 +6,7 @@
 import { EditError } from "../../editors/errors";
 import { defineProblem, type Problem } from "../../engine/errors";
 import { formatNodes, writeNodes, type ConfigLocation } from "./config-file";
-import type { Configuration } from "./configuration";
+import { getLoadedConfig, type Configuration } from "./configuration";
 import type { Preflight } from "./observe-preflight";
 
 export interface ConfiguredServer {
@@ -41,9 +41,9 @@ export function checkOtherFilesLoadable(
   { name, configuration }: ConfiguredServer,
   { filesMergedAtNextReload }: Preflight,
 ): Problem[] {
-  const { loaded, files, filesToEdit } = configuration;
+  const { files, filesToEdit } = configuration;
   // Only the server can tell which other files it loads.
-  if (!loaded) return [];
+  if (!getLoadedConfig(configuration)) return [];
   const pathsToEdit = filesToEdit.map(({ path }) => path);
   const otherLoadedFiles = files.filter(({ path }) => !pathsToEdit.includes(path));
   const problems: Problem[] = [];
@@ -58,10 +58,8 @@ export function checkOtherFilesLoadable(
  * Explains why a server has no file to edit: it is down, so that its files are unknown, or it uses another ZooKeeper.
  * @param side what the message calls the expected servers: `source`, `target` or `migration`
  */
-export function nodesNotFoundProblem(
-  { name, configuration: { loaded, files } }: ConfiguredServer,
-  side: string,
-): Problem {
+export function nodesNotFoundProblem({ name, configuration }: ConfiguredServer, side: string): Problem {
+  const loaded = getLoadedConfig(configuration);
   if (!loaded) {
     return {
       code: "clickhouse-nodes-not-found",
@@ -69,7 +67,7 @@ export function nodesNotFoundProblem(
       message:
         "the file with the ZooKeeper nodes cannot be found. " +
         `ClickHouse does not report its configuration, and there is no server of the ${side} in ` +
-        `${files.map(({ path }) => path).join(", ")}.`,
+        `${configuration.files.map(({ path }) => path).join(", ")}.`,
       fix: "Start ClickHouse, which needs no ZooKeeper to start. Then run the same command again.",
     };
   }

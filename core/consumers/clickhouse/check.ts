@@ -2,118 +2,83 @@
  * Decides whether a ClickHouse cluster may be moved or repointed, from the facts that `observe.ts` has gathered. Pure. There are
  * two levels of strictness:
  *
- * - A migration should start only with a cluster that works. Its servers must use the source, their tables must be writable,
- *   and all replicas must be declared.
- * - A rollback or a repointing may be the very thing that repairs a broken or fenced cluster. It needs only files that can be
- *   edited.
+ * - A migration should start only with a cluster that works ({@link checkWorkingCluster}). Its servers must use the source, their
+ *   tables must be writable, and all replicas must be declared.
+ * - A rollback or a repointing may be the very thing that repairs a broken cluster. It needs only files that can be edited
+ *   ({@link checkEditableOnly}).
  */
-import { isDeepStrictEqual } from "node:util";
 import type { Problem } from "../../engine/errors";
-import type { EnsemblePair } from "../../zookeeper/server/ensemble";
-import { isRollback, type ConsumerEndpoints } from "../driver";
+import type { ConsumerAndEnsembles } from "../driver";
 import { checkSingleRoot } from "../single-root";
 import type { ClickHouseArgs } from "./args";
-import {
-  checkFilesEditable,
-  checkOtherFilesLoadable,
-  nodesNotFoundProblem,
-  type ConfiguredServer,
-} from "./check-configuration";
+import { checkOtherFilesLoadable } from "./check-configuration";
+import { checkEditPossible, checkHasFileToEdit } from "./check-edit";
 import { checkUsesSource } from "./check-uses-source";
-import { toServerAddresses } from "./config-file";
-import type { Configuration } from "./configuration";
-import { isServerHealthy, type ClickHouseFacts, type ReplicaServerFacts } from "./facts";
-import { findReplicaProblems, type HealthProblem } from "./health";
+import { getLoadedConfig } from "./configuration";
+import { getTables, type ClickHouseFacts, type ReachedServer, type UnreachableServer } from "./facts";
+import { areTablesHealthy, findReplicaProblems, type HealthProblem } from "./health";
 import { toElementPath } from "./loaded-config";
 import type { Preflight } from "./observe-preflight";
 import type { UndeclaredReplica } from "./undeclared-replicas";
 
-type ObservedMove = ConsumerEndpoints<ClickHouseArgs> & { readonly facts: ClickHouseFacts };
+type ObservedMove = ConsumerAndEnsembles<ClickHouseArgs> & { readonly facts: ClickHouseFacts };
 
-/** A server whose host could be read. */
-type ReadServer = ReplicaServerFacts & ConfiguredServer;
-
-/** @param healthMatters true for the first level above, and false for the second */
+/** @param healthMatters true before a migration */
 export function checkClickHouse(move: ObservedMove, healthMatters: boolean): Problem[] {
-  const { servers, undeclared = [] } = move.facts;
-  const checkServer = healthMatters ? checkServerWorks : checkServerFiles;
-  const problems = servers.flatMap((server) =>
-    wasHostRead(server) ? checkServer(move, server) : [hostUnreachableProblem(server)],
+  return healthMatters ? checkWorkingCluster(move) : checkEditableOnly(move);
+}
+
+// The lenient level.
+
+function checkEditableOnly(move: ObservedMove): Problem[] {
+  return move.facts.servers.flatMap((server) =>
+    server.kind === "reached" ? checkEditableServer(move, server) : [hostUnreachableProblem(server)],
   );
-  if (!healthMatters) return problems;
-  if (!isRollback(move)) problems.push(...checkSingleCluster(move));
-  return [...problems, ...undeclared.map(undeclaredReplicaProblem)];
 }
 
-function wasHostRead(server: ReplicaServerFacts): server is ReadServer {
-  return server.configuration !== undefined;
-}
-
-/** The strict check of one server. */
-function checkServerWorks(move: ObservedMove, server: ReadServer): Problem[] {
-  const { name, queryProblem, replicas } = server;
-  if (queryProblem) return [unhealthyProblem(name, queryProblem)];
-  const setupProblems = checkSetup(move, server);
-  const healthProblems = replicas ? findReplicaProblems(replicas) : [NOT_ANSWERING];
-  return [
-    ...requireFileToEdit(move, server, setupProblems),
-    ...healthProblems.map((problem) => unhealthyProblem(name, problem)),
-  ];
-}
-
-function checkSetup(move: ObservedMove, server: ReadServer): Problem[] {
-  const { name, preflight } = server;
-  // There are no preflight facts if the consumer has not been repointed since an earlier move.
-  if (!preflight) return checkEditPossible(move, server);
-  return [
-    ...checkUsesSource(server, preflight),
-    ...checkCanaryDatabaseExists(name, move.consumer, preflight),
-    ...checkQueryClusterExists(name, move.consumer, preflight),
-    ...checkEditPossible(move, server),
-    ...checkOtherFilesLoadable(server, preflight),
-  ];
-}
-
-/** The lenient check of one server, which need not answer queries. */
-function checkServerFiles(move: ObservedMove, server: ReadServer): Problem[] {
-  const { preflight } = server;
+function checkEditableServer(move: ObservedMove, server: ReachedServer): Problem[] {
+  const { answers } = server;
   const problems = checkEditPossible(move, server);
   // A broken file that is not edited would make the repointing take a healthy server out of service. An unhealthy server
   // has nothing to lose, and must not block a rollback.
-  if (preflight && isServerHealthy(server)) problems.push(...checkOtherFilesLoadable(server, preflight));
-  return requireFileToEdit(move, server, problems);
+  if (answers.kind === "preflight" && areTablesHealthy(answers.tables))
+    problems.push(...checkOtherFilesLoadable(server, answers.preflight));
+  // A lack of files to edit is reported only if no other problem explains it.
+  return problems.length > 0 ? problems : checkHasFileToEdit(move, server);
 }
 
-/** Returns the problems if there are any, because they usually explain a lack of files to edit. Otherwise reports such a lack. */
-function requireFileToEdit({ from }: EnsemblePair, server: ReadServer, problems: Problem[]): Problem[] {
-  if (problems.length > 0 || server.configuration.filesToEdit.length > 0) return problems;
-  return [nodesNotFoundProblem(server, from.side)];
+// The strict level.
+
+function checkWorkingCluster(move: ObservedMove): Problem[] {
+  const { servers, undeclared = [] } = move.facts;
+  const serverProblems = servers.flatMap((server) =>
+    server.kind === "reached" ? checkWorkingServer(move, server) : [hostUnreachableProblem(server)],
+  );
+  return [...serverProblems, ...checkSingleCluster(move), ...undeclared.map(undeclaredReplicaProblem)];
 }
 
-/** Checks that the content of each file can be edited, and that each file which has to change can be replaced on disk. */
-function checkEditPossible(move: EnsemblePair, server: ReadServer): Problem[] {
-  const contentProblems = checkFilesEditable(server);
-  const paths = listPathsToChange(server.configuration, move);
-  return [...contentProblems, ...paths.flatMap((path) => server.replaceProblemsByPath?.get(path) ?? [])];
+function checkWorkingServer(move: ObservedMove, server: ReachedServer): Problem[] {
+  const { name, answers } = server;
+  if (answers.kind === "query failed") return [unhealthyProblem(name, answers.problem)];
+
+  // A cluster that still awaits its repointing after an earlier move has had no preflight.
+  const problems =
+    answers.kind === "preflight"
+      ? checkPreflight(move, server, answers.preflight)
+      : checkEditPossible(move, server);
+  // A lack of files to edit is reported only if no other problem explains it.
+  if (problems.length === 0) problems.push(...checkHasFileToEdit(move, server));
+  return [...problems, ...checkTablesWritable(server)];
 }
 
-/**
- * A file to edit may have the right nodes already. A migration changes every element that does not list exactly the target's
- * servers, and a rollback only those that still name the target.
- */
-function listPathsToChange(
-  { filesToEdit, files, classifyNodes }: Configuration,
-  { to }: EnsemblePair,
-): string[] {
-  const mustElementChange = (path: string, element: string) => {
-    const nodes = files.find((file) => file.path === path)?.elements.get(element) ?? [];
-    return isRollback({ to })
-      ? classifyNodes(nodes).isFrom
-      : !isDeepStrictEqual(toServerAddresses(nodes), to.addresses);
-  };
-  return filesToEdit
-    .filter(({ path, elements }) => elements.some((element) => mustElementChange(path, element)))
-    .map(({ path }) => path);
+function checkPreflight(move: ObservedMove, server: ReachedServer, preflight: Preflight): Problem[] {
+  return [
+    ...checkUsesSource(server, preflight),
+    ...checkCanaryDatabaseExists(server.name, move.consumer, preflight),
+    ...checkQueryClusterExists(server.name, move.consumer, preflight),
+    ...checkEditPossible(move, server),
+    ...checkOtherFilesLoadable(server, preflight),
+  ];
 }
 
 function checkCanaryDatabaseExists(
@@ -149,29 +114,36 @@ function checkQueryClusterExists(
   ];
 }
 
+function checkTablesWritable(server: ReachedServer): Problem[] {
+  const tables = getTables(server);
+  const healthProblems = tables ? findReplicaProblems(tables) : [NOT_ANSWERING];
+  return healthProblems.map((problem) => unhealthyProblem(server.name, problem));
+}
+
 /**
  * Refuses servers with different root znodes in an ensemble that moves, because they cannot replicate to each other. Both the
  * canary and the rolling restart assume that they can.
  */
 function checkSingleCluster({ consumer, facts }: ObservedMove): Problem[] {
-  const movingEnsembles = new Set(facts.servers.flatMap(({ moving = [] }) => moving));
+  const servers = facts.servers.filter((server) => server.kind === "reached");
+  const movingEnsembles = new Set(servers.flatMap(({ moving }) => moving));
   return [...movingEnsembles].flatMap((ensemble) =>
-    checkSingleRoot(consumer.name, `<root> in <${toElementPath(ensemble)}>`, listRoots(facts, ensemble)),
+    checkSingleRoot(consumer.name, `<root> in <${toElementPath(ensemble)}>`, listRoots(servers, ensemble)),
   );
 }
 
-function listRoots({ servers }: ClickHouseFacts, ensemble: string): { host: string; root: string }[] {
+function listRoots(servers: readonly ReachedServer[], ensemble: string): { host: string; root: string }[] {
   return servers.flatMap(({ name, configuration }) => {
-    const root = configuration?.loaded?.roots.get(ensemble);
+    const root = getLoadedConfig(configuration)?.roots.get(ensemble);
     return root === undefined ? [] : [{ host: name, root }];
   });
 }
 
-function hostUnreachableProblem({ name, unreachable }: ReplicaServerFacts): Problem {
+function hostUnreachableProblem({ name, reason }: UnreachableServer): Problem {
   return {
     code: "clickhouse-host-unreachable",
     where: name,
-    message: `there is no SSH connection: ${unreachable}. At least half of the consumer's hosts must be up, and those must accept the login.`,
+    message: `there is no SSH connection: ${reason}. At least half of the consumer's hosts must be up, and those must accept the login.`,
     fix: "Fix the host, or take it out of the consumer's hosts if it is gone for good.",
   };
 }

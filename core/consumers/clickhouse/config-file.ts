@@ -3,6 +3,7 @@
  * module tells XML from YAML by the file extension.
  */
 import type { Edit } from "../../editors/edit";
+import type { EditError } from "../../editors/errors";
 import { findLineSecrets, findXmlSecrets } from "../../editors/secrets";
 import { decodeText, editBytes } from "../../editors/text";
 import { findEnsemble } from "../../editors/xml/find-ensemble";
@@ -26,6 +27,16 @@ export interface ConfigLocation {
   readonly path: string;
   /** `zookeeper-servers`, or a path such as `auxiliary_zookeepers/cold`. */
   readonly element: string;
+}
+
+export interface ParsedFile {
+  readonly path: string;
+  /** Absent if there is no such file. */
+  readonly content?: Buffer;
+  /** The nodes of every element that has any, keyed by the element's path below the root. */
+  readonly elements: ReadonlyMap<string, readonly Node[]>;
+  /** Set if the file does not parse. */
+  readonly error?: EditError;
 }
 
 /**

@@ -1,181 +1,108 @@
 /**
- * Reads a ClickHouse server's configuration files, and finds the *locations* to edit. A location is an XML element in a
- * file, such as `zookeeper-servers` in metrika.xml, that lists ZooKeeper servers (*nodes*).
+ * Reads a ClickHouse server's configuration, which is merged from several files, and finds where it lists ZooKeeper's servers.
+ * ClickHouse calls each ZooKeeper server a *node*. A *location* is an XML element with nodes in one file, such as
+ * `zookeeper-servers` in metrika.xml.
  *
- * 1. Ask the server which files it has loaded. If it cannot tell, take the files of the *expected* locations: those that the
- *    preflight has recorded on the host, or else a default.
- * 2. Search those files for every element that names a server of the source or of the target.
- * 3. Add the expected locations that this search has missed, so that they are edited or reported, and not silently skipped.
+ * 1. Ask the running server which files it has loaded. A server that is down cannot tell, so take the files of its *expected*
+ *    locations then: those that the preflight has recorded on its host, or else the conventional one.
+ * 2. Read and parse those files.
+ * 3. Choose the locations to edit (`edit-locations.ts`).
  */
 import { EditError } from "../../editors/errors";
 import { ask } from "../../engine/ask";
 import { Refusal, type MigrationError } from "../../engine/errors";
 import type { Host } from "../../host/contract";
 import { readCurrentContent } from "../../journal/in-place";
-import { readOriginal } from "../../journal/originals";
-import { namesEitherSide } from "../connections";
 import type { HostContext } from "../driver";
 import type { ClickHouseArgs } from "./args";
 import {
   createNodeClassifier,
   listNodesByElement,
-  type ConfigLocation,
   type EditedConfig,
   type Node,
   type NodeClassifier,
+  type ParsedFile,
 } from "./config-file";
+import { chooseFilesToEdit, findExpectedLocations } from "./edit-locations";
 import { readLoadedConfig, type LoadedConfig } from "./loaded-config";
 import type { ClickHouseServer } from "./query";
-import { loadConfigLocations } from "./recorded-locations";
 import { toClickHouseServer } from "./server";
 
 export interface Configuration {
-  /** The merged configuration that the running server has loaded. Either this or `loadFailure` is set. */
-  readonly loaded?: LoadedConfig;
-  readonly loadFailure?: LoadFailure;
-  /** The files of step 1. */
+  readonly loadedConfig: LoadedConfigAnswer;
+  /** All files of the configuration, as they are on disk now. */
   readonly files: readonly ParsedFile[];
-  /** The locations of steps 2 and 3, grouped by file. */
+  /** The files that a repointing edits, each with the elements to edit. */
   readonly filesToEdit: readonly EditedConfig[];
-  /** Reports which ensembles a list of nodes from these files names. Host names are resolved on the server's host. */
+  /** Tells whether a list of nodes from this configuration has a server of `from` (`isFrom`), and a server of `to` (`isTo`). */
   readonly classifyNodes: NodeClassifier;
 }
 
 /**
- * Why the loaded configuration is unknown. The server is asked for its data directory, which has that configuration in
- * a file.
+ * The merged configuration that the running server has loaded. The server saves that configuration in a file in its data
+ * directory. So finding it takes a query for the directory, and then a read of the file, and either can fail.
  */
-type LoadFailure =
-  | { readonly kind: "query failed"; readonly error: MigrationError }
-  | { readonly kind: "file unreadable"; readonly error: Refusal };
+type LoadedConfigAnswer =
+  | { readonly state: "known"; readonly config: LoadedConfig }
+  | { readonly state: "query failed"; readonly error: MigrationError }
+  | { readonly state: "file unreadable"; readonly error: Refusal };
 
-export interface ParsedFile {
-  readonly path: string;
-  /** Absent if there is no such file. */
-  readonly content?: Buffer;
-  /** The nodes of every element that has any, keyed by the element's path below the root. */
-  readonly elements: ReadonlyMap<string, readonly Node[]>;
-  /** Set if the file does not parse. */
-  readonly error?: EditError;
-}
-
-interface ExpectedLocations {
-  readonly origin: "record" | "default";
-  readonly locations: readonly ConfigLocation[];
-}
-
-type ConfigContext = Omit<HostContext<ClickHouseArgs>, "facts">;
-
-/** Where the nodes are in a conventional installation. */
-const DEFAULT_LOCATION: ConfigLocation = {
-  path: "/etc/clickhouse-server/metrika.xml",
-  element: "zookeeper-servers",
-};
-
-export async function readConfiguration(context: ConfigContext): Promise<Configuration> {
-  const [{ loaded, loadFailure }, expected] = await Promise.all([
-    tryReadLoadedConfig(toClickHouseServer(context)),
+export async function readConfiguration(
+  context: Omit<HostContext<ClickHouseArgs>, "facts">,
+): Promise<Configuration> {
+  const { host, runtime } = context;
+  const [loadedConfig, expected] = await Promise.all([
+    askForLoadedConfig(toClickHouseServer(context)),
     findExpectedLocations(context),
   ]);
-  const paths = loaded?.files ?? expected.locations.map(({ path }) => path);
-  const files = await readConfigFiles(context.host, context.runtime.migration, paths);
+  const loaded = getLoadedConfig({ loadedConfig });
 
-  const classifyNodes = await createNodeClassifier(context.host, context, listAllNodes(files, loaded));
-  const found = findElementsNamingEitherSide(files, classifyNodes);
+  const paths = loaded ? loaded.files : expected.locations.map(({ path }) => path);
+  const files = await readConfigFiles(host, runtime.migration, paths);
 
-  const missed = listMissedLocations(expected.locations, found, files);
-  const addsMissed = missed.length > 0 && (await areLocationsReliable(context, expected));
-  const locations = addsMissed ? [...found, ...missed] : found;
-  return { loaded, loadFailure, files, classifyNodes, filesToEdit: groupByFile(locations, files) };
+  const classifyNodes = await createNodeClassifier(host, context, listAllNodes(files, loaded));
+  const filesToEdit = await chooseFilesToEdit(context, { files, expected, classifyNodes });
+  return { loadedConfig, files, classifyNodes, filesToEdit };
 }
 
-async function tryReadLoadedConfig(
-  server: ClickHouseServer,
-): Promise<Pick<Configuration, "loaded" | "loadFailure">> {
+async function askForLoadedConfig(server: ClickHouseServer): Promise<LoadedConfigAnswer> {
   const answer = await ask(readLoadedConfig(server));
-  if (answer.state === "known") return { loaded: answer.value };
+  if (answer.state === "known") return { state: "known", config: answer.value };
   const { error } = answer;
-  if (error instanceof Refusal) return { loadFailure: { kind: "file unreadable", error } };
-  return { loadFailure: { kind: "query failed", error } };
+  if (error instanceof Refusal) return { state: "file unreadable", error };
+  return { state: "query failed", error };
 }
 
-async function findExpectedLocations(context: ConfigContext): Promise<ExpectedLocations> {
-  const recorded = await loadConfigLocations(context);
-  if (recorded) return { origin: "record", locations: recorded };
-  return { origin: "default", locations: [DEFAULT_LOCATION] };
+/** @returns undefined if the configuration that the server has loaded is unknown, for whatever reason */
+export function getLoadedConfig({
+  loadedConfig,
+}: Pick<Configuration, "loadedConfig">): LoadedConfig | undefined {
+  return loadedConfig.state === "known" ? loadedConfig.config : undefined;
 }
 
+/** A file that is missing or does not parse is returned without elements. */
 export function readConfigFiles(
   host: Host,
   migration: string,
   paths: readonly string[],
 ): Promise<ParsedFile[]> {
-  const readAndParseFile = async (path: string): Promise<ParsedFile> => {
-    const content = await readCurrentContent({ host, migration, path });
-    try {
-      return { path, content, elements: content ? listNodesByElement(content, path) : new Map() };
-    } catch (error) {
-      if (error instanceof EditError) return { path, content, elements: new Map(), error };
-      throw error;
-    }
-  };
-  return Promise.all([...new Set(paths)].map(readAndParseFile));
+  const readAndParse = async (path: string) =>
+    parseFile(path, await readCurrentContent({ host, migration, path }));
+  return Promise.all([...new Set(paths)].map(readAndParse));
+}
+
+function parseFile(path: string, content: Buffer | undefined): ParsedFile {
+  if (!content) return { path, content, elements: new Map() };
+  try {
+    return { path, content, elements: listNodesByElement(content, path) };
+  } catch (error) {
+    if (error instanceof EditError) return { path, content, elements: new Map(), error };
+    throw error;
+  }
 }
 
 function listAllNodes(files: readonly ParsedFile[], loaded: LoadedConfig | undefined): Node[] {
   const nodesInFiles = files.flatMap(({ elements }) => [...elements.values()].flat());
   const loadedNodes = loaded ? [...loaded.ensembles.values()].flat() : [];
   return [...nodesInFiles, ...loadedNodes];
-}
-
-/** Finds the elements that name a server of the source or of the target. */
-function findElementsNamingEitherSide(
-  files: readonly ParsedFile[],
-  classifyNodes: NodeClassifier,
-): ConfigLocation[] {
-  const locations: ConfigLocation[] = [];
-  for (const { path, elements } of files) {
-    for (const [element, nodes] of elements) {
-      if (namesEitherSide(classifyNodes(nodes))) locations.push({ path, element });
-    }
-  }
-  return locations;
-}
-
-function listMissedLocations(
-  expected: readonly ConfigLocation[],
-  found: readonly ConfigLocation[],
-  files: readonly ParsedFile[],
-): readonly ConfigLocation[] {
-  // No element names either ensemble any more, for example after somebody's edit. The expected elements are the best lead.
-  if (found.length === 0) return expected;
-  // Otherwise the search is trusted, except in the files that it could not look into.
-  const unsearchedPaths = files.filter(isMissingOrBroken).map(({ path }) => path);
-  return expected.filter(({ path }) => unsearchedPaths.includes(path));
-}
-
-function isMissingOrBroken({ content, error }: ParsedFile): boolean {
-  return content === undefined || error !== undefined;
-}
-
-/** The default location is only a guess, unless an earlier edit has saved the original of that file. */
-async function areLocationsReliable(
-  { host, runtime }: ConfigContext,
-  { origin }: ExpectedLocations,
-): Promise<boolean> {
-  if (origin === "record") return true;
-  const original = await readOriginal({ host, migration: runtime.migration, path: DEFAULT_LOCATION.path });
-  return original !== undefined;
-}
-
-/**
- * Drops an expected location whose file is not among `files`. The running server does not load that file, so an edit
- * would have no effect.
- */
-function groupByFile(locations: readonly ConfigLocation[], files: readonly ParsedFile[]): EditedConfig[] {
-  const listElements = (path: string) =>
-    locations.filter((location) => location.path === path).map(({ element }) => element);
-  return files
-    .map(({ path, content }) => ({ path, content, elements: [...new Set(listElements(path))] }))
-    .filter(({ elements }) => elements.length > 0);
 }

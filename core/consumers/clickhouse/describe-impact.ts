@@ -1,7 +1,7 @@
 /**
  * Writes what the preview says that ClickHouse's clients will notice during a move. Pure. The text has two parts:
  *
- * 1. How the servers are repointed, which `method.ts` decides. For example, "restarted one replica of each shard at a time"
+ * 1. How the servers are repointed, which `switch-order.ts` decides. For example, "restarted one replica of each shard at a time"
  *    and "a replica answers no query while it restarts".
  * 2. Which statements are retried, and which can fail (`describe-statements.ts`).
  *
@@ -9,23 +9,16 @@
  */
 import { formatHostList } from "../../engine/errors";
 import { describeStatements, type Description } from "./describe-statements";
-import type { ReplicaServerFacts } from "./facts";
+import type { Move } from "./facts";
 import type { Impact } from "./impact";
-import {
-  chooseSwitchOrder,
-  isRepointedByReload,
-  keepsServingUntilRepointed,
-  listServerFacts,
-  mustStopServers,
-  willBeRepointed,
-  type Move,
-  type SwitchOrder,
-} from "./method";
+import { listServerFacts, type ServerFacts } from "./server-facts";
+import { chooseSwitchOrder, willBeRepointed, type SwitchOrder } from "./switch-order";
+import { chooseTreatment, isRepointedByReload } from "./treatment";
 import { canRetryInserts } from "./version";
 import { listLastReplicas } from "./waves";
 
 export function describeImpact(move: Move): Description {
-  if (mustStopServers(move))
+  if (chooseTreatment(move) === "stopped")
     return { brief: ["inserts and SELECTs fail while writes are paused"], details: [] };
   const servers = listServerFacts(move);
   const order = describeOrder(move, servers);
@@ -52,7 +45,7 @@ const ORDER_PHRASES: Readonly<Record<Exclude<SwitchOrder, "at once, from an outa
     "one replica of each shard first, then all others, even if a replica dies meanwhile",
 };
 
-function describeOrder(move: Move, servers: readonly ReplicaServerFacts[]): Description {
+function describeOrder(move: Move, servers: readonly ServerFacts[]): Description {
   const order = chooseSwitchOrder(move);
   // The order makes no difference to clients whose servers are out of service anyway.
   if (order === "at once, from an outage") return { brief: [], details: [] };
@@ -64,7 +57,7 @@ function describeOrder(move: Move, servers: readonly ReplicaServerFacts[]): Desc
 }
 
 /** Only a server that has answered, and whose version retries inserts, has an `impact`. */
-function collectImpacts(servers: readonly ReplicaServerFacts[]): Map<string, Impact> {
+function collectImpacts(servers: readonly ServerFacts[]): Map<string, Impact> {
   const impactByHost = new Map<string, Impact>();
   for (const { name, impact } of servers) {
     if (impact) impactByHost.set(name, impact);
@@ -72,25 +65,26 @@ function collectImpacts(servers: readonly ReplicaServerFacts[]): Map<string, Imp
   return impactByHost;
 }
 
-function describeVersionsWithoutRetries(servers: readonly ReplicaServerFacts[]): string[] {
+function describeVersionsWithoutRetries(servers: readonly ServerFacts[]): string[] {
   const affected = servers.filter(({ version }) => version !== undefined && !canRetryInserts(version));
   const line = "inserts fail during the pause, since ClickHouse retries them only from 23.8 on";
   return attributeLine(line, affected, servers);
 }
 
-function describeRestartOutage(move: Move, servers: readonly ReplicaServerFacts[]): string[] {
+function describeRestartOutage(move: Move, servers: readonly ServerFacts[]): string[] {
   const restarted = servers.filter((server) => !isRepointedByReload(move, server));
-  const line = keepsServingUntilRepointed(move)
-    ? "a replica answers no query while it restarts"
-    : "SELECTs fail while the replicas restart, all at the same time";
+  const line =
+    chooseTreatment(move) === "serving"
+      ? "a replica answers no query while it restarts"
+      : "SELECTs fail while the replicas restart, all at the same time";
   return attributeLine(line, restarted, servers);
 }
 
 /** Drops a line that affects no server, and puts the names before a line that affects only some. */
 function attributeLine(
   line: string,
-  affected: readonly ReplicaServerFacts[],
-  allServers: readonly ReplicaServerFacts[],
+  affected: readonly ServerFacts[],
+  allServers: readonly ServerFacts[],
 ): string[] {
   if (affected.length === 0) return [];
   if (affected.length === allServers.length) return [line];
@@ -103,7 +97,7 @@ function attributeLine(
  * {@link describeImpact} already announces their outage.
  */
 export function warnOfRestartOutages(move: Move): string[] {
-  if (!keepsServingUntilRepointed(move)) return [];
+  if (chooseTreatment(move) !== "serving") return [];
   const names = listLastReplicas(listServerFacts(move))
     .filter((server) => willBeRepointed(move, server) && !isRepointedByReload(move, server))
     .map(({ name }) => name);

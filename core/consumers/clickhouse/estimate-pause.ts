@@ -6,8 +6,10 @@
  * `npm run bench -- switchover --tables N`.
  */
 import type { SecondsRange } from "../../engine/interval";
+import type { Move } from "./facts";
 import { predictInsertDelaySeconds } from "./impact";
-import { keepsServingUntilRepointed, listServerFacts, reloadsAllServers, type Move } from "./method";
+import { listServerFacts } from "./server-facts";
+import { chooseTreatment, reloadsAllServers } from "./treatment";
 
 const ACTIVATION_SECONDS_PER_TABLE = { low: 0.001, high: 0.03 };
 /** From ZooKeeper's first confirmed write until the server has a new session, through the old addresses or a reload. */
@@ -21,9 +23,9 @@ const INSERT_SECONDS = 1;
  */
 export function estimateClickHousePause(move: Move, outage?: SecondsRange): string | undefined {
   const { name } = move.consumer;
-  const areTablesKnown = listServerFacts(move).some(({ replicas }) => replicas !== undefined);
+  const areTablesKnown = listServerFacts(move).some(({ tables }) => tables !== undefined);
   if (!areTablesKnown) return undefined;
-  const isForwarded = keepsServingUntilRepointed(move);
+  const isForwarded = chooseTreatment(move) === "serving";
   if (outage && reloadsAllServers(move)) {
     const { low, high } = estimateTotalSeconds(move, outage);
     const again = isForwarded ? ", again as each replica is repointed" : "";
@@ -38,7 +40,7 @@ export function estimateClickHousePause(move: Move, outage?: SecondsRange): stri
 /** Adds up the outage, the reconnection, the activation of the tables and an insert's retry. Rounds outwards. */
 function estimateTotalSeconds(move: Move, outage: SecondsRange): SecondsRange {
   const activation = estimateActivationSeconds(move);
-  const reconnection = RECONNECTION_SECONDS[keepsServingUntilRepointed(move) ? "forwarded" : "repointed"];
+  const reconnection = RECONNECTION_SECONDS[chooseTreatment(move) === "serving" ? "forwarded" : "repointed"];
   const low = outage.low + reconnection.low + activation.low;
   const readOnlySeconds = outage.high + reconnection.high + activation.high;
   // An insert that is waiting does not notice that its table is writable again until its next retry.
@@ -52,6 +54,9 @@ function estimateTotalSeconds(move: Move, outage: SecondsRange): SecondsRange {
 
 /** Estimates how long the server with the most tables needs to activate them. */
 export function estimateActivationSeconds(move: Move): SecondsRange {
-  const tables = Math.max(0, ...listServerFacts(move).map(({ replicas = [] }) => replicas.length));
-  return { low: tables * ACTIVATION_SECONDS_PER_TABLE.low, high: tables * ACTIVATION_SECONDS_PER_TABLE.high };
+  const tableCount = Math.max(0, ...listServerFacts(move).map(({ tables = [] }) => tables.length));
+  return {
+    low: tableCount * ACTIVATION_SECONDS_PER_TABLE.low,
+    high: tableCount * ACTIVATION_SECONDS_PER_TABLE.high,
+  };
 }

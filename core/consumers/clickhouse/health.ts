@@ -110,6 +110,10 @@ export function ignoreInactiveReplicas(replica: ReplicaFacts): ReplicaFacts {
   return replica.active > 0 ? { ...replica, total: replica.active } : replica;
 }
 
+export function areTablesHealthy(tables: readonly ReplicaFacts[]): boolean {
+  return !tables.some(hasProblem);
+}
+
 export function hasProblem(replica: LocalReplicaState | ReplicaFacts): boolean {
   return findReplicaProblem(replica) !== undefined;
 }

@@ -12,8 +12,8 @@ import { listClientPorts } from "../../zookeeper/config/client-ports";
 import { isRollback, type ConsumerContext } from "../driver";
 import type { ClickHouseArgs } from "./args";
 import { readDatabaseEngine } from "./canary";
-import { createNodeClassifier, type Node } from "./config-file";
-import { readConfigFiles, type ParsedFile } from "./configuration";
+import { createNodeClassifier, type Node, type ParsedFile } from "./config-file";
+import { getLoadedConfig, readConfigFiles } from "./configuration";
 import { observeSourceConnection, type SourceConnection } from "./observe-connection";
 import { query, type ClickHouseServer } from "./query";
 import type { ServerSetup } from "./server-setup";
@@ -59,7 +59,7 @@ export async function observePreflight(
  * merges the files in `/etc/ck/config.d` and `/etc/ck/conf.d` (ConfigProcessor::getConfigMergeFiles).
  */
 async function listNewConfigFiles(host: Host, { configuration }: ServerSetup): Promise<string[]> {
-  const loadedPaths = configuration.loaded?.files ?? [];
+  const loadedPaths = getLoadedConfig(configuration)?.files ?? [];
   const [mainPath] = loadedPaths;
   if (mainPath === undefined) return [];
   const mainPathWithoutExtension = mainPath.slice(0, mainPath.length - extname(mainPath).length);
@@ -94,7 +94,8 @@ async function findEnsemblesNamingSourceByAlias(
   context: Context,
 ): Promise<string[]> {
   if (unrelatedEnsembles.length === 0) return [];
-  const getNodes = (ensemble: string): readonly Node[] => configuration.loaded?.ensembles.get(ensemble) ?? [];
+  const getNodes = (ensemble: string): readonly Node[] =>
+    getLoadedConfig(configuration)?.ensembles.get(ensemble) ?? [];
   // The classifier compares nodes with two lists of addresses. Here it gets all aliases of the source as its list `from`.
   const sides = { from: { addresses: await listSourceAliases(context) }, to: { addresses: [] } };
   const classifyNodes = await createNodeClassifier(host, sides, unrelatedEnsembles.flatMap(getNodes));

@@ -1,6 +1,6 @@
 /**
  * Plans the part of a repointing in which each ClickHouse server switches to the destination, in the order that
- * `chooseSwitchOrder` in `method.ts` has chosen. A *wave* is one replica of every shard, and a server's *peers* are the other
+ * `chooseSwitchOrder` in `switch-order.ts` has chosen. A *wave* is one replica of every shard, and a server's *peers* are the other
  * replicas of its shard. Each function returns one list of concurrent steps for each stage. Pure.
  *
  * | step                 | what it does on one server                                                                  |
@@ -12,16 +12,18 @@
  * | `verifyWritableStep` | after the switch, fails unless its tables become writable                                   |
  */
 import type { Step } from "../../engine/step";
-import type { ReplicaServerFacts } from "./facts";
-import { chooseSwitchOrder, isRepointedByReload, willBeRepointed, type Move } from "./method";
+import type { Move } from "./facts";
+import type { ServerFacts } from "./server-facts";
 import { awaitWritableStep } from "./steps/await-writable";
 import { editConfigStep } from "./steps/edit-config";
 import { observeResumedStep } from "./steps/observe-resumed";
 import { reconnectStep } from "./steps/reconnect";
 import { verifyWritableStep } from "./steps/verify-healthy";
+import { chooseSwitchOrder, willBeRepointed } from "./switch-order";
+import { isRepointedByReload } from "./treatment";
 import { groupIntoWaves, type WaveMember } from "./waves";
 
-type Servers = readonly ReplicaServerFacts[];
+type Servers = readonly ServerFacts[];
 
 const RELOAD_RESUME_TIMEOUT_MS = 30_000;
 
@@ -47,7 +49,7 @@ function planSwitchTogether(move: Move, servers: Servers): Step[][] {
   ];
 }
 
-function chooseReload(move: Move, server: ReplicaServerFacts): { readonly mayReload: boolean } {
+function chooseReload(move: Move, server: ServerFacts): { readonly mayReload: boolean } {
   return { mayReload: isRepointedByReload(move, server) };
 }
 
@@ -82,8 +84,8 @@ function chooseOneRunningReplicaPerShard(servers: Servers): Servers {
 }
 
 /** A server counts as down if it could not be asked for the configuration that it has loaded. */
-function isDown({ configuration }: ReplicaServerFacts): boolean {
-  return configuration?.loadFailure !== undefined;
+function isDown({ configuration }: ServerFacts): boolean {
+  return configuration !== undefined && configuration.loadedConfig.state !== "known";
 }
 
 /** A server that is down goes first, so that working servers do not wait for it. */

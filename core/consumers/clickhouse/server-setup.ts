@@ -5,7 +5,7 @@
 import { namesEitherSide } from "../connections";
 import type { HostContext } from "../driver";
 import type { ClickHouseArgs } from "./args";
-import { readConfiguration, type Configuration } from "./configuration";
+import { getLoadedConfig, readConfiguration, type Configuration } from "./configuration";
 import type { ClickHouseServer } from "./query";
 import { readVersion } from "./version";
 
@@ -31,14 +31,13 @@ export async function readServerSetup(
 }
 
 /** Both lists are empty if the server has not reported the configuration that it has loaded. */
-export function splitMovingAndStayingEnsembles({
-  loaded,
-  classifyNodes,
-}: Configuration): Pick<ServerSetup, "moving" | "staying"> {
+export function splitMovingAndStayingEnsembles(
+  configuration: Configuration,
+): Pick<ServerSetup, "moving" | "staying"> {
   const moving: string[] = [];
   const staying: string[] = [];
-  for (const [name, nodes] of loaded?.ensembles ?? []) {
-    if (namesEitherSide(classifyNodes(nodes))) moving.push(name);
+  for (const [name, nodes] of getLoadedConfig(configuration)?.ensembles ?? []) {
+    if (namesEitherSide(configuration.classifyNodes(nodes))) moving.push(name);
     else staying.push(name);
   }
   return { moving, staying };

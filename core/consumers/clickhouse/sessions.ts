@@ -23,6 +23,9 @@ import { toClickHouseServer } from "./server";
 /** Short, because paused writers may be waiting, and a session that is missed only delays its server. */
 const QUERY_TIMEOUT_MS = 5_000;
 
+/** What ZooKeeper reports as the `ephemeralOwner` of a persistent znode. */
+const PERSISTENT_OWNER = 0n;
+
 /**
  * Returns the server's sessions with the ensemble `from`. Versions without `system.zookeeper_connection` are identified
  * by the owners of their ephemeral znodes.
@@ -43,36 +46,48 @@ export async function listClickHouseSessions(
   return sessions.filter(({ node }) => namesEitherSide(classifyNodes([node]))).map(({ id }) => id);
 }
 
-/** Each replicated table has an ephemeral znode `is_active`, whose owner is the server's session. */
+/** While a server is connected, each of its replicated tables has an ephemeral znode `is_active`, owned by the server's session. */
 async function findSessionsByEphemeralZnodes(
   server: ClickHouseServer,
   sides: EnsemblePair,
 ): Promise<bigint[]> {
+  const chroots = await listMovingChroots(server, sides);
+  const ownPaths = await listIsActivePaths(server, chroots);
+  const ownersOfAllServers = await readOwnersInSharedRead(sides.from, ownPaths);
+  const ownSessions = ownPaths
+    .map((path) => ownersOfAllServers.get(path))
+    .filter((owner) => owner !== undefined);
+  return [...new Set(ownSessions)];
+}
+
+/** A server may use several ensembles, each with its own chroot. Lists the chroots of those that name the source or the target. */
+async function listMovingChroots(server: ClickHouseServer, sides: EnsemblePair): Promise<string[]> {
   const { ensembles, roots } = await readLoadedConfig(server);
   const classifyNodes = await createNodeClassifier(server.host, sides, [...ensembles.values()].flat());
   const movingEnsembles = [...ensembles].filter(([, nodes]) => namesEitherSide(classifyNodes(nodes)));
-  const chroots = new Set(movingEnsembles.map(([name]) => roots.get(name) ?? "/"));
-  const paths = await listIsActivePaths(server, [...chroots]);
-  const ownersByPath = await readOwnersInBatches(sides.from, paths);
-  const owners = paths.map((path) => ownersByPath.get(path) ?? 0n);
-  return [...new Set(owners.filter((owner) => owner !== 0n))];
+  return [...new Set(movingEnsembles.map(([name]) => roots.get(name) ?? "/"))];
 }
 
+/** The query does not tell which ensemble a table uses, so each table is tried below every chroot. The wrong paths do not exist. */
 async function listIsActivePaths(server: ClickHouseServer, chroots: readonly string[]): Promise<string[]> {
   // Select only columns that ClickHouse knows without asking ZooKeeper for each table.
   const rows = await query(server, "SELECT replica_path FROM system.replicas", QUERY_TIMEOUT_MS);
   return chroots.flatMap((chroot) => rows.map(([path = ""]) => posix.join("/", chroot, path, "is_active")));
 }
 
-const readOwnersInBatches = batchEnsembleReads((ensemble, pathsOfServers: readonly string[][]) =>
-  readEphemeralOwners(ensemble, pathsOfServers.flat()),
+/**
+ * The sessions of all servers are listed concurrently, and a ZooKeeper connection for each server could exceed `maxClientCnxns`. So
+ * concurrent calls are merged into one read. Each caller passes its own server's paths, and gets the owners of all callers' paths.
+ */
+const readOwnersInSharedRead = batchEnsembleReads((ensemble, pathsOfEachCaller: readonly string[][]) =>
+  readEphemeralOwners(ensemble, pathsOfEachCaller.flat()),
 );
 
-/** @returns by path, the session that owns the znode. It is 0 for a persistent znode, and undefined for a missing one */
+/** @returns the session that owns each znode, by path. Znodes that are missing or persistent are left out */
 async function readEphemeralOwners(
   ensemble: Ensemble,
   paths: readonly string[],
-): Promise<Map<string, bigint | undefined>> {
+): Promise<Map<string, bigint>> {
   const serving = (await ensemble.status({ quick: true })).find(hasLeader);
   if (!serving)
     throw new MigrationError(
@@ -82,7 +97,11 @@ async function readEphemeralOwners(
     );
   return withClient(serving.server.connect(), async (client) => {
     await client.sync();
-    const readOwner = async (path: string) => [path, (await client.exists(path))?.ephemeralOwner] as const;
-    return new Map(await Promise.all(paths.map(readOwner)));
+    const znodes = await Promise.all(paths.map(async (path) => ({ path, stat: await client.exists(path) })));
+    const owners = new Map<string, bigint>();
+    for (const { path, stat } of znodes) {
+      if (stat && stat.ephemeralOwner !== PERSISTENT_OWNER) owners.set(path, stat.ephemeralOwner);
+    }
+    return owners;
   });
 }

@@ -1,12 +1,12 @@
 /** Decides which ClickHouse servers can be repointed at the same time without taking a table out of service. Pure. */
 import { groupBy } from "../../engine/group-by";
-import type { ReplicaServerFacts } from "./facts";
+import type { ServerFacts } from "./server-facts";
 
 /** The names of the servers that stand in for a server while it is repointed. `all` if its tables are unknown. */
 export type Peers = readonly string[] | "all";
 
 export interface WaveMember {
-  readonly server: ReplicaServerFacts;
+  readonly server: ServerFacts;
   readonly peers: Peers;
 }
 
@@ -19,7 +19,7 @@ export interface WaveMember {
 export function groupIntoWaves({
   toRepoint,
   cluster,
-}: Record<"toRepoint" | "cluster", readonly ReplicaServerFacts[]>): WaveMember[][] {
+}: Record<"toRepoint" | "cluster", readonly ServerFacts[]>): WaveMember[][] {
   const replicaSets = listReplicaSets(cluster);
   const unobserved = cluster.filter(({ tablePaths }) => tablePaths === undefined).map(({ name }) => name);
   const waves: WaveMember[][] = [];
@@ -34,7 +34,7 @@ export function groupIntoWaves({
 }
 
 /** Lists the servers that hold the only replica of a table among `cluster`. */
-export function listLastReplicas(cluster: readonly ReplicaServerFacts[]): ReplicaServerFacts[] {
+export function listLastReplicas(cluster: readonly ServerFacts[]): ServerFacts[] {
   const tables = cluster.flatMap((server) =>
     [...new Set(server.tablePaths)].map((path) => ({ server, path })),
   );
@@ -52,7 +52,7 @@ function areInConflict(first: WaveMember, second: WaveMember): boolean {
 type ReplicaSet = readonly string[];
 
 /** Lists the distinct replica sets with more than one server. Replicas of a table have the same path in ZooKeeper. */
-function listReplicaSets(cluster: readonly ReplicaServerFacts[]): ReplicaSet[] {
+function listReplicaSets(cluster: readonly ServerFacts[]): ReplicaSet[] {
   const holdersByPath = new Map<string, string[]>();
   for (const { name, tablePaths = [] } of cluster) {
     for (const path of new Set(tablePaths)) {

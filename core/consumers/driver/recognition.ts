@@ -1,48 +1,91 @@
 /**
- * What a driver reports to `pulumi-zookeeper init`. That command shows each driver the processes that are connected to
- * the source, groups the recognized processes into consumers, and writes their arguments into a new stack.
+ * What a driver reports to `pulumi-zookeeper init`, the command that writes the configuration of a new stack:
+ *
+ * 1. `init` lists the processes that are connected to the source, and passes each to every driver's `recognize`.
+ * 2. Recognized processes form one consumer if they have the same settings and belong to the same cluster.
+ * 3. `init` asks the operator for the missing settings, and writes each consumer into the stack.
+ *
+ * For a Kafka broker whose restart command is unknown, the result is like this:
+ *
+ *     {
+ *       args: { kind: "kafka", configPath: "/etc/kafka/server.properties" },
+ *       hostsKey: "hosts",
+ *       cluster: { id: "/kafka" },
+ *       questions: { restart: "the command that restarts a broker on its own host" },
+ *     }
  */
 import type { Problem } from "../../engine/errors";
 import type { JsonObject } from "../../engine/step";
 import type { Host } from "../../host/contract";
+import type { Program } from "../../host/programs";
 
-/** What `init` has derived from one running process. */
+export interface InitSupport {
+  /**
+   * Derives a consumer's arguments from a running process. Changes nothing.
+   * @returns undefined if the process is not of this driver's kind
+   * @default no process is recognized
+   */
+  recognize?(program: Program, host: Host): Promise<RecognizedConsumer | undefined>;
+}
+
 export interface RecognizedConsumer {
   /** The name to give the consumer. @default its kind */
   readonly name?: string;
-  /** The {@link name}s of the consumers that are repointed first, if `init` finds any of them. */
+  /** The names of the consumers that must be repointed first. `init` ignores the names of consumers that it has not found. */
   readonly after?: readonly string[];
-  /** The name of the argument that lists the consumer's hosts. */
-  readonly hostsKey: string;
-  /** Processes are grouped into one consumer if these arguments are equal, unless `cluster` tells them apart. */
+  /** The arguments that were discovered, without the hosts. */
   readonly args: JsonObject;
-  readonly cluster?: ClusterIdentity;
-  /**
-   * Present if `args` rely on forwarding. If the old hosts cannot forward, `init` overrides them with these arguments, and
-   * proposes to copy only the subtree at `root`, which is absent if the consumer has no subtree of its own.
-   */
-  readonly withoutForwarding?: { readonly args: JsonObject; readonly root?: string };
-  /** The arguments that could not be discovered, each with the question to ask the operator. */
+  /** The name of the argument into which `init` writes the hosts, such as `hosts` or `metas`. */
+  readonly hostsKey: string;
+  /** The arguments that could not be discovered, each with the description that `init` shows when it asks for the value. */
   readonly questions?: Readonly<Record<string, string>>;
+  /** Absent if all processes with the same settings are one consumer. */
+  readonly cluster?: ClusterIdentity;
+  /** Set if `args` work only when the old addresses are forwarded. */
+  readonly withoutForwarding?: SettingsWithoutForwarding;
+  /** Set if the driver needs a command-line tool to query the consumer. */
   readonly tool?: ConsumerTool;
 }
 
-/** A command that queries the consumer, and need only work on one of its hosts. Its argument is a string, or `{ run, on }`. */
+/**
+ * Tells apart two clusters that have the same settings. `init` first separates processes with different ids, and then splits
+ * each group further by the links.
+ */
+export interface ClusterIdentity {
+  /** A value that is equal on all servers of a cluster, such as Kafka's chroot. Absent if it is unknown. */
+  readonly id?: string;
+  /**
+   * Names of things that this server shares with some other servers of its cluster, such as ClickHouse's replicated tables. If
+   * A and B share a table, and B and C share another, then all three are one cluster.
+   */
+  readonly links?: readonly string[];
+}
+
+/** What `init` proposes instead if the old hosts cannot forward. */
+interface SettingsWithoutForwarding {
+  /** Replaces some of the discovered arguments. For example, Pegasus gets `method: "copy"` instead of `"rolling"`. */
+  readonly args: JsonObject;
+  /**
+   * The znode below which the consumer keeps all its data. `init` proposes to copy only that subtree. Without a root, the whole
+   * ensemble has to move, and `init` warns of the risk.
+   */
+  readonly root?: string;
+}
+
+/**
+ * A command-line tool of the consumer, such as Pegasus's shell. `init` asks the operator for the command, and tries it on the
+ * consumer's hosts. It is enough that the command works on one of them.
+ */
 export interface ConsumerTool {
-  /** The name of the argument. */
+  /** The name of the argument that gets the command, such as `shell`. */
   readonly key: string;
-  /** Asks the operator for the command, by completing "The setting is …". The text must identify this consumer. */
+  /**
+   * Describes the command to the operator, such as `the command that runs Pegasus's shell on the host of the meta server with
+   * port 34601`. A host may run several clusters, so the text must say which is meant.
+   */
   readonly question: string;
-  /** Runs the command on the process's host, and returns the reason if it does not work. */
+  /** Runs the operator's command. @returns why it does not work, or undefined if it works */
   tryOn(host: Host, command: string): Promise<string | undefined>;
   /** Turns a reason from {@link tryOn} into an error about the named consumer. */
   toProblem(consumer: string, reason: string): Problem;
-}
-
-/** What distinguishes two clusters that share an ensemble and are run with the same commands. */
-export interface ClusterIdentity {
-  /** Equal on all servers of a cluster, such as its chroot. Absent if it is unknown. */
-  readonly id?: string;
-  /** Names of what this server shares with others of its cluster, such as tables. Sharing is transitive. */
-  readonly links?: readonly string[];
 }

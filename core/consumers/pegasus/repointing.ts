@@ -6,7 +6,7 @@
 import type { Host } from "../../host/contract";
 import { findSidesInServerList, type NamedSides } from "../../journal/originals";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { isRollback, type ConsumerEndpoints } from "../driver";
+import { isRollback, type ConsumerAndEnsembles } from "../driver";
 import type { PegasusArgs } from "./args";
 import { readZooKeeperSettings } from "./config";
 import { hasSameServers, isSameHostsList, parseHostsList } from "./hosts-list";
@@ -27,7 +27,7 @@ export interface Repointing {
   readonly restoresOriginal: boolean;
 }
 
-export function toRepointing({ consumer, from, to }: ConsumerEndpoints<PegasusArgs>): Repointing {
+export function toRepointing({ consumer, from, to }: ConsumerAndEnsembles<PegasusArgs>): Repointing {
   return {
     path: consumer.configPath,
     destinationServers: to.connectString,

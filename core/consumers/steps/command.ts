@@ -1,12 +1,23 @@
 /**
- * Runs the user's commands that pause the writers, resume the writers, or verify the application.
+ * The step `user.command` runs one of the user's own commands for a consumer. There are five *occasions* for that:
  *
- * Only the journal records whether such a command has run, so a resumed run may repeat a command. The documentation
- * therefore asks for idempotent commands.
+ * | occasion    | commands                           | when                                               |
+ * | ----------- | ---------------------------------- | -------------------------------------------------- |
+ * | `preflight` | `verify`                           | before the move                                    |
+ * | `pause`     | `writers.pause`                    | before the write pause                             |
+ * | `verify`    | `verify`                           | after the move, before the writers resume          |
+ * | `resume`    | `writers.resume`, in reverse order | once the consumer works on the destination         |
+ * | `final`     | `verify`                           | after restarts that follow the writers' resumption |
+ *
+ * A plan is stored in the journal, which is not trusted with commands. So a step stores only the consumer's name, the occasion
+ * and the command's position, and looks the command up in the current arguments when it runs.
+ *
+ * A command leaves no trace that we could observe, so a resumed run may repeat it. The documentation therefore asks for
+ * idempotent commands.
  */
 import { z } from "zod";
 import { isRemovedHostError, MigrationError } from "../../engine/errors";
-import { LOCAL_HOST, type Step } from "../../engine/step";
+import { LOCAL_HOST, type Role, type Step } from "../../engine/step";
 import type { UserCommand } from "../../host/contract";
 import {
   createAlwaysApplyObserver,
@@ -16,86 +27,91 @@ import {
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { ConsumerArgs } from "../driver";
 
-/** A consumer and the user's `verify` commands for that consumer. */
-interface CommandSubject {
+/** Where the commands are found: the writers' commands are among the consumer's arguments, and `verify` is separate. */
+interface CommandSource {
   readonly consumer: ConsumerArgs;
   readonly verify?: readonly UserCommand[];
 }
 
-/**
- * The occasions on which commands run. `pause` and `resume` have the writers' commands. The other three all have the
- * user's `verify` commands: `preflight` runs them before the move, `verify` after it, and `final` once more after a
- * rolling change has restarted the consumer.
- */
 const OCCASIONS = ["pause", "resume", "verify", "preflight", "final"] as const;
 type Occasion = (typeof OCCASIONS)[number];
+
+/** Identifies a command. The journal calls the occasion `list`, and `index` is the position among that occasion's commands. */
+const positionSchema = z.object({ list: z.enum(OCCASIONS), index: z.int().min(0) });
+type CommandPosition = z.output<typeof positionSchema>;
 
 /** How many characters of the expected output the journal keeps. */
 const MAX_MATCH_LENGTH = 200;
 
-const ROLES = {
-  pause: "fence",
-  resume: "resume",
-  verify: "verify",
-  preflight: "verify",
-  final: "verify",
-} as const;
-
-/** One step for each command, in the order in which they run. */
-export function commandSteps(subject: CommandSubject, occasion: Occasion): Step[] {
-  return listCommands(subject, occasion).map(({ on = LOCAL_HOST }, index) =>
-    userCommand.step(subject, {
-      id: `${formatPurpose(subject, occasion)} ${index + 1}`,
+/** Plans one step for each command of the occasion, in the order in which they run. */
+export function commandSteps(source: CommandSource, occasion: Occasion): Step[] {
+  return listCommands(source, occasion).map(({ on = LOCAL_HOST }, index) =>
+    userCommand.step(source, {
+      id: `${formatPurpose(source, occasion)} ${index + 1}`,
       host: on,
       params: { list: occasion, index },
     }),
   );
 }
 
+/** `toKeys` reduces a {@link CommandSource} to the name that the journal stores, and `fromKeys` looks it up again. */
 const defineCommandStep = createStepDefiner({
   keySchema: z.object({ consumer: nameParam }),
-  toKeys: ({ consumer }: CommandSubject) => ({ consumer: consumer.name }),
-  fromKeys: ({ consumer }, args) => ({
-    consumer: args.consumer(consumer),
-    verify: args.verifyCommands(consumer),
+  toKeys: ({ consumer }: CommandSource) => ({ consumer: consumer.name }),
+  fromKeys: ({ consumer: name }, args) => ({
+    consumer: args.consumer(name),
+    verify: args.verifyCommands(name),
   }),
 });
 
 export const userCommand = defineCommandStep({
   kind: "user.command",
+  // Every kind of step needs a default role. `describe` replaces it with the role of the step's occasion.
   role: "verify",
+  // Only `preflight` commands are among the checks that a preview could run. It lists them under this name as not run.
   preview: { name: "your verify commands", runs: "never" },
-  // `list` is the occasion, and `index` the position among its commands.
-  params: z.object({ list: z.enum(OCCASIONS), index: z.int().min(0) }),
+  params: positionSchema,
   result: z.object({ exitCode: z.int(), expected: z.string().optional(), matched: z.string().optional() }),
-  describe(step) {
-    const { list } = step.params;
-    const undo = isFirstPause(step.params) ? listCommands(step, "resume") : [];
-    return {
-      role: ROLES[list],
-      action: `${formatPurpose(step, list)}: ${getCommand(step).run}`,
-      undo: undo.length > 0 ? undo.map(({ run }) => run).join("; ") : undefined,
-      verifies: ROLES[list] === "verify" ? "your verify command passes" : undefined,
-    };
-  },
+  describe: (context) => describeCommand(context, context.params),
   observe: createAlwaysApplyObserver("it succeeded", "not run by this process"),
-  async apply(context) {
-    const command = getCommand(context);
-    const { code, stdout } = await context.runtime.command(command);
-    const { expect } = command;
-    if (expect === undefined) return { exitCode: code };
-    // Store only the matched part of the output, because the rest may be private.
-    const matched = (new RegExp(expect).exec(stdout)?.[0] ?? "").slice(0, MAX_MATCH_LENGTH);
-    return { exitCode: code, expected: `/${expect}/`, matched };
-  },
+  apply: (context) => runCommand(context.runtime, getCommand(context, context.params)),
   async undo({ runtime, consumer, params, log }) {
     if (isFirstPause(params)) await resumeAllWriters(runtime, consumer, log);
   },
 });
 
+function describeCommand(source: CommandSource, position: CommandPosition) {
+  const { list: occasion } = position;
+  const role = getRole(occasion);
+  const undoCommands = isFirstPause(position) ? listCommands(source, "resume") : [];
+  return {
+    role,
+    action: `${formatPurpose(source, occasion)}: ${getCommand(source, position).run}`,
+    undo: undoCommands.length > 0 ? undoCommands.map(({ run }) => run).join("; ") : undefined,
+    verifies: role === "verify" ? "your verify command passes" : undefined,
+  };
+}
+
+function getRole(occasion: Occasion): Role {
+  if (occasion === "pause") return "fence";
+  if (occasion === "resume") return "resume";
+  return "verify";
+}
+
+/** @returns what the journal records of the command's success */
+async function runCommand(runtime: RuntimeContext, command: UserCommand) {
+  // This throws unless the command exits with 0, and its output matches the pattern `expect`.
+  const { code, stdout } = await runtime.command(command);
+  const { expect } = command;
+  if (expect === undefined) return { exitCode: code };
+  // Store only the matched part of the output, because the rest may be private.
+  const matched = new RegExp(expect).exec(stdout)?.[0] ?? "";
+  return { exitCode: code, expected: `/${expect}/`, matched: matched.slice(0, MAX_MATCH_LENGTH) };
+}
+
 /** Steps are undone in reverse order, so the undo of the first pause runs last and can resume all writers. */
-function isFirstPause({ list, index }: { readonly list: Occasion; readonly index: number }): boolean {
-  return list === "pause" && index === 0;
+function isFirstPause({ list: occasion, index }: CommandPosition): boolean {
+  return occasion === "pause" && index === 0;
 }
 
 /**
@@ -124,29 +140,22 @@ async function resumeAllWriters(
   if (firstFailure) throw firstFailure;
 }
 
-function listCommands(
-  { consumer: { writers }, verify = [] }: CommandSubject,
-  occasion: Occasion,
-): readonly UserCommand[] {
-  if (occasion === "pause") return writers?.pause ?? [];
-  // The writers are resumed in reverse order, as the argument `resume` documents.
-  if (occasion === "resume") return (writers?.resume ?? []).toReversed();
-  return verify;
-}
-
-function getCommand(
-  step: CommandSubject & { readonly params: { list: Occasion; index: number } },
-): UserCommand {
-  const { list, index } = step.params;
-  const command = listCommands(step, list)[index];
+function getCommand(source: CommandSource, { list: occasion, index }: CommandPosition): UserCommand {
+  const command = listCommands(source, occasion)[index];
   if (command) return command;
   throw new MigrationError(
     "command-removed",
-    `${formatPurpose(step, list)}: the unfinished run needs command ${index + 1}, which is no longer in the arguments. Put it back, and run the same command.`,
+    `${formatPurpose(source, occasion)}: the unfinished run needs command ${index + 1}, which is no longer in the arguments. Put it back, and run the same command.`,
   );
 }
 
-function formatPurpose({ consumer: { name } }: CommandSubject, occasion: Occasion): string {
+function listCommands({ consumer, verify = [] }: CommandSource, occasion: Occasion): readonly UserCommand[] {
+  if (occasion === "pause") return consumer.writers?.pause ?? [];
+  if (occasion === "resume") return (consumer.writers?.resume ?? []).toReversed();
+  return verify;
+}
+
+function formatPurpose({ consumer: { name } }: CommandSource, occasion: Occasion): string {
   if (occasion === "pause" || occasion === "resume") return `${occasion} writers of ${name}`;
   if (occasion === "final") return `verify ${name} after its restarts`;
   if (occasion === "preflight") return `verify ${name} before the move`;

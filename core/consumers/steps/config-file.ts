@@ -1,6 +1,14 @@
 /**
- * The steps that edit the configuration files on one of a consumer's hosts, and that test beforehand whether those files can be
- * written. `file-changes.ts` computes the new contents.
+ * The step that changes the ZooKeeper servers in the configuration files on one of a consumer's hosts. Each driver defines its
+ * own kind of this step, such as `kafka.edit`. `file-changes.ts` computes the new contents, and this file writes them.
+ *
+ * Before a file is first edited, a copy is saved on its host as the *original*.
+ *
+ * | when                    | what happens to each file                                        |
+ * | ----------------------- | ---------------------------------------------------------------- |
+ * | the step of a migration | the original is saved, and the target's servers are written      |
+ * | the step of a rollback  | the source's servers are restored, from the original if possible |
+ * | the undo of the step    | the servers of `from` are restored, if the file has an original  |
  */
 import { z } from "zod";
 import { isRemovedHostError } from "../../engine/errors";
@@ -8,119 +16,114 @@ import { editResultSchema, type EditResult } from "../../engine/file-edit";
 import type { Observation } from "../../engine/step";
 import { configLoadedSchema } from "../../engine/timeline";
 import { readInterruptedWriteContent } from "../../journal/in-place";
-import { replaceContent, rewriteFile, saveOriginal } from "../../journal/originals";
-import { createAlwaysApplyObserver, isAboutToApply } from "../../zookeeper/steps/definition/define-step";
-import { diffConfigFile, formatFileLocation, loadConfigFiles, type ConfigFile } from "../config-files";
+import { replaceContent, saveOriginal } from "../../journal/originals";
+import { isAboutToApply } from "../../zookeeper/steps/definition/define-step";
+import { diffConfigFile, formatFileLocation, type ConfigFile } from "../config-files";
 import { createConsumerStepDefiner } from "../define-step";
 import { isRollback, type ConsumerArgs, type ConsumerSchema, type HostContext } from "../driver";
-import {
-  computeFileChanges,
-  requireContent,
-  toEditedFile,
-  type Direction,
-  type FileChange,
-} from "./file-changes";
+import { computeEdits, computeRestores, type FileChange } from "./file-changes";
 
-/** How a driver finds and describes its files. */
-interface Files<Args> {
+/** What a driver must tell the step about its files. */
+export interface DriverFiles<Args> {
   readonly schema: ConsumerSchema<Args>;
   configFiles(context: HostContext<Args>): Promise<readonly ConfigFile[]>;
-  /** Describes the files for the preview, using only the consumer's arguments. */
+  /** Names the files for the preview, if the planner has not passed their observed paths (`descriptionDetail`). */
   formatFiles(consumer: Args): string;
   /**
-   * Makes a server that watches its files load them immediately, because its clients are waiting.
-   * @returns whether it has loaded them
+   * Tells the running server to load its files. Called only for the load time `atOnce`.
+   * @returns whether the server has loaded them
    */
   loadNow?(context: HostContext<Args>): Promise<boolean>;
 }
 
-/** When a server picks up a changed file: at its next start, immediately, or possibly at any time. */
+/**
+ * When the server loads the changed files. The planner chooses this, and stores it in the step's param `loads`:
+ *
+ * - `atStart`: only when a later step restarts the server. Until then, the edit can be undone.
+ * - `atOnce`: the server watches its files, and would load them within seconds. Its clients are waiting, so the step does not
+ *   wait for that, and calls `loadNow`.
+ * - `unknown`: possibly at any time.
+ *
+ * With the last two, the planner must mark the step as the point of no return, so that the engine never calls its `undo`.
+ */
 const loadTimeSchema = z.enum(["atStart", "atOnce", "unknown"]);
 export type LoadTime = z.output<typeof loadTimeSchema>;
 
-/** Defines the step that edits all files of one host, or restores them in a rollback. */
-export function defineEditStep<Args extends ConsumerArgs>(kind: string, files: Files<Args>) {
-  const computeChangesInDirection = async (context: HostContext<Args>, direction: Direction) =>
-    computeFileChanges(context, await files.configFiles(context), direction);
-  const computeForwardChanges = (context: HostContext<Args>) =>
-    computeChangesInDirection(context, { from: context.from, to: context.to, restores: isRollback(context) });
+export function defineEditStep<Args extends ConsumerArgs>(kind: string, files: DriverFiles<Args>) {
   return createConsumerStepDefiner(files.schema)({
     kind,
     role: "edit",
     params: z.object({ loads: loadTimeSchema }),
     result: editResultSchema.extend(configLoadedSchema.shape),
-    describe: ({ consumer, to, descriptionDetail: paths = files.formatFiles(consumer), params }) =>
-      describeEdit(paths, { restores: isRollback({ to }), loads: params.loads }),
+    describe({ consumer, to, descriptionDetail, params }) {
+      const paths = descriptionDetail ?? files.formatFiles(consumer);
+      return isRollback({ to }) ? describeRestore(paths, params.loads) : describeEdit(paths, params.loads);
+    },
     async observe(context) {
-      // Before the first attempt, report "not done" without reading the files: clients are waiting, and `apply` leaves
-      // correct files untouched.
+      // Clients are waiting, so do not read the files before the first attempt. `apply` leaves correct files untouched anyway.
       if (context.params.loads === "atOnce" && isAboutToApply(context))
         return { done: false, found: "not edited yet" };
-      const changes = await computeForwardChanges(context);
-      const observations = await Promise.all(changes.map(observeChangeApplied));
-      return observations.find(({ done }) => !done) ?? { done: true, found: observations[0]?.found ?? "" };
+      return observeAllWritten(await computePlannedChanges(context, files));
     },
     async apply(context) {
-      const result = await writeChanges(await computeForwardChanges(context));
+      const result = await writeChanges(await computePlannedChanges(context, files));
+      if (context.params.loads !== "atOnce") return result;
+      // The timeline needs the time at which the server gives up its old session, which is when the loading begins.
       const loadedAt = new Date().toISOString();
-      const isLoaded = context.params.loads === "atOnce" && (await files.loadNow?.(context));
+      const isLoaded = await files.loadNow?.(context);
       return isLoaded ? { ...result, loadedAt } : result;
     },
     async undo(context) {
-      const changes = await computeChangesInDirection(context, {
-        from: context.to,
-        to: context.from,
-        restores: true,
-      });
-      // The original is saved before the first edit, so a file without an original was never edited.
-      await writeChanges(changes.filter(({ restoresFromOriginal }) => restoresFromOriginal));
+      await writeChanges(await computeUndoChanges(context, files));
     },
     canSkipUndo: async ({ step }, failure) => isRemovedHostError(failure, step.host),
   });
 }
 
-/**
- * Defines the step that rewrites each file of one host with its current content, using the same mechanism as the later
- * edit. A file that cannot be replaced is thus detected before any writer is fenced.
- */
-export function defineTrialWriteStep<Args extends ConsumerArgs>(kind: string, files: Files<Args>) {
-  return createConsumerStepDefiner(files.schema)({
-    kind,
-    role: "check",
-    preview: { name: "a trial write of the consumers' files", runs: "never" },
-    describe: ({ consumer, descriptionDetail: paths = files.formatFiles(consumer) }) => ({
-      action: `rewrite ${paths} unchanged, to test write access`,
-    }),
-    observe: createAlwaysApplyObserver("it was written", "not tried yet"),
-    async apply(context) {
-      for (const file of await loadConfigFiles(context, await files.configFiles(context)))
-        await rewriteFile(toEditedFile(context, file), requireContent(file));
-    },
-  });
+function describeEdit(paths: string, loads: LoadTime) {
+  const undo = loads === "atStart" ? "restore the original" : undefined;
+  return { action: mentionLoading(`edit ${paths}`, loads), brief: paths, undo };
 }
 
-function describeEdit(
-  paths: string,
-  { restores, loads }: { readonly restores: boolean; readonly loads: LoadTime },
-) {
-  const edit = `${restores ? "restore" : "edit"} ${paths}`;
-  // Once a server may have loaded the file, the edit is the point of no return.
-  const canUndo = !restores && loads === "atStart";
-  return {
-    action: loads === "atOnce" ? `${edit}, which the server loads by itself` : edit,
-    brief: restores ? edit : paths,
-    undo: canUndo ? "restore the original" : undefined,
-  };
+function describeRestore(paths: string, loads: LoadTime) {
+  const brief = `restore ${paths}`;
+  return { action: mentionLoading(brief, loads), brief, undo: undefined };
 }
 
-async function observeChangeApplied({
-  file,
-  stored,
-  currentServers,
-  desiredServers,
-}: FileChange): Promise<Observation<never>> {
+function mentionLoading(action: string, loads: LoadTime): string {
+  return loads === "atOnce" ? `${action}, which the server loads by itself` : action;
+}
+
+async function computePlannedChanges<Args>(
+  context: HostContext<Args>,
+  files: DriverFiles<Args>,
+): Promise<FileChange[]> {
+  const configFiles = await files.configFiles(context);
+  return isRollback(context) ? computeRestores(context, configFiles) : computeEdits(context, configFiles);
+}
+
+async function computeUndoChanges<Args>(
+  context: HostContext<Args>,
+  files: DriverFiles<Args>,
+): Promise<FileChange[]> {
+  const reversed = { ...context, from: context.to, to: context.from };
+  const restores = await computeRestores(reversed, await files.configFiles(context));
+  // A file without an original was never edited.
+  return restores.filter(({ hasOriginal }) => hasOriginal);
+}
+
+/** Reports the first file that still has to be written or, if there is none, what the first file names. */
+async function observeAllWritten(changes: readonly FileChange[]): Promise<Observation<never>> {
+  const observations = await Promise.all(changes.map(observeWritten));
+  const unwritten = observations.find(({ done }) => !done);
+  if (unwritten) return unwritten;
+  return { done: true, found: observations[0]?.found ?? "" };
+}
+
+async function observeWritten(change: FileChange): Promise<Observation<never>> {
+  const { file, handle, currentServers, desiredServers } = change;
   const where = formatFileLocation(file);
-  if (await readInterruptedWriteContent(stored)) return { done: false, where, found: "an interrupted write" };
+  if (await readInterruptedWriteContent(handle)) return { done: false, where, found: "an interrupted write" };
   const lists = file.settings.map((setting) => ({
     current: currentServers.get(setting)?.join(", "),
     desired: desiredServers.get(setting)?.join(", "),
@@ -131,14 +134,13 @@ async function observeChangeApplied({
 }
 
 async function writeChanges(changes: readonly FileChange[]): Promise<EditResult> {
-  for (const { stored, after, mustSaveOriginal } of changes) {
-    if (mustSaveOriginal) await saveOriginal(stored);
-    await replaceContent(stored, after);
+  for (const { handle, desiredContent, mustSaveOriginal } of changes) {
+    if (mustSaveOriginal) await saveOriginal(handle);
+    await replaceContent(handle, desiredContent);
   }
-  return {
-    diffs: changes.map(({ file, before, after }) => ({
-      where: formatFileLocation(file),
-      diff: diffConfigFile(file, before, after),
-    })),
-  };
+  const diffs = changes.map(({ file, currentContent, desiredContent }) => ({
+    where: formatFileLocation(file),
+    diff: diffConfigFile(file, currentContent, desiredContent),
+  }));
+  return { diffs };
 }

@@ -1,20 +1,19 @@
 /**
- * Computes the content that a consumer's files must get, for the edit step in `config-file.ts`. Writes nothing.
+ * Computes the content that a consumer's files must get, for the step in `config-file.ts`. Writes nothing. A file has one or more
+ * *settings* that list ZooKeeper servers, and they must lead to the ensemble `to` instead of `from`. There are two ways:
  *
- * A migration replaces the servers in each file. A rollback or an undo restores the *original*, the copy that was saved on the
- * host before the first edit. If only the servers have changed since, the original is restored byte for byte. If the user has
- * edited a file by hand, those edits are kept and only the servers are restored.
+ * - An *edit*, in a migration, writes the addresses of `to` into every setting. The file as the user had it is saved on the host
+ *   first, and is called the *original*.
+ * - A *restore*, in a rollback or an undo, brings back the original byte for byte. If the user has changed other parts of the
+ *   file since, those changes are kept, and only the servers are restored.
  */
 import { EditError } from "../../editors/errors";
-import { requestEach } from "../../engine/concurrently";
 import { Refusal } from "../../engine/errors";
-import { lookUpServers } from "../../host/addresses";
 import type { EditedFile } from "../../journal/in-place";
 import { readOriginal, shouldSaveOriginal } from "../../journal/originals";
 import type { EnsemblePair } from "../../zookeeper/server/ensemble";
 import {
   formatFileLocation,
-  ignoreEditError,
   loadConfigFiles,
   missingConfigFileProblem,
   readServerLists,
@@ -26,139 +25,98 @@ import {
   type ServerLists,
 } from "../config-files";
 import { createServerClassifier } from "../connections";
+import { chooseRestoredServers } from "./restored-servers";
 
-export interface Direction extends EnsemblePair {
-  /** Whether each file is restored to the user's original. */
-  readonly restores: boolean;
-}
+/** One of the consumer's hosts, and the ensembles `from` and `to`. */
+type Context = HostScope & EnsemblePair;
 
-/** The current content of one file, and the servers that it names. */
-interface FileState {
+interface CurrentFile {
+  /** The file's location, and the functions that read and write its format. */
   readonly file: LoadedConfigFile;
-  /** Identifies the file for the functions that write it, and that keep its original. */
-  readonly stored: EditedFile;
-  readonly before: Buffer;
+  /** What `journal/originals.ts` needs to replace the file on its host, and to keep its original. */
+  readonly handle: EditedFile;
+  readonly currentContent: Buffer;
   readonly currentServers: ServerLists;
 }
 
-/** A file's current state together with its desired content. */
-export interface FileChange extends FileState {
-  readonly after: Buffer;
+export interface FileChange extends CurrentFile {
+  readonly desiredContent: Buffer;
   readonly desiredServers: ServerLists;
-  /** Whether this is a restore of a file whose original was saved. Always false for an edit. */
-  readonly restoresFromOriginal: boolean;
-  /** Whether the current content must be saved as the original, for a rollback to restore. */
+  /** Whether the current content must be saved as the original before it is replaced. */
   readonly mustSaveOriginal: boolean;
 }
 
-/** @throws Refusal if any file cannot be edited, before any file is written */
-export async function computeFileChanges(
-  scope: HostScope,
-  files: readonly ConfigFile[],
-  direction: Direction,
-): Promise<FileChange[]> {
-  const loadedFiles = await loadConfigFiles(scope, files);
-  return Promise.all(loadedFiles.map((file) => computeFileChange(scope, file, direction)));
+interface FileRestore extends FileChange {
+  readonly hasOriginal: boolean;
 }
 
-async function computeFileChange(
-  scope: HostScope,
-  file: LoadedConfigFile,
-  direction: Direction,
-): Promise<FileChange> {
-  const before = requireContent(file);
-  try {
-    const state = {
-      file,
-      stored: toEditedFile(scope, file),
-      before,
-      currentServers: readServerLists(file, before),
-    };
-    return direction.restores ? await planRestore(state, direction) : await planEdit(state, direction);
-  } catch (error) {
-    if (error instanceof EditError)
-      throw new Refusal([{ where: formatFileLocation(file), ...error.problem }]);
-    throw error;
-  }
+/** @throws Refusal if any file is missing or cannot be edited */
+export async function computeEdits(context: Context, files: readonly ConfigFile[]): Promise<FileChange[]> {
+  const loadedFiles = await loadConfigFiles(context, files);
+  return Promise.all(loadedFiles.map((file) => computeEdit(context, file).catch(toRefusalAbout(file))));
 }
 
-async function planEdit(state: FileState, sides: EnsemblePair): Promise<FileChange> {
-  const { file, stored, before, currentServers } = state;
-  const desiredServers = toServerLists(file, sides.to);
-  const namedServers = [...currentServers.values()].flat();
-  const classifyServers = await createServerClassifier(stored.host, sides, namedServers);
-  const mustSaveOriginal = await shouldSaveOriginal(stored, classifyServers(namedServers));
-  const after = writeServerLists(file, before, desiredServers);
-  return { ...state, desiredServers, after, restoresFromOriginal: false, mustSaveOriginal };
-}
-
-async function planRestore(state: FileState, sides: EnsemblePair): Promise<FileChange> {
-  const { file, stored, before, currentServers } = state;
-  const original = await readOriginal(stored);
-  const { desiredServers, restoresAllSettings } = await chooseRestoredServers(state, original, sides);
-  // Repeating our edit on the original gives the current content, unless somebody has changed something else.
-  const canRestoreBytes =
-    original !== undefined &&
-    restoresAllSettings &&
-    writeServerLists(file, original, currentServers).equals(before);
-  const after = canRestoreBytes ? original : writeServerLists(file, before, desiredServers);
-  return {
-    ...state,
-    desiredServers,
-    after,
-    restoresFromOriginal: original !== undefined,
-    mustSaveOriginal: false,
-  };
+async function computeEdit(context: Context, file: LoadedConfigFile): Promise<FileChange> {
+  const current = parseCurrentFile(context, file);
+  const desiredServers = toServerLists(file, context.to);
+  const mustSaveOriginal = await isWorthSaving(context, current);
+  const desiredContent = writeServerLists(file, current.currentContent, desiredServers);
+  return { ...current, desiredServers, desiredContent, mustSaveOriginal };
 }
 
 /**
- * Chooses the servers of each setting for a restore, which leads from the ensemble `from` back to `to`. DNS records may have
- * changed since the original was saved, so its names are resolved again. The first case that applies decides:
- * 1. The original names lead to `to`, and not to `from`: the setting gets back exactly what the user wrote.
- * 2. The setting now names `from`: it gets the addresses of `to`.
- * 3. Otherwise it is left alone.
- *
- * @returns with `restoresAllSettings` if every setting is of the first case
+ * The original should be a version that names the source. If an edit is repeated, the file already names the target, and must not
+ * replace the original. So the answer depends on which ensembles the file names now.
  */
-async function chooseRestoredServers(
-  { file, stored: { host }, currentServers }: FileState,
-  original: Buffer | undefined,
-  sides: EnsemblePair,
-): Promise<{ readonly desiredServers: ServerLists; readonly restoresAllSettings: boolean }> {
-  const originalServers = new Map(
-    file.settings.map((setting) => [setting, readOriginalServers(file, original, setting)]),
-  );
-  const resolvedOriginals = new Map(
-    await requestEach([...originalServers.keys()], (setting) =>
-      lookUpServers(host, originalServers.get(setting) ?? []),
-    ),
-  );
-  const allServers = [...resolvedOriginals.values(), ...currentServers.values()].flat();
-  const classifyServers = await createServerClassifier(host, sides, allServers);
-
-  const desiredServers = new Map<string, readonly string[]>();
-  let restoresAllSettings = true;
-  for (const [setting, servers] of currentServers) {
-    const { isTo, isFrom } = classifyServers(resolvedOriginals.get(setting) ?? []);
-    const originalLeadsOnlyToDestination = isTo && !isFrom;
-    if (originalLeadsOnlyToDestination) {
-      desiredServers.set(setting, originalServers.get(setting) ?? []);
-    } else {
-      desiredServers.set(setting, classifyServers(servers).isFrom ? sides.to.addresses : servers);
-      restoresAllSettings = false;
-    }
-  }
-  return { desiredServers, restoresAllSettings };
+async function isWorthSaving(context: Context, { handle, currentServers }: CurrentFile): Promise<boolean> {
+  const servers = [...currentServers.values()].flat();
+  const classifyServers = await createServerClassifier(context.host, context, servers);
+  return shouldSaveOriginal(handle, classifyServers(servers));
 }
 
-/** @returns no servers if there is no original, or if the setting cannot be read from it */
-function readOriginalServers(
-  file: ConfigFile,
-  original: Buffer | undefined,
-  setting: string,
-): readonly string[] {
-  if (!original) return [];
-  return ignoreEditError(() => file.read(original, setting)) ?? [];
+/** @throws Refusal if any file is missing or cannot be edited */
+export async function computeRestores(
+  context: Context,
+  files: readonly ConfigFile[],
+): Promise<FileRestore[]> {
+  const loadedFiles = await loadConfigFiles(context, files);
+  return Promise.all(loadedFiles.map((file) => computeRestore(context, file).catch(toRefusalAbout(file))));
+}
+
+async function computeRestore(context: Context, file: LoadedConfigFile): Promise<FileRestore> {
+  const current = parseCurrentFile(context, file);
+  const original = await readOriginal(current.handle);
+  const hasOriginal = original !== undefined;
+  const { desiredServers, areAllOriginal } = await chooseRestoredServers(context, { ...current, original });
+
+  const canRestoreExactly = hasOriginal && areAllOriginal && differsOnlyInServers(current, original);
+  const desiredContent = canRestoreExactly
+    ? original
+    : writeServerLists(file, current.currentContent, desiredServers);
+  return { ...current, desiredServers, desiredContent, hasOriginal, mustSaveOriginal: false };
+}
+
+/** Repeats our edit on the original. The result is the current content, unless somebody has changed something else. */
+function differsOnlyInServers(
+  { file, currentContent, currentServers }: CurrentFile,
+  original: Buffer,
+): boolean {
+  return writeServerLists(file, original, currentServers).equals(currentContent);
+}
+
+function parseCurrentFile(scope: HostScope, file: LoadedConfigFile): CurrentFile {
+  const currentContent = requireContent(file);
+  const currentServers = readServerLists(file, currentContent);
+  return { file, handle: toEditedFile(scope, file), currentContent, currentServers };
+}
+
+/** Returns an error handler that adds the file's location to an EditError, such as a syntax error. */
+function toRefusalAbout(file: LoadedConfigFile): (error: unknown) => never {
+  return (error) => {
+    if (error instanceof EditError)
+      throw new Refusal([{ where: formatFileLocation(file), ...error.problem }]);
+    throw error;
+  };
 }
 
 export function requireContent(file: LoadedConfigFile): Buffer {

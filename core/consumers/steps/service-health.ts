@@ -1,21 +1,21 @@
 /**
- * Waits for the hosts of a generic or Kafka consumer to be healthy: in a step of its own, and before a rolling change restarts
- * the next host. Each kind of consumer supplies its own {@link Health} check.
+ * Waits until a host of a generic or Kafka consumer is healthy. Each kind of consumer supplies its own {@link HealthCheck}.
+ *
+ * The wait is a step of its own, `KIND.verifyHealthy`, which runs before the move and after each restart. The restart step also
+ * uses the wait, for the hosts that must serve meanwhile (`stand-ins.ts`).
  */
 import { z } from "zod";
-import { listHostNames } from "../../arguments/hosts";
 import { MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { NOT_APPLIED_YET } from "../../zookeeper/steps/definition/define-step";
 import { createConsumerStepDefiner, type ConsumerStepContext } from "../define-step";
-import { createStandInsDownError, isHostDown, observeUnlessDown } from "../down-hosts";
-import type { ConsumerSchema, HostContext } from "../driver";
-import { observeServiceConnections, type ServiceArgs } from "../service";
+import { observeUnlessDown } from "../down-hosts";
+import type { ConsumerArgs, ConsumerSchema, HostContext } from "../driver";
+import type { ServiceArgs } from "../service";
 
-/** The health check of one kind of consumer. */
-export interface Health<Args> {
+export interface HealthCheck<Args> {
   /** Describes the check in a few words, for the plan. */
   describe(consumer: Args): string;
   /**
@@ -28,21 +28,24 @@ export interface Health<Args> {
     context: HostContext<Args>,
     options: { serving: Ensemble; timeoutMs: number },
   ): Promise<Observation<never>>;
-  /** @returns undefined if the service can do without this host, besides those that are down */
+  /**
+   * Asks whether the service would survive a restart of this host. Other hosts, its *stand-ins*, must do its work meanwhile.
+   * @returns undefined if enough of them are up
+   */
   findMissingStandIns(context: HostContext<Args>): Promise<MissingStandIns | undefined>;
 }
 
-/** The hosts that would have to serve while another one restarts, but are down. */
+/** Why a restart would interrupt the service. */
 export interface MissingStandIns {
+  /** All of the consumer's hosts that are down. */
   readonly downHosts: readonly string[];
-  /** Whether the restart could lose acknowledged writes, and not only interrupt the service. */
+  /** Whether the restart could even lose acknowledged writes. */
   readonly mayLoseWrites: boolean;
 }
 
-/** Defines the step `KIND.verifyHealthy`, which waits until one host is healthy. */
 export function defineVerifyHealthyStep<Args extends ServiceArgs>(
   schema: ConsumerSchema<Args>,
-  health: Health<Args>,
+  health: HealthCheck<Args>,
 ) {
   return createConsumerStepDefiner(schema)({
     kind: `${schema.shape.kind.value}.verifyHealthy`,
@@ -56,78 +59,57 @@ export function defineVerifyHealthyStep<Args extends ServiceArgs>(
     }),
     // Do not repeat the health check that `apply` has just passed, because a second check could fail intermittently.
     observe: async ({ applied }) => (applied ? { done: true, found: "healthy" } : NOT_APPLIED_YET),
-    apply: (context) => awaitHealthy(context, health, context.params.beforeMove ? context.from : context.to),
+    apply(context) {
+      const serving = context.params.beforeMove ? context.from : context.to;
+      return awaitHealthy(context, health, serving);
+    },
   });
 }
 
-async function awaitHealthy<Args extends ServiceArgs>(
+/**
+ * Repeats the check on `context.host` until it passes, and remembers that for {@link wasSeenHealthy}.
+ * @throws MigrationError if the check does not pass in time
+ */
+export async function awaitHealthy<Args extends ServiceArgs>(
   context: ConsumerStepContext<Args>,
-  health: Health<Args>,
+  health: HealthCheck<Args>,
   serving: Ensemble,
 ): Promise<void> {
-  const { runtime, host, consumer, maxWaitMs = Infinity } = context;
-  const waitSeconds = Math.min(consumer.healthTimeoutSeconds, maxWaitMs / 1000);
+  const { runtime, host, consumer } = context;
+  const waitSeconds = chooseWaitSeconds(context);
   // A single try may use the whole timeout, because some checks block until the service is ready.
   const options = { serving, timeoutMs: consumer.healthTimeoutSeconds * 1000 };
-  const observeHealthOnce = () => observeUnlessDown(host, () => health.observe(context, options));
-  const { done, found } = await waitFor(observeHealthOnce, { timeoutMs: waitSeconds * 1000, everyMs: 500 });
-  const wasCutShort = waitSeconds < consumer.healthTimeoutSeconds;
-  const advice = wasCutShort ? "" : ", or raise healthTimeoutSeconds";
-  if (!done)
-    throw new MigrationError(
-      "service-unhealthy",
-      `"${health.describe(consumer)}" did not succeed on ${host.name} within ${waitSeconds} s. Look at the service's log${advice}. The last try: ${found}`,
-    );
-  runtime.state.healthyHosts.add(`${consumer.name} ${host.name}`);
+  const checkOnce = () => observeUnlessDown(host, () => health.observe(context, options));
+
+  const { done, found } = await waitFor(checkOnce, { timeoutMs: waitSeconds * 1000, everyMs: 500 });
+  if (!done) throw unhealthyError(context, health.describe(consumer), found);
+  runtime.state.healthyHosts.add(toHealthyHostKey(consumer, host.name));
 }
 
-/**
- * Waits until the consumer's other hosts are healthy, before this host is restarted. A rolling change may be resumed
- * days later, so health checks in the journal prove nothing, and only those of the current operation count. A peer
- * whose host is down is not waited for.
- */
-export async function awaitHealthyPeers<Args extends ServiceArgs>(
-  context: ConsumerStepContext<Args>,
-  health: Health<Args>,
-): Promise<void> {
-  const { runtime, host, consumer, to } = context;
-  const unchecked = listHostNames(consumer.hosts).filter(
-    (name) => name !== host.name && !runtime.state.healthyHosts.has(`${consumer.name} ${name}`),
+/** The wait lasts for the user's `healthTimeoutSeconds`, except that `pulumi preview` shortens it by setting `maxWaitMs`. */
+function chooseWaitSeconds({ consumer, maxWaitMs = Infinity }: ConsumerStepContext<ServiceArgs>): number {
+  return Math.min(consumer.healthTimeoutSeconds, maxWaitMs / 1000);
+}
+
+function unhealthyError(
+  context: ConsumerStepContext<ServiceArgs>,
+  check: string,
+  found: string,
+): MigrationError {
+  const waitSeconds = chooseWaitSeconds(context);
+  const wasShortenedByPreview = waitSeconds < context.consumer.healthTimeoutSeconds;
+  const advice = wasShortenedByPreview ? "" : ", or raise healthTimeoutSeconds";
+  return new MigrationError(
+    "service-unhealthy",
+    `"${check}" did not succeed on ${context.host.name} within ${waitSeconds} s. Look at the service's log${advice}. The last try: ${found}`,
   );
-  if (unchecked.length === 0) return;
-  // A host that is not working anyway, for example after an interrupted restart, is started without waiting.
-  if (!(await isConnectedToZooKeeper(context))) return;
-  const awaitPeer = async (name: string) => {
-    if (await isHostDown(runtime, name)) return;
-    await awaitHealthy({ ...context, host: runtime.host(name) }, health, to);
-  };
-  await Promise.all(unchecked.map(awaitPeer));
 }
 
-/**
- * Refuses to restart a working host while the hosts that would serve in its place are down.
- * @param omittedHosts hosts that were already down at planning time, so that the preview has warned of the outage
- * @throws MigrationError if the restart of a working host could lose writes, or would cause any other outage
- */
-export async function requireStandIns<Args extends ServiceArgs>(
-  context: ConsumerStepContext<Args>,
-  health: Health<Args>,
-  omittedHosts: readonly string[],
-): Promise<void> {
-  const missing = await health.findMissingStandIns(context);
-  if (!missing) return;
-  // An outage that the preview has announced is accepted. A possible loss of writes never is.
-  const blockingHosts = missing.downHosts.filter(
-    (name) => missing.mayLoseWrites || !omittedHosts.includes(name),
-  );
-  if (blockingHosts.length === 0) return;
-  if (await isConnectedToZooKeeper(context)) throw createStandInsDownError(context.host, blockingHosts);
+/** Whether the host has passed the check during the current operation, such as this `pulumi up`. */
+export function wasSeenHealthy({ runtime, consumer }: HostContext<ServiceArgs>, hostName: string): boolean {
+  return runtime.state.healthyHosts.has(toHealthyHostKey(consumer, hostName));
 }
 
-/** Whether the service on this host is connected to either ensemble. */
-async function isConnectedToZooKeeper<Args extends ServiceArgs>(
-  context: ConsumerStepContext<Args>,
-): Promise<boolean> {
-  const { isFrom, isTo } = await observeServiceConnections(context);
-  return isFrom || isTo;
+function toHealthyHostKey(consumer: ConsumerArgs, hostName: string): string {
+  return `${consumer.name} ${hostName}`;
 }

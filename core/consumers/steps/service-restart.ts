@@ -21,7 +21,8 @@ import { createConsumerStepDefiner, type ConsumerStepContext } from "../define-s
 import type { ConsumerSchema } from "../driver";
 import { isActiveHost, observeServiceConnections, runServiceCommand, type ServiceArgs } from "../service";
 import { closeOldSessions, oldSessionsParam } from "./old-sessions";
-import { awaitHealthyPeers, requireStandIns, type Health } from "./service-health";
+import type { HealthCheck } from "./service-health";
+import { awaitHealthyPeers, requireStandIns } from "./stand-ins";
 
 const RELOAD_TIMEOUT_MS = 10_000;
 const RECONNECT_TIMEOUT_MS = 10_000;
@@ -72,7 +73,7 @@ export function toRestartParams(consumer: string, host: string, options: Restart
 
 export function defineRestartStep<Args extends ServiceArgs>(
   schema: ConsumerSchema<Args>,
-  health: Health<Args>,
+  health: HealthCheck<Args>,
 ) {
   return createConsumerStepDefiner(schema)({
     kind: `${schema.shape.kind.value}.restart`,

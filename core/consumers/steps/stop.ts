@@ -4,7 +4,7 @@
 import { isRemovedHostError } from "../../engine/errors";
 import type { Observation, Step } from "../../engine/step";
 import { createConsumerStepDefiner, type ConsumerStepContext } from "../define-step";
-import type { ConsumerArgs, ConsumerEndpoints, ConsumerSchema } from "../driver";
+import type { ConsumerAndEnsembles, ConsumerArgs, ConsumerSchema } from "../driver";
 import { runServiceCommand, type ServiceArgs } from "../service";
 
 /** How one kind of consumer describes its stop step and detects a stopped service. */
@@ -33,7 +33,7 @@ export function defineStopStep<Args extends ConsumerArgs & Pick<ServiceArgs, "st
     undo: ({ host, consumer }) => runServiceCommand(host, consumer.restart),
     canSkipUndo: async ({ step }, failure) => isRemovedHostError(failure, step.host),
   });
-  const plan = (subject: ConsumerEndpoints<Args>, host: string): Step =>
+  const plan = (subject: ConsumerAndEnsembles<Args>, host: string): Step =>
     definition.step(subject, {
       id: `stop ${subject.consumer.name} ${host}`,
       host,

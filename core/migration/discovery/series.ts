@@ -98,11 +98,11 @@ function isAboutConsumer(plans: readonly Plan[], consumer: Consumer): boolean {
 }
 
 /**
- * `places` are the paths that a consumer declares, such as its configuration files. A plan records each as a JSON
- * string.
+ * `fileArguments` are the paths of the configuration files that a consumer declares. A plan records each in its `places`, as a
+ * JSON string.
  */
 function recordsAllFiles(repointing: Plan, consumer: Consumer): boolean {
   const recordedPlaces = Object.values(repointing.places ?? {});
-  const declaredPlaces = Object.values(getConsumerDeclaration(consumer).places);
+  const declaredPlaces = Object.values(getConsumerDeclaration(consumer).fileArguments);
   return declaredPlaces.every((place) => recordedPlaces.includes(JSON.stringify(place)));
 }

@@ -4,8 +4,8 @@
  * `consumer-stages.ts` plans the repointing that follows the move. Pure.
  */
 import type {
+  ConsumerAndEnsembles,
   ConsumerArgs,
-  ConsumerEndpoints,
   ConsumerHistory,
   ConsumerMove,
   ConsumerState,
@@ -96,7 +96,7 @@ function planWriterPause(move: ConsumerMove): Stage[] {
  * Plans a *hold*: the steps that keep a consumer from writing, even after a restart, while ZooKeeper goes back to older
  * data. Its repointing ends the hold. Most drivers need none.
  */
-export function planHold(subject: ConsumerEndpoints<ConsumerArgs>): Step[] {
+export function planHold(subject: ConsumerAndEnsembles<ConsumerArgs>): Step[] {
   return getConsumerDriver(subject.consumer).olderData?.procedure?.planHold(subject) ?? [];
 }
 

@@ -5,7 +5,7 @@
  * The consumer's driver supplies most stages. The last of them in the phase `release` lets the consumer's servers
  * accept writes again. This file adds the user's commands and a safety check around those stages. Pure.
  */
-import type { ConsumerArgs, ConsumerEndpoints, ConsumerMove, ConsumerState } from "../../consumers/driver";
+import type { ConsumerAndEnsembles, ConsumerArgs, ConsumerMove, ConsumerState } from "../../consumers/driver";
 import { getConsumerDriver } from "../../consumers/drivers";
 import { commandSteps } from "../../consumers/steps/command";
 import type { Route } from "../../engine/route";
@@ -52,7 +52,7 @@ export function splitAfterRelease(stages: readonly Stage[]): {
  * Some consumers would damage their own data if ZooKeeper went back to older data, so such a move keeps them from
  * writing. These steps rebuild the consumer's znodes, and let it write again. Most drivers need none.
  */
-export function planRebuild(subject: ConsumerEndpoints<ConsumerArgs>): Step[] {
+export function planRebuild(subject: ConsumerAndEnsembles<ConsumerArgs>): Step[] {
   return getConsumerDriver(subject.consumer).olderData?.procedure?.planRebuild(subject) ?? [];
 }
 

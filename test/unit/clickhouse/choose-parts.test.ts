@@ -15,7 +15,12 @@ function choose(replicas: string[], keepsRows = true) {
     replicas.map((ranges) => toParts(ranges)),
     keepsRows,
   );
-  return chosen && [chosen.first, ...chosen.parts.map((parts) => parts.map(({ name }) => name).join(" "))];
+  return (
+    chosen && [
+      chosen.firstReplicaIndex,
+      ...chosen.partsByReplica.map((parts) => parts.map(({ name }) => name).join(" ")),
+    ]
+  );
 }
 
 test.each([
@@ -34,7 +39,7 @@ test("equal row counts prove nothing if merges drop rows", () => {
 
 test("each partition numbers its own blocks", () => {
   const replicas = [toParts("0-3", "a"), toParts("0", "b")];
-  expect(chooseParts(replicas, true)?.parts.map(({ length }) => length)).toEqual([1, 1]);
+  expect(chooseParts(replicas, true)?.partsByReplica.map(({ length }) => length)).toEqual([1, 1]);
 });
 
 test("the chosen parts hold every block of every replica exactly once", () => {
@@ -52,10 +57,12 @@ test("the chosen parts hold every block of every replica exactly once", () => {
       const replicas = ranges.map((own) => own.flatMap((range) => toParts(range)));
       const chosen = chooseParts(replicas, true);
       fc.pre(chosen !== undefined);
-      expect(listBlocks(chosen.parts.flat()).sort()).toEqual(
+      expect(listBlocks(chosen.partsByReplica.flat()).sort()).toEqual(
         [...new Set(listBlocks(replicas.flat()))].sort(),
       );
-      expect(chosen.parts[chosen.first]).toHaveLength(replicas[chosen.first]!.length);
+      expect(chosen.partsByReplica[chosen.firstReplicaIndex]).toHaveLength(
+        replicas[chosen.firstReplicaIndex]!.length,
+      );
     }),
   );
 });

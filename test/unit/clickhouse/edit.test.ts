@@ -124,7 +124,7 @@ describe("several ensembles", () => {
     server.running = false;
     await expect(run(EDIT)).rejects.toThrow("Start ClickHouse");
     server.running = true;
-    await run(tryEditStep(MIGRATION, { name: "ck1" }, "first"));
+    await run(tryEditStep(MIGRATION, { name: "ck1" }, "preflight"));
     server.running = false;
     await run(EDIT);
     expect(read(FILE)).toBe(buildConfigWithAuxiliaries("10.0.0.21", "10.0.0.21", "10.9.9.9"));

@@ -1,11 +1,11 @@
 /** Tests how ClickHouse's pause is estimated, and how its end is observed. */
 import { estimateClickHousePause } from "../../../core/consumers/clickhouse/estimate-pause";
-import type { ReplicaServerFacts } from "../../../core/consumers/clickhouse/facts";
 import { observeResumed, observeResumedStep } from "../../../core/consumers/clickhouse/steps/observe-resumed";
 import { writableSchema } from "../../../core/engine/timeline";
 import { fakeConsumerMove, fakeConsumerRuntime } from "../consumers/fake-move";
 import { createTestContext } from "../runtime";
 import { buildClickHouseArgs, fakeClickHouse, MIGRATION } from "./fake-server";
+import { buildObservedServer } from "./observed-server";
 
 describe("the estimate", () => {
   function estimate({ tables = 3, retries = 20, forwards = true, version = "25.8" }): string {
@@ -23,12 +23,19 @@ describe("the estimate", () => {
       path: "",
       name: "",
     };
-    const server: ReplicaServerFacts = {
-      name: "ck1",
+    const server = buildObservedServer("ck1", {
       version,
-      replicas: Array.from({ length: tables }, () => replica),
-      impact: { settings, profiles: { state: "no table" } as const, atRisk: { state: "no table" } as const },
-    };
+      answers: {
+        kind: "preflight",
+        tables: Array.from({ length: tables }, () => replica),
+        preflight: {
+          sourceConnection: { kind: "not checked" },
+          ensemblesNamingSourceByAlias: [],
+          filesMergedAtNextReload: [],
+        },
+        impact: { settings, profiles: { state: "no table" }, atRisk: { state: "no table" } },
+      },
+    });
     const move = fakeConsumerMove(buildClickHouseArgs({ name: "ck" }), {
       strategy: "live",
       forwards,

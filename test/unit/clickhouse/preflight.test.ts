@@ -1,6 +1,7 @@
 /** Tests what a preview observes on a fake server, and what it refuses. */
 import { checkClickHouse } from "../../../core/consumers/clickhouse/check";
 import { observeClickHouse } from "../../../core/consumers/clickhouse/observe";
+import { listServerFacts } from "../../../core/consumers/clickhouse/server-facts";
 import { formatProblem } from "../../../core/engine/errors";
 import { fakeConsumerMove, NEVER_MOVED } from "../consumers/fake-move";
 import { FakeRuntime } from "../runtime";
@@ -46,7 +47,7 @@ async function runPreview({ files = { [FILE]: buildConfigXml(MAIN_XML) }, args, 
     operation: "move",
   });
   const refused = checkClickHouse({ ...fakeConsumerMove(consumer), facts }, true).map(formatProblem);
-  const [found] = facts.servers;
+  const [found] = listServerFacts({ ...fakeConsumerMove(consumer), facts });
   const edited = found?.configuration?.filesToEdit.map(
     ({ path, elements }) => `${path} ${elements.join(" ")}`,
   );

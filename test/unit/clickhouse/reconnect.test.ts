@@ -1,8 +1,7 @@
 /** Tests whether a server is reloaded or restarted, how the reconnection is verified, and how the server is fenced. */
 import { PassThrough } from "node:stream";
 import { readConfiguration } from "../../../core/consumers/clickhouse/configuration";
-import type { ReplicaServerFacts } from "../../../core/consumers/clickhouse/facts";
-import type { Move } from "../../../core/consumers/clickhouse/method";
+import type { Move } from "../../../core/consumers/clickhouse/facts";
 import { planFence, planRepoint } from "../../../core/consumers/clickhouse/plan";
 import { reconnect, reconnectStep } from "../../../core/consumers/clickhouse/steps/reconnect";
 import { ask } from "../../../core/engine/ask";
@@ -23,6 +22,7 @@ import {
   RESTART,
   type FakeServer,
 } from "./fake-server";
+import { buildObservedServer } from "./observed-server";
 
 const ON_TARGET = { loaded: buildEnsembleXml("zookeeper", "10.0.0.21"), sessions: { default: "10.0.0.21" } };
 const ON_SOURCE = { loaded: buildEnsembleXml("zookeeper", "10.0.0.11"), sessions: { default: "10.0.0.11" } };
@@ -112,7 +112,10 @@ test.each([true, false])(
     const configuration = await readConfiguration({ ...MIGRATION, runtime, host });
     expect(configuration.files.map(({ path }) => path)).not.toContain("/clusters");
     const move = fakeConsumerMove(MIGRATION.consumer, { strategy: "live", forwards });
-    const stages = planRepoint({ ...move, facts: { servers: [{ name: "ck1", version, configuration }] } });
+    const stages = planRepoint({
+      ...move,
+      facts: { servers: [buildObservedServer("ck1", { version, configuration })] },
+    });
     const step = listSteps({ stages }).find(({ kind }) => kind === reconnect.kind)!;
 
     await reconnect.handler.apply(createTestContext(step, runtime));
@@ -180,7 +183,7 @@ test.each<[string, string, Partial<Move>, string[]]>([
     ["stop clickhouse ck1", "stop clickhouse ck2"],
   ],
 ])("plans the fence for the case that %s", (_, pauseMode, how, expected) => {
-  const servers: ReplicaServerFacts[] = [{ name: "ck1" }, { name: "ck2" }];
+  const servers = [buildObservedServer("ck1"), buildObservedServer("ck2")];
   const stages = planFence({
     ...fakeConsumerMove(buildClickHouseArgs({ pauseMode })),
     facts: { servers },

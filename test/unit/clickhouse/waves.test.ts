@@ -1,12 +1,12 @@
 /** Tests which ClickHouse servers are repointed together, and which others they wait for. */
-import type { ReplicaServerFacts } from "../../../core/consumers/clickhouse/facts";
-import type { Move } from "../../../core/consumers/clickhouse/method";
+import type { Move } from "../../../core/consumers/clickhouse/facts";
 import { planRepoint } from "../../../core/consumers/clickhouse/plan";
 import { awaitWritable, awaitWritableStep } from "../../../core/consumers/clickhouse/steps/await-writable";
 import { listSteps } from "../../../core/engine/step";
 import { fakeConsumerMove, fakeConsumerRuntime, NEVER_MOVED } from "../consumers/fake-move";
 import { createTestContext } from "../runtime";
 import { buildClickHouseArgs, fakeClickHouse, MIGRATION } from "./fake-server";
+import { buildObservedServer } from "./observed-server";
 
 /** The paths of each server's tables, or undefined if they are unknown. */
 type Layout = Readonly<Record<string, readonly string[] | undefined>>;
@@ -15,11 +15,12 @@ const TWO_SHARDS: Layout = { a: ["/1"], b: ["/1"], c: ["/2"], d: ["/2"], e: ["/2
 const WRITERS = { writers: { pause: ["pause"], resume: ["resume"] } };
 
 function buildMove(layout: Layout, args = {}, version = "25.8"): Move {
-  const servers = Object.entries(layout).map(([name, tablePaths]): ReplicaServerFacts => ({
-    name,
-    tablePaths,
-    version,
-  }));
+  const servers = Object.entries(layout).map(([name, tablePaths]) =>
+    buildObservedServer(name, {
+      version,
+      answers: tablePaths ? { kind: "paths", tablePaths } : { kind: "paths unknown" },
+    }),
+  );
   const hosts = Object.fromEntries(servers.map(({ name }) => [name, { connection: { host: name } }]));
   const consumer = buildClickHouseArgs({ hosts, ...args });
   return { ...fakeConsumerMove(consumer, { strategy: "live", forwards: true }), facts: { servers } };

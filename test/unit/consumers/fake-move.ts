@@ -1,6 +1,6 @@
 /** Fixtures for testing a consumer's plans and steps, with one server in each ensemble. */
 import type {
-  ConsumerEndpoints,
+  ConsumerAndEnsembles,
   ConsumerArgs,
   ConsumerHistory,
   PrecedingMove,
@@ -24,7 +24,7 @@ const [SOURCE, TARGET] = [
 export function fakeConsumerMove<Args>(
   consumer: Args,
   route: Partial<Route> = {},
-): ConsumerEndpoints<Args> & { route: Route } {
+): ConsumerAndEnsembles<Args> & { route: Route } {
   const { to = "target" } = route;
   return {
     consumer,
@@ -53,7 +53,7 @@ export function fakeFencingMove(id: string): PrecedingMove {
 
 /** Returns a runtime with fake hosts that resolves the consumer and the ensembles of the given move. */
 export function fakeConsumerRuntime(
-  { consumer, from, to }: ConsumerEndpoints<ConsumerArgs>,
+  { consumer, from, to }: ConsumerAndEnsembles<ConsumerArgs>,
   hosts: readonly string[],
 ): FakeRuntime {
   return new FakeRuntime(hosts).withArguments({

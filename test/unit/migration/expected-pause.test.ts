@@ -4,6 +4,7 @@ import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { formatExpectedPauses } from "../../../core/migration/preview/expected-pause";
 import { getRequestedRoute } from "../../../core/migration/inputs/route";
 import type { LinkSpeed } from "../../../core/zookeeper/relay/measure";
+import { buildObservedServer } from "../clickhouse/observed-server";
 import { parseMigration } from "../inputs";
 import { buildEnsembleInput, buildHostArgs, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 
@@ -26,7 +27,9 @@ function formatPauses({
     strategy,
   });
   const facts: ClickHouseFacts = {
-    servers: names.map((name) => ({ name, version, replicas: [], tablePaths: [] })),
+    servers: names.map((name) =>
+      buildObservedServer(name, { version, answers: { kind: "tables", tables: [] } }),
+    ),
   };
   const move = {
     args,

@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { hostsSchema } from "../../../core/arguments/hosts";
 import { createConsumerStepDefiner } from "../../../core/consumers/define-step";
-import type { ConsumerEndpoints, ConsumerDriver } from "../../../core/consumers/driver";
+import type { ConsumerAndEnsembles, ConsumerDriver } from "../../../core/consumers/driver";
 import type { Phase, Stage } from "../../../core/engine/step";
 import { createAlwaysApplyObserver } from "../../../core/zookeeper/steps/definition/define-step";
 
@@ -20,7 +20,7 @@ export const play = createConsumerStepDefiner(schema)({
 
 /** @param game the step's description and id */
 export function buildToyStage(
-  move: ConsumerEndpoints<ToyArgs>,
+  move: ConsumerAndEnsembles<ToyArgs>,
   phase: Phase,
   [game, back]: readonly [string, string?],
 ): Stage {

@@ -7,7 +7,7 @@
  */
 import type { HostContext } from "../../driver";
 import type { ClickHouseArgs } from "../args";
-import { readConfiguration } from "../configuration";
+import { getLoadedConfig, readConfiguration } from "../configuration";
 import { checkSeesAllTables, selectMovingReplicas } from "../health";
 import { MAIN_ENSEMBLE } from "../loaded-config";
 import { toClickHouseServer } from "../server";
@@ -35,7 +35,7 @@ export async function listAttachedTables(context: HostContext<ClickHouseArgs>): 
   const rows = await selectMovingReplicas(server, columns, excludedEnsembles);
 
   // The main ensemble's root znode serves for all tables, because `check.ts` refuses a rebuild without `usesOnlyMain`.
-  const root = configuration.loaded?.roots.get(MAIN_ENSEMBLE) ?? "";
+  const root = getLoadedConfig(configuration)?.roots.get(MAIN_ENSEMBLE) ?? "";
   const tables = rows.map(([database = "", table = "", path = "", replica = ""]) => ({
     database,
     table,

@@ -14,8 +14,8 @@
  * All these names contain the part's *block range*, `all_1_5`, by which a renamed part is recognized.
  */
 import { defineProblem, formatTruncatedList, type Problem } from "../../../engine/errors";
-import type { Share } from "./held-tables";
 import { listDetachedParts, readActiveParts } from "./read-parts";
+import type { Share } from "./share";
 import { formatTable, type Replica } from "./tables";
 
 /**

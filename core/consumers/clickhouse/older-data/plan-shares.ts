@@ -16,9 +16,9 @@ import { groupBy } from "../../../engine/group-by";
 import { query, quoteSqlString } from "../query";
 import { canReattachDuplicates, readVersion } from "../version";
 import { chooseParts, countRows } from "./choose-parts";
-import type { Share } from "./held-tables";
 import { findSupersedingPart, type OrderedPart } from "./part-order";
 import { listDetachedParts, readActiveParts, readOutdatedParts, type HashedPart } from "./read-parts";
+import type { Share } from "./share";
 import { matchTable, quoteTable, STATEMENT_TIMEOUT_MS, type Replica, type TableReplicas } from "./tables";
 
 type RebuildPlan =
@@ -51,8 +51,8 @@ async function chooseContributions(replicas: TableReplicas): Promise<Contributio
   const choice = chooseParts(activeParts, keepsRows);
   if (!choice) return undefined;
 
-  const firstReplica = replicas[choice.first];
-  return pairByPosition(replicas, choice.parts).map(([replica, parts]) => ({
+  const firstReplica = replicas[choice.firstReplicaIndex];
+  return pairByPosition(replicas, choice.partsByReplica).map(([replica, parts]) => ({
     replica,
     isFirst: replica === firstReplica,
     parts: parts.toSorted((a, b) => a.minBlock - b.minBlock),

@@ -17,8 +17,10 @@ import { attachTables, detachTablesPermanently } from "./attach-tables";
 import { mapTablesByShard } from "./batches";
 import { flushPartNames } from "./flush";
 import { readAllHeldTables, removeHeldTables, writeHeldTables } from "./held-tables";
+import { notRebuiltProblem } from "./not-rebuilt";
 import { planShares } from "./plan-shares";
-import { listReplicaZnodes, listShares, notRebuiltProblem, restoreTable } from "./restore-table";
+import { listReplicaZnodes } from "./replica-queries";
+import { isLeftToOperator, listShares, restoreTable } from "./restore-table";
 import {
   formatTable,
   groupReplicasByTable,
@@ -68,9 +70,7 @@ async function tryToRestoreTable(table: TableReplicas, log: Log): Promise<readon
 }
 
 function formatSummary(tables: readonly TableReplicas[]): string {
-  const manualTables = tables
-    .filter((table) => listShares(table).length === 0)
-    .map(([replica]) => formatTable(replica));
+  const manualTables = tables.filter(isLeftToOperator).map(([replica]) => formatTable(replica));
   const shares = tables.flatMap(listShares).map(({ share }) => share);
   const rowCount = shares.reduce((sum, share) => sum + share.rows, 0);
   const partCount = shares.flatMap(({ parts }) => parts).length;

@@ -13,20 +13,19 @@
 import type { Step } from "../../../engine/step";
 import { mergeObservations, writableSchema } from "../../../engine/timeline";
 import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
-import type { ReplicaServerFacts } from "../facts";
+import type { ServerFacts } from "../server-facts";
 import type { Peers } from "../waves";
 import { defineClickHouseStep, type Subject } from "./define";
 import { awaitWritablePeers, peersParam } from "./peers";
 import {
-  classifyHealth,
-  observeHealth,
-  stayingParams,
-  waitForHealth,
-  type Health,
+  ignoredEnsemblesParams,
+  observeTables,
+  waitForTables,
   type HealthContext,
-} from "./verify-healthy";
+  type TableHealth,
+} from "./table-health";
 
-export function awaitWritableStep(subject: Subject, server: ReplicaServerFacts, peers: Peers): Step {
+export function awaitWritableStep(subject: Subject, server: ServerFacts, peers: Peers): Step {
   return awaitWritable.step(subject, {
     id: `ready ${server.name}`,
     host: server.name,
@@ -38,16 +37,16 @@ export function awaitWritableStep(subject: Subject, server: ReplicaServerFacts, 
 export const awaitWritable = defineClickHouseStep({
   kind: "ck.awaitWritable",
   role: "prepare",
-  params: stayingParams.extend({ peers: peersParam }),
+  params: ignoredEnsemblesParams.extend({ peers: peersParam }),
   /** For the timeline: the last time at which any of the servers was seen blocked, and when all were seen writable. */
   result: writableSchema,
   describe: () => ({ action: "wait until the replicated tables are writable" }),
   observe: createAlwaysApplyObserver("waited", "not waited yet"),
   async apply(context) {
     const ownHealth = await awaitOwnTables(context);
-    if (!ownHealth.done) return {};
+    if (ownHealth.state !== "writable") return {};
     const peerTimes = await awaitWritablePeers(context, context.params.peers);
-    return mergeObservations([ownHealth.result, ...peerTimes]);
+    return mergeObservations([ownHealth.times, ...peerTimes]);
   },
 });
 
@@ -58,11 +57,11 @@ export const awaitWritable = defineClickHouseStep({
 const STALL_TIMEOUT_MS = 30_000;
 
 /** Waits only if the server is activating its tables. A server that does not answer is not waited for. */
-async function awaitOwnTables(context: HealthContext): Promise<Health> {
-  const beforeWait = await observeHealth(context);
-  if (classifyHealth(beforeWait) !== "activating") return beforeWait;
+async function awaitOwnTables(context: HealthContext): Promise<TableHealth> {
+  const beforeWait = await observeTables(context);
+  if (beforeWait.state !== "activating") return beforeWait;
 
-  const afterWait = await waitForHealth(context, { stallMs: STALL_TIMEOUT_MS });
+  const afterWait = await waitForTables(context, { stallMs: STALL_TIMEOUT_MS });
   // If the tables recover at once, only the observation before the wait has seen them blocked, so keep its time too.
-  return { ...afterWait, result: mergeObservations([beforeWait.result, afterWait.result]) };
+  return { ...afterWait, times: mergeObservations([beforeWait.times, afterWait.times]) };
 }

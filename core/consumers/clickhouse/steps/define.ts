@@ -1,9 +1,9 @@
 /** The step definer and the types shared by all ClickHouse steps. */
 import { createConsumerStepDefiner, type ConsumerStepContext } from "../../define-step";
-import type { ConsumerEndpoints } from "../../driver";
+import type { ConsumerAndEnsembles } from "../../driver";
 import { clickhouseSchema, type ClickHouseArgs } from "../args";
 
 export const defineClickHouseStep = createConsumerStepDefiner(clickhouseSchema);
 
-export type Subject = ConsumerEndpoints<ClickHouseArgs>;
+export type Subject = ConsumerAndEnsembles<ClickHouseArgs>;
 export type Context<Params = unknown> = ConsumerStepContext<ClickHouseArgs, Params>;

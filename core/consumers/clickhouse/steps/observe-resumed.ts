@@ -13,12 +13,12 @@ import type { Step } from "../../../engine/step";
 import { writableSchema } from "../../../engine/timeline";
 import { Deadline } from "../../../host/deadline";
 import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
-import type { ReplicaServerFacts } from "../facts";
+import type { ServerFacts } from "../server-facts";
 import { defineClickHouseStep, type Subject } from "./define";
-import { classifyHealth, stayingParams, waitForHealth } from "./verify-healthy";
+import { ignoredEnsemblesParams, waitForTables } from "./table-health";
 
 /** @param timeoutMs the longest wait. If the tables take longer, a later step observes the end of their pause */
-export function observeResumedStep(subject: Subject, server: ReplicaServerFacts, timeoutMs: number): Step {
+export function observeResumedStep(subject: Subject, server: ServerFacts, timeoutMs: number): Step {
   return observeResumed.step(subject, {
     id: `resumed ${subject.consumer.name} ${server.name}`,
     host: server.name,
@@ -36,20 +36,20 @@ const STALL_TIMEOUT_MS = 5_000;
 export const observeResumed = defineClickHouseStep({
   kind: "ck.observeResumed",
   role: "cleanup",
-  params: stayingParams.extend({ timeoutMs: z.int().positive() }),
+  params: ignoredEnsemblesParams.extend({ timeoutMs: z.int().positive() }),
   result: writableSchema,
   describe: () => ({ action: "wait briefly until the replicated tables are writable again" }),
   observe: createAlwaysApplyObserver("waited", "not waited yet"),
   async apply(context) {
     const { timeoutMs } = context.params;
-    const waiting = waitForHealth(context, { stallMs: STALL_TIMEOUT_MS, deadline: new Deadline(timeoutMs) });
+    const waiting = waitForTables(context, { stallMs: STALL_TIMEOUT_MS, deadline: new Deadline(timeoutMs) });
     // The deadline is checked only between queries, and a query to an unreachable host may block for much longer.
     const timer = sleep(timeoutMs, "timed out" as const, { ref: false });
     const health = await Promise.race([waiting, timer]);
     if (health === "timed out") return {};
 
-    if (classifyHealth(health) === "no answer")
+    if (health.state === "no answer" || health.state === "host down")
       context.warn(`${context.step.host}: ClickHouse is not writable yet: ${health.found}`);
-    return health.result ?? {};
+    return health.times;
   },
 });

@@ -10,7 +10,7 @@ import { nameParam } from "../../../zookeeper/steps/definition/define-step";
 import { createStandInsDownError, findDownHosts } from "../../down-hosts";
 import type { Peers } from "../waves";
 import type { Context } from "./define";
-import { waitForHealth, type HealthContext } from "./verify-healthy";
+import { waitForTables, type HealthContext } from "./table-health";
 
 /** The peers' host names, as a plan stores them. `all` means every other server, and is planned if the shard is unknown. */
 export const peersParam = z.union([z.array(nameParam).readonly(), z.literal("all")]);
@@ -27,9 +27,9 @@ export function awaitWritablePeers(context: HealthContext, peers: Peers): Promis
 
 async function awaitWritablePeer(context: HealthContext, name: string): Promise<Writable | undefined> {
   if (context.runtime.state.downHosts.has(name)) return undefined;
-  const health = await waitForHealth({ ...context, host: context.runtime.host(name) });
-  if (health.isHostDown) return undefined;
-  if (health.done) return health.result;
+  const health = await waitForTables({ ...context, host: context.runtime.host(name) });
+  if (health.state === "host down") return undefined;
+  if (health.state === "writable") return health.times;
   throw new MigrationError(
     "clickhouse-peer-unhealthy",
     `${context.host.name} was not repointed, because the ClickHouse replica ${name} could not serve in the meantime: ${health.found}. ` +

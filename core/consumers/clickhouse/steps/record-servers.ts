@@ -8,12 +8,12 @@ import { groupBy } from "../../../engine/group-by";
 import type { Run } from "../../../engine/journal";
 import type { Step } from "../../../engine/step";
 import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
-import type { ReplicaServerFacts } from "../facts";
 import { listServers } from "../server";
+import type { ServerFacts } from "../server-facts";
 import { readClusterMembers } from "../server-state";
 import { defineClickHouseStep, type Subject } from "./define";
 
-export function recordServersStep(subject: Subject, servers: readonly ReplicaServerFacts[]): Step {
+export function recordServersStep(subject: Subject, servers: readonly ServerFacts[]): Step {
   const id = getRecordServersStepId(subject.consumer.name);
   return recordServers.step(subject, { id, host: servers[0]?.name, params: {} });
 }

@@ -16,7 +16,7 @@ import type { Peers } from "../waves";
 import type { Context } from "./define";
 import { observeReconnected } from "./observe-reconnected";
 import { awaitWritablePeers, requireLivePeer } from "./peers";
-import { observeHealth, type HealthContext } from "./verify-healthy";
+import { observeTables, type HealthContext } from "./table-health";
 
 const CONNECT_TIMEOUT_MS = 120_000;
 
@@ -24,9 +24,9 @@ const CONNECT_TIMEOUT_MS = 120_000;
 export async function awaitPeersBeforeRestart(context: Context, peers: Peers): Promise<void> {
   // A health check skips the tables of the ensembles that its params name. These checks cover all tables.
   const healthContext: HealthContext = { ...context, params: {} };
-  const ownHealth = await observeHealth(healthContext);
+  const ownHealth = await observeTables(healthContext);
   // A server whose own tables do not work is restarted regardless, because the restart may be what repairs it.
-  if (!ownHealth.done) return;
+  if (ownHealth.state !== "writable") return;
   await awaitWritablePeers(healthContext, peers);
   await requireLivePeer(context, peers);
 }

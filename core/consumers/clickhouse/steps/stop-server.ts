@@ -1,5 +1,5 @@
 /**
- * The step that stops a ClickHouse server before the data moves. `mustStopServers` in `../method.ts` says when that is needed.
+ * The step that stops a ClickHouse server before the data moves. `../treatment.ts` says when that is needed.
  */
 import type { Observation } from "../../../engine/step";
 import { isListening } from "../../../host/sockets";

@@ -9,13 +9,13 @@ import type { Step } from "../../../engine/step";
 import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import { countDeferrableHosts, findDownHosts } from "../../down-hosts";
 import { runClickHouseCanary } from "../canary";
-import type { ReplicaServerFacts } from "../facts";
 import { MAIN_ENSEMBLE } from "../loaded-config";
 import { listServers } from "../server";
+import type { ServerFacts } from "../server-facts";
 import { defineClickHouseStep, type Subject } from "./define";
 
 /** Returns no steps if the canary is disabled. */
-export function tryCanarySteps(subject: Subject, servers: readonly ReplicaServerFacts[], id: string): Step[] {
+export function tryCanarySteps(subject: Subject, servers: readonly ServerFacts[], id: string): Step[] {
   if (!subject.consumer.canary) return [];
   const ensemble = findAuxiliaryEnsembleToTest(servers);
   return [tryCanary.step(subject, { id, host: servers[0]?.name, params: { ensemble } })];
@@ -26,7 +26,7 @@ export function tryCanarySteps(subject: Subject, servers: readonly ReplicaServer
  * one that moves.
  * @returns undefined if the main ensemble is to be tested
  */
-function findAuxiliaryEnsembleToTest(servers: readonly ReplicaServerFacts[]): string | undefined {
+function findAuxiliaryEnsembleToTest(servers: readonly ServerFacts[]): string | undefined {
   for (const { moving = [] } of servers) {
     const movesOnlyAuxiliary = moving.length > 0 && !moving.includes(MAIN_ENSEMBLE);
     if (movesOnlyAuxiliary) return moving[0];

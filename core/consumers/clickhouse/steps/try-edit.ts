@@ -9,32 +9,38 @@ import { readEditedFile, rewriteFile } from "../../../journal/originals";
 import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import { nodesNotFoundProblem } from "../check-configuration";
 import { readConfiguration } from "../configuration";
-import type { ReplicaServerFacts } from "../facts";
 import { saveConfigLocations } from "../recorded-locations";
+import type { ServerFacts } from "../server-facts";
 import { defineClickHouseStep, type Subject } from "./define";
-import { addDisplayedConfigPaths, formatFiles } from "./edit-config";
+import { showPathsInDescription, UNKNOWN_PATHS_LABEL } from "./edit-config";
 
-/** `first` is the trial in the preflight, and `again` is the trial just before the fence. */
-export type TrialTime = "first" | "again";
+/** A trial runs in the preflight, and may run again just before the write pause. */
+export type TrialTime = "preflight" | "before fence";
 
-export function tryEditStep(subject: Subject, server: ReplicaServerFacts, when: TrialTime): Step {
-  const id = `try to edit ${subject.consumer.name} ${server.name} ${when}`;
-  return tryEdit.step(addDisplayedConfigPaths(subject, server), { id, host: server.name, params: {} });
+/** Keeps the ids of the two trials apart in one plan. */
+export const TRIAL_ID_SUFFIXES: Readonly<Record<TrialTime, string>> = {
+  preflight: "first",
+  "before fence": "again",
+};
+
+export function tryEditStep(subject: Subject, server: ServerFacts, when: TrialTime): Step {
+  const id = `try to edit ${subject.consumer.name} ${server.name} ${TRIAL_ID_SUFFIXES[when]}`;
+  return tryEdit.step(showPathsInDescription(subject, server), { id, host: server.name, params: {} });
 }
 
 export const tryEdit = defineClickHouseStep({
   kind: "ck.tryEdit",
   role: "check",
   preview: { name: "a trial write of the consumers' files", runs: "never" },
-  describe: ({ descriptionDetail: paths = formatFiles() }) => ({
+  describe: ({ descriptionDetail: paths = UNKNOWN_PATHS_LABEL }) => ({
     action: `rewrite ${paths} unchanged, to test write access`,
   }),
   observe: createAlwaysApplyObserver("it was written", "not tried yet"),
   async apply(context) {
     const { host, runtime } = context;
     const configuration = await readConfiguration(context);
-    const { loadFailure, filesToEdit } = configuration;
-    if (loadFailure) throw loadFailure.error;
+    const { loadedConfig, filesToEdit } = configuration;
+    if (loadedConfig.state !== "known") throw loadedConfig.error;
     if (filesToEdit.length === 0)
       throw new Refusal([nodesNotFoundProblem({ name: host.name, configuration }, "migration")]);
     for (const { path } of filesToEdit) {

@@ -1,24 +1,24 @@
 /**
- * Reloads a server's unchanged configuration, which keeps its session. This verifies that the user has the grant and
- * that no file is broken. A broken file can go unnoticed, because the server keeps its previous configuration.
+ * The step `ck.tryReload` makes a ClickHouse server reload its unchanged configuration, as a trial of the reload that will repoint
+ * it. The trial is harmless, because the server keeps its ZooKeeper session. It shows that our user has the grant, and that no
+ * file is broken. A broken file can otherwise go unnoticed, because a running server keeps its previous configuration.
  */
-import { getErrorText, Refusal, type MigrationError } from "../../../engine/errors";
+import { getErrorText, Refusal, type MigrationError, type Problem } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
+import { isAboutToApply } from "../../../zookeeper/steps/definition/define-step";
 import { isRollback } from "../../driver";
-import type { ReplicaServerFacts } from "../facts";
 import { QueryFailed, reloadConfig } from "../query";
 import { toClickHouseServer } from "../server";
+import type { ServerFacts } from "../server-facts";
 import { defineClickHouseStep, type Context, type Subject } from "./define";
-import type { TrialTime } from "./try-edit";
+import { TRIAL_ID_SUFFIXES, type TrialTime } from "./try-edit";
 
-export function tryReloadStep(subject: Subject, { name }: ReplicaServerFacts, when: TrialTime): Step {
-  return tryReload.step(subject, {
-    id: `try to reload ${subject.consumer.name} ${name} ${when}`,
-    host: name,
-    params: {},
-    // An interrupted move may wait for days between this step and the fence, so the reload is repeated on resume.
-    startsAgain: when === "again" ? true : undefined,
-  });
+export function tryReloadStep(subject: Subject, { name }: ServerFacts, when: TrialTime): Step {
+  const id = `try to reload ${subject.consumer.name} ${name} ${TRIAL_ID_SUFFIXES[when]}`;
+  // An interrupted move may wait for days between the last trial and the fence. `startsAgain` makes a resumed run call `observe`
+  // for this step although it has finished, and go back to the step if it is no longer done.
+  const startsAgain = when === "before fence" ? true : undefined;
+  return tryReload.step(subject, { id, host: name, params: {}, startsAgain });
 }
 
 export const tryReload = defineClickHouseStep({
@@ -27,41 +27,59 @@ export const tryReload = defineClickHouseStep({
   preview: { name: "SYSTEM RELOAD CONFIG", runs: "never" },
   describe: () => ({ action: "reload the configuration unchanged, to test that it loads" }),
   async observe(context): Promise<Observation> {
-    if (context.applied) return { done: true, found: "it has reloaded" };
-    if (!context.has(context.step.id)) return { done: false, found: "not tried yet" };
-    // An earlier process has run this step, and the run is being resumed, so the reload is tried again. The fence may
-    // have stopped the server by now. Only an error that ClickHouse itself returns therefore counts as a failure.
-    const failure = await attemptReload(context);
-    return {
-      done: !(failure instanceof QueryFailed),
-      found: failure ? getErrorText(failure) : "it has reloaded",
-    };
+    if (isAboutToApply(context)) return { done: false, found: "not tried yet" };
+    const wasJustApplied = context.applied;
+    if (wasJustApplied) return { done: true, found: "it has reloaded" };
+    return retryAfterResume(context);
   },
   async apply(context) {
-    const failure = await attemptReload(context);
-    if (!failure) return;
-    if (!(failure instanceof QueryFailed)) throw failure;
-    const fix = isDenied(failure)
-      ? `Run GRANT SYSTEM RELOAD CONFIG ON *.* TO ${context.consumer.query.user}, or name another query.user.`
-      : "Repair its configuration, until SYSTEM RELOAD CONFIG works.";
-    throw new Refusal([
-      {
-        code: "clickhouse-cannot-reload",
-        where: context.host.name,
-        message: `SYSTEM RELOAD CONFIG fails: ${failure.reason}. The server could not load the new ZooKeeper nodes.`,
-        fix,
-      },
-    ]);
+    const reload = await attemptReload(context);
+    if (reload.outcome === "no answer") throw reload.error;
+    if (reload.outcome === "rejected") throw new Refusal([cannotReloadProblem(context, reload.error)]);
   },
 });
 
-async function attemptReload(context: Context): Promise<MigrationError | undefined> {
-  const failure = await reloadConfig(toClickHouseServer(context));
-  // A rollback does not require the grant, because it can wait for the server's automatic reload.
-  if (failure && isDenied(failure) && isRollback(context)) return undefined;
-  return failure;
+/** An earlier process has passed the trial. Only another reload can show whether the files are still intact. */
+async function retryAfterResume(context: Context): Promise<Observation> {
+  const reload = await attemptReload(context);
+  switch (reload.outcome) {
+    case "passed":
+      return { done: true, found: "it has reloaded" };
+    case "rejected":
+      return { done: false, found: getErrorText(reload.error) };
+    case "no answer":
+      // The interrupted run may have gone on to stop the server, so its silence is no reason to go back.
+      return { done: true, found: getErrorText(reload.error) };
+  }
 }
 
-function isDenied(failure: MigrationError): boolean {
-  return failure instanceof QueryFailed && failure.is("ACCESS_DENIED", "READONLY");
+type ReloadAttempt =
+  | { readonly outcome: "passed" }
+  /** ClickHouse has answered with an error. */
+  | { readonly outcome: "rejected"; readonly error: QueryFailed }
+  | { readonly outcome: "no answer"; readonly error: MigrationError };
+
+async function attemptReload(context: Context): Promise<ReloadAttempt> {
+  const error = await reloadConfig(toClickHouseServer(context));
+  if (!error) return { outcome: "passed" };
+  if (!(error instanceof QueryFailed)) return { outcome: "no answer", error };
+  // A rollback does not require the grant, because it can wait for the server's automatic reload.
+  if (lacksGrant(error) && isRollback(context)) return { outcome: "passed" };
+  return { outcome: "rejected", error };
+}
+
+function lacksGrant(error: QueryFailed): boolean {
+  return error.is("ACCESS_DENIED", "READONLY");
+}
+
+function cannotReloadProblem({ host, consumer }: Context, error: QueryFailed): Problem {
+  const fix = lacksGrant(error)
+    ? `Run GRANT SYSTEM RELOAD CONFIG ON *.* TO ${consumer.query.user}, or name another query.user.`
+    : "Repair its configuration, until SYSTEM RELOAD CONFIG works.";
+  return {
+    code: "clickhouse-cannot-reload",
+    where: host.name,
+    message: `SYSTEM RELOAD CONFIG fails: ${error.reason}. The server could not load the new ZooKeeper nodes.`,
+    fix,
+  };
 }

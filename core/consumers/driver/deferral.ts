@@ -1,0 +1,48 @@
+/**
+ * Lets a driver move its consumer while some of the consumer's hosts are down. Those hosts are deferred: a later `pulumi up`
+ * repoints them. A driver handles two cases. Pure.
+ *
+ * - A host is down before planning. The migration removes it from the arguments, with the driver's `omitHosts`.
+ * - A host goes down during the repointing. The run continues if the driver has planned with {@link tolerateDownHosts}.
+ */
+import type { Stage } from "../../engine/step";
+import type { Hosts } from "../../host/contract";
+import type { ConsumerMove, ConsumerState } from "./move";
+
+export interface DownHostSupport<Args, Facts> {
+  /**
+   * Returns the consumer's arguments without the named hosts. The driver's other methods then get these arguments.
+   *
+   * A driver that has this method must refuse a partial move. Such a move leaves the source serving, so a host that
+   * returned with its old files would keep working there.
+   * @default every host must be reachable
+   */
+  omitHosts?(consumer: Args, names: readonly string[]): Args;
+
+  /**
+   * Returns warnings for the preview about restarts that will interrupt the service, because the hosts that would serve
+   * meanwhile are down. Called only if hosts were omitted. @default none
+   */
+  warnOfRestartOutages?(move: ConsumerMove<Args, Facts>): string[];
+}
+
+/** Implements `omitHosts` for a consumer whose argument `hosts` lists all its hosts. */
+export function omitListedHosts<Args extends { readonly hosts: Hosts }>(
+  consumer: Args,
+  names: readonly string[],
+): Args {
+  const remaining = Object.entries(consumer.hosts).filter(([name]) => !names.includes(name));
+  return { ...consumer, hosts: Object.fromEntries(remaining) };
+}
+
+/** Lets the stages succeed without hosts that go down. Each of their steps must concern only its own host. */
+export function tolerateDownHosts(
+  { deferral, meetsOlderData }: ConsumerState<unknown>,
+  stages: readonly Stage[],
+): Stage[] {
+  const maxDownHosts = deferral?.spareHostCount ?? 0;
+  if (maxDownHosts === 0) return [...stages];
+  // On older data, the consumer's znodes are rebuilt from what all its hosts have on disk, so no host may be missing.
+  if (meetsOlderData) return [...stages];
+  return stages.map((stage) => ({ ...stage, maxDownHosts }));
+}

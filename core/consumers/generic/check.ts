@@ -1,0 +1,55 @@
+/**
+ * Decides which of the problems that `observe.ts` has found refuse the move or the repointing of a generic or Kafka consumer. A
+ * rollback or a repointing may be what repairs the consumer, so it is refused for less than a migration is. Pure.
+ *
+ * | observed problem                                                        | it refuses                    |
+ * | ----------------------------------------------------------------------- | ----------------------------- |
+ * | `obstacles`: a host cannot be repointed at all                          | everything                    |
+ * | `doubts`: a host is unhealthy, or does not use the source               | a migration                   |
+ * | `restartRisks` with a `refusal`: restarting that host could lose writes | a migration or a repair       |
+ * | `fenceRefusal`: stopping all hosts could lose writes                    | a move that stops the program |
+ */
+import { defineProblem, type Problem } from "../../engine/errors";
+import { movesWholeEnsemble } from "../../engine/route";
+import type { Facts, RestartRisk } from "./observe";
+import { choosePlan } from "./plan";
+import { chooseTreatment, type ProgramMove } from "./treatment";
+
+/** @param options.healthMatters true only before a migration */
+export function checkProgramMove(
+  move: ProgramMove,
+  facts: Facts,
+  { healthMatters }: { readonly healthMatters: boolean },
+): Problem[] {
+  const problems = [...facts.obstacles];
+  if (healthMatters) problems.push(...facts.doubts);
+
+  // A rollback or a repointing goes ahead despite such a risk, and its restart step stops when it reaches the risky host.
+  const refusesRiskyRestarts = healthMatters || choosePlan(move) === "repair";
+  if (refusesRiskyRestarts)
+    problems.push(...listRollingRestartRisks(move).flatMap(({ refusal }) => refusal ?? []));
+
+  if (facts.fenceRefusal && chooseTreatment(move) === "stopped") problems.push(facts.fenceRefusal);
+  if (!movesWholeEnsemble(move.route)) problems.push(needsWholeEnsembleProblem(move.consumer.name));
+  return problems;
+}
+
+/** Selects the observed risks of those hosts that the plan restarts while the program is serving. */
+export function listRollingRestartRisks(move: ProgramMove): readonly RestartRisk[] {
+  const risks = move.facts?.restartRisks ?? [];
+  switch (choosePlan(move)) {
+    case "rolling":
+      return risks;
+    case "repair":
+      return risks.filter(({ host }) => move.staleHosts?.includes(host));
+    case "outage":
+      return [];
+  }
+}
+
+const needsWholeEnsembleProblem = defineProblem("generic-needs-whole-ensemble", (name: string) => ({
+  where: `consumers.${name}`,
+  message:
+    "the migration's strategy copies only some znodes or none, and it is unknown which znodes this program needs.",
+  fix: "Use strategy auto, live or snapshot, or take it out of this migration's consumers.",
+}));
