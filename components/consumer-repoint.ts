@@ -53,7 +53,7 @@ export class ConsumerRepoint extends OwnResource {
     if (migration.args.finalized !== true) throwIfProblems(checkIgnoredChanges(name, options?.ignoreChanges));
 
     const declared = findConsumer(name, migration.args.consumers as Consumers, args.consumer);
-    const { repointings, preparedBy } = migration.wiring;
+    const { repointings, unknownUntilPrepared } = migration.wiring;
     // A promise, because the program may construct the other repointings after this one.
     const dependsOn = repointings.collected.then((siblings) => [
       migration,
@@ -67,7 +67,7 @@ export class ConsumerRepoint extends OwnResource {
         lifecycle: "repoint",
         schema: repointSchema,
         args: { consumer: declared.consumer, migration: migration.args },
-        internalInputs: { [PREPARED_BY_PROPERTY]: preparedBy },
+        internalInputs: { [PREPARED_BY_PROPERTY]: unknownUntilPrepared },
         outputNames: ["plan", "report", "rollbackPlan", "timeline", "writePauseSeconds"],
       },
       pulumi.mergeOptions({ dependsOn }, options),

@@ -1,11 +1,13 @@
 /**
- * Chooses how the stack that `init` writes will move the data. The default moves the whole ensemble, and forwards the
- * old addresses to the new servers. A consumer that keeps all its znodes below one root, as Pegasus does, can instead
- * have only that subtree copied. That is proposed in two cases:
+ * Chooses how the stack that `init` writes will move the data. There are three proposals:
  *
- * - The target is shared with other applications, whose data a move of the whole ensemble would replace.
- * - The old hosts cannot forward. A move of the whole ensemble would then leave the consumer down if the operator's
- * machine were lost halfway.
+ * | proposal             | what the stack does                                          | when                                             |
+ * | -------------------- | ------------------------------------------------------------ | ------------------------------------------------ |
+ * | `whole, forwarded`   | moves the whole ensemble, and forwards the old addresses     | by default                                       |
+ * | `subtree`            | copies only one subtree, and leaves the old ensemble serving | the target is in use, or forwarding cannot work  |
+ * | `whole, unforwarded` | moves the whole ensemble without forwarding, after a warning | neither forwarding nor a single subtree can work |
+ *
+ * A subtree is enough for a consumer that keeps all its znodes below its _own root_, as Pegasus does.
  */
 import type { RecognizedConsumer } from "../../core/consumers/driver";
 import { formatAsReason, Refusal, type Problem } from "../../core/engine/errors";
@@ -20,36 +22,55 @@ import { toHostsArgument, withHosts } from "./machines";
 import { describeUses, targetInUseProblem, type RunningTarget } from "./running-target";
 import type { Source } from "./source";
 
-export interface StrategyProposal {
-  /** The stack's `options`. Absent if the defaults apply. */
-  readonly options?: JsonObject;
+export type Proposal = WholeMoveProposal | SubtreeProposal;
+
+interface WholeMoveProposal {
+  readonly kind: "whole, forwarded" | "whole, unforwarded";
   /** Lines that explain the proposal, for the terminal and the stack file. */
+  readonly notes: readonly string[];
+}
+
+interface SubtreeProposal {
+  readonly kind: "subtree";
+  readonly root: string;
   readonly notes: readonly string[];
 }
 
 export interface ChosenMove {
   /** The consumers that the stack declares. */
   readonly consumers: Source["consumers"];
-  /** Set if the old addresses are not forwarded. */
-  readonly proposal?: StrategyProposal;
+  readonly proposal: Proposal;
 }
 
-/** @throws Refusal if the target is in use, and no consumer has a subtree of its own */
+const DEFAULT_PROPOSAL: Proposal = { kind: "whole, forwarded", notes: [] };
+
+/** @throws Refusal if the target is in use, and no consumer has its own root */
 export async function chooseMove(source: Source, target: ChosenTarget): Promise<ChosenMove> {
   const { consumers } = source;
   const recognitions = consumers.map(({ recognized }) => recognized);
+
+  // A move of the whole ensemble would replace the data of the applications that use the target already.
   if (target.running && target.running.uses.length > 0) {
     const proposal = proposeMoveToSharedTarget(recognitions, target.running);
-    const movedConsumers = consumers.filter(
-      ({ recognized }) => recognized.withoutForwarding?.root === proposal.root,
-    );
+    const movedConsumers = consumers.filter(({ recognized }) => getOwnRoot(recognized) === proposal.root);
     return { consumers: movedConsumers, proposal };
   }
-  const hasAlternative = recognitions.some(({ withoutForwarding }) => withoutForwarding);
-  if (!hasAlternative) return { consumers };
+
+  // Forwarding is tested here only if the result would change the stack file. Otherwise that is left to the preview.
+  if (!recognitions.some(needsOtherArgsWithoutForwarding)) return { consumers, proposal: DEFAULT_PROPOSAL };
   const obstacle = await findForwardingObstacle(source, target);
-  if (!obstacle) return { consumers };
+  if (!obstacle) return { consumers, proposal: DEFAULT_PROPOSAL };
   return { consumers, proposal: proposeStrategyWithoutForwarding(recognitions, obstacle) };
+}
+
+/** Returns the znode below which the consumer keeps all its data, or undefined if it needs the whole ensemble. */
+function getOwnRoot({ withoutForwarding }: RecognizedConsumer): string | undefined {
+  return withoutForwarding?.root;
+}
+
+/** Pegasus, for example, needs another `method` without forwarding, whether or not it has its own root. */
+function needsOtherArgsWithoutForwarding({ withoutForwarding }: RecognizedConsumer): boolean {
+  return withoutForwarding !== undefined;
 }
 
 /**
@@ -79,19 +100,18 @@ async function findForwardingObstacle(source: Source, target: ChosenTarget): Pro
 }
 
 /**
- * Proposes to copy only the consumer's subtree. Both ensembles then serve throughout, so if the move stops halfway, the
- * consumer finds a running ensemble whichever it points at. If some consumer needs the whole ensemble, or if the
- * consumers have different roots, there is only a warning. Pure.
+ * Proposes to copy a subtree if all consumers have the same own root. Both ensembles then serve throughout, so if the
+ * move stops halfway, a consumer finds a running ensemble whichever it points at. Pure.
  */
 export function proposeStrategyWithoutForwarding(
   consumers: readonly RecognizedConsumer[],
   obstacle: Problem,
-): StrategyProposal {
+): Proposal {
   const reason = `The old addresses cannot be forwarded, because ${formatAsReason(obstacle)}.`;
-  const roots = listRoots(consumers);
-  const shareOneRoot = roots.length === consumers.length && new Set(roots).size <= 1;
-  if (!shareOneRoot)
+  const root = findCommonRoot(consumers);
+  if (root === undefined)
     return {
+      kind: "whole, unforwarded",
       notes: [
         reason,
         "WARNING: the whole ensemble has to move, and if the machine that runs Pulumi is lost meanwhile, the consumers stay down until the next pulumi up.",
@@ -99,7 +119,8 @@ export function proposeStrategyWithoutForwarding(
       ],
     };
   return {
-    options: { strategy: { kind: "tree", roots: [...new Set(roots)] } },
+    kind: "subtree",
+    root,
     notes: [
       reason,
       "Only the consumers' znodes are copied, so that the consumers survive the loss of the machine that runs Pulumi.",
@@ -108,16 +129,23 @@ export function proposeStrategyWithoutForwarding(
   };
 }
 
+/** @returns undefined if some consumer needs the whole ensemble, or if the consumers have different roots */
+function findCommonRoot(consumers: readonly RecognizedConsumer[]): string | undefined {
+  const distinctRoots = [...new Set(consumers.map(getOwnRoot))];
+  return distinctRoots.length === 1 ? distinctRoots[0] : undefined;
+}
+
 /**
- * Proposes to move one cluster's subtree to a target that serves others. Every other consumer stays on the source. Pure.
- * @throws Refusal if no consumer has a subtree of its own
+ * Proposes to copy one consumer's subtree to a target that serves other applications. Of several roots, it takes the
+ * first in alphabetical order. Every other consumer stays on the source. Pure.
+ * @throws Refusal if no consumer has its own root
  */
 export function proposeMoveToSharedTarget(
   consumers: readonly RecognizedConsumer[],
   target: Pick<RunningTarget, "uses">,
-): StrategyProposal & { readonly root: string } {
-  const roots = listRoots(consumers);
-  const [root, ...laterRoots] = [...new Set(roots)].sort();
+): SubtreeProposal {
+  const ownRoots = consumers.map(getOwnRoot).filter((root) => root !== undefined);
+  const [root, ...laterRoots] = [...new Set(ownRoots)].sort();
   if (root === undefined) throw new Refusal([targetInUseProblem(target.uses)]);
   const notes = [
     `The target is in use: ${describeUses(target.uses)}.`,
@@ -127,12 +155,11 @@ export function proposeMoveToSharedTarget(
     notes.push(
       `To move ${laterRoots.join(", ")} too, finalize this migration, and run init again with another stack name.`,
     );
-  return { root, options: { strategy: { kind: "tree", roots: [root] } }, notes };
+  return { kind: "subtree", root, notes };
 }
 
-/** Lists the root of each consumer that has a subtree of its own. */
-function listRoots(consumers: readonly RecognizedConsumer[]): string[] {
-  return consumers
-    .map(({ withoutForwarding }) => withoutForwarding?.root)
-    .filter((root) => root !== undefined);
+/** Returns the stack's `options` for a proposal, or undefined if the defaults apply. */
+export function toStackOptions(proposal: Proposal): JsonObject | undefined {
+  if (proposal.kind !== "subtree") return undefined;
+  return { strategy: { kind: "tree", roots: [proposal.root] } };
 }

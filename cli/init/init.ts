@@ -114,7 +114,7 @@ async function discoverMachines(
 
   const targetsByAddress = new Map<string, Machine>();
   for (const address of targetAddresses)
-    targetsByAddress.set(address, await registry.logInAndRegister(address, "a new host"));
+    targetsByAddress.set(address, await registry.logInToNamedHost(address, "a new host"));
   requireSeparateMachines(source.machines, targetsByAddress);
   const targetMachines = await Promise.all(
     [...targetsByAddress.values()].map((machine) =>

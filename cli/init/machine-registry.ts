@@ -2,17 +2,22 @@
  * The machines that `init` has logged in to. Each machine is registered once and gets one short name, whatever its roles
  * and however many addresses lead to it.
  *
- * The registry also remembers how far each machine is trusted. A _stranger_ is a host that the operator has not named:
- * `init` has learned of it from ZooKeeper's clients or from zoo.cfg, which an attacker may control. A stranger whose host
- * key nobody has confirmed is _unverified_, and must never get the sudo password. `host-logins.ts` decides that at the login.
+ * `init` learns of some hosts from ZooKeeper's clients or from zoo.cfg, which an attacker may control. Such a host is a
+ * _stranger_. The registry remembers each machine's level of trust, which `host-logins.ts` decides at the login:
+ *
+ * | trust        | machine                                                      | may get the sudo password |
+ * | ------------ | ------------------------------------------------------------ | ------------------------- |
+ * | `named`      | a host that the operator has named                           | yes                       |
+ * | `verified`   | a stranger whose host key was known, or has been confirmed   | yes                       |
+ * | `unverified` | a stranger whose host key was accepted without being checked | no                        |
  */
 import type { PlainObject } from "../../core/configuration/connections";
 import { askEach, type FailedRequest } from "../../core/engine/ask";
 import { defineProblem, Refusal } from "../../core/engine/errors";
-import { isLoopback } from "../../core/host/addresses";
 import { SudoNeedsPassword } from "../../core/host/contract";
+import { buildMachine } from "./build-machine";
 import { HostLogins, type Login, type Trust } from "./host-logins";
-import { withServiceAddress, type Machine } from "./machines";
+import type { Machine } from "./machines";
 import type { OperatorPrompt } from "./operator";
 
 interface Entry {
@@ -43,16 +48,30 @@ export class MachineRegistry {
   }
 
   /**
-   * Returns the machine at an address, and logs in to it unless it is registered already.
+   * Returns the machine at an address that the operator has named, and logs in to it unless it is registered as named.
    * @param address a destination as `ssh` accepts it
    * @param role what the host is, for the question about its key: `a new host`
    * @throws MigrationError if the login fails
    */
-  async logInAndRegister(address: string, role: string, { isStranger = false } = {}): Promise<Machine> {
-    // A stranger can report any address as its own. So if the operator has named the address, a stranger's claim to it
-    // does not count, and the address gets a login of its own.
-    const registered = isStranger ? this.findMachine(address) : this.findNamedMachine(address);
-    return registered ?? this.register(await this.logins.logIn(address, role, { isStranger }));
+  async logInToNamedHost(address: string, role: string): Promise<Machine> {
+    const namedEntry = this.listEntriesAt(address).find(({ trust }) => trust === "named");
+    if (namedEntry) return namedEntry.machine;
+
+    // A stranger may be registered with this address, but a stranger can report any address as its own. So we log in to
+    // the address anyway. Only a stranger with the host key that answers there is the machine that the operator means.
+    const login = await this.logins.logIn(address, role, { isStranger: false });
+    const { hostKey } = login.host.connection;
+    const sameMachine = this.listEntriesAt(address).find(({ machine }) => machine.host.connection.hostKey === hostKey);
+    if (!sameMachine) return this.register(login);
+    sameMachine.trust = "named";
+    return sameMachine.machine;
+  }
+
+  /** Like {@link logInToNamedHost}, for a stranger. Any machine that is registered with the address is accepted. */
+  async logInToStranger(address: string, role: string): Promise<Machine> {
+    const registered = this.findMachine(address);
+    if (registered) return registered;
+    return this.register(await this.logins.logIn(address, role, { isStranger: true }));
   }
 
   /**
@@ -60,7 +79,7 @@ export class MachineRegistry {
    * @throws Refusal if its sudo asks for the password, but nobody has confirmed its key
    */
   logInToMember(address: string): Promise<Machine> {
-    return this.logInAndRegister(address, "an old server", { isStranger: true }).catch((error: unknown) => {
+    return this.logInToStranger(address, "an old server").catch((error: unknown) => {
       throw error instanceof SudoNeedsPassword ? new Refusal([memberUnverifiedProblem(address)]) : error;
     });
   }
@@ -84,10 +103,12 @@ export class MachineRegistry {
     // The machines are registered in the given order, so that their short names do not depend on which answers first.
     const failures = new Map<string, FailedRequest>();
     for (const [address, attempt] of attempts) {
-      const hasFailed = attempt.state === "unknown";
-      if (hasFailed) failures.set(address, attempt);
-      // A machine with several of these addresses has been registered under the first of them.
-      else if (!this.findMachine(address)) this.register(attempt.value);
+      if (attempt.state !== "known") {
+        failures.set(address, attempt);
+        continue;
+      }
+      const isRegisteredUnderOtherAddress = this.findMachine(address) !== undefined;
+      if (!isRegisteredUnderOtherAddress) this.register(attempt.value);
     }
     const machines = addresses
       .map((address) => this.findMachine(address))
@@ -110,77 +131,22 @@ export class MachineRegistry {
   }
 
   private findMachine(address: string): Machine | undefined {
-    return this.listClaimants(address)[0]?.machine;
-  }
-
-  private findNamedMachine(address: string): Machine | undefined {
-    return this.listClaimants(address).find(({ trust }) => trust === "named")?.machine;
+    return this.listEntriesAt(address)[0]?.machine;
   }
 
   /** Lists the machines that were dialled at this address, or say that they have it. */
-  private listClaimants(address: string): Entry[] {
+  private listEntriesAt(address: string): Entry[] {
     return this.entries.filter(
       ({ machine }) => machine.addresses.has(address) || machine.host.connection.host === address,
     );
   }
 
-  /**
-   * Adds the machine behind a login, unless it is registered already under another address. Callers pass a stranger's
-   * login only if no machine claims its address.
-   */
   private register(login: Login): Machine {
-    // So if there is a claimant, it is a stranger, and the operator has named the address. If that stranger has the host
-    // key that answers at the address, it is the very machine that the operator has named.
-    const { hostKey } = login.host.connection;
-    const sameMachine = this.listClaimants(login.address).find(
-      ({ machine }) => machine.host.connection.hostKey === hostKey,
-    );
-    if (sameMachine) {
-      sameMachine.trust = "named";
-      return sameMachine.machine;
-    }
-    const machine = this.buildMachine(login);
+    const takenNames = new Set(this.entries.map(({ machine }) => machine.name));
+    const machine = buildMachine(login, { takenNames, isSudoShared: this.isSudoShared });
     this.entries.push({ machine, trust: login.trust });
     return machine;
   }
-
-  private buildMachine(login: Login): Machine {
-    const { host } = login;
-    const addresses = new Set([...login.addresses].filter((ip) => !isLoopback(ip)));
-    const ownAddress = findListenableName(login, addresses);
-    const name = this.chooseShortName(login.hostname);
-    const machine = { name, addresses, ownAddress, host, written: this.buildStackFileEntry(login) };
-    // The service address is the address that ZooKeeper's peers and clients dial.
-    return withServiceAddress(machine, ownAddress ?? host.connection.host);
-  }
-
-  /** Takes the first label of the host name, and numbers it if another machine has that name. */
-  private chooseShortName(hostname: string): string {
-    const short = /^[A-Za-z0-9][\w-]*/.exec(hostname)?.[0] ?? "host";
-    const taken = new Set(this.entries.map(({ machine }) => machine.name));
-    let name = short;
-    for (let number = taken.size + 1; taken.has(name); number++) name = `${short}-${number}`;
-    return name;
-  }
-
-  /** The entry has the host key even if that is in known_hosts, because a colleague or a CI job may not know it. */
-  private buildStackFileEntry({ address, host }: Login): PlainObject {
-    const connection = { host: address, hostKey: host.connection.hostKey };
-    const needsOwnSudo = host.sudo && !this.isSudoShared;
-    return needsOwnSudo ? { connection, sudo: true } : { connection };
-  }
-}
-
-/**
- * A server can listen only on an address of its own interfaces, which a tunnel or a public address behind NAT is not.
- * Returns the name that was asked for, or else the name that SSH has dialled, if it resolves to such an address.
- */
-function findListenableName(
-  { address, host, resolved }: Login,
-  interfaceAddresses: ReadonlySet<string>,
-): string | undefined {
-  const resolvesToInterface = (name: string) => resolved.get(name)?.some((ip) => interfaceAddresses.has(ip));
-  return [address, host.connection.host].find(resolvesToInterface);
 }
 
 const memberUnverifiedProblem = defineProblem("init-member-unverified", (where: string) => ({

@@ -18,7 +18,7 @@ export interface Machine {
    * A name of the machine that resolves to one of its own interfaces: the one that the operator has given, or else the
    * one that SSH dials. Undefined if neither does, as behind NAT.
    */
-  readonly ownAddress?: string;
+  readonly listenableName?: string;
   /** The host's entry in the stack file. */
   readonly written: PlainObject;
   /** The host's arguments, as needed to connect. A `Host`, by contrast, is an open connection. */
@@ -56,7 +56,7 @@ export async function withListenableAddress(
   machine: Machine,
   quorumHosts: readonly string[],
 ): Promise<Machine> {
-  if (machine.ownAddress !== undefined) return machine;
+  if (machine.listenableName !== undefined) return machine;
   const [addressNearQuorum] = await withHosts([machine], async (getHost) => {
     const host = getHost(machine.name);
     const [interfaces, resolved] = await Promise.all([readInterfaces(host), resolveNames(host, quorumHosts)]);

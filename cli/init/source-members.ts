@@ -38,7 +38,7 @@ export async function findMembers(
   operator: OperatorPrompt,
 ): Promise<SourceMembers> {
   const first = parseSourceOption(sourceOption);
-  const firstMachine = await registry.logInAndRegister(first.address, "an old server");
+  const firstMachine = await registry.logInToNamedHost(first.address, "an old server");
   const { server, listedMembers } = await withHosts([firstMachine], async (getHost) => {
     const host = getHost(firstMachine.name);
     const server = await findServer(host, { clientPort: first.clientPort });
@@ -112,8 +112,8 @@ function isIpAddress(text: string): boolean {
 function withMemberAddress(machine: Machine, listedAddress: string): Machine {
   // No other host can reach the member at a loopback address, so the address from the login stays.
   if (isLoopback(listedAddress)) return machine;
-  // `ownAddress` is preferred, because the login has shown that it resolves to one of the machine's own interfaces.
-  return withServiceAddress(machine, machine.ownAddress ?? listedAddress);
+  // `listenableName` is preferred, because the login has shown that it resolves to one of the machine's own interfaces.
+  return withServiceAddress(machine, machine.listenableName ?? listedAddress);
 }
 
 const serverNotFoundProblem = defineProblem("init-server-not-found", (where: string) => ({

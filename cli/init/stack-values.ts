@@ -3,11 +3,11 @@
  * settings that are still missing.
  *
  * By default a stack moves the whole ensemble, and forwards the old addresses. Where that is impossible, `choose-strategy.ts`
- * has made a *proposal* for a move without forwarding. If it has `options`, they select a copy of subtrees only.
+ * has proposed a move without forwarding, either of the whole ensemble or of one subtree.
  */
 import type { PlainObject } from "../../core/configuration/connections";
 import { setDefaultAtPath } from "../../core/configuration/stack-keys";
-import type { ChosenMove } from "./choose-strategy";
+import { toStackOptions, type ChosenMove } from "./choose-strategy";
 import type { ChosenTarget } from "./choose-target";
 import { chooseTool } from "./choose-tool";
 import { groupConsumers, nameConsumerGroups } from "./group-consumers";
@@ -28,7 +28,7 @@ export interface StackDraft {
 /** The keys are in the order in which the file lists them. A question without an answer ends up in `operator.problems`. */
 export async function buildStackValues(draft: StackDraft, operator: OperatorPrompt) {
   const { ssh, source, move } = draft;
-  const options = move.proposal?.options;
+  const options = toStackOptions(move.proposal);
   return {
     active: "target",
     ...(Object.keys(ssh).length > 0 && { ssh }),
@@ -65,11 +65,11 @@ async function buildTargetSection(
 }
 
 function copiesOnlySubtrees({ proposal }: ChosenMove): boolean {
-  return proposal?.options !== undefined;
+  return proposal.kind === "subtree";
 }
 
 function forwardsOldAddresses({ proposal }: ChosenMove): boolean {
-  return proposal === undefined;
+  return proposal.kind === "whole, forwarded";
 }
 
 /** The processes that form one consumer, with its name and what its driver has recognized. */

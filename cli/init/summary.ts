@@ -22,7 +22,7 @@ export function buildStackComments({ source, target, move }: StackDraft): Record
       describeLayout(source.discovered),
     ],
     target: target.notes,
-    consumers: [...(move.proposal?.notes ?? []), ...formatOtherClients(source.otherClients)],
+    consumers: [...move.proposal.notes, ...formatOtherClients(source.otherClients)],
   };
 }
 
@@ -41,7 +41,7 @@ export function formatSummary(
   }
   lines.push(...target.notes.map(toListItem));
 
-  lines.push(`Consumers: ${consumerNames.join(", ") || "none"}`, ...(move.proposal?.notes ?? []));
+  lines.push(`Consumers: ${consumerNames.join(", ") || "none"}`, ...move.proposal.notes);
   lines.push(...formatOtherClients(source.otherClients.slice(0, MAX_PRINTED_CLIENTS)));
   const omittedCount = source.otherClients.length - MAX_PRINTED_CLIENTS;
   if (omittedCount > 0) lines.push(`- and ${omittedCount} more, which the file lists`);

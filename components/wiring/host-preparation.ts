@@ -15,7 +15,13 @@ const HOST_ADDRESS_PATH = ["*", "connection", "host"];
  * - Is the input present? Then the machines may be new, so an installation waits longer for them to boot.
  * - Is an id unknown? Then this is a preview, that resource does not exist yet, and the hosts may not be ready.
  */
-export type PreparedBy = pulumi.Input<string[]> | undefined;
+type PreparedBy = pulumi.Input<string[]> | undefined;
+
+/**
+ * Tells a migration and its repointings whether the hosts of their target are ready. The value means nothing. The signal
+ * is that a preview does not know the value for as long as other resources have yet to prepare the hosts.
+ */
+export type UnknownUntilPrepared = pulumi.Input<unknown>;
 
 /** @param hosts the argument `hosts` as the program has passed it, in which any part may be an output */
 export function buildPreparedBy(hosts: unknown, dependsOn: pulumi.ResourceOptions["dependsOn"]): PreparedBy {

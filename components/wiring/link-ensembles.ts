@@ -1,15 +1,21 @@
 /**
  * Connects a `ZkDataMigration`, while it is being constructed, with those of its ensembles that are `ZooKeeperEnsemble`
- * resources. Each such ensemble turns what it is told here into its own inputs (`migration-inputs.ts`).
+ * resources. An existing ensemble has no resource, and is told nothing.
+ *
+ * - The target is told what to inherit, which side is active, and who looks after the consumers. In return, the migration
+ *   learns whether the target will be ready.
+ * - The source is told whether the migration wants the data back.
+ *
+ * Each ensemble turns what it is told into its own inputs (`migration-inputs.ts`).
  */
-import type { Problem } from "../../core/engine/errors";
 import { deriveStartsWithData } from "../../core/migration/inputs/route";
 import type { ExistingEnsemble, ExistingTarget, Migration } from "../arguments";
 import { ZooKeeperEnsemble, type ZooKeeperEnsembleArgs } from "../zookeeper-ensemble";
 import { mapInput, readOutput } from "./deferred";
-import { buildPreparedBy, type PreparedBy } from "./host-preparation";
+import { buildPreparedBy, type UnknownUntilPrepared } from "./host-preparation";
 import type { Arguments } from "./inputs";
-import type { Handover, MigrationNeeds } from "./migration-inputs";
+import type { InstallProblems } from "./install-problems";
+import type { Handover, IncomingMigration } from "./migration-links";
 import * as pulumi from "./sdk";
 
 /** The arguments of a migration that concern its ensembles. */
@@ -19,71 +25,85 @@ interface LinkedArgs extends Pick<Arguments<Migration>, "active" | "finalized" |
   readonly consumers?: object;
 }
 
-/** What a preview knows about whether the target will be there. */
-export interface TargetReadiness {
-  /**
-   * An input for the migration and its repointings. Their providers only ask whether the preview knows its value. If it
-   * does not, other resources have yet to prepare the target's hosts.
-   */
-  readonly preparedBy: PreparedBy | pulumi.Output<boolean>;
+/** What a preview knows about whether the target will be ready. */
+interface TargetReadiness {
+  /** An input whose value a preview does not know while other resources have yet to prepare the target's hosts. */
+  readonly unknownUntilPrepared?: UnknownUntilPrepared;
   /** What keeps a managed target from being installed. The migration reports it together with its own problems. */
-  readonly installProblems?: Promise<readonly Problem[] | undefined>;
+  readonly installProblems?: InstallProblems;
 }
 
-/** Tells a managed target what the migration needs of it. An existing target has no resource that could be told. */
-export function linkToTarget(
-  name: string,
-  args: LinkedArgs,
-  dependsOn: pulumi.ResourceOptions["dependsOn"],
-): TargetReadiness {
+type DependsOn = pulumi.ResourceOptions["dependsOn"];
+
+/** @param dependsOn the migration's own resource option */
+export function linkEnsembles(name: string, args: LinkedArgs, dependsOn: DependsOn): TargetReadiness {
+  const readiness = linkToTarget(name, args, dependsOn);
+  linkToSource(name, args);
+  return readiness;
+}
+
+function linkToTarget(name: string, args: LinkedArgs, dependsOn: DependsOn): TargetReadiness {
   const { target } = args;
   if (target instanceof ZooKeeperEnsemble) {
-    const { migrations, hostsChecked, installProblems } = target.wiring;
-    migrations.incoming.add(name, describeNeeds(args, target));
-    return { preparedBy: hostsChecked, installProblems };
+    const { migrations, unknownUntilPrepared, installProblems } = target.wiring;
+    migrations.incoming.add(name, describeForTarget(args, target));
+    return { unknownUntilPrepared, installProblems };
   }
-  // The hosts of an existing target can be prepared only by the resources in the migration's own `dependsOn`.
-  if (!dependsOn) return { preparedBy: undefined };
-  return { preparedBy: buildPreparedBy(target.hosts, dependsOn) };
+  // The hosts of an existing target can be prepared only by the resources in the migration's own `dependsOn`. The ids of
+  // those resources serve as the signal, because an id is unknown until its resource exists.
+  if (!dependsOn) return {};
+  return { unknownUntilPrepared: buildPreparedBy(target.hosts, dependsOn) };
 }
 
-function describeNeeds(args: LinkedArgs, target: ZooKeeperEnsemble): MigrationNeeds {
+function describeForTarget(args: LinkedArgs, target: ZooKeeperEnsemble): IncomingMigration {
   const source = toEnsembleArguments(args.source);
   return {
     handover: decideHandover(args, target),
     activeSide: mapInput(args.active, (active) => active ?? "target"),
+    // With `strategy: live`, the target must stay stopped until it has the data.
     startsWithData: mapInput<unknown, true | undefined>(args.strategy, deriveStartsWithData),
+    // The target adopts the source's settings.
     inheritFrom: source && { hosts: source.hosts, clientPort: source.clientPort },
+    // The target uses this to choose among several migrations, without waiting for an output. So only a plain `true` counts.
     isOpen: args.finalized !== true,
   };
 }
 
-/** Returns a promise, because in an output all the consumers would become secret as soon as one has a password. */
-async function decideHandover(
-  { finalized, consumers = {} }: LinkedArgs,
-  target: ZooKeeperEnsemble,
-): Promise<Handover> {
-  const [finalizedValue, acceptLoss] = await Promise.all([
-    readOutput(pulumi.output(finalized)),
+/**
+ * Decides who looks after the consumers, which is called the _handover_:
+ *
+ * | situation                            | mode              | what the target does with the consumers     |
+ * | ------------------------------------ | ----------------- | ------------------------------------------- |
+ * | the migration is finalized           | `finalize`        | repoints them whenever its members change   |
+ * | the target may restart on older data | `check-consumers` | only checks them before such a restart      |
+ * | otherwise                            | `none`            | nothing; they are the migration's own matter |
+ *
+ * The result is a promise, because in an output all the consumers would become secret as soon as one has a password.
+ */
+async function decideHandover(args: LinkedArgs, target: ZooKeeperEnsemble): Promise<Handover> {
+  const { consumers: declaredConsumers = {} } = args;
+  const [finalized, acceptLoss] = await Promise.all([
+    readOutput(pulumi.output(args.finalized)),
     readOutput(pulumi.output(target.args.acceptLoss)),
   ]);
-  const consumersIfAny = Object.keys(consumers).length > 0 ? consumers : undefined;
-  // Once finalized, the repointings touch no host, and the ensemble repoints the consumers when its members change.
-  if (finalizedValue === true) return { mode: "finalize", consumers: consumersIfAny };
-  // Before finalizing, the ensemble needs the consumers only to check them before it restarts on older data. It never
-  // restarts on older data without `acceptLoss`.
-  if (acceptLoss !== undefined) return { mode: "check-consumers", consumers: consumersIfAny };
+  const consumers = Object.keys(declaredConsumers).length > 0 ? declaredConsumers : undefined;
+  // A restart on older data needs the operator's consent in the target's `acceptLoss`.
+  const mayRestartOnOlderData = acceptLoss !== undefined;
+
+  if (finalized === true) return { mode: "finalize", consumers };
+  if (mayRestartOnOlderData) return { mode: "check-consumers", consumers };
   return { mode: "none" };
 }
 
 /**
- * Tells a managed source whether the migration has `active: source`. Pulumi updates the ensemble before the migration, so
- * the ensemble must then postpone a repair that would fail, or it would block the rollback.
+ * Suppose that a managed source has a broken server, and the operator asks for a rollback. Pulumi updates the source
+ * before the migration, and would stop there if the repair of that server failed. So the source is told of
+ * `active: source`, and then postpones such a repair.
  */
-export function linkToSource(name: string, { source, finalized, active }: LinkedArgs): void {
+function linkToSource(name: string, { source, finalized, active }: LinkedArgs): void {
   if (!(source instanceof ZooKeeperEnsemble) || finalized === true) return;
-  const isSourceActive = readOutput(pulumi.output(active)).then((side) => side === "source");
-  source.wiring.migrations.outgoing.add(name, isSourceActive);
+  const wantsDataHere = readOutput(pulumi.output(active)).then((side) => side === "source");
+  source.wiring.migrations.outgoing.add(name, { wantsDataHere });
 }
 
 export function listManagedEnsembles({ source, target }: LinkedArgs): ZooKeeperEnsemble[] {

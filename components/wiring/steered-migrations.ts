@@ -11,8 +11,8 @@
  * | open                     | yes, but a key that would steer several ones is refused |
  * | finalized by the program | only if the program has no open migration               |
  *
- * Each migration's constructor calls `recordMigration`. The records are therefore complete only in the event loop's next
- * turn, when the program has constructed all of its migrations.
+ * Each migration's constructor calls `completeFromStackConfig`, which records the migration. The records are therefore
+ * complete only in the event loop's next turn, when the program has constructed all of its migrations.
  */
 import {
   checkOptionsKey,
@@ -36,6 +36,13 @@ const openMigrationsByStack = new WeakMap<object, OpenMigrations>();
 /** Stands for the stack of the resources that are constructed outside any stack. */
 const NO_STACK = {};
 
+/** Records a new migration, and returns its arguments, completed with the keys that steer it. */
+export function completeFromStackConfig<Args extends ProgramArgs>(name: string, programArgs: Args): Args {
+  const configured = listMigrationKeys(readProjectConfig());
+  recordMigration(name, programArgs, configured);
+  return addSteeredArguments(programArgs, configured);
+}
+
 /**
  * Records whether a migration is open, and which keys steer it. This replaces any earlier record under the same name.
  * @param configured the arguments that the stack's configuration sets
@@ -58,7 +65,7 @@ export function recordMigration(
  * Fills in the arguments that the program has left out. For a finalized migration the added values are promises, because
  * the program may still construct an open migration. If it does, they resolve to undefined.
  */
-export function addSteeredArguments<Args extends ProgramArgs>(
+function addSteeredArguments<Args extends ProgramArgs>(
   programArgs: Args,
   configured: readonly ConfiguredArgument[],
 ): Args {

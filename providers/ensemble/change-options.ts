@@ -18,32 +18,46 @@ export function getChangeOptions(change: Change): ChangeOptions {
   // `desired.args` lacks the consumers, so the properties are parsed with the schema that has them.
   const { hosts, consumers } = parseResourceArgs(managedEnsembleSchema, desired.properties);
   return {
-    ...getKnownInstallation(old),
-    // Overrides the stored value, because this very update may add or remove the migration.
+    ...describeLastUpdate(old),
     isTarget: isMigrationTarget(desired),
     consumers,
-    // Set while a migration still repoints the consumers. The ensemble then only checks them.
-    keepsConsumers: desired.keepsConsumers === true,
-    // The transaction logs stay where they are if the user has never named `logDir`. A user who removes `logDir` from the
-    // arguments, by contrast, asks for the default directory.
-    keepsLogDir: desired.written.logDir === undefined && old.written.logDir === undefined,
+    // The input `keepsConsumers` means that a migration keeps the task of repointing them.
+    onlyChecksConsumers: desired.keepsConsumers === true,
+    keepsLogDir: reliesOnDefaultLogDir(change),
     previousHosts: getPreviousHosts(change, hosts),
   };
 }
 
-/** Returns what Pulumi's state says about the last installation or update. It matters most if all hosts were rebuilt. */
+/** Returns the options for `pulumi refresh`, which has only Pulumi's state to go by. */
 export function getKnownInstallation(stored: EnsembleResource): KnownInstallation {
+  return { ...describeLastUpdate(stored), isTarget: isMigrationTarget(stored) };
+}
+
+/**
+ * If all hosts were rebuilt, they are empty and have no journal. Only these values then tell an ensemble that has lost its
+ * data from an ensemble that is being installed for the first time.
+ */
+function describeLastUpdate(stored: EnsembleResource): KnownInstallation {
   const hasLastUpdateSucceeded = !stored.incomplete && !stored.neverRan;
   const restoredBackup = hasLastUpdateSucceeded ? stored.args?.restoreFrom : undefined;
   return {
-    restored: restoredBackup && getRestoreId(restoredBackup),
+    restoredBackupId: restoredBackup && getRestoreId(restoredBackup),
     wasInstalled: wasInstalled(stored),
     // While the source is active, the data has yet to come to this ensemble.
     awaitsMigration: stored.activeSide === "source",
-    isTarget: isMigrationTarget(stored),
-    // The token for a new loss depends on the stored tokens, so that an old consent does not accept the new loss.
-    storedTokens: stored.written.acceptLoss,
+    // If the hosts are rebuilt twice, both losses look the same, and the first consent would accept the second loss too.
+    // So the token for a new loss also hashes the tokens that were accepted before.
+    previousLossTokens: stored.written.acceptLoss,
   };
+}
+
+/**
+ * `logDir` has the servers' own log files, and not the transaction logs. If the user has never set it, the servers must go
+ * on logging where they do, so a change is refused if today's default is another directory. A user who removes `logDir`
+ * from the arguments, by contrast, asks for the default.
+ */
+function reliesOnDefaultLogDir({ old, desired }: Change): boolean {
+  return desired.written.logDir === undefined && old.written.logDir === undefined;
 }
 
 /** Returns the hosts in Pulumi's state, which alone has the logins of the members that leave. */

@@ -33,30 +33,24 @@ import {
   type CheckResult,
   type Properties,
 } from "../lifecycle/lifecycle";
+import { adoptsWithoutRepair } from "./adoption";
 import { differsOnHosts, discoverArgs, readChange, requireValidArgs, type Change } from "./change";
 import { getChangeOptions } from "./change-options";
-import {
-  acceptAdoption,
-  acceptReview,
-  acceptWithoutReview,
-  checkKnownParts,
-  leaveProblemsToMigration,
-  postponeUnfinishedWork,
-  refuseReview,
-  warnUntilPrepared,
-} from "./check-results";
+import { acceptAdoption, acceptReview, acceptWorkAfterMigration, leaveProblemsToMigration, skipInterruptedChange, answerIncompletePreview } from "./check-results";
 import { checkMayStandAlone, warnOfDroppedMigration } from "./dropped-migration";
 import { checkImmutableArguments } from "./immutable-arguments";
-import { isRollbackOrigin } from "./migration-role";
+import { asksForRollbackFromHere } from "./migration-role";
 import { checkJoiningHostsUnclaimed } from "./other-stacks";
-import { adoptsWithoutRepair, mayPostponeUnfinishedWork, yieldsToMigration } from "./postponing";
+import { isPostponedForMigration } from "./postponing";
+import { mayPostponeInterruptedChange } from "./postponing-refusals";
+import { refuseReview } from "./refuse-review";
 
 export async function checkEnsemble(olds: Properties, news: Properties): Promise<CheckResult> {
   const conflicts = await checkJoiningHostsUnclaimed(olds, news);
   if (conflicts.length > 0) return refuseInputs(news, conflicts);
 
   const change = readChange(olds, news);
-  if (hasUnknownInputs(news)) return checkKnownParts(change);
+  if (hasUnknownInputs(news)) return answerIncompletePreview(change);
   const parsed = parseArgsForCheck(managedEnsembleSchema, news);
   if ("answer" in parsed) return parsed.answer;
 
@@ -91,7 +85,7 @@ async function waitForJoiningHosts(change: Change, hosts: Hosts): Promise<void> 
   const { old, desired } = change;
   // A preview should name a silent host at once, and a rollback must not wait for an installation.
   const isPreview = desired.reviewing;
-  if (isPreview || isRollbackOrigin(change)) return;
+  if (isPreview || asksForRollbackFromHere(change)) return;
   const joiningHosts = listJoiningHosts(old.args?.hosts ?? {}, hosts);
   await waitForSshd(joiningHosts, toCaller(desired.properties), {
     areCreated: desired.preparedBy !== undefined,
@@ -112,7 +106,7 @@ async function checkInstallation(change: Change): Promise<CheckResult> {
   const review = await reviewEnsemble(args, getChangeOptions(change));
   const { problems } = review;
   if (problems.length === 0) return acceptReview(change, args, review);
-  if (areHostsUnprepared(change)) return warnUntilPrepared(change, problems);
+  if (areHostsUnprepared(change)) return answerIncompletePreview(change, problems);
   // The program sets `installProblems` in a preview if the ensemble is the target of an open migration.
   const canMigrationReportProblems = desired.installProblems !== undefined;
   if (canMigrationReportProblems) return leaveProblemsToMigration(change, problems);
@@ -124,13 +118,13 @@ async function checkUpdate(change: Change, storedArgs: WrittenEnsemble): Promise
   const args = await discoverArgs(change.desired);
   const forbiddenEdits = await checkEditsAllowed(change, storedArgs, args);
   if (forbiddenEdits.length > 0) return refuseInputs(change.desired.properties, forbiddenEdits);
-  if (await yieldsToMigration(change)) return acceptWithoutReview(change);
+  if (await isPostponedForMigration(change)) return acceptWorkAfterMigration(change);
 
   const review = await reviewEnsemble(args, getChangeOptions(change));
   const { problems } = review;
   if (problems.length === 0) return acceptReview(change, args, review);
-  if (mayPostponeUnfinishedWork(change, problems)) return postponeUnfinishedWork(change, problems);
-  if (areHostsUnprepared(change)) return warnUntilPrepared(change, problems);
+  if (mayPostponeInterruptedChange(change, problems)) return skipInterruptedChange(change, problems);
+  if (areHostsUnprepared(change)) return answerIncompletePreview(change, problems);
   return refuseReview(change, args, problems);
 }
 

@@ -4,6 +4,9 @@
  * No work begins without a _review_, which observes the hosts and returns either a plan or the problems that prevent it.
  * `check` reviews most work. But Pulumi gives `check` only the inputs, whereas a failed update and drift are recorded in
  * the outputs. Their repair is therefore reviewed here.
+ *
+ * Work is _postponed_ if the ensemble's migration is to be rolled back or finalized. Pulumi updates the ensemble first, so
+ * work that fails would keep the migration from running. A later `pulumi up` does the postponed work.
  */
 import { hasUnknownValue } from "../../core/arguments/unknown-values";
 import { formatFinding, Refusal, type Problem } from "../../core/engine/errors";
@@ -14,7 +17,8 @@ import { formatFacts } from "../../core/report/plan-text";
 import type { EnsembleArgs } from "../../core/zookeeper/config/args";
 import { differsOnHosts, discoverArgs, type Change } from "./change";
 import { getChangeOptions } from "./change-options";
-import { findReasonToPostponeRepair, POSTPONED_MESSAGE, yieldsToMigration } from "./postponing";
+import { isPostponedForMigration, POSTPONED_MESSAGE } from "./postponing";
+import { findReasonToPostponeRepair } from "./postponing-refusals";
 
 /** What an update does on the hosts: nothing, its work now, or its work in a later update, after the migration's. */
 export type Work = "none" | "now" | "postponed";
@@ -43,7 +47,7 @@ export async function decideWork(change: Change, log: Log = () => undefined): Pr
   if (!cause) return "none";
   // A preview with unknown inputs cannot look at the hosts, so it announces an update.
   if (hasUnknownValue(change.desired.properties)) return "now";
-  if (await yieldsToMigration(change)) {
+  if (await isPostponedForMigration(change)) {
     log(POSTPONED_MESSAGE);
     return "postponed";
   }
@@ -56,8 +60,8 @@ export async function decideWork(change: Change, log: Log = () => undefined): Pr
     case "edit-after-failed-installation":
       return reviewCorrectedInstallation(change, log);
     case "edit-after-failed-update":
-      // After a failed update, Pulumi keeps the earlier inputs. If the edit only takes the failed change back, `check` has
-      // seen equal inputs and reviewed nothing, although the hosts are half changed.
+      // Suppose that an update from the arguments A to B has failed, and the user goes back to A. Pulumi has stored B as the
+      // outputs, so this is an edit. But it has kept A as the inputs, so `check` has seen no difference and reviewed nothing.
       return reviewEdit(change, await discoverArgs(change.desired), log);
     case "repair":
       return reviewRepair(change, log);
@@ -68,21 +72,27 @@ export async function decideWork(change: Change, log: Log = () => undefined): Pr
 function findCause(change: Change): Cause | undefined {
   const { old, desired } = change;
   const isEdited = differsOnHosts(change);
-  if (desired.unsettled) return "interrupted-change";
-  if (isEdited && !old.incomplete) return "edit";
-  if (isEdited && old.neverRan) return "edit-after-failed-installation";
-  if (isEdited) return "edit-after-failed-update";
+  const hasCheckFoundInterruption = desired.unsettled;
+  // This is true also after a failed first installation.
+  const isLastUpdateUnfinished = old.incomplete;
+  const hasFirstInstallationFailed = old.neverRan;
   const hasDrift = Boolean(old.drift?.length);
-  return old.incomplete || hasDrift ? "repair" : undefined;
+
+  if (hasCheckFoundInterruption) return "interrupted-change";
+  if (!isEdited) return isLastUpdateUnfinished || hasDrift ? "repair" : undefined;
+  if (!isLastUpdateUnfinished) return "edit";
+  return hasFirstInstallationFailed ? "edit-after-failed-installation" : "edit-after-failed-update";
 }
 
 /**
- * The review by `check` is enough for a corrected first installation, unless the hosts show a migration that is yet to
- * be rolled back. `canRollBackWithoutRepair` also presumes such a migration if no host answers.
+ * `check` has reviewed a corrected first installation, which is normally enough. But if the hosts have a migration to roll
+ * back, the ensemble is more than the remains of a failed installation, whatever Pulumi's state says. It is then reviewed
+ * like any other ensemble whose update has failed.
  */
 async function reviewCorrectedInstallation(change: Change, log: Log): Promise<Work> {
   const args = await discoverArgs(change.desired);
-  if (await canRollBackWithoutRepair(args)) return reviewEdit(change, args, log);
+  const mayHaveMigrationToRollBack = await canRollBackWithoutRepair(args);
+  if (mayHaveMigrationToRollBack) return reviewEdit(change, args, log);
   return "now";
 }
 

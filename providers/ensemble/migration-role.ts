@@ -18,11 +18,11 @@ export function isTargetOfOpenMigration(resource: EnsembleResource): boolean {
 }
 
 /** Whether the program asks for a rollback away from this ensemble, which only an installed ensemble can need. */
-export function isRollbackOrigin({ old, desired }: Change): boolean {
+export function asksForRollbackFromHere({ old, desired }: Change): boolean {
   return desired.activeSide === "source" && wasInstalled(old);
 }
 
 /** Whether the program asks for a rollback to this ensemble. */
-export function isRollbackDestination({ desired }: Change): boolean {
+export function asksForRollbackToHere({ desired }: Change): boolean {
   return desired.isActiveSource === true;
 }

@@ -3,27 +3,27 @@
  * check takes no lock, so that previews can run it. `core/operations/ensemble/session.ts` checks the owner again under
  * the lock.
  *
- * The hosts record an installation's owner by its URN and by its `instance` token, a random output of the resource.
- * Pulumi gives `check` no outputs, so there are two variants. A _joining_ host is one on which this resource has not
- * installed the ensemble yet.
+ * The resource must recognize its own installation on the hosts. They record the owner's URN and its _token_, a random
+ * output of the resource. The token is the better proof, because a resource that is created anew has the same URN. But
+ * Pulumi gives `check` no outputs, and so no token.
  *
- * | variant                      | for                        | hosts asked | knows its own by | if a command fails      |
- * | ---------------------------- | -------------------------- | ----------- | ---------------- | ----------------------- |
- * | `requireNoOtherStack`        | `diff`, `create`, `update` | all         | the token        | throws                  |
- * | `checkJoiningHostsUnclaimed` | `check`                    | joining     | the URN          | reports nothing         |
+ * | asked by                        | hosts asked   | recognizes its own installation               |
+ * | ------------------------------- | ------------- | --------------------------------------------- |
+ * | `diff`, `create` and `update`   | all           | by the token                                  |
+ * | `check` of an existing resource | joining hosts | by the URN                                    |
+ * | `check` of a new resource       | joining hosts | not at all, as it has not finished installing |
+ *
+ * A _joining_ host is one on which this resource has not installed the ensemble yet. The search fails if its commands fail
+ * on a joining host. It passes over a failure on any other host, and over every host that is unreachable.
  */
 import { listHostNames } from "../../core/arguments/hosts";
 import { readArguments } from "../../core/arguments/read";
 import { hasUnknownValue } from "../../core/arguments/unknown-values";
-import { ask } from "../../core/engine/ask";
+import { ask, type FailedRequest } from "../../core/engine/ask";
 import { Refusal, type Problem } from "../../core/engine/errors";
 import type { Hosts } from "../../core/host/contract";
 import { checkOtherInstallations } from "../../core/migration/ownership/installation-conflicts";
-import {
-  findOtherInstallations,
-  UNKNOWN_OWNER,
-  type OtherInstallation,
-} from "../../core/migration/ownership/other-stacks";
+import { findOtherInstallations, UNKNOWN_OWNER } from "../../core/migration/ownership/other-stacks";
 import type { Caller } from "../../core/migration/session/progress";
 import { withRuntime } from "../../core/migration/session/runtime";
 import { shortenConnectTimeouts } from "../../core/migration/session/short-timeouts";
@@ -39,6 +39,7 @@ import { ensembleStateSchema, parseState } from "../lifecycle/state";
 /** The hosts, directories and ports that a resource wants for its ensemble. */
 interface Reservation {
   readonly args: WrittenEnsemble;
+  /** Identifies the resource: it has the URNs of its old and new properties and, except in `check`, its token. */
   readonly caller: Caller;
   /** The hosts on which this resource has installed the ensemble already. */
   readonly installedNames: readonly string[];
@@ -65,19 +66,18 @@ export async function requireNoOtherStack(olds: Properties, news: Properties): P
 
 /** Reports the conflicts on the joining hosts. The other hosts are left to `diff`, which also runs in a preview. */
 export async function checkJoiningHostsUnclaimed(olds: Properties, news: Properties): Promise<Problem[]> {
-  const search = async () => {
-    const reservation = readReservation(olds, news);
-    if (!reservation) return [];
-    // A new resource has no token yet, so a finished installation with its URN belongs to a predecessor.
-    const isExistingResource = Object.keys(olds).length > 0;
-    return findConflicts(reservation, {
-      hostsToAsk: reservation.joiningHosts,
-      treatsSameUrnAsOwn: isExistingResource,
-    });
-  };
-  // A failure is ignored, because the rest of `check` explains it better, and `create` and `diff` search again.
-  const answer = await ask(search());
+  // If the search fails, nothing is reported. The rest of `check` explains the failure better, and `create` and `diff`
+  // search again.
+  const answer = await ask(findConflictsOnJoiningHosts(olds, news));
   return answer.state === "known" ? answer.value : [];
+}
+
+async function findConflictsOnJoiningHosts(olds: Properties, news: Properties): Promise<Problem[]> {
+  const reservation = readReservation(olds, news);
+  if (!reservation) return [];
+  // For a new resource, a finished installation with the same URN is that of an earlier resource of the same name.
+  const isExistingResource = Object.keys(olds).length > 0;
+  return findConflicts(reservation, { hostsToAsk: reservation.joiningHosts, treatsSameUrnAsOwn: isExistingResource });
 }
 
 /** @returns undefined if nothing can be compared: the arguments are not known, or no URN tells this stack from others */
@@ -113,41 +113,33 @@ function listInstalledHostNames(olds: Properties, args: WrittenEnsemble): string
 
 async function findConflicts(reservation: Reservation, search: Search): Promise<Problem[]> {
   const { args, installedNames } = reservation;
-  const { installations, answeredNames } = await readInstallations(reservation, search);
-  const hasEveryHostAnswered = listHostNames(args.hosts).every((name) => answeredNames.includes(name));
-  const foreignInstallations = hasEveryHostAnswered ? installations : omitOwnerless(installations);
-  return checkOtherInstallations(args, foreignInstallations, installedNames);
+  const { others: installations, failures } = await readOtherInstallations(reservation, search);
+  requireNoFailedJoiningHost(reservation, failures);
+
+  const wasRead = (name: string) => Object.hasOwn(search.hostsToAsk, name) && !failures.has(name);
+  if (listHostNames(args.hosts).every(wasRead)) return checkOtherInstallations(args, installations, installedNames);
+
+  // An installation without a known owner may be this resource's own, if the record of that is on a host that was not
+  // asked or has not answered. The check under the lock decides about such an installation.
+  const ownedInstallations = installations.filter(({ owner }) => owner !== UNKNOWN_OWNER);
+  return checkOtherInstallations(args, ownedInstallations, installedNames);
 }
 
-/**
- * Lists the installations that are not this resource's own.
- * @throws MigrationError if a joining host fails. An unreachable host is passed over, because an
- *   installation refuses such a host anyway.
- */
-async function readInstallations(
-  { args, caller, joiningHosts }: Reservation,
-  { hostsToAsk, treatsSameUrnAsOwn }: Search,
-): Promise<{ readonly installations: OtherInstallation[]; readonly answeredNames: string[] }> {
-  const { others, failures } = await withRuntime(
-    { migration: getEnsembleId(args), hosts: [hostsToAsk] },
-    (runtime) => {
-      const hosts = runtime.hostNames.map((name) => runtime.host(name));
-      return findOtherInstallations(hosts, { args, caller, treatsSameUrnAsOwn });
-    },
-  );
+/** Returns the installations that are not this resource's own, and by name the hosts that could not be read. */
+function readOtherInstallations({ args, caller }: Reservation, { hostsToAsk, treatsSameUrnAsOwn }: Search) {
+  return withRuntime({ migration: getEnsembleId(args), hosts: [hostsToAsk] }, (runtime) => {
+    const hosts = runtime.hostNames.map((name) => runtime.host(name));
+    return findOtherInstallations(hosts, { args, caller, treatsSameUrnAsOwn });
+  });
+}
+
+/** An unreachable joining host is no reason to throw here, because the installation refuses such a host anyway. */
+function requireNoFailedJoiningHost(
+  { joiningHosts }: Reservation,
+  failures: ReadonlyMap<string, FailedRequest>,
+): void {
   for (const [name, { cause, error }] of failures) {
-    if (name in joiningHosts && cause === "failed") throw error;
+    const hasCommandFailed = cause === "failed";
+    if (name in joiningHosts && hasCommandFailed) throw error;
   }
-  return {
-    installations: others,
-    answeredNames: Object.keys(hostsToAsk).filter((name) => !failures.has(name)),
-  };
-}
-
-/**
- * An installation without a known owner may be this resource's own, if the record of that is on a host that has not
- * answered. The check under the lock decides about such an installation.
- */
-function omitOwnerless(installations: readonly OtherInstallation[]): OtherInstallation[] {
-  return installations.filter(({ owner }) => owner !== UNKNOWN_OWNER);
 }

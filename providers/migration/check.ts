@@ -4,7 +4,7 @@
  *
  * 1. The target cannot be installed: refuse with the target's problems and the migration's own.
  * 2. Some inputs are not known yet: check what is known (`unknown-inputs.ts`).
- * 3. The arguments are invalid: refuse.
+ * 3. The arguments are invalid, or turn a managed target into an existing one or the reverse: refuse.
  * 4. The migration is finalized already: accept, without contacting the source.
  * 5. Otherwise run the preflight checks, and show the plan (`check-open.ts`).
  */
@@ -46,11 +46,8 @@ import { checkOpenMigration, type CheckRequest } from "./check-open";
 import { isFinalizedInState, readMigration } from "./stored-migration";
 import { checkMigrationWithUnknownInputs } from "./unknown-inputs";
 
-/** Pulumi calls no provider when it previews a deletion, but `--diff` shows the stored inputs. So this warning is an input. */
-const DESTROY_WARNING = `pulumi destroy ${ROLLS_BACK}, unless the migration is finalized`;
-
 export async function checkMigration(olds: Properties, programInputs: Properties): Promise<CheckResult> {
-  const news = { ...programInputs, onDestroy: DESTROY_WARNING };
+  const news = addDestroyWarning(programInputs);
   const { installProblems, isReviewing } = readInternalInputs(news);
   if (installProblems.length > 0) return refuseWithInstallProblems(news, installProblems);
   if (hasUnknownValue(news)) return checkMigrationWithUnknownInputs(olds, news);
@@ -74,6 +71,11 @@ export async function checkMigration(olds: Properties, programInputs: Properties
   }
 }
 
+/** Pulumi calls no provider when it previews a deletion, but `--diff` shows the stored inputs. So this warning is an input. */
+function addDestroyWarning(inputs: Properties): Properties {
+  return { ...inputs, onDestroy: `pulumi destroy ${ROLLS_BACK}, unless the migration is finalized` };
+}
+
 /**
  * Reads the inputs that the resource's class in `components/` adds to the user's arguments: whether this is a preview,
  * and the problems that the target's own `check` has found with its installation.
@@ -95,6 +97,7 @@ async function refuseWithInstallProblems(
   return refuseInputs(news, mergeProblems(installProblems, ownProblems));
 }
 
+/** Runs the preflight checks as far as they are possible without an installed target. */
 async function listOwnProblems(
   news: Properties,
   installProblems: readonly Problem[],
@@ -118,10 +121,11 @@ async function isAlreadyFinalized({ old, parsedArgs }: CheckRequest): Promise<bo
   return Boolean(await findFinalizedId(parsedArgs));
 }
 
-/** @throws Refusal if the arguments ask for something that finalizing has ruled out, such as a rollback */
+/** @throws Refusal if the arguments ask for something that finalizing has ruled out, such as `active: source` */
 async function checkFinalized({ old, news, parsedArgs, isReviewing }: CheckRequest): Promise<CheckResult> {
   requireGoalAllowed(FINALIZED, parsedArgs);
-  // If only the hosts know of the finalizing, this resource takes the migration over, and will verify the target.
+  // If Pulumi's state has the migration as finalized, `up` has nothing to do, and there is nothing to show. If only the hosts
+  // know, as after the loss of that state, `up` takes the migration over and verifies the target. A preview shows that.
   if (isReviewing && !isFinalizedInState(old, parsedArgs)) {
     const caller = toCaller(news);
     const rows = await previewFinalized(await discoverFinalized(parsedArgs));

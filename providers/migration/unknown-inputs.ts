@@ -20,7 +20,7 @@ import { checkKnownInputs, type HostFindings } from "../lifecycle/unknown-inputs
 import { findDueOperation, isNewResource, type DueOperation, type UncheckedMigration } from "./due-operation";
 
 export function checkMigrationWithUnknownInputs(olds: Properties, news: Properties): Promise<CheckResult> {
-  const refuseRiskyWork = (dependsOnUnknowns: string) => refuseDueOperation(olds, news, dependsOnUnknowns);
+  const refuseRiskyWork = (dependencyText: string) => checkNoOperationDue(olds, news, dependencyText);
   return checkKnownInputs(migrationSchema, { olds, news }, { checkHosts, refuseRiskyWork });
 }
 
@@ -51,14 +51,18 @@ async function checkSourceIfKnown(source: unknown): Promise<readonly Problem[]> 
   return parsed.success ? checkKnownSource(parsed.data) : [];
 }
 
-async function refuseDueOperation(
+/**
+ * Returns a problem if `pulumi up` might migrate, roll back or finalize.
+ * @param dependencyText a clause for the message, such as `depends on values that are not known yet: …`
+ */
+async function checkNoOperationDue(
   olds: Properties,
   news: Properties,
-  dependsOnUnknowns: string,
+  dependencyText: string,
 ): Promise<Problem[]> {
   const { siblings: siblingIds = [] } = parseState(commonStateSchema, news);
   const operation = await findDueOperation(extractArguments(olds), extractArguments(news), siblingIds);
-  return operation === "none" ? [] : [cutoverUncheckedProblem(operation, dependsOnUnknowns)];
+  return operation === "none" ? [] : [cutoverUncheckedProblem(operation, dependencyText)];
 }
 
 const OPERATION_PHRASES: Readonly<Record<DueOperation, string>> = {
@@ -71,9 +75,9 @@ const OPERATION_PHRASES: Readonly<Record<DueOperation, string>> = {
 
 const cutoverUncheckedProblem = defineProblem(
   "cutover-unchecked",
-  (operation: DueOperation, dependsOnUnknowns: string) => ({
+  (operation: DueOperation, dependencyText: string) => ({
     where: "active",
-    message: `the preview cannot check ${OPERATION_PHRASES[operation]}, because it ${dependsOnUnknowns}.`,
+    message: `the preview cannot check ${OPERATION_PHRASES[operation]}, because it ${dependencyText}.`,
     fix:
       `Use two updates. In a new stack, first run ${activate("source").fix}, which creates the machines and installs the ` +
       `ensemble, and then ${activate("target").fix}. Otherwise, first apply the other resources alone with pulumi up ` +

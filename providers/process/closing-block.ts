@@ -2,7 +2,7 @@
  * Holds back the log lines of all resources until the command ends or fails, and then writes them as one block of
  * diagnostics that ends with the verdict or the error. Pulumi prints a block for each resource, in random order, so
  * another block could push that ending off the screen. The delay costs nothing, because Pulumi's table shows no
- * diagnostics before the end anyway. Used by `display.ts`.
+ * diagnostics before the end anyway. Used by `line-pipeline.ts`.
  */
 import type { ProgressLine } from "../../core/migration/session/progress";
 

@@ -3,7 +3,7 @@
  * the migration after a change of the ensemble, or the ensemble's removal after the rollback of `destroy`.
  *
  * Such a summary, a verdict, is a line with `textAfterFailure`: the same summary without the claim of success. Used
- * by `display.ts`.
+ * by `line-pipeline.ts`.
  */
 import type { ProgressLine } from "../../core/migration/session/progress";
 

@@ -14,13 +14,13 @@ export interface KnownInstallation {
    * The `acceptLoss` in Pulumi's state. If all hosts were rebuilt, this value is hashed into the token for a new loss, so that
    * the token of an earlier loss does not accept the new loss too.
    */
-  readonly storedTokens?: unknown;
+  readonly previousLossTokens?: unknown;
   /** Whether the ensemble is the target of a migration in its stack. @default false */
   readonly isTarget?: boolean;
   /** Whether the ensemble is the target of a migration whose source was active at the last update. @default false */
   readonly awaitsMigration?: boolean;
   /** The id (`getRestoreId`) of the backup that `restoreFrom` named in the last successful update. @default none */
-  readonly restored?: string;
+  readonly restoredBackupId?: string;
 }
 
 export interface ChangeOptions extends KnownInstallation {
@@ -29,7 +29,7 @@ export interface ChangeOptions extends KnownInstallation {
   /** The consumers that are repointed when the members change. @default none */
   readonly consumers?: readonly Consumer[];
   /** Whether a migration repoints these consumers, so that the ensemble only checks them. @default false */
-  readonly keepsConsumers?: boolean;
+  readonly onlyChecksConsumers?: boolean;
   /** Whether the user has not chosen `logDir`, so that an installed ensemble's logs must not move. @default false */
   readonly keepsLogDir?: boolean;
 }

@@ -67,7 +67,7 @@ async function identifyLoss(
   // Every recovery ends with a finished change, so the id of the last such change tells this loss from an earlier loss.
   const lastChange = (await readRuns(runtime)).findLast(isFinishedChange);
   // If all hosts were rebuilt, the journal with that id is gone. The `acceptLoss` of the last update, from Pulumi's state, stands in.
-  const earlierTokens = lastChange ? undefined : options.storedTokens;
+  const earlierTokens = lastChange ? undefined : options.previousLossTokens;
   return {
     kind: "lost-majority",
     // A managed ensemble is always called the target, even if it stands alone.

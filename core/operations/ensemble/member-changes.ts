@@ -47,8 +47,8 @@ export function haveHostsChanged({ hosts }: Pick<EnsembleArgs, "hosts">, previou
 }
 
 /** Lists the consumers that the ensemble itself repoints. That is none while a migration repoints them. */
-export function listFollowingConsumers({ consumers = [], keepsConsumers }: ChangeOptions) {
-  return keepsConsumers ? [] : consumers;
+export function listFollowingConsumers({ consumers = [], onlyChecksConsumers }: ChangeOptions) {
+  return onlyChecksConsumers ? [] : consumers;
 }
 
 /**

@@ -30,7 +30,7 @@ export async function wasBackupRestored(
   const backupId = getRestoreId(backup);
   const runs = await readRuns(runtime);
   const hasJournalOfInstallation = runs.some(({ plan }) => plan.operation.kind === "install");
-  const backupIdInPulumiState = installation.restored;
+  const backupIdInPulumiState = installation.restoredBackupId;
   if (!hasJournalOfInstallation) return backupIdInPulumiState === backupId;
 
   for (const run of runs) {

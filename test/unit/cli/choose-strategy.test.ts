@@ -1,8 +1,5 @@
 /** Tests what `init` proposes if the old hosts cannot forward, or the target is in use. */
-import {
-  proposeMoveToSharedTarget,
-  proposeStrategyWithoutForwarding,
-} from "../../../cli/init/choose-strategy";
+import { proposeMoveToSharedTarget, proposeStrategyWithoutForwarding, toStackOptions } from "../../../cli/init/choose-strategy";
 import type { RecognizedConsumer } from "../../../core/consumers/driver";
 import type { Problem } from "../../../core/engine/errors";
 import { checkTargetCanReplicate } from "../../../core/migration/preflight/settings/check-live";
@@ -19,9 +16,9 @@ function buildMeta(root: string | undefined): RecognizedConsumer {
 
 test("copies the cluster's root once", () => {
   const metas = ["/pegasus/a", "/pegasus/a"].map(buildMeta);
-  const { options, notes } = proposeStrategyWithoutForwarding(metas, OBSTACLE!);
-  expect(options).toEqual({ strategy: { kind: "tree", roots: ["/pegasus/a"] } });
-  expect(notes[0]).toBe("The old addresses cannot be forwarded, because the target has only one host.");
+  const proposal = proposeStrategyWithoutForwarding(metas, OBSTACLE!);
+  expect(toStackOptions(proposal)).toEqual({ strategy: { kind: "tree", roots: ["/pegasus/a"] } });
+  expect(proposal.notes[0]).toBe("The old addresses cannot be forwarded, because the target has only one host.");
 });
 
 test.each([
@@ -29,9 +26,9 @@ test.each([
   ["there are several clusters", ["/pegasus/a", "/pegasus/b"].map(buildMeta)],
   ["the cluster has no subtree of its own", [buildMeta(undefined)]],
 ])("keeps the default strategy and warns if %s", (_, consumers) => {
-  const { options, notes } = proposeStrategyWithoutForwarding(consumers, OBSTACLE!);
-  expect(options).toBeUndefined();
-  expect(notes.join("\n")).toContain("the consumers stay down until the next pulumi up");
+  const proposal = proposeStrategyWithoutForwarding(consumers, OBSTACLE!);
+  expect(toStackOptions(proposal)).toBeUndefined();
+  expect(proposal.notes.join("\n")).toContain("the consumers stay down until the next pulumi up");
 });
 
 describe("with a target that is in use", () => {
@@ -41,9 +38,9 @@ describe("with a target that is in use", () => {
 
   test("moves one Pegasus cluster, and says how the next follows", () => {
     const consumers = [CLICKHOUSE, ...["/pegasus/b", "/pegasus/a"].map(buildMeta)];
-    const { options, notes } = proposeMoveToSharedTarget(consumers, { uses });
-    expect(options).toEqual({ strategy: { kind: "tree", roots: ["/pegasus/a"] } });
-    expect(notes.join("\n")).toMatch(/in use: it has znodes \(\/app\)[^]*To move \/pegasus\/b too, finalize/);
+    const proposal = proposeMoveToSharedTarget(consumers, { uses });
+    expect(toStackOptions(proposal)).toEqual({ strategy: { kind: "tree", roots: ["/pegasus/a"] } });
+    expect(proposal.notes.join("\n")).toMatch(/in use: it has znodes \(\/app\)[^]*To move \/pegasus\/b too, finalize/);
   });
 
   test("explains why the whole ensemble cannot go there", () => {

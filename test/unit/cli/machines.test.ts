@@ -70,13 +70,13 @@ function giveSudoPassword(registry: MachineRegistry): void {
 
 async function registerClient() {
   const { registry } = createRegistry();
-  return { registry, client: await registry.logInAndRegister(CLIENT, "a client", { isStranger: true }) };
+  return { registry, client: await registry.logInToStranger(CLIENT, "a client") };
 }
 
 test("a client that claims a new host's address is not taken for that host", async () => {
   Object.assign(mockKeys, { [CLIENT]: toKey("C"), [TARGET]: toKey("T") });
   const { registry } = await registerClient();
-  const target = await registry.logInAndRegister(TARGET, "a new host");
+  const target = await registry.logInToNamedHost(TARGET, "a new host");
   expect(target.written).toMatchObject({ connection: { host: TARGET, hostKey: toKey("T") } });
 });
 
@@ -86,7 +86,7 @@ test("a client may get the sudo password only once it has proved to be a host th
   expect(registry.wouldExposePassword(client)).toBe(false);
   giveSudoPassword(registry);
   expect(registry.wouldExposePassword(client)).toBe(true);
-  expect(await registry.logInAndRegister(TARGET, "a new host")).toBe(client);
+  expect(await registry.logInToNamedHost(TARGET, "a new host")).toBe(client);
   expect(registry.wouldExposePassword(client)).toBe(false);
 });
 
@@ -101,8 +101,8 @@ test("an unverified member stays unverified when it gets another service address
 test("a client's hostname cannot make two hosts share a short name", async () => {
   Object.assign(mockKeys, { [CLIENT]: toKey("C"), [SOURCE]: toKey("S"), [TARGET]: toKey("T") });
   const { registry, client } = await registerClient();
-  const source = await registry.logInAndRegister(SOURCE, "an old server");
-  const target = await registry.logInAndRegister(TARGET, "a new host");
+  const source = await registry.logInToNamedHost(SOURCE, "an old server");
+  const target = await registry.logInToNamedHost(TARGET, "a new host");
   expect([client.name, source.name, target.name]).toEqual(["host-3", "host", "host-4"]);
 });
 
