@@ -61,7 +61,9 @@ export class MachineRegistry {
     // the address anyway. Only a stranger with the host key that answers there is the machine that the operator means.
     const login = await this.logins.logIn(address, role, { isStranger: false });
     const { hostKey } = login.host.connection;
-    const sameMachine = this.listEntriesAt(address).find(({ machine }) => machine.host.connection.hostKey === hostKey);
+    const sameMachine = this.listEntriesAt(address).find(
+      ({ machine }) => machine.host.connection.hostKey === hostKey,
+    );
     if (!sameMachine) return this.register(login);
     sameMachine.trust = "named";
     return sameMachine.machine;

@@ -64,7 +64,8 @@ function describeForTarget(args: LinkedArgs, target: ZooKeeperEnsemble): Incomin
     startsWithData: mapInput<unknown, true | undefined>(args.strategy, deriveStartsWithData),
     // The target adopts the source's settings.
     inheritFrom: source && { hosts: source.hosts, clientPort: source.clientPort },
-    // The target uses this to choose among several migrations, without waiting for an output. So only a plain `true` counts.
+    // The target uses this to choose among several migrations, without waiting for an output. So only a plain `true`
+    // counts.
     isOpen: args.finalized !== true,
   };
 }
@@ -72,10 +73,10 @@ function describeForTarget(args: LinkedArgs, target: ZooKeeperEnsemble): Incomin
 /**
  * Decides who looks after the consumers, which is called the _handover_:
  *
- * | situation                            | mode              | what the target does with the consumers     |
- * | ------------------------------------ | ----------------- | ------------------------------------------- |
- * | the migration is finalized           | `finalize`        | repoints them whenever its members change   |
- * | the target may restart on older data | `check-consumers` | only checks them before such a restart      |
+ * | situation                            | mode              | what the target does with the consumers      |
+ * | ------------------------------------ | ----------------- | -------------------------------------------- |
+ * | the migration is finalized           | `finalize`        | repoints them whenever its members change    |
+ * | the target may restart on older data | `check-consumers` | only checks them before such a restart       |
  * | otherwise                            | `none`            | nothing; they are the migration's own matter |
  *
  * The result is a promise, because in an output all the consumers would become secret as soon as one has a password.

@@ -47,7 +47,10 @@ export class MigrationCoordinator {
    * Step 2.
    * @throws RunError if a preview has found that the target cannot be installed, or would leave out a repointing
    */
-  async finish(migration: pulumi.CustomResource, installProblems: InstallProblems | undefined): Promise<void> {
+  async finish(
+    migration: pulumi.CustomResource,
+    installProblems: InstallProblems | undefined,
+  ): Promise<void> {
     const outputs = await waitForAnswers(migration, await this.repointings.collected);
     const isPreview = pulumi.isDryRun();
     this.queuePlace.leave();

@@ -68,7 +68,10 @@ function buildConsumerInputs(handover: Promise<Handover>, { hasOwnConsumers }: E
   };
 }
 
-async function setFlagInMode(wantedMode: Handover["mode"], handover: Promise<Handover>): Promise<true | undefined> {
+async function setFlagInMode(
+  wantedMode: Handover["mode"],
+  handover: Promise<Handover>,
+): Promise<true | undefined> {
   const { mode } = await handover;
   return toFlag(mode === wantedMode);
 }

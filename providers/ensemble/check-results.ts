@@ -1,20 +1,21 @@
 /**
- * The ways in which the `check` of a `ZooKeeperEnsemble` accepts its inputs, with what each prints. `check.ts` chooses among
- * them, mostly after a _review_, which observes the hosts and returns either a plan or the problems that prevent it.
+ * The ways in which the `check` of a `ZooKeeperEnsemble` accepts its inputs, with what each prints. `check.ts` chooses
+ * among them, mostly after a _review_, which observes the hosts and returns either a plan or the problems that prevent
+ * it.
  *
  * `check` passes its findings on by adding inputs:
  *
  * - `plan` has fingerprints of the reviewed plan, which `pulumi up --plan` compares with those of the preview.
  * - `unsettled` makes `diff` ask for an update although the arguments are unchanged, to finish an interrupted change.
  *
- * | answer                      | when                                                           | `plan`  | `unsettled` |
- * | --------------------------- | -------------------------------------------------------------- | ------- | ----------- |
- * | `acceptReview`              | the review has found no problem                                | new     | if needed   |
- * | `acceptWorkAfterMigration`  | there is work, but a rollback or finalizing goes first         | stored  | if needed   |
- * | `skipInterruptedChange`     | an interrupted change cannot continue, and must not block a move | stored  | never       |
- * | `acceptAdoption`            | a new resource only becomes the owner of an installed ensemble | empty   | never       |
- * | `leaveProblemsToMigration`  | an installation has problems, which its migration will report  | empty   | never       |
- * | `answerIncompletePreview`   | some inputs are unknown, or the hosts are not prepared yet     | unknown | never       |
+ * | answer                     | when                                                             | `plan`  | `unsettled` |
+ * | -------------------------- | ---------------------------------------------------------------- | ------- | ----------- |
+ * | `acceptReview`             | the review has found no problem                                  | new     | if needed   |
+ * | `acceptWorkAfterMigration` | there is work, but a rollback or finalizing goes first           | stored  | if needed   |
+ * | `skipInterruptedChange`    | an interrupted change cannot continue, and must not block a move | stored  | never       |
+ * | `acceptAdoption`           | a new resource only becomes the owner of an installed ensemble   | empty   | never       |
+ * | `leaveProblemsToMigration` | an installation has problems, which its migration will report    | empty   | never       |
+ * | `answerIncompletePreview`  | some inputs are unknown, or the hosts are not prepared yet       | unknown | never       |
  */
 import { formatFinding, type Problem } from "../../core/engine/errors";
 import { describeSteps } from "../../core/engine/plan-text";

@@ -36,7 +36,14 @@ import {
 import { adoptsWithoutRepair } from "./adoption";
 import { differsOnHosts, discoverArgs, readChange, requireValidArgs, type Change } from "./change";
 import { getChangeOptions } from "./change-options";
-import { acceptAdoption, acceptReview, acceptWorkAfterMigration, leaveProblemsToMigration, skipInterruptedChange, answerIncompletePreview } from "./check-results";
+import {
+  acceptAdoption,
+  acceptReview,
+  acceptWorkAfterMigration,
+  answerIncompletePreview,
+  leaveProblemsToMigration,
+  skipInterruptedChange,
+} from "./check-results";
 import { checkMayStandAlone, warnOfDroppedMigration } from "./dropped-migration";
 import { checkImmutableArguments } from "./immutable-arguments";
 import { asksForRollbackFromHere } from "./migration-role";

@@ -60,8 +60,9 @@ export async function decideWork(change: Change, log: Log = () => undefined): Pr
     case "edit-after-failed-installation":
       return reviewCorrectedInstallation(change, log);
     case "edit-after-failed-update":
-      // Suppose that an update from the arguments A to B has failed, and the user goes back to A. Pulumi has stored B as the
-      // outputs, so this is an edit. But it has kept A as the inputs, so `check` has seen no difference and reviewed nothing.
+      // Suppose that an update from the arguments A to B has failed, and the user goes back to A. Pulumi has stored B
+      // as the outputs, so this is an edit. But it has kept A as the inputs, so `check` has seen no difference and
+      // reviewed nothing.
       return reviewEdit(change, await discoverArgs(change.desired), log);
     case "repair":
       return reviewRepair(change, log);

@@ -77,7 +77,10 @@ async function findConflictsOnJoiningHosts(olds: Properties, news: Properties): 
   if (!reservation) return [];
   // For a new resource, a finished installation with the same URN is that of an earlier resource of the same name.
   const isExistingResource = Object.keys(olds).length > 0;
-  return findConflicts(reservation, { hostsToAsk: reservation.joiningHosts, treatsSameUrnAsOwn: isExistingResource });
+  return findConflicts(reservation, {
+    hostsToAsk: reservation.joiningHosts,
+    treatsSameUrnAsOwn: isExistingResource,
+  });
 }
 
 /** @returns undefined if nothing can be compared: the arguments are not known, or no URN tells this stack from others */
@@ -117,7 +120,8 @@ async function findConflicts(reservation: Reservation, search: Search): Promise<
   requireNoFailedJoiningHost(reservation, failures);
 
   const wasRead = (name: string) => Object.hasOwn(search.hostsToAsk, name) && !failures.has(name);
-  if (listHostNames(args.hosts).every(wasRead)) return checkOtherInstallations(args, installations, installedNames);
+  if (listHostNames(args.hosts).every(wasRead))
+    return checkOtherInstallations(args, installations, installedNames);
 
   // An installation without a known owner may be this resource's own, if the record of that is on a host that was not
   // asked or has not answered. The check under the lock decides about such an installation.

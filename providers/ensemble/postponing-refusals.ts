@@ -4,7 +4,8 @@
  * A refusal ends `pulumi up` before it reaches the ensemble's migration, although that migration may be the operator's way
  * out. Postponed work counts as a success, so Pulumi goes on, and a later `pulumi up` tries the work again.
  *
- * The ensemble is called "here". A rollback _from here_ belongs to a migration whose target is this ensemble, and a rollback
+ * The ensemble is called "here". A rollback _from here_ belongs to a migration whose target is this ensemble, and a
+ * rollback
  * _to here_ to a migration whose source it is. A migration is _open_ until it is finalized.
  */
 import type { Problem } from "../../core/engine/errors";
@@ -44,7 +45,8 @@ export function findReasonToPostponeRepair(change: Change, problems: readonly Pr
   if (!areArgumentsEdited && problems.every(changeDuringMove.matches)) return "a move is unfinished";
 
   // This ensemble is about to get the data back. A mere repair may wait for that, but an edit by the user is refused.
-  if (asksForRollbackToHere(change) && !areArgumentsEdited && wasInstalled(change.old)) return SOURCE_IS_WANTED;
+  if (asksForRollbackToHere(change) && !areArgumentsEdited && wasInstalled(change.old))
+    return SOURCE_IS_WANTED;
 
   // The operator is leaving this ensemble, so even an edit may wait, unless it changes the version or the members. The
   // rollback may fail without the repair, but a refusal would keep it from being tried at all.

@@ -9,7 +9,10 @@
  * This decision is made before the work is reviewed. `postponing-refusals.ts` decides about work that has been reviewed,
  * and has turned out to be impossible.
  */
-import { canRollBackWithoutRepair, isReadyToFinalize } from "../../core/operations/ensemble/migration-readiness";
+import {
+  canRollBackWithoutRepair,
+  isReadyToFinalize,
+} from "../../core/operations/ensemble/migration-readiness";
 import { getVersion, type EnsembleArgs } from "../../core/zookeeper/config/args";
 import { discoverArgs, haveMembersChanged, wasInstalled, type Change, type EnsembleResource } from "./change";
 import { asksForRollbackToHere } from "./migration-role";
@@ -49,7 +52,10 @@ export function canWorkWait(change: Change): boolean {
 }
 
 /** Whether the hosts show that the rollback or the finalizing that the program asks for has yet to run, and can run. */
-export async function isRollbackOrFinalizingDue(args: EnsembleArgs, desired: EnsembleResource): Promise<boolean> {
+export async function isRollbackOrFinalizingDue(
+  args: EnsembleArgs,
+  desired: EnsembleResource,
+): Promise<boolean> {
   if (desired.activeSide === "source") return canRollBackWithoutRepair(args);
   return desired.finalizes === true && isReadyToFinalize(args);
 }

@@ -71,7 +71,10 @@ export async function checkMigration(olds: Properties, programInputs: Properties
   }
 }
 
-/** Pulumi calls no provider when it previews a deletion, but `--diff` shows the stored inputs. So this warning is an input. */
+/**
+ * Pulumi calls no provider when it previews a deletion, but `--diff` shows the stored inputs. So this warning is an
+ * input.
+ */
 function addDestroyWarning(inputs: Properties): Properties {
   return { ...inputs, onDestroy: `pulumi destroy ${ROLLS_BACK}, unless the migration is finalized` };
 }
@@ -124,8 +127,9 @@ async function isAlreadyFinalized({ old, parsedArgs }: CheckRequest): Promise<bo
 /** @throws Refusal if the arguments ask for something that finalizing has ruled out, such as `active: source` */
 async function checkFinalized({ old, news, parsedArgs, isReviewing }: CheckRequest): Promise<CheckResult> {
   requireGoalAllowed(FINALIZED, parsedArgs);
-  // If Pulumi's state has the migration as finalized, `up` has nothing to do, and there is nothing to show. If only the hosts
-  // know, as after the loss of that state, `up` takes the migration over and verifies the target. A preview shows that.
+  // If Pulumi's state has the migration as finalized, `up` has nothing to do, and there is nothing to show. If only the
+  // hosts know, as after the loss of that state, `up` takes the migration over and verifies the target. A preview shows
+  // that.
   if (isReviewing && !isFinalizedInState(old, parsedArgs)) {
     const caller = toCaller(news);
     const rows = await previewFinalized(await discoverFinalized(parsedArgs));

@@ -56,8 +56,7 @@ export class Display {
   attachTo(lifecycle: Lifecycle): Lifecycle {
     return {
       check: (olds, news) => this.runWithStatusLine(news, () => this.check(lifecycle, olds, news)),
-      diff: (id, olds, news) =>
-        this.runWithStatusLine(news, () => this.diff(lifecycle, id, olds, news)),
+      diff: (id, olds, news) => this.runAsReview(news, () => lifecycle.diff(id, olds, news)),
       create: (inputs) => this.runWithStatusLine(inputs, () => lifecycle.create(inputs)),
       update: (id, olds, news) => this.runWithStatusLine(news, () => lifecycle.update(id, olds, news)),
       read: (id, props) => this.runWithStatusLine(props, () => lifecycle.read(id, props)),
@@ -72,7 +71,10 @@ export class Display {
     return this.output.statusLine.showDuring(urn, activity, () => this.runAndReportErrors(urn, method));
   }
 
-  private async runAndReportErrors<Answer>(urn: string | undefined, method: () => Promise<Answer>): Promise<Answer> {
+  private async runAndReportErrors<Answer>(
+    urn: string | undefined,
+    method: () => Promise<Answer>,
+  ): Promise<Answer> {
     try {
       return await method();
     } catch (error) {
@@ -93,7 +95,9 @@ export class Display {
     return this.errors.formatFailures(result, urn);
   }
 
-  private diff(lifecycle: Lifecycle, id: string, olds: Properties, news: Properties) {
-    return this.lines.collectReview(getSelfUrn(news), () => lifecycle.diff(id, olds, news));
+  /** Like {@link runWithStatusLine}, but also gathers what the method prints into one block. */
+  private runAsReview<Answer>(properties: Properties, method: () => Promise<Answer>): Promise<Answer> {
+    const review = () => this.lines.collectReview(getSelfUrn(properties), method);
+    return this.runWithStatusLine(properties, review);
   }
 }

@@ -1,6 +1,7 @@
 /**
  * Carries each line of progress to the engine's log. Pulumi prints each resource's lines as one block of diagnostics, in
- * random order, so the most important lines could scroll off the screen. A line therefore passes through up to three stages:
+ * random order, so the most important lines could scroll off the screen. A line therefore passes through up to three
+ * stages:
  *
  * | stage             | what it does                                                            | applies to           |
  * | ----------------- | ----------------------------------------------------------------------- | -------------------- |
@@ -49,7 +50,10 @@ export class LinePipeline {
     return this.reviews.place({ ...line, text: wrapToTerminal(line.text, this.output) });
   }
 
-  /** Turns stage 2 on while `method` runs. Without a terminal nothing scrolls away, so the lines stay with their resource. */
+  /**
+   * Turns stage 2 on while `method` runs. Without a terminal nothing scrolls away, so the lines stay with their
+   * resource.
+   */
   collectReview<Answer>(urn: string | undefined, method: () => Promise<Answer>): Promise<Answer> {
     if (!isTerminal(this.output)) return method();
     return this.reviews.collectDuring(urn, method);

@@ -117,7 +117,7 @@ const readLoadedConfig = (servers = NEW, left = OLD) =>
     path: service.path,
     destinationServers: servers,
     originServers: left,
-    restoresOriginal: false,
+    isRollback: false,
   });
 const waitForRestartCommandExit = () =>
   waitForValue("the end of the command", async () => !(await hasPendingRestart(createOperatorContext())));
@@ -167,7 +167,7 @@ describe("the last meta of a copy", () => {
             path: service.path,
             destinationServers: servers,
             originServers: left,
-            restoresOriginal: false,
+            isRollback: false,
           },
           consumer: "p",
         });

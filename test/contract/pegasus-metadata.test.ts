@@ -2,8 +2,10 @@
  * What a recovery keeps of the metadata, on a real ZooKeeper. First the fake Pegasus loses what the real Pegasus lost
  * (recorded/recover_loses_envs.txt), and the steps bring it back. The other tests write znodes as Pegasus's sources do.
  */
+import { observeOtherMetas } from "../../core/consumers/pegasus/lock-queue";
+import { RECOVERY_MARKER } from "../../core/consumers/pegasus/recovery-marker";
 import type { JsonObject } from "../../core/engine/step";
-import { observeMetadata, observeOtherMetas, RECOVERY_MARKER } from "../../core/consumers/pegasus/metadata";
+import { observeMetadata } from "../../core/consumers/pegasus/metadata";
 import { readApps } from "../../core/consumers/pegasus/read/apps";
 import { buildAppEnvsQuery } from "../../core/consumers/pegasus/read/envs";
 import { findUnhealthyTables } from "../../core/consumers/pegasus/read/findings";

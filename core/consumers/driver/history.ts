@@ -47,5 +47,5 @@ export interface ConsumerPlacement {
 export interface LastStepResult {
   readonly result: JsonObject;
   /** False if the step's run was undone, or began again at its first step, so that the result may be stale. */
-  readonly stands: boolean;
+  readonly isInEffect: boolean;
 }

@@ -6,31 +6,22 @@
  * 2. Shell: the argument `shell`, which runs Pegasus's command-line shell, reaches them.
  * 3. Health: a meta leads, and every partition is fully healthy.
  *
- * A move that rescues a cluster, such as a rollback, must work even if the cluster is ill or has lost a meta. So not
- * every move runs every check. The first row that applies decides:
- *
- * | move                                                   | declaration | shell | health |
- * | ------------------------------------------------------ | ----------- | ----- | ------ |
- * | rebuilds the metadata while no meta runs               | yes         | yes   |        |
- * | moves a working cluster, or finds an undeclared leader | yes         | yes   | yes    |
- * | is a rescue that is going to stop the metas            |             | yes   |        |
- * | is any other rescue                                    |             |       |        |
- *
- * The first two rows apply even to a rescue, because a meta that `metas` omits could then lead a second cluster. Pure.
+ * Not every move runs every check, because a move that _rescues_ a cluster, such as a rollback, must work even if the
+ * cluster is ill or has lost a meta. Pure.
  */
 import { defineProblem, type Problem } from "../../engine/errors";
 import { checkMetasMatch, checkOneMetaOnHost, checkShellListsMetas } from "./check-declaration";
 import { readServerList } from "./config";
 import {
   areMetasUnexpectedlyDown,
-  isFenced,
   recoversWithoutMetas,
+  wereMetasStoppedEarlier,
   type ClusterState,
   type MetaFacts,
   type PegasusFacts,
   type PegasusMove,
 } from "./facts";
-import { isRolling } from "./method";
+import { isRepair, restartsOneAtATime } from "./method";
 import { findClusterDifferences, findUnhealthyTables } from "./read/findings";
 
 export const DAMAGED_METADATA_ADVICE =
@@ -54,13 +45,20 @@ export function checkCluster(move: PegasusMove, options: CheckOptions): Problem[
   return [];
 }
 
-/** Implements the table in the header. */
 function chooseChecks(move: PegasusMove, { healthMatters }: CheckOptions): ClusterCheck[] {
-  const { facts, staleHosts } = move;
-  // A repair (`staleHosts`) only corrects outdated files, and rebuilds nothing.
-  if (recoversWithoutMetas(facts) && !staleHosts) return [checkDeclaration, checkShell];
-  if (healthMatters || hasUndeclaredLeader(facts)) return [checkDeclaration, checkShell, checkHealth];
-  const willStopMetas = !isRolling(move) && !isFenced(facts);
+  const { facts } = move;
+  const isRescue = !healthMatters;
+
+  // `method: recover` can rebuild the metadata while no meta runs, so there is no health to check. But a meta that `metas`
+  // omits could afterwards lead a second cluster. A repair only corrects outdated files, and rebuilds nothing.
+  const rebuildsWithoutMetas = recoversWithoutMetas(facts) && !isRepair(move);
+  if (rebuildsWithoutMetas) return [checkDeclaration, checkShell];
+
+  // An undeclared leader would not be stopped or repointed, and would lead a second cluster. Even a rescue is refused then.
+  if (!isRescue || hasUndeclaredLeader(facts)) return [checkDeclaration, checkShell, checkHealth];
+
+  // What remains is a rescue. It checks the shell only if it is about to stop all metas.
+  const willStopMetas = !restartsOneAtATime(move) && !wereMetasStoppedEarlier(facts);
   return willStopMetas ? [checkShell] : [];
 }
 
@@ -103,8 +101,8 @@ function checkShell({ consumer, facts }: PegasusMove): Problem[] {
 }
 
 function checkHealth({ consumer: { name }, facts }: PegasusMove): Problem[] {
-  if (facts.source === "offline") return [notAnsweringProblem(name, "no answer", facts)];
-  if (facts.source !== "leader") return [notAnsweringProblem(name, facts.whyNoCluster, facts)];
+  if (facts.obtainedFrom === "offline") return [notAnsweringProblem(name, "no answer", facts)];
+  if (facts.obtainedFrom !== "leader") return [notAnsweringProblem(name, facts.whyNoCluster, facts)];
   // The move must save the tables' settings ("envs"), so a leader that does not return them counts as not answering.
   if (facts.whyEnvsUnread !== undefined) return [notAnsweringProblem(name, facts.whyEnvsUnread, facts)];
   return findHealthProblems(facts.cluster).map((finding) => unhealthyProblem(name, finding));

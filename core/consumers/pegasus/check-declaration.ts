@@ -5,8 +5,9 @@
  */
 import { defineProblem, type Problem } from "../../engine/errors";
 import { splitHostAndPort } from "../../host/host-and-port";
+import { listClusterOption } from "./cluster-option";
 import type { ClusterInfo } from "./read/cluster-info";
-import { listClusterOption, type MetaEndpoint, type ShellLocation } from "./shell";
+import type { MetaEndpoint, ShellLocation } from "./shell-location";
 
 /** Refuses a host with several meta servers of one cluster, because a consumer has one file and one pair of commands. */
 export function checkOneMetaOnHost(meta: MetaEndpoint, serverList: readonly string[]): Problem[] {

@@ -5,8 +5,8 @@
 import { defineProblem, type Problem } from "../../engine/errors";
 import type { PegasusArgs } from "./args";
 import { checkConfigEditable, isRecoveryEnabled, readClusterRoot, readZooKeeperSettings } from "./config";
-import { isFenced, type MetaFacts, type PegasusMove } from "./facts";
-import { isRolling } from "./method";
+import { wereMetasStoppedEarlier, type MetaFacts, type PegasusMove } from "./facts";
+import { restartsOneAtATime } from "./method";
 
 export function checkMetaConfig(consumer: PegasusArgs, meta: MetaFacts): Problem[] {
   const where = `${meta.name}:${consumer.configPath}`;
@@ -39,18 +39,24 @@ export function checkMetaConfig(consumer: PegasusArgs, meta: MetaFacts): Problem
  */
 export function checkSafeToRestart(move: PegasusMove, { name, config }: MetaFacts): Problem[] {
   const { consumer, facts } = move;
+  // Without a leader that has answered, there is no running cluster to take over.
   if (!config || !facts.cluster) return [];
-  const where = `${name}:${consumer.configPath}`;
-  if (!isRolling(move)) {
-    // An earlier move that has stopped all metas may have left the files half edited, which is not the user's fault.
-    return isFenced(facts) ? [] : checkRecoveryFlagOff(config, where);
-  }
 
-  const rootProblems = checkRootUnchanged(config, where, facts.cluster.info.zookeeperRoot);
-  // Even `method: recover` restarts the metas one at a time if the data is already on the destination, as in a repair.
-  // With that method, the edit before the restart switches the recovery flag off.
-  if (consumer.method === "recover") return rootProblems;
-  return [...rootProblems, ...checkRecoveryFlagOff(config, where)];
+  const where = `${name}:${consumer.configPath}`;
+  const problems: Problem[] = [];
+  if (restartsOneAtATime(move))
+    problems.push(...checkRootUnchanged(config, where, facts.cluster.info.zookeeperRoot));
+  if (!toleratesRecoveryFlag(move)) problems.push(...checkRecoveryFlagOff(config, where));
+  return problems;
+}
+
+/** Whether the file may have `recover_from_replica_server = true`, with which a restarted meta would abort. */
+function toleratesRecoveryFlag(move: PegasusMove): boolean {
+  // A cluster with `method: recover` is restarted one meta at a time if its data is on the destination already, as in a
+  // repair. With that method, the edit before each restart switches the flag off.
+  if (restartsOneAtATime(move)) return move.consumer.method === "recover";
+  // An earlier move that has stopped all metas may have left the files half edited, which is not the user's fault.
+  return wereMetasStoppedEarlier(move.facts);
 }
 
 /** In a rolling restart, a meta with another root could lead a second, empty cluster beside the running one. */

@@ -35,7 +35,7 @@ function checkRecoveryStartsEmpty({ consumer, facts, route }: PegasusMove): Prob
 function checkMetadataIsCopied({ consumer, facts, route }: PegasusMove): Problem[] {
   const where = `${consumer.name}.method`;
   const chroot = findChroot(facts);
-  const isRecoveryUnderWay = facts.fencedBy !== undefined && facts.record?.recovers;
+  const isRecoveryUnderWay = facts.stoppingMoveId !== undefined && facts.record?.recovers;
   if (isRecoveryUnderWay) return [halfRecoveredProblem(where)];
   if (movesWholeEnsemble(route)) return [];
   const rootBelowChroot = getClusterRoot(consumer, facts);

@@ -13,8 +13,8 @@ import { getUnknownReason } from "../../engine/fact";
 import type { PegasusArgs } from "./args";
 import { DAMAGED_METADATA_ADVICE } from "./check-cluster";
 import {
-  isFenced,
   recoversWithoutMetas,
+  wereMetasStoppedEarlier,
   type ClusterState,
   type FactsFromReplicaList,
   type PegasusFacts,
@@ -38,7 +38,7 @@ export function checkRecovery({ consumer, facts }: PegasusMove): Problem[] {
  */
 function checkReleaseCanRecover(consumer: PegasusArgs, facts: PegasusFacts): Problem[] {
   const risk = describeRecoveryRisk(consumer, facts);
-  const canCopyInstead = facts.source === "leader" && facts.hasIntactTables;
+  const canCopyInstead = facts.obtainedFrom === "leader" && facts.hasIntactTables;
   if (risk === undefined || !canCopyInstead) return [];
   const whyReleaseIsUnknown = getUnknownReason(facts.release);
   const detail = whyReleaseIsUnknown === undefined ? "" : ` (${whyReleaseIsUnknown})`;
@@ -61,8 +61,8 @@ function checkReleaseCanRecover(consumer: PegasusArgs, facts: PegasusFacts): Pro
  */
 function checkRecoveryCanFinish(consumer: PegasusArgs, facts: PegasusFacts): Problem[] {
   // Once a move has stopped the metas, the cluster stays down until it is repointed, so a refusal would not help.
-  if (isFenced(facts)) return [];
-  if (facts.source === "leader") return checkLevelAllowsRepairs(consumer, facts.cluster);
+  if (wereMetasStoppedEarlier(facts)) return [];
+  if (facts.obtainedFrom === "leader") return checkLevelAllowsRepairs(consumer, facts.cluster);
   if (recoversWithoutMetas(facts)) return checkDeclaredReplicaServers(consumer, facts);
   return [];
 }
@@ -104,12 +104,12 @@ const DAMAGED_METADATA_LOSS =
  * "a recovery would lose …".
  */
 export function findRecoveryLosses({ method }: PegasusArgs, facts: PegasusFacts): string[] {
-  if (method !== "recover" || facts.source === "offline") return [];
+  if (method !== "recover" || facts.obtainedFrom === "offline") return [];
   // If a migration is rolled back before any meta has led on the target, the source still has the newest metadata. The
   // metas then return to that metadata, and nothing is rebuilt.
   if (!facts.originHasNewest) return [];
   // If an earlier move has already stopped the metas for a recovery, `steps/save-settings.ts` checks the losses.
-  const isUnderWay = isFenced(facts) && facts.record?.recovers === true;
+  const isUnderWay = wereMetasStoppedEarlier(facts) && facts.record?.recovers === true;
   if (isUnderWay) return [];
 
   if (recoversWithoutMetas(facts)) return [DAMAGED_METADATA_LOSS];

@@ -6,7 +6,7 @@ import { movesWholeEnsemble } from "../../engine/route";
 import type { PegasusArgs } from "./args";
 import { findRecoveryLosses } from "./check-recovery";
 import { recoversWithoutMetas, type ClusterState, type PegasusFacts, type PegasusMove } from "./facts";
-import { isRolling } from "./method";
+import { restartsOneAtATime } from "./method";
 import { describeRecoveryRisk } from "./release";
 import { AUTO_RESTART_TIMEOUT_SECONDS } from "./restart-command";
 
@@ -14,11 +14,11 @@ export function describePegasus(move: PegasusMove): string[] {
   const { consumer, facts } = move;
   if (recoversWithoutMetas(facts))
     return [`no meta server runs; recovering from the replicaServers ${consumer.replicaServers?.join(", ")}`];
-  if (facts.source === "offline") return ["no meta server answers: none was asked"];
-  if (facts.source === "no leader") return [`no meta server answers: ${facts.whyNoCluster}`];
+  if (facts.obtainedFrom === "offline") return ["no meta server answers: none was asked"];
+  if (facts.obtainedFrom === "no leader") return [`no meta server answers: ${facts.whyNoCluster}`];
 
   const lines = [...describeClusterState(facts.cluster), ...describeImpact(move)];
-  const wereMetasStoppedByLastMove = facts.fencedBy !== undefined && !isRolling(move);
+  const wereMetasStoppedByLastMove = facts.stoppingMoveId !== undefined && !restartsOneAtATime(move);
   if (wereMetasStoppedByLastMove && consumer.method !== "recover")
     lines.push(
       "a meta server runs although the last move is not finished: what it wrote is copied before anything replaces it",
@@ -51,7 +51,7 @@ export function describeImpact(move: PegasusMove): string[] {
 function describeServiceDuringMove(move: PegasusMove): string[] {
   const { method } = move.consumer;
   const { servesFor, stoppedAfter } = move.facts.leaseWindow;
-  if (isRolling(move)) {
+  if (restartsOneAtATime(move)) {
     const lines = [
       "the meta servers keep their sessions through the cutover, and are then restarted one at a time, the primary last",
       `reads and writes continue if the primary restarts within ${servesFor} s; no table can be changed during that restart`,
@@ -73,7 +73,7 @@ function describeServiceDuringMove(move: PegasusMove): string[] {
 
 /** Describes what happens if the machine that runs Pulumi is lost during the move. */
 export function formatCrashImpact(move: PegasusMove): string {
-  if (isRolling(move))
+  if (restartsOneAtATime(move))
     return "if this program is lost after the cutover, the meta servers keep serving, and a later pulumi up restarts the rest";
   const recovers = move.consumer.method === "recover";
   const condition = "if this program is lost while the meta servers are stopped";

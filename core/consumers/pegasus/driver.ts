@@ -16,7 +16,7 @@ import {
   formatRecoveryImpact,
 } from "./describe";
 import type { PegasusFacts, PegasusMove } from "./facts";
-import { findLastClusterRecord } from "./history";
+import { readUpdatedClusterRecord } from "./last-record";
 import { findMetasOnDestination } from "./locate-metas";
 import { observePegasus } from "./observe";
 import { observeMetas } from "./observe-metas";
@@ -91,7 +91,7 @@ export const pegasus = {
   },
   describe: (move) => describeMove(fillMissingFacts(move)),
   estimatePause,
-  canReturn: (context) => judgeOldMetadata(context, findLastClusterRecord(context.consumer, context.past)),
+  canReturn: (context) => judgeOldMetadata(context, readUpdatedClusterRecord(context.consumer, context.past)),
   hasPossibleWrites,
 } satisfies ConsumerDriver<PegasusArgs, PegasusFacts>;
 
@@ -133,7 +133,7 @@ async function hasPossibleWrites(context: ConsumerContext<PegasusArgs>): Promise
   const metasOnDestination = await findMetasOnDestination(runtime, metas, {
     repointing: toRepointing(context),
     consumer: consumer.name,
-    fencedBy: getFencingMoveId(past),
+    stoppingMoveId: getFencingMoveId(past),
   });
   return metasOnDestination.length > 0;
 }

@@ -40,23 +40,22 @@ export async function computeEditedConfig(edit: ConfigEdit, current: Buffer): Pr
 
 /** A rollback restores the list as the user wrote it, if that list still works. Otherwise the servers are replaced. */
 async function chooseHostsList(edit: ConfigEdit, currentHostsList: string): Promise<string> {
-  const { restoresOriginal, destinationServers } = edit.repointing;
-  if (restoresOriginal) {
-    const userConfig = await findUserConfig(edit);
-    if (userConfig) return readZooKeeperSettings(userConfig).hostsList;
+  const { isRollback, destinationServers } = edit.repointing;
+  if (isRollback) {
+    const fileBeforeMigration = await findFileBeforeMigration(edit);
+    if (fileBeforeMigration) return readZooKeeperSettings(fileBeforeMigration).hostsList;
   }
   return replaceHostsListServers(destinationServers, currentHostsList);
 }
 
 /**
- * For a rollback, whose destination is the source: returns the original or, if none was saved, the current file.
+ * For a rollback: returns the original or, if none was saved because no migration has edited the file, the current file.
  * @returns undefined if the `hosts_list` in that file does not lead to the source alone
  */
-function findUserConfig({ file, repointing }: ConfigEdit): Promise<Buffer | undefined> {
-  return findConfigNamingSource(file, {
-    sourceServers: repointing.destinationServers,
-    targetServers: repointing.originServers,
-  });
+function findFileBeforeMigration({ file, repointing }: ConfigEdit): Promise<Buffer | undefined> {
+  // A rollback leaves the target, and its destination is the source.
+  const { originServers: targetServers, destinationServers: sourceServers } = repointing;
+  return findConfigNamingSource(file, { sourceServers, targetServers });
 }
 
 /** @returns the text to write for the recovery flag, or undefined if its line stays as it is */
@@ -76,14 +75,21 @@ export async function mustSaveAsOriginal(edit: ConfigEdit, current: Buffer): Pro
   if (isRecoveryEnabled(settings)) return false;
 
   // A rollback normally finds a file that the migration has edited, which must not be saved. But if the migration
-  // failed before it reached this host, the file is still as the user wrote it. A rollback that rebuilds the metadata is
-  // then the first to change the file, because it switches the recovery flag on.
-  if (repointing.restoresOriginal) {
-    const userConfig = await findUserConfig(edit);
-    return userConfig?.equals(current) === true;
-  }
+  // failed before it reached this host, a rollback that switches the recovery flag on is the first to change the file.
+  if (repointing.isRollback) return isUnchangedByMigration(edit, current);
 
-  // A migration saves a file that names only the source. `shouldSaveOriginal` also decides the unusual cases.
+  // A migration saves a file that names only the source, and never one that names only the target. A file that names
+  // both ensembles, or neither, is saved unless there is an original already.
   const namedEnsembles = await classifyHostsList(file.host, settings.hostsList, repointing);
   return shouldSaveOriginal(file, namedEnsembles);
+}
+
+/**
+ * True if the current file names only the source, and either equals the original or has no original. A file that the
+ * migration has edited names the target, and so is never taken for unchanged.
+ */
+async function isUnchangedByMigration(edit: ConfigEdit, current: Buffer): Promise<boolean> {
+  const fileBeforeMigration = await findFileBeforeMigration(edit);
+  if (!fileBeforeMigration) return false;
+  return fileBeforeMigration.equals(current);
 }

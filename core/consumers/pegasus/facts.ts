@@ -6,9 +6,9 @@
  * repointed. The *origin* is the ensemble that the metas leave. A *recovery* (`method: recover`) rebuilds the metadata
  * from the replica servers instead of copying it.
  *
- * How much is known depends on who could be asked, which the tag `source` says:
+ * How much is known depends on who could be asked, which the tag `obtainedFrom` says:
  *
- * | source         | situation                                                                           |
+ * | obtained from  | situation                                                                           |
  * | -------------- | ----------------------------------------------------------------------------------- |
  * | `leader`       | the leading meta has answered. This is the usual case                               |
  * | `no leader`    | no meta has answered, for example because the cluster is fenced                     |
@@ -23,7 +23,7 @@ import type { LeaseWindow } from "./leases";
 import type { Cluster } from "./read/cluster";
 import type { ClusterRecord } from "./record";
 import type { ReleaseFacts } from "./release";
-import type { ShellLocation } from "./shell";
+import type { ShellLocation } from "./shell-location";
 
 /** A cluster's arguments and observed facts, from which its steps are planned. */
 export type PegasusMove = ConsumerMove<PegasusArgs, PegasusFacts> & { readonly facts: PegasusFacts };
@@ -31,7 +31,7 @@ export type PegasusMove = ConsumerMove<PegasusArgs, PegasusFacts> & { readonly f
 export type PegasusFacts = FactsFromLeader | FactsWithoutLeader | FactsFromReplicaList | OfflineFacts;
 
 export interface FactsFromLeader extends BaseFacts, RecoveryLosses {
-  readonly source: "leader";
+  readonly obtainedFrom: "leader";
   readonly cluster: ClusterState;
   /** Why the leader did not return the tables' envs, which are Pegasus's per-table settings. Absent if it did. */
   readonly whyEnvsUnread?: string;
@@ -40,7 +40,7 @@ export interface FactsFromLeader extends BaseFacts, RecoveryLosses {
 }
 
 export interface FactsWithoutLeader extends BaseFacts, RecoveryLosses {
-  readonly source: "no leader";
+  readonly obtainedFrom: "no leader";
   readonly cluster?: never;
   readonly whyNoCluster: string;
   /** Whether no meta runs, although the cluster is not fenced. */
@@ -48,7 +48,7 @@ export interface FactsWithoutLeader extends BaseFacts, RecoveryLosses {
 }
 
 export interface FactsFromReplicaList extends BaseFacts {
-  readonly source: "replica list";
+  readonly obtainedFrom: "replica list";
   readonly cluster?: never;
   readonly whyNoCluster: string;
   /** The servers in `replicaServers` that accept no connection. */
@@ -60,11 +60,11 @@ export interface FactsFromReplicaList extends BaseFacts {
 }
 
 export interface OfflineFacts extends BaseFacts {
-  readonly source: "offline";
+  readonly obtainedFrom: "offline";
   readonly cluster?: never;
 }
 
-/** The facts that every source has. */
+/** The facts that are known in all four cases. */
 interface BaseFacts extends ReleaseFacts {
   readonly metas: readonly MetaFacts[];
   readonly shell: ShellLocation;
@@ -72,10 +72,10 @@ interface BaseFacts extends ReleaseFacts {
   readonly leaseWindow: LeaseWindow;
   /** Whether the origin has the newest metadata. If not, the destination's metadata is still valid. */
   readonly originHasNewest: boolean;
-  /** The last record of the cluster in the journal. With the source `replica list`, it is made from the arguments. */
+  /** The last record of the cluster in the journal. In the case `replica list`, it is made from the arguments. */
   readonly record?: ClusterRecord;
   /** The id of the move that left the cluster fenced; absent if the cluster is not fenced. */
-  readonly fencedBy?: string;
+  readonly stoppingMoveId?: string;
   /** The route of the last move, if that move left the metas running and they have not been repointed since. */
   readonly unfencedMove?: Route;
   /** The metas of a repointed cluster that run on the origin again. Absent if the cluster awaits repointing. */
@@ -100,7 +100,7 @@ export interface MetaFacts {
   /** Bytes of config.ini; absent when there is none. */
   readonly config?: Buffer;
   /** Problems that prevent replacing config.ini or restarting the meta. */
-  readonly obstacles?: readonly Problem[];
+  readonly editAndRestartProblems?: readonly Problem[];
   readonly port: number;
   /** Whether the host is about to restart the meta automatically. */
   readonly isComingBack?: boolean;
@@ -113,17 +113,18 @@ export interface ClusterState extends Cluster {
   readonly primary?: string;
 }
 
-export function isFenced({ fencedBy }: PegasusFacts): boolean {
-  return fencedBy !== undefined;
+/** Whether the cluster is fenced: an earlier move has stopped the metas, and they have not been repointed since. */
+export function wereMetasStoppedEarlier({ stoppingMoveId }: PegasusFacts): boolean {
+  return stoppingMoveId !== undefined;
 }
 
 /** Whether this is a recovery that begins while no meta runs. */
 export function recoversWithoutMetas(facts: PegasusFacts): facts is FactsFromReplicaList {
-  return facts.source === "replica list";
+  return facts.obtainedFrom === "replica list";
 }
 
 /** Whether no meta runs, although the cluster is not fenced. */
 export function areMetasUnexpectedlyDown(facts: PegasusFacts): boolean {
-  if (facts.source === "no leader") return facts.areMetasDown;
+  if (facts.obtainedFrom === "no leader") return facts.areMetasDown;
   return recoversWithoutMetas(facts);
 }

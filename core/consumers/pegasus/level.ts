@@ -9,7 +9,8 @@ import { waitFor } from "../../engine/wait";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { formatShellFailure } from "./read/answer";
 import { GET_META_LEVEL, META_LEVELS, readSetMetaLevel, type MetaLevel } from "./read/meta-level";
-import { queryShell, type ShellLocation } from "./shell";
+import { queryShell } from "./shell";
+import type { ShellLocation } from "./shell-location";
 
 const LEVEL_TIMEOUT_MS = 120_000;
 

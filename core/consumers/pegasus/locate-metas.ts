@@ -23,7 +23,7 @@ interface DestinationSearch {
   /** Name of the consumer. */
   readonly consumer: string;
   /** The id of the move that stopped the metas; absent if no move has. */
-  readonly fencedBy?: string;
+  readonly stoppingMoveId?: string;
 }
 
 /** Names the metas that use the destination, are about to, or have left writes there that are not copied yet. */
@@ -56,7 +56,7 @@ async function mayUseDestination(
 async function collectHostsLists(
   runtime: RuntimeContext,
   { name, port }: MetaPort,
-  { repointing, consumer, fencedBy }: DestinationSearch,
+  { repointing, consumer, stoppingMoveId }: DestinationSearch,
 ): Promise<string[]> {
   const host = runtime.host(name);
   const meta = { runtime, host, args: { port } };
@@ -66,7 +66,7 @@ async function collectHostsLists(
   const [loaded, listOfPastAutoRestart, unexpectedStarts] = await Promise.all([
     observeLoadedConfig(host, port, repointing),
     readAutoRestartHostsList(meta),
-    readUnexpectedStarts(runtime, { host: name, consumer, since: fencedBy }),
+    readUnexpectedStarts(runtime, { host: name, consumer, since: stoppingMoveId }),
   ]);
 
   const hostsLists: string[] = [];

@@ -6,7 +6,7 @@ import { movesWholeEnsemble } from "../../engine/route";
 import type { PegasusMove } from "./facts";
 
 /** Whether the metas are restarted one at a time. Otherwise all of them are stopped while the metadata moves. */
-export function isRolling({ consumer, route, facts, staleHosts }: PegasusMove): boolean {
+export function restartsOneAtATime({ consumer, route, facts, staleHosts }: PegasusMove): boolean {
   // The data is already at the destination in a repair of single hosts (`staleHosts`), and after a move that left the
   // metas running, as for a cluster that was declared only afterwards.
   if (staleHosts || facts.unfencedMove?.to === route.to) return true;
@@ -21,4 +21,9 @@ export function isRolling({ consumer, route, facts, staleHosts }: PegasusMove): 
  */
 export function canCopyBeOutdated({ consumer, route }: PegasusMove): boolean {
   return consumer.method !== "recover" && !movesWholeEnsemble(route);
+}
+
+/** Whether the cluster already works on the destination, so that only the files on some hosts have to be corrected. */
+export function isRepair({ staleHosts }: PegasusMove): boolean {
+  return staleHosts !== undefined;
 }

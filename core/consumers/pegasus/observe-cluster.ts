@@ -7,9 +7,10 @@
 import { readLockPath } from "./config";
 import type { ClusterState, FactsFromLeader, FactsWithoutLeader } from "./facts";
 import type { JournalFacts } from "./history";
-import { findResurrectedTables, isDropped, observeMetadata, type Metadata } from "./metadata";
+import { findResurrectedTables, observeMetadata, type Metadata } from "./metadata";
 import { observeLeaseWindow, readLeaseWindowFromConfig, toSurveyedFacts, type Survey } from "./survey";
 import { observeSettings } from "./table-settings";
+import { isDropped } from "./table-znodes";
 import { findAnyConfig } from "./znodes";
 
 export async function observeWithLeader(survey: Survey, cluster: ClusterState): Promise<FactsFromLeader> {
@@ -20,7 +21,7 @@ export async function observeWithLeader(survey: Survey, cluster: ClusterState): 
   const metadata = await readOriginMetadata(survey, cluster.info.zookeeperRoot);
   const listedTables = cluster.apps.map((app) => ({ ...app, isDropped: isDropped(app) }));
   return {
-    source: "leader",
+    obtainedFrom: "leader",
     ...toSurveyedFacts(survey),
     cluster,
     leaseWindow,
@@ -40,7 +41,7 @@ export async function observeWithoutLeader(
   const leaseWindow = readLeaseWindowFromConfig(survey);
   const metadata = await readOriginMetadata(survey, journal.record?.root);
   return {
-    source: "no leader",
+    obtainedFrom: "no leader",
     ...toSurveyedFacts(survey),
     ...silence,
     leaseWindow,

@@ -39,7 +39,7 @@ async function observeMeta(runtime: RuntimeContext, consumer: PegasusArgs, name:
       name,
       address,
       config,
-      obstacles: [...fileProblems, ...toolProblems],
+      editAndRestartProblems: [...fileProblems, ...toolProblems],
       port,
       isComingBack,
       names,

@@ -10,11 +10,12 @@ import { joinHostAndPort } from "../../host/host-and-port";
 import { readClusterRoot, readLockQueuePath } from "./config";
 import type { FactsFromReplicaList } from "./facts";
 import type { JournalFacts } from "./history";
-import { isDropped, observeOtherMetas } from "./metadata";
+import { observeOtherMetas } from "./lock-queue";
 import { listAliveEndpoints, type ReplicaServer } from "./read/nodes";
 import type { ClusterRecord } from "./record";
 import { resolveReplicaServers } from "./server-names";
 import { observeLeaseWindow, toSurveyedFacts, type ConfiguredMeta, type Survey } from "./survey";
+import { isDropped } from "./table-znodes";
 
 const CONNECT_TIMEOUT_MS = 3000;
 
@@ -36,7 +37,7 @@ export async function observeReplicaList(
   const silentReplicaServers = await listSilentServers(host, nodes);
   const undeclaredMetas = await observeOtherMetas(journal.from, readLockQueuePath(meta.config, root), metas);
   return {
-    source: "replica list",
+    obtainedFrom: "replica list",
     ...toSurveyedFacts(survey),
     whyNoCluster,
     leaseWindow,

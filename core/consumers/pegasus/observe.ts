@@ -14,7 +14,12 @@
 import { ask, isConfirmed, RETHROW_FAILED } from "../../engine/ask";
 import type { CommonFacts, ConsumerContext } from "../driver";
 import type { PegasusArgs } from "./args";
-import { areMetasUnexpectedlyDown, isFenced, type MetaFacts, type PegasusFacts } from "./facts";
+import {
+  areMetasUnexpectedlyDown,
+  wereMetasStoppedEarlier,
+  type MetaFacts,
+  type PegasusFacts,
+} from "./facts";
 import { readJournalFacts, type JournalFacts } from "./history";
 import { findMetasOnOrigin } from "./locate-metas";
 import { observeWithLeader, observeWithoutLeader } from "./observe-cluster";
@@ -25,7 +30,7 @@ import { listAliveAddresses } from "./read/nodes";
 import { observeRelease, type ReleaseFacts } from "./release";
 import { toRepointing } from "./repointing";
 import { areAllMetasDown } from "./running-metas";
-import { toShellLocation, type ShellLocation } from "./shell";
+import { toShellLocation, type ShellLocation } from "./shell-location";
 import { hasConfig, type Survey } from "./survey";
 import { listLockQueuePaths, listRebuiltPaths } from "./znodes";
 
@@ -75,7 +80,7 @@ async function observeFromBestSource(survey: Survey): Promise<PegasusFacts> {
 
 /** Metas that a move has stopped are expected to be silent, and do not count as down. Nor do metas on unreachable hosts. */
 async function confirmMetasAreDown({ runtime, journal, metas }: Survey): Promise<boolean> {
-  if (journal.fencedBy !== undefined) return false;
+  if (journal.stoppingMoveId !== undefined) return false;
   const answer = await ask(areAllMetasDown(runtime, metas), RETHROW_FAILED);
   return isConfirmed(answer);
 }
@@ -109,7 +114,7 @@ async function observeReleaseBeforeFence(
   { runtime, consumer, operation }: PegasusContext,
   facts: PegasusFacts,
 ): Promise<ReleaseFacts> {
-  if (operation !== "move" || isFenced(facts)) return {};
+  if (operation !== "move" || wereMetasStoppedEarlier(facts)) return {};
   // The metas are asked, except in a recovery that begins while none of them runs.
   const asksReplicaServers = areMetasUnexpectedlyDown(facts) && consumer.method === "recover";
   const replicaServers = asksReplicaServers ? listAliveAddresses(facts.record?.nodes ?? []) : [];

@@ -9,9 +9,9 @@ import type { ConsumerMove } from "../driver";
 import type { PegasusArgs } from "./args";
 import { DEFAULT_META_PORT } from "./config";
 import type { OfflineFacts, PegasusFacts, PegasusMove } from "./facts";
-import { findLastClusterRecord } from "./history";
+import { readUpdatedClusterRecord } from "./last-record";
 import { computeLeaseWindow } from "./leases";
-import { toShellLocation } from "./shell";
+import { toShellLocation } from "./shell-location";
 
 /** Returns the move with its observed facts or, if it has none, with offline facts. */
 export function fillMissingFacts(move: ConsumerMove<PegasusArgs, PegasusFacts>): PegasusMove {
@@ -22,7 +22,7 @@ export function fillMissingFacts(move: ConsumerMove<PegasusArgs, PegasusFacts>):
 /** A record's `leaseSeconds` is the `leaseWindow.stoppedAfter` that was observed when the record was made. */
 function findEarlierLeaseSeconds(move: ConsumerMove<PegasusArgs, PegasusFacts>): number | undefined {
   const { consumer, earlierFacts, past } = move;
-  const record = earlierFacts?.record ?? (past && findLastClusterRecord(consumer, past));
+  const record = earlierFacts?.record ?? (past && readUpdatedClusterRecord(consumer, past));
   return record?.leaseSeconds ?? earlierFacts?.leaseWindow.stoppedAfter;
 }
 
@@ -36,7 +36,7 @@ export function buildOfflineFacts(consumer: PegasusArgs, leaseSeconds?: number):
   const metas = endpoints.map((meta) => ({ ...meta, address: getHostAddress(consumer.metas, meta.name) }));
   const stockWindow = computeLeaseWindow([], metas.length);
   return {
-    source: "offline",
+    obtainedFrom: "offline",
     metas,
     shell: toShellLocation(consumer, endpoints),
     leaseWindow: { ...stockWindow, stoppedAfter: leaseSeconds ?? stockWindow.stoppedAfter },

@@ -7,8 +7,9 @@ import { ask } from "../../engine/ask";
 import { findReachable } from "../../host/reachable";
 import type { ConsumerContext, ReturnVerdict } from "../driver";
 import type { PegasusArgs } from "./args";
-import { isDropped, readTables, withEnsembleClient } from "./metadata";
+import { withEnsembleClient } from "./ensemble-client";
 import type { ClusterRecord } from "./record";
+import { isDropped, readTables } from "./table-znodes";
 
 /**
  * Returns `safe` only if the old ensemble still has every recorded table. A meta server that starts on a root without

@@ -1,7 +1,9 @@
 /**
- * Prevents the copy of Pegasus's metadata from overwriting what a meta server has written to the destination since the
- * last move, for example after a reboot has started it there. Each step that leads up to the copy has
- * `overwritingParams`, and calls `refuseOverwriting`.
+ * Prevents the copy of Pegasus's metadata from overwriting what a meta server ("meta") has written to the destination.
+ *
+ * Suppose that a migration has stopped the metas and edited their files, and is interrupted. A reboot then starts a meta on
+ * the target, and it accepts changes there. Another copy from the source would discard those changes. So each step that
+ * leads up to the copy has `overwritingParams`, and calls `refuseOverwriting`.
  */
 import { z } from "zod";
 import { Refusal } from "../../engine/errors";
@@ -11,24 +13,35 @@ import type { ConsumerStepContext } from "../define-step";
 import type { PegasusArgs } from "./args";
 import type { PegasusMove } from "./facts";
 import { findMetasOnDestination } from "./locate-metas";
-import { isRolling } from "./method";
+import { restartsOneAtATime } from "./method";
 import { toRepointing } from "./repointing";
 import type { MetaPort } from "./running-metas";
 
-/** The params of the steps that check for overwriting before a copy. */
+/** The keys are stored in plans, and cannot be renamed. */
 export const overwritingParams = z.object({
-  /** Whether the check applies. False if nothing is overwritten, or if the user accepts the loss. */
+  /** Whether the check applies; see {@link mustCheckForOverwriting}. */
   copiesOver: z.boolean(),
-  /** The id of the move that stopped the metas; absent if they are not fenced. */
+  /** The id of an earlier move that has stopped the metas, if they have not been repointed since. */
   since: nameParam.optional(),
 });
 type Overwriting = z.output<typeof overwritingParams>;
 
 export function toOverwritingParams(move: PegasusMove): Overwriting {
-  const { consumer, facts, route } = move;
-  // A rolling restart copies nothing, and in a repair the metas are expected to run on the destination.
-  const copies = !movesWholeEnsemble(route) && consumer.method !== "recover" && !isRolling(move);
-  return { copiesOver: copies && !consumer.allowIncompleteMetadata, since: facts.fencedBy };
+  return { copiesOver: mustCheckForOverwriting(move), since: move.facts.stoppingMoveId };
+}
+
+function mustCheckForOverwriting(move: PegasusMove): boolean {
+  const { consumer, route } = move;
+  // With moves of the whole ensemble, only one ensemble serves at a time. No meta can write to the destination before
+  // the copy.
+  if (movesWholeEnsemble(route)) return false;
+  // A recovery copies nothing. It rebuilds the metadata from the replica servers.
+  if (consumer.method === "recover") return false;
+  // A rolling restart copies nothing either. That includes every repair, in which the metas are meant to run on the
+  // destination.
+  if (restartsOneAtATime(move)) return false;
+  const isLossAccepted = consumer.allowIncompleteMetadata;
+  return !isLossAccepted;
 }
 
 /**
@@ -40,12 +53,12 @@ export async function refuseOverwriting(
   metas: readonly MetaPort[],
 ): Promise<void> {
   const { runtime, consumer, from, to } = context;
-  const { copiesOver, since } = context.params;
-  if (!copiesOver) return;
+  const { copiesOver: mustCheck, since: stoppingMoveId } = context.params;
+  if (!mustCheck) return;
   const metasOnDestination = await findMetasOnDestination(runtime, metas, {
     repointing: toRepointing(context),
     consumer: consumer.name,
-    fencedBy: since,
+    stoppingMoveId,
   });
   if (metasOnDestination.length === 0) return;
   throw new Refusal([

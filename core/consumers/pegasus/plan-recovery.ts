@@ -49,11 +49,14 @@ export function planRepointByRecovery(pegasus: PegasusMove): Stage[] {
 }
 
 /**
- * If a move is reversed before any meta has led on the other ensemble, the metadata that the metas return to is still
- * valid, unless it was damaged to begin with.
+ * Suppose that a migration has stopped the metas, and is rolled back before any meta has led on the target. The source,
+ * which is the rollback's destination, then still has the newest metadata. That is valid, unless it was damaged to
+ * begin with.
  */
 function hasDestinationValidMetadata({ originHasNewest, record }: PegasusFacts): boolean {
-  return !originHasNewest && record?.isDamaged !== true;
+  // The origin is the ensemble that the metas leave.
+  const destinationHasNewest = !originHasNewest;
+  return destinationHasNewest && record?.isDamaged !== true;
 }
 
 /** Nothing has to be rebuilt, so only the files are edited. */
@@ -68,16 +71,8 @@ function planReturnToValidMetadata(pegasus: PegasusMove, primary: MetaFacts): St
 
 function planRebuild(pegasus: PegasusMove, primary: MetaFacts): Step[][] {
   const { metas } = pegasus.facts;
-  // A resumed run checks again that a meta is stopped, or runs, unless the run has reached one of these two steps.
-  const recoveryStart = getStartForRecoveryStepId(primary.name);
-  const recoveryEnd = getStopRecoveredMetaStepId(primary.name);
-  const ensureDown = (meta: MetaFacts) => {
-    const staysDownUntil = meta === primary ? recoveryStart : recoveryEnd;
-    return ensureMetaIsDownStep(pegasus, meta, { staysDownUntil, autoRestarts: false });
-  };
-
   return [
-    metas.map(ensureDown),
+    metas.map((meta) => planStayingDown(pegasus, meta, primary)),
 
     // Prepare while the replica servers' leases run out. No meta may start before then, because a replica server that
     // still serves from the old metadata ignores the new metadata, or exits. One edit sets both `hosts_list` and the flag
@@ -89,8 +84,9 @@ function planRebuild(pegasus: PegasusMove, primary: MetaFacts): Step[][] {
       waitForLeasesStep(pegasus),
     ],
 
-    // Let the primary alone rebuild the metadata.
-    [startForRecoveryStep(pegasus, primary, { runsUntil: recoveryEnd })],
+    // Let the primary alone rebuild the metadata. A resumed run checks that the primary still runs, until the step that
+    // stops it.
+    [startForRecoveryStep(pegasus, primary, { runsUntil: getStopRecoveredMetaStepId(primary.name) })],
     [recoverMetadataStep(pegasus, primary)],
     [stopRecoveredMetaStep(pegasus, primary)],
 
@@ -98,4 +94,16 @@ function planRebuild(pegasus: PegasusMove, primary: MetaFacts): Step[][] {
     [restoreTableSettingsStep(pegasus)],
     metas.map((meta) => endRecoveryEditStep(pegasus, meta)),
   ];
+}
+
+/**
+ * The primary must stay down until it is started for the recovery. A backup must stay down for longer, until the
+ * primary has finished the recovery and is stopped again. Up to that step, a resumed run checks again that the meta is
+ * down.
+ */
+function planStayingDown(pegasus: PegasusMove, meta: MetaFacts, primary: MetaFacts): Step {
+  const startForRecoveryStepId = getStartForRecoveryStepId(primary.name);
+  const stopAfterRecoveryStepId = getStopRecoveredMetaStepId(primary.name);
+  const staysDownUntil = meta === primary ? startForRecoveryStepId : stopAfterRecoveryStepId;
+  return ensureMetaIsDownStep(pegasus, meta, { staysDownUntil, autoRestarts: false });
 }

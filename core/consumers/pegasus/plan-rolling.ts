@@ -29,7 +29,7 @@ export function planRollingRestart(pegasus: PegasusMove): Stage[] {
 
   // Record again, because the cluster may have served for days since the cutover, or been declared only afterwards.
   // That needs either a leader that answers, or an earlier record to reuse.
-  const canRecord = facts.source !== "no leader" || facts.record !== undefined;
+  const canRecord = facts.obtainedFrom !== "no leader" || facts.record !== undefined;
   if (canRecord)
     stages.push([tryReadsStep(pegasus)], [recordClusterStep(pegasus, { toleratesIllHealth: true })]);
 

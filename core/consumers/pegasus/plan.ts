@@ -13,7 +13,7 @@
  */
 import { buildStages, type Stage } from "../../engine/step";
 import type { PegasusMove } from "./facts";
-import { isRolling } from "./method";
+import { restartsOneAtATime } from "./method";
 import { planFenceForCopy, planRepointAfterCopy } from "./plan-copy";
 import { planFenceForRecovery, planRepointByRecovery } from "./plan-recovery";
 import { planRecordBeforeRolling, planRollingRestart } from "./plan-rolling";
@@ -32,14 +32,14 @@ export function planPreflight(pegasus: PegasusMove): Stage[] {
 
 /** Plans what happens before the metadata moves. Unless the metas are restarted one at a time, this stops them. */
 export function planFence(pegasus: PegasusMove): Stage[] {
-  if (isRolling(pegasus)) return planRecordBeforeRolling(pegasus);
+  if (restartsOneAtATime(pegasus)) return planRecordBeforeRolling(pegasus);
   if (pegasus.consumer.method === "recover") return planFenceForRecovery(pegasus);
   return planFenceForCopy(pegasus);
 }
 
 /** Repoints the cluster to the destination, and verifies that it is healthy there. */
 export function planRepoint(pegasus: PegasusMove): Stage[] {
-  if (isRolling(pegasus)) return planRollingRestart(pegasus);
+  if (restartsOneAtATime(pegasus)) return planRollingRestart(pegasus);
   if (pegasus.consumer.method === "recover") return planRepointByRecovery(pegasus);
   return planRepointAfterCopy(pegasus);
 }

@@ -7,7 +7,8 @@ import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { ClusterState, MetaFacts } from "./facts";
 import { formatShellFailure } from "./read/answer";
 import { CLUSTER_STATE_QUERY } from "./read/cluster";
-import { queryShell, type ShellLocation } from "./shell";
+import { queryShell } from "./shell";
+import type { ShellLocation } from "./shell-location";
 
 export type ClusterReport =
   { readonly ok: true; readonly cluster: ClusterState } | { readonly ok: false; readonly reason: string };

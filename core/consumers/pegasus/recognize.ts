@@ -4,25 +4,17 @@
  * answer.
  */
 import { posix } from "node:path";
-import { ask } from "../../engine/ask";
 import { Refusal } from "../../engine/errors";
 import { getKnownValue } from "../../engine/fact";
 import type { Host } from "../../host/contract";
 import { holdsServerPort, type Program } from "../../host/programs";
-import { quoteCommandAs } from "../../host/run-as";
 import { defineScript } from "../../host/script";
-import { checkRootProgramsOnHost } from "../../zookeeper/discovery/root-programs";
 import { buildSupervisorCommands, findSupervisor } from "../../zookeeper/discovery/supervisor";
 import type { RecognizedConsumer } from "../driver";
-import { SERVER_ADDRESS } from "./args";
-import { shellFailedProblem } from "./check-cluster";
 import { checkOneMetaOnHost } from "./check-declaration";
 import { readClusterRoot, readMetaPort, readServerList } from "./config";
-import { formatShellFailure } from "./read/answer";
-import { CLUSTER_INFO } from "./read/cluster-info";
-import { parseShellOutput } from "./read/shell";
+import { buildShellQuestion } from "./recognize-shell";
 import { observeMetaNames } from "./server-names";
-import { listClusterOption, restrictCommandToMetas, runShell } from "./shell";
 import { readChroot } from "./znodes";
 
 /** Matches `pegasus_server config.ini -app_list meta`. No other Pegasus role connects to ZooKeeper. */
@@ -41,36 +33,24 @@ export async function recognizeMetaServer(
   const file = await findConfigFile(program, host);
   if (!file) return undefined;
   const { configPath, config } = file;
-  const metas = readServerList(config);
+  const serverList = readServerList(config);
   const port = readMetaPort(config);
   if (!holdsServerPort(program, [port])) return undefined;
-  // The shell command is not known yet: it is one of the questions below.
-  const names = await observeMetaNames(host, { port, config, shell: "" });
-  const problems = checkOneMetaOnHost({ name: host.name, port, names }, metas);
-  if (problems.length > 0) throw new Refusal(problems);
+  await requireOnlyMetaOfCluster(host, config);
 
-  const supervisor = getKnownValue(await findSupervisor(host, program));
-  const { start, stop } = supervisor ? buildSupervisorCommands(supervisor) : {};
-  const serviceCommands = start && stop ? { start, stop } : undefined;
-  const root = posix.resolve(`${readChroot(config)}${readClusterRoot(config)}`);
-  // One host may run the meta servers of several clusters.
-  const server = `the meta server with ${configPath} and port ${port}`;
-  const serviceQuestions = {
-    start: `the command that starts ${server} on its own host`,
-    stop: `the command that stops ${server} on its own host`,
-  };
+  // One host may run the meta servers of several clusters, so a question has to say which is meant.
+  const description = `the meta server with ${configPath} and port ${port}`;
+  const service = await findServiceCommands(program, host, description);
   return {
+    // The hosts of all meta servers of the cluster go into the argument `metas`.
     hostsKey: "metas",
-    args: { kind: "pegasus", configPath, ...serviceCommands, method: "rolling" },
-    withoutForwarding: { args: { method: "copy" }, root: root === "/" ? undefined : root },
-    cluster: { id: metas.toSorted().join(",") },
-    questions: supervisor ? {} : serviceQuestions,
-    tool: {
-      key: "shell",
-      question: `the command that runs Pegasus's shell on the host of ${server}. With the DIRECTORY of Pegasus's run.sh, that is: ${suggestShellCommand(program.owner || "USER", metas)}`,
-      tryOn: (connected, command) => tryShell(connected, command, config),
-      toProblem: shellFailedProblem,
-    },
+    args: { kind: "pegasus", configPath, ...service.commands, method: "rolling" },
+    // `method: rolling` relies on forwarding. Where that is impossible, `init` proposes to copy the cluster's subtree.
+    withoutForwarding: { args: { method: "copy" }, root: findOwnRoot(config) },
+    // Meta servers with the same `server_list` form one cluster, and become one consumer.
+    cluster: { id: serverList.toSorted().join(",") },
+    questions: service.questions,
+    tool: buildShellQuestion({ description, owner: program.owner, config }),
   };
 }
 
@@ -88,37 +68,41 @@ async function findConfigFile(program: Program, host: Host) {
   return config ? { configPath: posix.normalize(path), config } : undefined;
 }
 
-/** Up to Pegasus 2.5, run.sh looks for its files in the working directory. */
-function suggestShellCommand(user: string, metas: readonly string[]): string {
-  // Another user may be able to write config.ini, and the operator may copy the suggested command.
-  const cluster = metas.every((meta) => SERVER_ADDRESS.test(meta)) ? metas.join(",") : "METAS";
-  const run = quoteCommandAs(user, ["./run.sh", "shell", "--cluster", cluster]);
-  return `cd DIRECTORY && ${run}`;
+/** @throws Refusal if the `server_list` in config.ini has another meta server on this host */
+async function requireOnlyMetaOfCluster(host: Host, config: Buffer): Promise<void> {
+  const port = readMetaPort(config);
+  // The command for Pegasus's shell is not known yet, because the operator is still to be asked for it.
+  const names = await observeMetaNames(host, { port, config, shell: "" });
+  const problems = checkOneMetaOnHost({ name: host.name, port, names }, readServerList(config));
+  if (problems.length > 0) throw new Refusal(problems);
 }
 
 /**
- * Asks only the meta server on this host, which is known to run.
- * @returns the reason if the command does not work
- * @throws Refusal if root would run a file that another user can change
+ * Takes the arguments `start` and `stop` from the process's supervisor, such as systemd, or else asks the operator
+ * for them.
  */
-async function tryShell(host: Host, shell: string, config: Buffer): Promise<string | undefined> {
-  const listedCount = listClusterOption(shell).length;
-  if (listedCount > 0 && listedCount < readServerList(config).length)
-    return "--cluster does not list every meta server";
-  const [untrusted] = await checkRootProgramsOnHost(host, [{ where: "shell", run: shell }]);
-  if (untrusted) throw new Refusal([untrusted]);
-  const names = await observeMetaNames(host, { port: readMetaPort(config), config, shell });
-  const shellCommand = restrictCommandToMetas(shell, { asked: [{ names }], others: [] });
-  const run = await ask(
-    host.exec(runShell, { shellCommand, input: CLUSTER_INFO.command }, { accept: "any" }),
-  );
-  if (run.state === "unknown") return run.reason;
-  const answer = parseShellOutput(run.value, CLUSTER_INFO.read);
-  if (!answer.ok) return formatShellFailure(answer.failure);
-  const { metaServers } = answer.value;
-  const expected = [...names, ...readServerList(config)];
-  if (metaServers.some((server) => expected.includes(server))) return undefined;
-  return `it reaches another cluster, with the meta servers ${metaServers.join(", ")}`;
+async function findServiceCommands(
+  program: Program,
+  host: Host,
+  description: string,
+): Promise<Record<"commands" | "questions", Record<string, string>>> {
+  const supervisor = getKnownValue(await findSupervisor(host, program));
+  if (supervisor) {
+    const { start, stop } = buildSupervisorCommands(supervisor);
+    return { commands: { start, stop }, questions: {} };
+  }
+  const questions = {
+    start: `the command that starts ${description} on its own host`,
+    stop: `the command that stops ${description} on its own host`,
+  };
+  return { commands: {}, questions };
+}
+
+/** Returns the full path of the cluster's metadata, or undefined if that is `/`, so that it has no subtree of its own. */
+function findOwnRoot(config: Buffer): string | undefined {
+  // `resolve` only removes doubled and trailing slashes here.
+  const root = posix.resolve(`${readChroot(config)}${readClusterRoot(config)}`);
+  return root === "/" ? undefined : root;
 }
 
 const findMetaConfigScript = defineScript<{ pid: number; config: string; owner: string }>(

@@ -9,7 +9,8 @@ import { getKnownValue, knownFact, unknownFact, type Fact } from "../../engine/f
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { PegasusArgs } from "./args";
 import { formatShellFailure, isShellBroken, shortenToLine } from "./read/answer";
-import { queryShellOnce, runShellQuery, type ShellLocation } from "./shell";
+import { queryShellOnce, runShellQuery } from "./shell";
+import type { ShellLocation } from "./shell-location";
 
 const OLDEST_SUPPORTED = "2.0.0";
 /** From this release on, `server_state::construct_apps` ignores the envs when it compares the replica servers' records. */

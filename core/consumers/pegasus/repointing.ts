@@ -21,10 +21,10 @@ export interface Repointing {
   /** The connect string of the *origin*, the ensemble that the meta servers leave. */
   readonly originServers: string;
   /**
-   * True in a rollback, which gives each meta server the `hosts_list` of its original file back. That list may name the
+   * A rollback gives each meta server the `hosts_list` of its original file back. That list may name the
    * destination differently than `destinationServers` does.
    */
-  readonly restoresOriginal: boolean;
+  readonly isRollback: boolean;
 }
 
 export function toRepointing({ consumer, from, to }: ConsumerAndEnsembles<PegasusArgs>): Repointing {
@@ -32,7 +32,7 @@ export function toRepointing({ consumer, from, to }: ConsumerAndEnsembles<Pegasu
     path: consumer.configPath,
     destinationServers: to.connectString,
     originServers: from.connectString,
-    restoresOriginal: isRollback({ to }),
+    isRollback: isRollback({ to }),
   };
 }
 
@@ -42,11 +42,12 @@ export function toRepointing({ consumer, from, to }: ConsumerAndEnsembles<Pegasu
  */
 export async function namesDestination(
   hostsList: string,
-  { path, destinationServers, originServers, restoresOriginal }: Repointing,
+  repointing: Repointing,
   on: { readonly runtime: RuntimeContext; readonly host: Host },
 ): Promise<boolean> {
+  const { path, destinationServers, originServers } = repointing;
   if (hasSameServers(hostsList, destinationServers)) return true;
-  if (!restoresOriginal) return false;
+  if (!repointing.isRollback) return false;
   // The destination of a rollback is the source.
   const userConfig = await findConfigNamingSource(
     { host: on.host, migration: on.runtime.migration, path },

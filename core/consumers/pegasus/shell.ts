@@ -13,53 +13,16 @@
  * There are three layers: {@link queryShell} retries {@link queryShellOnce}, which selects the metas for {@link runShellQuery}.
  */
 import { setTimeout as pause } from "node:timers/promises";
-import { listHostNames } from "../../arguments/hosts";
 import { CommandFailed, HostUnreachable, UnknownHost } from "../../engine/errors";
 import type { Host, RunResult } from "../../host/contract";
 import { pingScript } from "../../host/reachable";
 import { defineScript, renderCommand } from "../../host/script";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import type { PegasusArgs } from "./args";
+import { restrictCommandToMetas } from "./cluster-option";
 import type { ShellAnswer } from "./read/answer";
 import { parseShellOutput, type Reader } from "./read/shell";
 import { selectQueryableMetas } from "./running-metas";
-
-/** Where the shell is run: on a host, or on the operator's machine if `on` is absent. */
-export interface ShellLocation {
-  /** The user's command line that starts the shell, such as `./run.sh shell --cluster meta1:34601`. */
-  readonly run: string;
-  readonly on?: string;
-  /** Fallback hosts; absent if the user has chosen where the shell runs. */
-  readonly others?: readonly string[];
-  readonly metas: readonly MetaEndpoint[];
-}
-
-export interface MetaEndpoint {
-  /** The name of the meta's host. */
-  readonly name: string;
-  readonly port: number;
-  /** Every `host:port` by which Pegasus or `--cluster` may refer to this meta. */
-  readonly names: readonly string[];
-}
-
-/**
- * A `shell` given as a string runs on a meta's host. All meta hosts are listed, because any host may fail during the
- * run.
- * @param first the host to try first
- */
-export function toShellLocation(
-  { shell, metas: hosts }: PegasusArgs,
-  metas: readonly MetaEndpoint[],
-  first?: string,
-): ShellLocation {
-  if (typeof shell !== "string") return { ...shell, metas };
-  const names = listHostNames(hosts);
-  const [on, ...others] = [
-    ...names.filter((name) => name === first),
-    ...names.filter((name) => name !== first),
-  ];
-  return { run: shell, on, others, metas };
-}
+import type { ShellLocation } from "./shell-location";
 
 /**
  * Allows for three commands that each pick a stopped meta three times and hang for 10 s each time, which can happen if
@@ -111,11 +74,12 @@ export async function queryShellOnce<T>(
 ): Promise<ShellAnswer<T>> {
   const { metas } = location;
   const candidates = metas.filter(({ name }) => query.through === undefined || name === query.through);
-  const asked = await selectQueryableMetas(runtime, candidates);
-  if (asked.length === 0) return { ok: false, failure: { kind: "nobody-to-ask" } };
+  const runningMetas = await selectQueryableMetas(runtime, candidates);
+  if (runningMetas.length === 0) return { ok: false, failure: { kind: "nobody-to-ask" } };
+  const excludedMetas = metas.filter((meta) => !runningMetas.includes(meta));
   const shellCommand = restrictCommandToMetas(location.run, {
-    asked,
-    others: metas.filter((meta) => !asked.includes(meta)),
+    wanted: runningMetas.flatMap(({ names }) => names),
+    unwanted: excludedMetas.flatMap(({ names }) => names),
   });
   return runShellQuery(runtime, { ...location, run: shellCommand }, query);
 }
@@ -139,45 +103,13 @@ export const runShell = defineScript<ShellParams>(__dirname, "scripts/run-shell.
   runsUserCommand: true,
 }).returning<RunResult>(({ code, stdout, stderr }) => ({ code, stdout, stderr }));
 
-/**
- * Matches `--cluster a:1,b:1`, `--cluster="a:1"` and `shell -m a:1`, and captures the option and its list. `-m` is run.sh's
- * short form of `--cluster`. It counts only right after `shell`, because other programs have it too.
- */
-const CLUSTER_OPTION = /((?:--cluster(?:=|\s+)|\bshell\s+-m\s+)["']?)([\w.,:[\]-]+)/g;
-
-/** Returns the entries of the command's `--cluster` list. */
-export function listClusterOption(run: string): string[] {
-  return [...run.matchAll(CLUSTER_OPTION)].flatMap(([, , list = ""]) => list.split(","));
-}
-
-/**
- * Rewrites the command's `--cluster` list so that the shell contacts only the `asked` metas. That also drops a lost
- * meta that is no longer declared. If the list names none of the `asked` metas, only the `others` are removed from it.
- * If that would leave nothing, the list stays as it is.
- */
-export function restrictCommandToMetas(
-  run: string,
-  metas: Readonly<Record<"asked" | "others", readonly Pick<MetaEndpoint, "names">[]>>,
-): string {
-  const isAmong = (group: keyof typeof metas, meta: string) =>
-    metas[group].some(({ names }) => names.includes(meta));
-  return run.replace(CLUSTER_OPTION, (whole, option: string, list: string) => {
-    const listed = list.split(",");
-    const askedOnly = listed.filter((meta) => isAmong("asked", meta));
-    if (askedOnly.length > 0) return `${option}${askedOnly.join(",")}`;
-    const withoutOthers = listed.filter((meta) => !isAmong("others", meta));
-    if (withoutOthers.length > 0) return `${option}${withoutOthers.join(",")}`;
-    return whole;
-  });
-}
-
 async function executeOnHostOrLocally(
   runtime: RuntimeContext,
   location: ShellLocation,
   { params, timeoutSeconds }: { readonly params: ShellParams; readonly timeoutSeconds: number },
 ): Promise<RunResult> {
   if (location.on !== undefined) {
-    const host = await findReachableHost(runtime, [location.on, ...(location.others ?? [])]);
+    const host = await findReachableHost(runtime, [location.on, ...(location.fallbackHosts ?? [])]);
     return host.exec(runShell, params, { accept: "any", timeoutMs: timeoutSeconds * 1000 });
   }
   try {

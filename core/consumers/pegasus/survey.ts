@@ -8,7 +8,7 @@ import type { MetaFacts, PegasusFacts } from "./facts";
 import type { JournalFacts } from "./history";
 import { computeLeaseWindow, observeLeases, readLeaseSettings, type LeaseWindow } from "./leases";
 import type { ReplicaServer } from "./read/nodes";
-import type { ShellLocation } from "./shell";
+import type { ShellLocation } from "./shell-location";
 
 export interface Survey {
   readonly runtime: RuntimeContext;
@@ -18,12 +18,12 @@ export interface Survey {
   readonly shell: ShellLocation;
 }
 
-type SurveyedFacts = Pick<PegasusFacts, "metas" | "shell" | "fencedBy" | "unfencedMove" | "record">;
+type SurveyedFacts = Pick<PegasusFacts, "metas" | "shell" | "stoppingMoveId" | "unfencedMove" | "record">;
 
 /** Selects the values that become facts unchanged. */
 export function toSurveyedFacts({ metas, shell, journal }: Survey): SurveyedFacts {
-  const { fencedBy, unfencedMove, record } = journal;
-  return { metas, shell, fencedBy, unfencedMove, record };
+  const { stoppingMoveId, unfencedMove, record } = journal;
+  return { metas, shell, stoppingMoveId, unfencedMove, record };
 }
 
 /** A meta whose config.ini was read. */

@@ -10,7 +10,8 @@ import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { formatShellFailure } from "./read/answer";
 import type { App } from "./read/apps";
 import { buildGetQuery, READ_TIMEOUT_SECONDS, type RecordRead } from "./read/get";
-import { queryShell, type ShellLocation } from "./shell";
+import { queryShell } from "./shell";
+import type { ShellLocation } from "./shell-location";
 
 export interface TableRead extends RecordRead {
   readonly id: number;

@@ -16,7 +16,8 @@ import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { formatShellFailure, type ShellFailure } from "./read/answer";
 import type { App } from "./read/apps";
 import { buildAppEnvsQuery, envsSchema, type Envs } from "./read/envs";
-import { queryShell, type ShellLocation } from "./shell";
+import { queryShell } from "./shell";
+import type { ShellLocation } from "./shell-location";
 
 const savedSchema = z.object({
   /** False if the metas have run since the settings were saved, and could not be queried again. */

@@ -10,7 +10,7 @@ import { observeCluster } from "./query-cluster";
 import type { ClusterRecord } from "./record";
 import { namesDestination, type Repointing } from "./repointing";
 import type { MetaPort } from "./running-metas";
-import type { ShellLocation } from "./shell";
+import type { ShellLocation } from "./shell-location";
 import { toFailure, toPermanentFailure, type ClusterObservation } from "./verification-result";
 
 export interface ExpectedCluster {

@@ -1,5 +1,9 @@
 /** Tests what `init` proposes if the old hosts cannot forward, or the target is in use. */
-import { proposeMoveToSharedTarget, proposeStrategyWithoutForwarding, toStackOptions } from "../../../cli/init/choose-strategy";
+import {
+  proposeMoveToSharedTarget,
+  proposeStrategyWithoutForwarding,
+  toStackOptions,
+} from "../../../cli/init/choose-strategy";
 import type { RecognizedConsumer } from "../../../core/consumers/driver";
 import type { Problem } from "../../../core/engine/errors";
 import { checkTargetCanReplicate } from "../../../core/migration/preflight/settings/check-live";
@@ -18,7 +22,9 @@ test("copies the cluster's root once", () => {
   const metas = ["/pegasus/a", "/pegasus/a"].map(buildMeta);
   const proposal = proposeStrategyWithoutForwarding(metas, OBSTACLE!);
   expect(toStackOptions(proposal)).toEqual({ strategy: { kind: "tree", roots: ["/pegasus/a"] } });
-  expect(proposal.notes[0]).toBe("The old addresses cannot be forwarded, because the target has only one host.");
+  expect(proposal.notes[0]).toBe(
+    "The old addresses cannot be forwarded, because the target has only one host.",
+  );
 });
 
 test.each([
@@ -40,7 +46,9 @@ describe("with a target that is in use", () => {
     const consumers = [CLICKHOUSE, ...["/pegasus/b", "/pegasus/a"].map(buildMeta)];
     const proposal = proposeMoveToSharedTarget(consumers, { uses });
     expect(toStackOptions(proposal)).toEqual({ strategy: { kind: "tree", roots: ["/pegasus/a"] } });
-    expect(proposal.notes.join("\n")).toMatch(/in use: it has znodes \(\/app\)[^]*To move \/pegasus\/b too, finalize/);
+    expect(proposal.notes.join("\n")).toMatch(
+      /in use: it has znodes \(\/app\)[^]*To move \/pegasus\/b too, finalize/,
+    );
   });
 
   test("explains why the whole ensemble cannot go there", () => {

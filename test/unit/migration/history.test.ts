@@ -206,14 +206,17 @@ test("a step's last result is kept after an undo, and marked as no longer valid"
   const first = buildRunWithResult("done", { tables: 3 });
   const taken = { ...buildRunWithResult("undone", { tables: 4 }), results: new Map() };
   expect(readHistory([]).findLastResult("record ck")).toBeUndefined();
-  expect(readHistory([first]).findLastResult("record ck")).toEqual({ result: { tables: 3 }, stands: true });
+  expect(readHistory([first]).findLastResult("record ck")).toEqual({
+    result: { tables: 3 },
+    isInEffect: true,
+  });
   expect(readHistory([first, taken]).findLastResult("record ck")).toEqual({
     result: { tables: 4 },
-    stands: false,
+    isInEffect: false,
   });
   expect(readHistory([first, buildMigrationRun()]).findLastResult("record ck")).toEqual({
     result: { tables: 3 },
-    stands: true,
+    isInEffect: true,
   });
 });
 

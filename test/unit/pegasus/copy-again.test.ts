@@ -60,12 +60,12 @@ test("two metas on two ensembles: nothing is copied, and both are named", async 
   const toSearch = (servers: string) =>
     ({
       consumer: "pegasus",
-      fencedBy: "move-1",
+      stoppingMoveId: "move-1",
       repointing: {
         destinationServers: servers,
         originServers: "",
         path: "/config.ini",
-        restoresOriginal: false,
+        isRollback: false,
       },
     }) as const;
   expect(await findMetasOnDestination(runtime, metas, toSearch(JOINED))).toEqual(["m2"]);

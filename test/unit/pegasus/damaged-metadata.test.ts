@@ -1,6 +1,7 @@
 /** Tests a recovery that begins while no meta server runs, and the checks that refuse a recovery that cannot finish. */
 import { pegasus } from "../../../core/consumers/pegasus/driver";
-import { observeMetadata, observeOtherMetas } from "../../../core/consumers/pegasus/metadata";
+import { observeOtherMetas } from "../../../core/consumers/pegasus/lock-queue";
+import { observeMetadata } from "../../../core/consumers/pegasus/metadata";
 import { runShell } from "../../../core/consumers/pegasus/shell";
 import type { ConsumerHistory } from "../../../core/consumers/driver";
 import { listSteps, type JsonObject } from "../../../core/engine/step";
@@ -17,8 +18,8 @@ import { buildPegasusArgs, createPegasusStepContext, handlers, RECORD } from "./
 jest.mock("../../../core/consumers/pegasus/metadata", () => ({
   ...jest.requireActual<object>("../../../core/consumers/pegasus/metadata"),
   observeMetadata: jest.fn(),
-  observeOtherMetas: jest.fn(),
 }));
+jest.mock("../../../core/consumers/pegasus/lock-queue", () => ({ observeOtherMetas: jest.fn() }));
 
 const METAS = ["pg-meta1", "pg-meta2"];
 const CONFIG = "[meta_server]\ncluster_root = /pegasus/onebox\n[zookeeper]\nhosts_list = 10.0.0.1:2181\n";
@@ -80,7 +81,7 @@ async function observeMove(
 const withServerList = (list: string) => CONFIG.replace("[zoo", `server_list = ${list}\n[zoo`);
 
 const findRecord = (record: object | undefined) => (step: string) =>
-  step === "record pegasus" ? { result: record as JsonObject, stands: true } : undefined;
+  step === "record pegasus" ? { result: record as JsonObject, isInEffect: true } : undefined;
 
 const fakeShellAtLevel = (level: string) => () =>
   buildRecordedClusterOutput("shell_cluster_info.txt", "shell_nodes_d.txt")

@@ -1,5 +1,5 @@
 /** Tests when the meta servers may go back to their old metadata after a failed recovery. */
-import { withEnsembleClient } from "../../../core/consumers/pegasus/metadata";
+import { withEnsembleClient } from "../../../core/consumers/pegasus/ensemble-client";
 import { judgeOldMetadata } from "../../../core/consumers/pegasus/old-metadata";
 import type { ClusterRecord } from "../../../core/consumers/pegasus/record";
 import { MigrationError } from "../../../core/engine/errors";
@@ -14,8 +14,8 @@ import { FakeRuntime } from "../runtime";
 import { buildPegasusArgs, fakeEnsembleFromConnectString, RECORD } from "./step-context";
 
 // The fake ensembles have no tree.
-jest.mock("../../../core/consumers/pegasus/metadata", () => ({
-  ...jest.requireActual<object>("../../../core/consumers/pegasus/metadata"),
+jest.mock("../../../core/consumers/pegasus/ensemble-client", () => ({
+  ...jest.requireActual<object>("../../../core/consumers/pegasus/ensemble-client"),
   withEnsembleClient: jest.fn(),
 }));
 

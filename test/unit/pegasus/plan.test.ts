@@ -57,8 +57,12 @@ function buildFacts(method: "copy" | "recover", originHasNewest = true): Offline
   return { ...offline, metas, record, originHasNewest };
 }
 
-const LEADER_FACTS = { source: "leader", hasIntactTables: false, lostTableDeletions: [] } as const;
-const NO_LEADER_FACTS = { source: "no leader", whyNoCluster: "no answer", areMetasDown: false } as const;
+const LEADER_FACTS = { obtainedFrom: "leader", hasIntactTables: false, lostTableDeletions: [] } as const;
+const NO_LEADER_FACTS = {
+  obtainedFrom: "no leader",
+  whyNoCluster: "no answer",
+  areMetasDown: false,
+} as const;
 
 const TREE = { strategy: "tree", roots: ["/"] } as const;
 const BACK = { ...TREE, to: "source" } as const;
@@ -267,8 +271,8 @@ test("a recovery whose result was not journaled is planned again", () => {
 });
 
 test("a copy is refused while a recovery is half done, because the destination's root is empty", () => {
-  const findProblems = (by: "copy" | "recover", fencedBy?: string) =>
-    checkPegasus(buildMove("copy", { ...buildFacts(by), fencedBy }, {}), false).map(
+  const findProblems = (by: "copy" | "recover", stoppingMoveId?: string) =>
+    checkPegasus(buildMove("copy", { ...buildFacts(by), stoppingMoveId }, {}), false).map(
       (problem) => problem.message,
     );
   expect(findProblems("recover", "move-1")).toEqual([
@@ -337,14 +341,18 @@ describe("what a recovery would lose", () => {
     const unknown = [expect.stringContaining("an unknown part of the metadata")];
     expect(findProblems({ lostTableDeletions: [] })).toEqual(unknown);
     expect(
-      findProblems({ lostTableDeletions: [], fencedBy: "move-1", record: buildFacts("copy").record }),
+      findProblems({ lostTableDeletions: [], stoppingMoveId: "move-1", record: buildFacts("copy").record }),
     ).toEqual(unknown);
   });
 
   test("does not block a rollback that recovers nothing, or a recovery that is under way", () => {
     expect(findProblems({ ...lossy, originHasNewest: false })).toEqual([]);
     expect(
-      findProblems({ lostTableDeletions: [], fencedBy: "move-1", record: buildFacts("recover").record }),
+      findProblems({
+        lostTableDeletions: [],
+        stoppingMoveId: "move-1",
+        record: buildFacts("recover").record,
+      }),
     ).toEqual([]);
   });
 });

@@ -1,6 +1,6 @@
 /** Tests what each answer of `recover` leads to, and that the step notices a dead meta server without the shell. */
+import { withEnsembleClient } from "../../../core/consumers/pegasus/ensemble-client";
 import { stopService } from "../../../core/consumers/pegasus/meta-service";
-import { withEnsembleClient } from "../../../core/consumers/pegasus/metadata";
 import { Consent } from "../../../core/engine/consent";
 import { runShell } from "../../../core/consumers/pegasus/shell";
 import { StepHadNoEffect } from "../../../core/engine/execute";
@@ -16,8 +16,8 @@ jest.mock("../../../core/consumers/pegasus/meta-service", () => ({
   stopService: jest.fn(),
 }));
 // The fake ensembles have no tree.
-jest.mock("../../../core/consumers/pegasus/metadata", () => ({
-  ...jest.requireActual<object>("../../../core/consumers/pegasus/metadata"),
+jest.mock("../../../core/consumers/pegasus/ensemble-client", () => ({
+  ...jest.requireActual<object>("../../../core/consumers/pegasus/ensemble-client"),
   withEnsembleClient: jest.fn(),
 }));
 

@@ -122,7 +122,7 @@ describe("the plan", () => {
     const { runtime } = fakeCluster();
     const past: Partial<ConsumerHistory> = {
       placement: { on: "target" },
-      findLastResult: () => ({ result: RECORD as unknown as JsonObject, stands: true }),
+      findLastResult: () => ({ result: RECORD as unknown as JsonObject, isInEffect: true }),
     };
     const checkRepair = async (route: Partial<Route>, allowIncompleteMetadata = false) => {
       const move = await observeMove(route, { method: "copy", past, runtime });

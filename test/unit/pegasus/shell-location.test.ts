@@ -2,23 +2,19 @@
  * Tests on which host a cluster's shell runs. A plain command may run on any reachable meta host, but if the user names
  * a host, only that host is used.
  */
+import type { ShellLocation } from "../../../core/consumers/pegasus/shell-location";
 import { HostUnreachable } from "../../../core/engine/errors";
 import { pegasusSchema } from "../../../core/consumers/pegasus/args";
 import { buildOfflineFacts } from "../../../core/consumers/pegasus/offline-facts";
 import { CLUSTER_INFO } from "../../../core/consumers/pegasus/read/cluster-info";
-import {
-  queryShell,
-  queryShellOnce,
-  runShell,
-  type ShellLocation,
-} from "../../../core/consumers/pegasus/shell";
+import { queryShell, queryShellOnce, runShell } from "../../../core/consumers/pegasus/shell";
 import { FakeRuntime } from "../runtime";
 import { readRecordedShellRun } from "./recorded";
 import { fakeMeta } from "./fake-meta";
 
 const NAMES = ["pg-meta1", "pg-meta2", "pg-meta3"];
 const metas = NAMES.map((name) => ({ name, port: 34601, names: [`${name}:34601`] }));
-const PLACE = { run: "run.sh shell", on: "pg-meta1", others: ["pg-meta2", "pg-meta3"] };
+const PLACE = { run: "run.sh shell", on: "pg-meta1", fallbackHosts: ["pg-meta2", "pg-meta3"] };
 const ANYWHERE: ShellLocation = { ...PLACE, metas };
 
 /** Hosts whose shell answers `cluster_info`. */
@@ -91,7 +87,7 @@ test("does not repeat a command on another host if the connection was lost while
 test("names every host with its failure and a fix if no host can run the shell", async () => {
   const runtime = fakeMetaHosts("pg-meta2");
   runtime.host("pg-meta2").down = "no route";
-  await expect(queryClusterInfo(runtime, { ...ANYWHERE, others: ["pg-meta2"] })).rejects.toThrow(
+  await expect(queryClusterInfo(runtime, { ...ANYWHERE, fallbackHosts: ["pg-meta2"] })).rejects.toThrow(
     "pg-meta1, pg-meta2: cannot run Pegasus's shell on any host (pg-meta1: removed from the arguments; pg-meta2: no route). " +
       "Bring one of them back, or name another host with Pegasus's tools in shell: { run, on }. Then run the same command again.",
   );

@@ -2,12 +2,10 @@
  * Tests which metas the shell may query. The shell picks a meta at random, and a stopped meta costs more time than the
  * leases allow.
  */
+import { restrictCommandToMetas } from "../../../core/consumers/pegasus/cluster-option";
 import { GET_META_LEVEL } from "../../../core/consumers/pegasus/read/meta-level";
-import {
-  queryShell,
-  restrictCommandToMetas,
-  type ShellLocation,
-} from "../../../core/consumers/pegasus/shell";
+import { queryShell } from "../../../core/consumers/pegasus/shell";
+import type { ShellLocation } from "../../../core/consumers/pegasus/shell-location";
 import { DialFailed } from "../../../core/host/contract";
 import { createFixedHttpStream } from "../clickhouse/fake-server";
 import { FakeRuntime } from "../runtime";
@@ -18,7 +16,7 @@ const METAS = ["pg-meta1", "pg-meta2"].map((name) => ({ name, port: 34601, names
 const PLACE: ShellLocation = {
   run: "run.sh shell --cluster pg-meta1:34601,pg-meta2:34601",
   on: "pg-meta1",
-  others: ["pg-meta2"],
+  fallbackHosts: ["pg-meta2"],
   metas: METAS,
 };
 
@@ -121,13 +119,11 @@ test.each([
   ["run.sh shell --cluster $METAS", "run.sh shell --cluster $METAS"],
   ["run.sh shell --cluster b:1", "run.sh shell --cluster b:1"],
 ])("removes the meta b from %s", (run, without) => {
-  expect(restrictCommandToMetas(run, { asked: [], others: [{ names: ["b:1", "10.0.0.2:1"] }] })).toBe(
-    without,
-  );
+  expect(restrictCommandToMetas(run, { wanted: [], unwanted: ["b:1", "10.0.0.2:1"] })).toBe(without);
 });
 
 test("a lost meta that is no longer declared is removed too", () => {
-  const metas = { asked: [{ names: ["a:1"] }], others: [] };
+  const metas = { wanted: ["a:1"], unwanted: [] };
   expect(restrictCommandToMetas("run.sh shell --cluster lost:1,a:1", metas)).toBe(
     "run.sh shell --cluster a:1",
   );

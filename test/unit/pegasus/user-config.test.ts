@@ -11,7 +11,7 @@ const ARGS = {
   path: PATH,
   destinationServers: "10.0.0.1:2181,10.0.0.2:2181",
   originServers: "10.0.1.1:2181,10.0.1.2:2181",
-  restoresOriginal: true,
+  isRollback: true,
 };
 const RESOLVES: Readonly<Record<string, string>> = {
   "zk-old1": "10.0.0.1",

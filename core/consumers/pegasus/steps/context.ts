@@ -8,7 +8,7 @@ import type { ConsumerStepContext } from "../../define-step";
 import type { PegasusArgs } from "../args";
 import type { Meta } from "../meta-service";
 import { requireRecord } from "../record";
-import { toShellLocation, type MetaEndpoint, type ShellLocation } from "../shell";
+import { toShellLocation, type MetaEndpoint, type ShellLocation } from "../shell-location";
 import type { SettingsLocation } from "../table-settings";
 import type { clusterParams, metaParams, recordedParams, recoveryParams } from "./params";
 

@@ -45,7 +45,7 @@ export function copyAgainStep(
   return copyAgain.step(pegasus, {
     id: `copy again ${consumer.name}`,
     host: facts.metas[0]?.name,
-    params: { ...znodes, since: facts.fencedBy },
+    params: { ...znodes, since: facts.stoppingMoveId },
   });
 }
 

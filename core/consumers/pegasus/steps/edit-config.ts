@@ -128,7 +128,7 @@ function reverseEdit({ file, repointing, recoveryFlag }: ConfigEdit): ConfigEdit
       path: repointing.path,
       destinationServers: repointing.originServers,
       originServers: repointing.destinationServers,
-      restoresOriginal: !repointing.restoresOriginal,
+      isRollback: !repointing.isRollback,
     },
     // Whether the edit has switched the flag on or off, the undo leaves it off.
     recoveryFlag: recoveryFlag === "keep" ? "keep" : "off",

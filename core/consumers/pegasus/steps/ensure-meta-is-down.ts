@@ -1,11 +1,13 @@
 /**
  * The first step of repointing a Pegasus cluster whose meta servers ("metas") a move has stopped: ensures that one meta
- * is still stopped. If the meta has been started since, the step records which ensemble it has used, so that
- * `copy-again.ts` can copy its writes, and then stops it again.
+ * is still stopped. If the meta has been started since, the step adds the ensemble that it has used to a list of
+ * _unexpected starts_ on the host, so that `copy-again.ts` can copy its writes. The step then stops the meta again.
  *
  * Such a start has two usual causes. The host may have rebooted. Or the host has *auto-restarted* the meta, which it does
  * for the primary of a copy if this program falls silent (`../meta-service.ts`). Either way the meta has loaded the
- * config.ini of that moment, which names the destination if an interrupted repointing had already edited it.
+ * config.ini of that moment, which names the destination if an interrupted repointing had already edited it. An
+ * auto-restart leaves a copy of that file behind, its _trace_, until the meta is next stopped or started by this
+ * program.
  */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
@@ -50,7 +52,7 @@ export function ensureMetaIsDownStep(
   return ensureMetaIsDown.step(pegasus, {
     id: getMetaDownStepId(meta.name),
     host: meta.name,
-    params: { ...toMetaParams(pegasus, { autoRestarts }), since: pegasus.facts.fencedBy },
+    params: { ...toMetaParams(pegasus, { autoRestarts }), since: pegasus.facts.stoppingMoveId },
     holdsUntil: staysDownUntil,
   });
 }
@@ -72,7 +74,7 @@ export const ensureMetaIsDown = definePegasusStep({
     // A pending auto-restart is blocked, because it could otherwise start the meta just after this observation.
     const stopped = await observeStoppedAndBlockRestart(meta);
     if (!stopped.done) return stopped;
-    // The meta may have been auto-restarted, and have exited again. `apply` must then still record where it ran.
+    // The meta may have been auto-restarted, and have exited again. Its trace shows that, and `apply` must then still run.
     const hostsListAtAutoRestart = await readAutoRestartHostsList(meta);
     if (hostsListAtAutoRestart !== undefined)
       return { done: false, found: `it has run with hosts_list ${hostsListAtAutoRestart}` };
@@ -83,44 +85,50 @@ export const ensureMetaIsDown = definePegasusStep({
     for (const hostsList of await findUsedHostsLists(context))
       await recordUnexpectedStart(context.runtime, toStoppedServer(context), hostsList);
     const servedSeconds = meta.args.autoRestarts ? await observeUptime(meta.host, meta.args.port) : undefined;
+    // This also erases the trace of an auto-restart, which is why the starts are recorded first. `observe` then passes.
     await stopService(meta);
     return { ...(await readRecordedStarts(context)), servedSeconds };
   },
 });
 
-/**
- * Returns each `hosts_list` that the meta may have used. A list that names the destination is replaced with the
- * destination's connect string. Duplicates do no harm, because the record on the host keeps each list once.
- */
+/** Returns the `hosts_list` of each start that may have happened. One start may be listed twice, and is recorded once. */
 async function findUsedHostsLists(context: DownContext): Promise<string[]> {
   const meta = getStepMetaServer(context);
   const repointing = toRepointing(context);
-  const [loaded, hostsListAtAutoRestart] = await Promise.all([
+  const [runningProcess, hostsListInTrace] = await Promise.all([
     observeLoadedConfig(meta.host, meta.args.port, repointing),
     readAutoRestartHostsList(meta),
   ]);
 
-  // The best evidence of the meta's last start is its process, then the record of an auto-restart, and then its file.
-  const hostsLists = [loaded?.hostsList ?? hostsListAtAutoRestart ?? (await readHostsListFromFile(context))];
-  // An auto-restart counts in any case, because it may have preceded the start of the process that runs now.
-  if (hostsListAtAutoRestart !== undefined) hostsLists.push(hostsListAtAutoRestart);
-  // If the process has no connection and its file was edited after its start, it may have loaded the old ensemble.
-  if (loaded && !loaded.isCertain) hostsLists.push(repointing.originServers);
+  const hostsLists: string[] = [];
+  // The last start.
+  if (runningProcess) hostsLists.push(runningProcess.hostsList);
+  else hostsLists.push(hostsListInTrace ?? (await readHostsListFromFile(context)));
+  // An auto-restart, which may have been followed by another start, as after a reboot.
+  if (hostsListInTrace !== undefined) hostsLists.push(hostsListInTrace);
+  // If the process has no connection, and its file was edited after its start, it may have loaded the old ensemble.
+  if (runningProcess && !runningProcess.isCertain) hostsLists.push(repointing.originServers);
 
-  const normalize = async (hostsList: string) => {
-    const isDestination = await namesDestination(hostsList, repointing, context);
-    return isDestination ? repointing.destinationServers : hostsList;
-  };
-  return Promise.all(hostsLists.map(normalize));
+  return Promise.all(hostsLists.map((hostsList) => normalizeHostsList(context, hostsList)));
 }
 
-/** Reads `hosts_list` from config.ini, as a fallback for a meta that has exited and can no longer be inspected. */
+/** Reads `hosts_list` from config.ini, as the last resort for a meta that has exited without leaving a trace. */
 async function readHostsListFromFile({ host, consumer }: DownContext): Promise<string> {
   const config = await host.readFile(consumer.configPath);
   return config ? readZooKeeperSettings(config).hostsList : "unknown";
 }
 
-/** The result comes from the record on the host, so that it includes the starts that interrupted runs have found. */
+/**
+ * In a rollback, the file may name the destination by the user's own host names. `copy-again.ts` resolves no names, so
+ * such a list is replaced with the destination's connect string.
+ */
+async function normalizeHostsList(context: DownContext, hostsList: string): Promise<string> {
+  const repointing = toRepointing(context);
+  const isDestination = await namesDestination(hostsList, repointing, context);
+  return isDestination ? repointing.destinationServers : hostsList;
+}
+
+/** The result comes from the list on the host, so that it includes the starts that interrupted runs have found. */
 async function readRecordedStarts(context: DownContext): Promise<z.output<typeof result>> {
   const starts = await readUnexpectedStarts(context.runtime, toStoppedServer(context));
   return starts ? { ranOn: starts.on, settled: starts.settled } : {};

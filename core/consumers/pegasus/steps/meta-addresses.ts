@@ -10,7 +10,7 @@ import { ask, type Answer } from "../../../engine/ask";
 import type { ConsumerStepContext } from "../../define-step";
 import type { PegasusArgs } from "../args";
 import { observeMetaNames } from "../server-names";
-import type { MetaEndpoint } from "../shell";
+import type { MetaEndpoint } from "../shell-location";
 import { clusterParams } from "./params";
 
 type AnyStepContext = ConsumerStepContext<PegasusArgs, object>;

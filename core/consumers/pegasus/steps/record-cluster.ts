@@ -7,19 +7,19 @@
  * already stopped the metas, or a rollback rescues a broken cluster. An earlier record is then reused
  * (`earlier-records.ts`), unless the cluster has to be healthy, as at the start of a migration:
  *
- * | situation                                   | if it has to be healthy | otherwise  |
- * | ------------------------------------------- | ----------------------- | ---------- |
- * | every meta is stopped                       | reuse                   | reuse      |
- * | a meta runs, but no leader answers          | refuse                  | reuse      |
- * | the answer names no declared meta as leader | refuse                  | reuse      |
- * | a declared meta leads                       | new record              | new record |
+ * | situation           | meaning                                     | if it has to be healthy | otherwise  |
+ * | ------------------- | ------------------------------------------- | ----------------------- | ---------- |
+ * | `all stopped`       | no meta runs                                | reuse                   | reuse      |
+ * | `no answer`         | a meta runs, but no leader answers          | refuse                  | reuse      |
+ * | `undeclared leader` | the answer names no declared meta as leader | refuse                  | reuse      |
+ * | `declared leader`   | a declared meta leads                       | new record              | new record |
  */
 import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
-import { isFenced, type PegasusMove } from "../facts";
+import { wereMetasStoppedEarlier, type ClusterState, type PegasusMove } from "../facts";
 import { leaseSchema, readLeaseSettings } from "../leases";
 import { overwritingParams, refuseOverwriting, toOverwritingParams } from "../overwriting";
 import { observeCluster, type ClusterReport } from "../query-cluster";
@@ -30,16 +30,24 @@ import { areAllMetasDown } from "../running-metas";
 import { findAnyConfig } from "../znodes";
 import { getShellLocation, listDeclaredMetas, type Context } from "./context";
 import { definePegasusStep } from "./define";
-import { reuseWhileMetasDown, reuseWithoutLeader, type EarlierRecords } from "./earlier-records";
+import {
+  adaptRecordToMove,
+  chooseRecordToReuse,
+  findRecordOfThisRun,
+  findRecordOfUnfinishedMove,
+  type EarlierRecords,
+} from "./earlier-records";
 import { clusterParams, toClusterParams } from "./params";
 import { locateRecordFile, readSavedRecord, writeRecordFile } from "./record-file";
 import { recordRunningCluster } from "./record-running-cluster";
+import { markSavedSettingsOutdated } from "./record-settings";
 
 /**
  * How long to wait for replica servers to report as ALIVE to a restarted meta. That normally takes one 3 s heartbeat.
  */
 const BEACON_TIMEOUT_MS = 30_000;
 
+/** The keys are stored in plans, and cannot be renamed. {@link readParams} gives them clearer names. */
 const params = clusterParams.extend({
   // These include `since`, the id of an earlier move that has stopped the metas and is still unfinished.
   ...overwritingParams.shape,
@@ -52,17 +60,27 @@ const params = clusterParams.extend({
 });
 type RecordContext = Context<typeof params>;
 
+function readParams({ params: stored }: RecordContext) {
+  return {
+    mustBeHealthy: stored.strict,
+    recordInPlan: stored.earlier,
+    assumedLease: stored.lease,
+    hasUnfinishedMove: stored.since !== undefined,
+  };
+}
+
 export function recordClusterStep(pegasus: PegasusMove, { toleratesIllHealth = false } = {}): Step {
   const { consumer, facts, to } = pegasus;
   // Neither a rollback nor a cluster whose metas an earlier move has stopped can be expected to be healthy.
-  const isStartOfMigration = to.side === "target" && !isFenced(facts);
+  const isStartOfMigration = to.side === "target" && !wereMetasStoppedEarlier(facts);
+  const mustBeHealthy = isStartOfMigration && !toleratesIllHealth;
   return recordCluster.step(pegasus, {
     id: getRecordStepId(consumer.name),
     host: facts.shell.on,
     params: {
       ...toClusterParams(pegasus),
       ...toOverwritingParams(pegasus),
-      strict: isStartOfMigration && !toleratesIllHealth,
+      strict: mustBeHealthy,
       earlier: facts.record,
       lease: readLeaseSettings(findAnyConfig(facts)),
     },
@@ -85,57 +103,60 @@ export const recordCluster = definePegasusStep({
   apply: recordOrReuse,
 });
 
+type Situation =
+  | { readonly kind: "all stopped" }
+  | { readonly kind: "no answer"; readonly reason: string }
+  | { readonly kind: "undeclared leader" | "declared leader"; readonly cluster: ClusterState };
+
 async function recordOrReuse(context: RecordContext): Promise<ClusterRecord> {
-  const { strict: mustBeHealthy, lease: assumedLease } = context.params;
-  const metas = listDeclaredMetas(context);
-  const earlier = await readEarlierRecords(context);
+  const { mustBeHealthy } = readParams(context);
+  const earlierRecords = await readEarlierRecords(context);
   // Record nothing if the move's copy would overwrite what a meta has written to the destination.
-  await refuseOverwriting(context, metas);
+  await refuseOverwriting(context, listDeclaredMetas(context));
 
-  if (await areAllMetasDown(context.runtime, metas)) {
-    const reused = await reuseWhileMetasDown(context, earlier);
-    if (!reused) throw noMetaRunsError();
-    return reused;
+  const situation = await observeSituation(context);
+  switch (situation.kind) {
+    case "all stopped":
+      return reuseWhileAllStopped(context, earlierRecords);
+    case "no answer":
+      if (mustBeHealthy) throw noMetaLeadsError(situation.reason);
+      return reuseWithoutLeader(context, earlierRecords, situation.reason);
+    case "undeclared leader":
+      // `makeNewRecord` begins by checking the cluster, and so refuses with exactly what is wrong.
+      if (mustBeHealthy) return makeNewRecord(context, situation.cluster, earlierRecords);
+      return reuseWithoutLeader(context, earlierRecords, "no meta server leads");
+    case "declared leader":
+      return makeNewRecord(context, situation.cluster, earlierRecords);
   }
-
-  const report = await observeClusterOnceNodesReport(context);
-  if (!report.ok) {
-    if (mustBeHealthy) throw noMetaLeadsError(report.reason);
-    return reuseOrRefuse(context, earlier, report.reason);
-  }
-  // If the cluster has to be healthy, `recordRunningCluster` refuses this case, and says exactly what is wrong.
-  const hasDeclaredLeader = report.cluster.primary !== undefined;
-  if (!hasDeclaredLeader && !mustBeHealthy) return reuseOrRefuse(context, earlier, "no meta server leads");
-
-  const record = await recordRunningCluster(context, report.cluster, {
-    earlier,
-    mustBeHealthy,
-    assumedLease,
-  });
-  await writeRecordFile(locateRecordFile(context), record, context);
-  return record;
 }
 
+/** An earlier record may be in the plan, or in the file on a meta's host. */
 async function readEarlierRecords(context: RecordContext): Promise<EarlierRecords> {
-  const { earlier: atPlanning, since: unfinishedMoveId } = context.params;
+  const { recordInPlan, hasUnfinishedMove } = readParams(context);
   const saved = await readSavedRecord(locateRecordFile(context));
   return {
-    atPlanning,
-    ofUnfinishedMove: unfinishedMoveId === undefined ? undefined : atPlanning,
-    inFile: saved?.record,
-    ofThisRun: saved?.run === context.run ? saved.record : undefined,
+    inPlan: recordInPlan && { record: recordInPlan, isOfUnfinishedMove: hasUnfinishedMove },
+    inFile: saved && { record: saved.record, isOfThisRun: saved.run === context.run },
   };
+}
+
+async function observeSituation(context: RecordContext): Promise<Situation> {
+  if (await areAllMetasDown(context.runtime, listDeclaredMetas(context))) return { kind: "all stopped" };
+  const report = await observeClusterAfterNodesRejoin(context);
+  if (!report.ok) return { kind: "no answer", reason: report.reason };
+  const { cluster } = report;
+  return { kind: cluster.primary === undefined ? "undeclared leader" : "declared leader", cluster };
 }
 
 /**
  * Asks the leader for the cluster's state, normally once. Before a recovery, it asks until every replica server that was
  * ALIVE is ALIVE again. The metadata is rebuilt from only those servers, and they take time to report to a restarted meta.
  */
-async function observeClusterOnceNodesReport(context: RecordContext): Promise<ClusterReport> {
+async function observeClusterAfterNodesRejoin(context: RecordContext): Promise<ClusterReport> {
   const { runtime, consumer } = context;
   const shell = getShellLocation(context);
   const metas = listDeclaredMetas(context);
-  const earlierNodes = context.params.earlier?.nodes ?? [];
+  const earlierNodes = readParams(context).recordInPlan?.nodes ?? [];
   const expectedNodes = consumer.method === "recover" ? listAliveAddresses(earlierNodes) : [];
   const observeNodes = async () => {
     const report = await observeCluster(runtime, shell, metas);
@@ -146,15 +167,51 @@ async function observeClusterOnceNodesReport(context: RecordContext): Promise<Cl
   return report;
 }
 
-/** @param reason why no new record can be made, for the error if there is none to reuse */
-async function reuseOrRefuse(
+async function makeNewRecord(
+  context: RecordContext,
+  cluster: ClusterState,
+  earlierRecords: EarlierRecords,
+): Promise<ClusterRecord> {
+  const { mustBeHealthy, assumedLease } = readParams(context);
+  const record = await recordRunningCluster(context, cluster, {
+    mustBeHealthy,
+    assumedLease,
+    recordOfThisRun: findRecordOfThisRun(earlierRecords),
+    recordOfUnfinishedMove: findRecordOfUnfinishedMove(earlierRecords),
+  });
+  await writeRecordFile(locateRecordFile(context), record, context);
+  return record;
+}
+
+async function reuseWhileAllStopped(
   context: Context,
-  earlier: EarlierRecords,
+  earlierRecords: EarlierRecords,
+): Promise<ClusterRecord> {
+  const record = chooseRecordToReuse(earlierRecords, "all stopped");
+  if (!record) throw noMetaRunsError();
+  return reuseRecord(context, record, earlierRecords);
+}
+
+/** @param reason why no new record can be made, for the error if there is none to reuse */
+async function reuseWithoutLeader(
+  context: Context,
+  earlierRecords: EarlierRecords,
   reason: string,
 ): Promise<ClusterRecord> {
-  const reused = await reuseWithoutLeader(context, earlier);
-  if (!reused) throw noMetaLeadsError(reason);
-  return reused;
+  const record = chooseRecordToReuse(earlierRecords, "running without a leader");
+  if (!record) throw noMetaLeadsError(reason);
+  return reuseRecord(context, record, earlierRecords);
+}
+
+async function reuseRecord(
+  context: Context,
+  record: ClusterRecord,
+  earlierRecords: EarlierRecords,
+): Promise<ClusterRecord> {
+  // The tables' settings are saved on the hosts with each new record, so they are current only if this run has made one.
+  if (!findRecordOfThisRun(earlierRecords))
+    await markSavedSettingsOutdated(context, findRecordOfUnfinishedMove(earlierRecords));
+  return adaptRecordToMove(record, earlierRecords, context);
 }
 
 function noMetaRunsError(): MigrationError {

@@ -1,9 +1,11 @@
 /**
  * Makes a new record of a Pegasus cluster (`../record.ts`) from what its leading meta server ("meta") reports, for the
- * step in `record-cluster.ts`.
+ * step in `record-cluster.ts`:
  *
- * An interrupted move may already have disturbed the cluster, for example by lowering its meta level. The values that
- * such a move can have changed are therefore carried over from the record that was made before it.
+ * 1. Refuse a cluster that is not fit to be stopped.
+ * 2. Observe what the report lacks: the replica servers' leases, and the configured meta level.
+ * 3. Save the tables' settings on the metas' hosts.
+ * 4. If an interrupted move has disturbed the cluster, keep the values from before that move.
  */
 import { MigrationError, Refusal } from "../../../engine/errors";
 import { findHealthProblems } from "../check-cluster";
@@ -15,31 +17,41 @@ import { readConfiguredLevel } from "../level";
 import { isWritable } from "../read/findings";
 import type { ClusterRecord } from "../record";
 import { getShellLocation, listDeclaredMetas, type Context } from "./context";
-import type { EarlierRecords } from "./earlier-records";
 import { recordTableSettings } from "./record-settings";
 import { getTryReadsStepId, tryReads } from "./try-reads";
 import { requireTablesSynced } from "./wait-for-table-sync";
 
 interface RecordingOptions {
-  readonly earlier: EarlierRecords;
   readonly mustBeHealthy: boolean;
   /** The lease settings of a replica server that does not report its own. */
   readonly assumedLease: Lease;
+  /** The record that this run has made before it was interrupted and began again, if that has happened. */
+  readonly recordOfThisRun: ClusterRecord | undefined;
+  /** The record of an earlier move that has stopped the metas, if their repointing has not finished. */
+  readonly recordOfUnfinishedMove: ClusterRecord | undefined;
 }
 
 export async function recordRunningCluster(
   context: Context,
   cluster: ClusterState,
-  { earlier, mustBeHealthy, assumedLease }: RecordingOptions,
+  { mustBeHealthy, assumedLease, recordOfThisRun, recordOfUnfinishedMove }: RecordingOptions,
 ): Promise<ClusterRecord> {
+  // Before a recovery, an earlier step has waited until the replica servers know of every change to a table. No table may
+  // have changed since. In any other move this checks nothing.
   requireTablesSynced(context, cluster.apps);
   if (mustBeHealthy) requireHealthyAsDeclared(context, cluster);
+
   const observed = await observeRecord(context, cluster, assumedLease);
   await recordTableSettings(context, cluster, {
     areRequired: mustBeHealthy,
-    unfinishedMove: earlier.ofUnfinishedMove,
+    unfinishedMove: recordOfUnfinishedMove,
   });
-  return carryOverEarlierValues(observed, earlier);
+
+  const recordBeforeInterruption = recordOfThisRun ?? recordOfUnfinishedMove;
+  const record = recordBeforeInterruption
+    ? keepUndisturbedValues(observed, recordBeforeInterruption)
+    : observed;
+  return { ...record, stoppedAt: findStartOfOngoingPause(observed, recordOfUnfinishedMove) };
 }
 
 /** @throws if the declared metas are not those of the cluster, or if a partition is not fully healthy */
@@ -62,6 +74,8 @@ async function observeRecord(
 ): Promise<ClusterRecord> {
   const { runtime, consumer } = context;
   const metas = listDeclaredMetas(context);
+  // The fallbacks for `firstMeta` and `primary` only satisfy the types. The arguments have at least one meta, and a cluster
+  // without a declared leader has been refused by now, or is not recorded at all.
   const firstMeta = metas[0]?.name ?? "";
 
   // A replica server keeps serving without a meta until its *lease* expires. Part of that time is needed to find a
@@ -91,25 +105,28 @@ async function observeRecord(
   };
 }
 
-function carryOverEarlierValues(
+/** @param beforeInterruption may come from a file on a host, which is not validated, and so may lack a field */
+function keepUndisturbedValues(
   observed: ClusterRecord,
-  { ofThisRun, ofUnfinishedMove }: EarlierRecords,
+  beforeInterruption: Partial<ClusterRecord>,
 ): ClusterRecord {
-  // If clients have not been served since an unfinished move stopped the metas, their pause must count from that stop.
-  const isStillPaused = ofUnfinishedMove !== undefined && !isWritable(observed.apps);
-  const stoppedAt = isStillPaused ? ofUnfinishedMove.stoppedAt : undefined;
-
-  // The record from before the interruption: of this run if it has begun again, or else of the unfinished move.
-  const undisturbed: Partial<ClusterRecord> = ofThisRun ?? ofUnfinishedMove ?? {};
   return {
     ...observed,
-    // A run that begins again would find the level `blind`, which it has set itself. After an interrupted repointing,
-    // the metas have the level from their config.ini. Neither is the level that the operator had set.
-    level: undisturbed.level ?? observed.level,
+    // The observed level may not be the operator's. A later step of the move sets the level `blind`, and a meta that was
+    // restarted has the level from its config.ini.
+    level: beforeInterruption.level ?? observed.level,
     // The verification accepts the level `freezed` if either record has found the cluster at that level.
-    freezed: observed.freezed || undisturbed.freezed === true,
+    freezed: observed.freezed || beforeInterruption.freezed === true,
     // After an interrupted repointing, a table may be unreadable only because the cluster has not recovered yet.
-    readable: undisturbed.readable ?? observed.readable,
-    stoppedAt,
+    readable: beforeInterruption.readable ?? observed.readable,
   };
+}
+
+/** If clients have not been served since an unfinished move stopped the metas, their pause must count from that stop. */
+function findStartOfOngoingPause(
+  observed: ClusterRecord,
+  recordOfUnfinishedMove: ClusterRecord | undefined,
+): string | undefined {
+  if (!recordOfUnfinishedMove || isWritable(observed.apps)) return undefined;
+  return recordOfUnfinishedMove.stoppedAt;
 }

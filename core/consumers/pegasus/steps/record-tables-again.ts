@@ -8,10 +8,11 @@
  */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
+import { withEnsembleClient } from "../ensemble-client";
 import type { PegasusMove } from "../facts";
-import { readTables, toTableSettings, withEnsembleClient, type TableZnode } from "../metadata";
 import { tableLayoutSchema, type TableLayout } from "../read/apps";
 import { saveSettings } from "../table-settings";
+import { readTables, toTableSettings, type TableZnode } from "../table-znodes";
 import { getClusterZnodes } from "../znodes";
 import { getSettingsLocation, listDeclaredMetas, type Context } from "./context";
 import { definePegasusStep } from "./define";

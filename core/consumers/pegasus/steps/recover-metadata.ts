@@ -13,16 +13,17 @@ import { StepHadNoEffect } from "../../../engine/execute";
 import type { Step } from "../../../engine/step";
 import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import { readMinLiveNodes } from "../config";
+import { withEnsembleClient } from "../ensemble-client";
 import type { MetaFacts, PegasusMove } from "../facts";
 import { stopService } from "../meta-service";
-import { readTables, withEnsembleClient } from "../metadata";
 import type { RecoveryHint, RecoveryVerdict } from "../read/recover";
 import { requireRecord } from "../record";
+import { readTables } from "../table-znodes";
 import { getMetadataRoot, getStepMetaServer, type RecoveryContext } from "./context";
 import { definePegasusStep } from "./define";
 import { recoveryParams, toParamsWithClusterRecord } from "./params";
 import { formatRecoverFlags, RECOVER_WAIT_SECONDS, sendRecoverCommand } from "./recover-command";
-import { formatHint, requireLossesAccepted } from "./recovery-losses";
+import { acceptLossesOrStopMeta, formatHint } from "./recovery-losses";
 import { listRecoveryNodes, resolveRecoveryAddresses } from "./recovery-nodes";
 import { MetaEnded } from "./watch-recovering-meta";
 
@@ -31,7 +32,7 @@ export function recoverMetadataStep(pegasus: PegasusMove, meta: MetaFacts): Step
   return recoverMetadata.step(pegasus, {
     id: `recover ${pegasus.consumer.name}`,
     host: meta.name,
-    params: { ...toParamsWithClusterRecord(pegasus), since: pegasus.facts.fencedBy },
+    params: { ...toParamsWithClusterRecord(pegasus), since: pegasus.facts.stoppingMoveId },
     pointOfNoReturn: true,
     // Pegasus reports a recovery's losses only once. If the journal lacks that report, the recovery must be repeated.
     replansIfInterrupted: true,
@@ -51,9 +52,9 @@ export const recoverMetadata = definePegasusStep({
     const verdict = await sendOrGiveUp(context, nodes);
     switch (verdict.kind) {
       case "complete":
-        return { nodes, warnings: await requireLossesAccepted(context, []) };
+        return { nodes, warnings: await acceptLossesOrStopMeta(context, []) };
       case "complete-with-losses":
-        return { nodes, warnings: await requireLossesAccepted(context, verdict.hints) };
+        return { nodes, warnings: await acceptLossesOrStopMeta(context, verdict.hints) };
       case "not-waiting":
         await stopService(getStepMetaServer(context));
         throw recoveredAlreadyError(context);

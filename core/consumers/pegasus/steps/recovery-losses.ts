@@ -1,50 +1,73 @@
 /**
- * Judges what Pegasus has lost in a recovery that it reports as successful, for the step in `recover-metadata.ts`. The
- * meta server reports its hints about missing nodes and replicas only once, so every hint must reach the user.
+ * Judges what Pegasus has lost in a _recovery_, in which it rebuilds its metadata from the replica servers, for the step in
+ * `recover-metadata.ts`. Pegasus may report success together with _hints_ about missing servers and replicas. It reports
+ * them only once, so every hint must reach the user, who has to accept the losses in one of two ways:
+ *
+ * | loss                                                     | accepted by                                          |
+ * | -------------------------------------------------------- | ---------------------------------------------------- |
+ * | a skipped server, an empty partition, or an unknown hint | a flag such as `skipBadNodes`, or by a consent token |
+ * | a partition with too few replicas, or a missing table    | only a consent token in `acceptLoss`                 |
+ *
+ * The flags cannot accept the second row, because they are set before anybody can know that the list of replica servers
+ * is incomplete.
  */
 import { DecisionRequiredError } from "../../../engine/advice";
 import type { Loss } from "../../../engine/consent";
 import { advise } from "../../../engine/remedy";
+import { withEnsembleClient } from "../ensemble-client";
 import { stopService } from "../meta-service";
-import { isDropped, readTables, withEnsembleClient } from "../metadata";
 import type { RecoveryHint } from "../read/recover";
 import { requireRecord } from "../record";
+import { isDropped, readTables } from "../table-znodes";
 import { getMetadataRoot, getStepMetaServer, type RecoveryContext } from "./context";
 import { listRecoveryNodes } from "./recovery-nodes";
 
 /**
- * Requires that the user has accepted every loss. The consumer's flags, such as `skipBadNodes`, accept skipped servers
- * and partitions. Missing replicas and tables always need a consent token in `acceptLoss`, because the flags are set
- * before anybody can know that the list of replica servers is incomplete.
  * @returns descriptions of the accepted losses
+ * @throws DecisionRequiredError, after stopping the meta server, unless the user has accepted every loss
  */
-export async function requireLossesAccepted(
+export async function acceptLossesOrStopMeta(
   context: RecoveryContext,
   hints: readonly RecoveryHint[],
 ): Promise<string[]> {
-  const { consumer, runtime, to } = context;
-  const missing = await findMissingTables(context);
-  const losses = [...hints.map(formatHint), ...missing];
-  if (losses.length === 0) return losses;
-  const needsToken = missing.length > 0 || hints.some(({ kind }) => kind === "fewer-replicas");
-  const hasLossFlag =
-    consumer.allowIncompleteMetadata || consumer.skipBadNodes || consumer.skipLostPartitions;
-  if (hasLossFlag && !needsToken) return losses;
+  const missingTables = await findMissingTables(context);
+  const lossDescriptions = [...hints.map(formatHint), ...missingTables];
+  if (lossDescriptions.length === 0) return [];
 
-  const loss: Loss = {
-    kind: "pegasus-recovery",
-    continues: to.side,
-    run: context.params.since,
-    hosts: [],
-    zxid: undefined,
-    evidence: [consumer.name, listRecoveryNodes(context).toSorted(), losses.toSorted()],
-    outcome: `with only the records of ${consumer.name} that this recovery has found`,
-  };
-  if (runtime.consent.accepts(loss)) return losses;
+  const needsToken = missingTables.length > 0 || hints.some(({ kind }) => kind === "fewer-replicas");
+  if (!needsToken && hasAnyLossFlag(context)) return lossDescriptions;
+  const consentRequest = buildConsentRequest(context, lossDescriptions);
+  if (context.runtime.consent.accepts(consentRequest)) return lossDescriptions;
+
   // A running meta would serve these tables, and overwrite the missing replicas when it repairs the partitions. With the
   // meta stopped, the next run starts over and recovers again.
   await stopService(getStepMetaServer(context));
-  throw recoveredWithLossesError(context, losses, loss);
+  throw recoveredWithLossesError(context, lossDescriptions, consentRequest);
+}
+
+/**
+ * The flags are not matched with the hints. Pegasus skips a server or empties a partition only if the flag for that was
+ * passed to it, and otherwise fails the recovery.
+ */
+function hasAnyLossFlag({ consumer }: RecoveryContext): boolean {
+  return consumer.allowIncompleteMetadata || consumer.skipBadNodes || consumer.skipLostPartitions;
+}
+
+/** The token is a hash of this request, so it accepts only these losses, in this move, with these replica servers. */
+function buildConsentRequest(context: RecoveryContext, lossDescriptions: readonly string[]): Loss {
+  const { consumer, to } = context;
+  const { since: stoppingMoveId } = context.params;
+  return {
+    kind: "pegasus-recovery",
+    continues: to.side,
+    run: stoppingMoveId,
+    evidence: [consumer.name, listRecoveryNodes(context).toSorted(), lossDescriptions.toSorted()],
+    // These two fields describe lost transactions of ZooKeeper, of which there are none here.
+    hosts: [],
+    zxid: undefined,
+    // This completes the sentence "The target would continue …".
+    outcome: `with only the records of ${consumer.name} that this recovery has found`,
+  };
 }
 
 /** Pegasus gives no hint about a table of which it has found no replica at all. */
@@ -63,19 +86,19 @@ async function findMissingTables(context: RecoveryContext): Promise<string[]> {
 /** The recovery returned ERR_OK but may have lost data, which only the user can accept. */
 function recoveredWithLossesError(
   { runtime, params, to }: RecoveryContext,
-  losses: readonly string[],
-  loss: Loss,
+  lossDescriptions: readonly string[],
+  consentRequest: Loss,
 ): DecisionRequiredError {
   const avoidLoss = requireRecord(params).isDeclared
     ? "If a replica server is missing from replicaServers, add it, and run pulumi up. "
     : "";
   return new DecisionRequiredError(
     "pegasus-recovered-with-losses",
-    `Pegasus has rebuilt its tables from the replica servers, but some records may be lost: ${losses.join("; ")}. ` +
+    `Pegasus has rebuilt its tables from the replica servers, but some records may be lost: ${lossDescriptions.join("; ")}. ` +
       "The meta server was stopped again, so the cluster does not serve. Moving back to the other ensemble would not help, " +
       "because that rebuilds the tables from the same replica servers.",
     {
-      advice: advise`${avoidLoss}To proceed without those records, active must be ${to.side}. ${runtime.consent.offer(loss)}`,
+      advice: advise`${avoidLoss}To proceed without those records, active must be ${to.side}. ${runtime.consent.offer(consentRequest)}`,
     },
   );
 }

@@ -1,12 +1,15 @@
 /**
  * The step of a rolling restart: restarts one Pegasus meta server ("meta") with its edited config.ini, while the other
- * metas keep running.
+ * metas keep running. The leader may have changed since planning, so the step finds out whether this meta leads.
  *
- * The stop and the start are one detached command (`../meta-service.ts`). A meta does not close its session when it
- * stops, so no backup can lead until the restarted primary has removed its own stale lock node
- * (`lock_struct::after_get_lock_owner`). A primary that stayed down would block the lock for the whole session timeout.
+ * 1. If the meta leads, require a running backup, and save the _meta level_ in a file on the host. The level says how much
+ *    the leader may change, and exists only in the leader's memory.
+ * 2. Stop and start the meta, and wait until it knows who leads.
+ * 3. Give the saved level to the new leader, and remove the file.
  *
- * The step finds out whether the meta leads when it runs, because the leader may have changed since planning.
+ * A backup takes over in step 2, but only once the old leader has started again. A meta does not close its session when it
+ * stops, so its lock node stays until the restarted process removes it (Pegasus: `lock_struct::after_get_lock_owner`),
+ * or the session times out. That is why the stop and the start are one detached command (`../meta-service.ts`).
  */
 import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
@@ -25,13 +28,15 @@ import { getShellLocation, listDeclaredMetas, type Context } from "./context";
 import { definePegasusStep } from "./define";
 import { observeProcessState, observeReady, startParams } from "./meta-readiness";
 import { toClusterParams } from "./params";
-import { startAndWaitUntilReady } from "./start-and-wait";
+import { startOrRestartUntilReady } from "./start-and-wait";
 
 export function restartMetaStep(pegasus: PegasusMove, meta: MetaFacts): Step {
   return restartMeta.step(pegasus, {
     id: getRestartStepId(meta.name),
     host: meta.name,
+    // `leads` means that the meta is ready once it knows a leader, which need not be itself.
     params: { ...toClusterParams(pegasus), until: "leads" },
+    // If a reboot has stopped the meta again, a resumed run continues from this step.
     startsAgain: true,
     pointOfNoReturn: true,
   });
@@ -57,52 +62,67 @@ export const restartMeta = definePegasusStep({
     // This file remains if a run was interrupted after it had stopped the leader, and before it had restored the level.
     if (await context.host.readFile(getLevelPath(context)))
       return { done: false, found: "the meta level has not been restored" };
+    // The user's start command may rewrite config.ini. So once this step has restarted the meta, a file that is newer than
+    // the process does not mean that the meta has missed the edit.
     return observeReady(context, { toleratesNewerFile: context.applied });
   },
   async apply(context) {
-    const state = await observeProcessState(context);
-    // The meta is stopped only if it runs with an outdated configuration. If it also leads, another meta has to take
-    // over.
-    const stopsLeader = state === "outdated" && (await prepareFailoverIfLeading(context));
-    const stoppedAt = performance.now();
-    await startAndWaitUntilReady(context, state);
-    const leaderlessSeconds = getSecondsSince(stoppedAt);
+    const processState = await observeProcessState(context);
+    // Only a meta that runs with an outdated configuration is stopped, so no other has to hand over the lead.
+    const leader = processState === "outdated" ? await askIfLeader(context) : undefined;
+    if (leader) {
+      await requireRunningBackup(context);
+      await saveLevel(context, leader.effectiveLevel);
+    }
+
+    const restartBeganAt = performance.now();
+    await startOrRestartUntilReady(context, processState);
+    const leaderlessSeconds = getSecondsSince(restartBeganAt);
+
     await restoreSavedLevel(context);
-    return stopsLeader ? { leaderlessSeconds } : {};
+    return leader ? { leaderlessSeconds } : {};
   },
 });
 
-/**
- * If this meta leads, checks that a backup can take over, and saves the meta level. The level exists only in the leader's
- * memory, and is saved on the host so that a later run can restore it.
- * @returns whether this meta is known to lead
- */
-async function prepareFailoverIfLeading(context: Context): Promise<boolean> {
+/** @returns undefined if this meta is a backup, or does not answer */
+async function askIfLeader(context: Context): Promise<{ readonly effectiveLevel: MetaLevel } | undefined> {
   const { host, runtime, log } = context;
-  const shell = getShellLocation(context);
-  const metas = listDeclaredMetas(context);
-  const answer = await queryShell(runtime, shell, { ...CLUSTER_INFO, through: host.name });
+  const answer = await queryShell(runtime, getShellLocation(context), {
+    ...CLUSTER_INFO,
+    through: host.name,
+  });
   if (!answer.ok) {
     log(`restarting a meta that does not answer: ${formatShellFailure(answer.failure)}`);
-    return false;
+    return undefined;
   }
   const { primaryMetaServer = "", level } = answer.value;
-  const isLeader = metas.some(
+  const isLeader = listDeclaredMetas(context).some(
     ({ name, names: addresses }) => name === host.name && addresses.includes(primaryMetaServer),
   );
-  if (!isLeader) return false;
-  const backups = metas.filter(({ name }) => name !== host.name);
-  if (backups.length > 0 && (await areAllMetasDown(runtime, backups)))
+  return isLeader ? { effectiveLevel: level } : undefined;
+}
+
+/** A cluster that has only one meta passes. */
+async function requireRunningBackup(context: Context): Promise<void> {
+  const backups = listDeclaredMetas(context).filter(({ name }) => name !== context.host.name);
+  if (backups.length === 0) return;
+  if (await areAllMetasDown(context.runtime, backups))
     throw new MigrationError(
       "pegasus-no-backup-runs",
       `no meta server runs on ${backups.map(({ name }) => name).join(", ")}, so no backup could take ` +
         "over. The primary was not restarted. Check the backups' logs, start them, and run the same command again.",
     );
-  await createMigrationDirectory(host, runtime.migration);
-  await host.writeFile(getLevelPath(context), await readConfiguredLevel(runtime, shell, level));
-  return true;
 }
 
+/** Saves the level that the operator has set. The effective level is lower while too few replica servers are alive. */
+async function saveLevel(context: Context, effectiveLevel: MetaLevel): Promise<void> {
+  const { host, runtime } = context;
+  await createMigrationDirectory(host, runtime.migration);
+  const configuredLevel = await readConfiguredLevel(runtime, getShellLocation(context), effectiveLevel);
+  await host.writeFile(getLevelPath(context), configuredLevel);
+}
+
+/** The file may also be from an interrupted run, so it is looked for even if this run has saved nothing. */
 async function restoreSavedLevel(context: Context): Promise<void> {
   const { host, runtime } = context;
   const saved = await host.readFile(getLevelPath(context));

@@ -24,7 +24,7 @@ import { ProgressLog } from "./progress-log";
 export const LEAD_TIMEOUT_MS = 120_000;
 
 /** @throws MigrationError if the meta exits, or is not ready in time */
-export async function startAndWaitUntilReady(
+export async function startOrRestartUntilReady(
   context: StartContext,
   processState: ProcessState,
 ): Promise<void> {

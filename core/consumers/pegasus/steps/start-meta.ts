@@ -27,7 +27,7 @@ import {
   type StartContext,
 } from "./meta-readiness";
 import { toClusterParams } from "./params";
-import { startAndWaitUntilReady } from "./start-and-wait";
+import { startOrRestartUntilReady } from "./start-and-wait";
 
 /** The longest that a backup waits for the primary to listen. If the primary fails to start, the backup has to lead. */
 const HEAD_START_MS = 2000;
@@ -100,7 +100,7 @@ export const startMeta = definePegasusStep({
   observe: (context) => observeReady(context, { toleratesNewerFile: context.applied }),
   async apply(context) {
     const [processState] = await Promise.all([observeProcessState(context), givePrimaryHeadStart(context)]);
-    await startAndWaitUntilReady(context, processState);
+    await startOrRestartUntilReady(context, processState);
     const readyAt = new Date().toISOString();
     if (isStartForRecovery(context.params)) return { readyAt };
     // The replica servers serve only while a leading meta renews their leases, which it now does again.

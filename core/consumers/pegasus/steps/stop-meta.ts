@@ -1,43 +1,39 @@
 /**
- * The step that stops a Pegasus meta server ("meta"). It has two uses:
- * - A move stops the backups and then the primary, so that the metadata no longer changes. The replica servers keep
- *   serving until their leases expire, and the primary's step reports until when that is.
- * - After Pegasus has rebuilt its metadata (a *recovery*), the meta that did so is stopped.
+ * The step that stops a Pegasus meta server ("meta"). Its param `which` tells three uses apart:
  *
- * The primary may be set to *auto-restart*: its host then starts it again if this program falls silent
- * (`../meta-service.ts`). `undo` starts the meta and waits for a leader, because the cluster must be usable as soon as
- * the undo is reported.
+ * | `which`     | when                                                           | undone | result                     |
+ * | ----------- | -------------------------------------------------------------- | ------ | -------------------------- |
+ * | `backup`    | a move stops the backups first, to keep the metadata unchanged | yes    | `stoppedAt`                |
+ * | `primary`   | the move then stops the primary                                | yes    | `stoppedAt`, `servesUntil` |
+ * | `recovered` | this meta has rebuilt the metadata, in a _recovery_            | never  | `stoppedAt`                |
+ *
+ * The engine undoes a step only if the plan has a text for its undo. `undo-stop.ts` has the code of the undo.
+ *
+ * The primary may be set to _auto-restart_: its host then starts it again unless this program keeps signalling that it is
+ * alive (`../meta-service.ts`).
  */
 import { z } from "zod";
-import { ask, isConfirmed } from "../../../engine/ask";
-import { HostUnreachable, isRemovedHostError, MigrationError } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { serviceLeaseSchema } from "../../../engine/timeline";
-import { waitFor } from "../../../engine/wait";
 import type { MetaFacts, PegasusMove } from "../facts";
-import { hasSameServers } from "../hosts-list";
-import { observeLoadedConfig } from "../loaded-config";
-import { observeStoppedAndBlockRestart, restartService, startService, stopService } from "../meta-service";
+import { observeStoppedAndBlockRestart, stopService } from "../meta-service";
 import { overwritingParams, refuseOverwriting, toOverwritingParams } from "../overwriting";
-import { formatShellFailure } from "../read/answer";
-import { CLUSTER_INFO } from "../read/cluster-info";
 import { computeServiceEnd } from "../record";
-import { toRepointing } from "../repointing";
-import { queryShell, type ShellLocation } from "../shell";
-import { getShellLocation, getStepMetaServer, type Context } from "./context";
+import { getStepMetaServer } from "./context";
 import { definePegasusStep } from "./define";
 import { formatAutoRestartNote, metaParams, toClusterParams, toMetaParams } from "./params";
 import { getRecordStepId, recordCluster } from "./record-cluster";
-import { LEAD_TIMEOUT_MS, requireRecoveryDisabled } from "./start-and-wait";
+import { canSkipUndoOfStop, undoStop } from "./undo-stop";
 
 export function stopBackupStep(pegasus: PegasusMove, meta: MetaFacts): Step {
   const step = stopMeta.step(pegasus, {
     id: getStopStepId(pegasus.consumer.name, meta.name),
     host: meta.name,
     params: { ...toClusterParams(pegasus), ...toOverwritingParams(pegasus), which: "backup" },
+    // The meta must stay stopped until the plan ends, so a resumed run checks this step again.
     lasting: true,
   });
-  return removeUnsafeUndo(pegasus, step);
+  return dropUndoIfMetadataDamaged(pegasus, step);
 }
 
 export function stopPrimaryStep(
@@ -53,15 +49,16 @@ export function stopPrimaryStep(
     // This is the engine's name for an auto-restart.
     ...(autoRestarts && { restartsByItself: true }),
   });
-  return removeUnsafeUndo(pegasus, step);
+  return dropUndoIfMetadataDamaged(pegasus, step);
 }
 
 /**
  * The undo starts the meta again. On metadata that is damaged or gone, the meta would create default tables with the ids
  * of real tables. A leader that has just answered shows that the metadata works, whatever the record says.
+ * @param step a planned step, whose `undo` is the text without which the engine does not undo it
  */
-function removeUnsafeUndo({ facts }: PegasusMove, step: Step): Step {
-  const hasLeaderAnswered = facts.source === "leader";
+function dropUndoIfMetadataDamaged({ facts }: PegasusMove, step: Step): Step {
+  const hasLeaderAnswered = facts.obtainedFrom === "leader";
   const mustStayDown = facts.record?.isDamaged && !hasLeaderAnswered;
   return mustStayDown ? { ...step, undo: undefined } : step;
 }
@@ -95,16 +92,18 @@ export const stopMeta = definePegasusStep({
     ...overwritingParams.shape,
     which: z.enum(["backup", "primary", "recovered"]),
   }),
-  /** Has `stoppedAt` unless the meta was not running and, for the primary, `servesUntil`. Both are by the operator's clock. */
+  /** Both times are by the operator's clock. The result is empty if the meta was not running. */
   result: serviceLeaseSchema.extend({ stoppedAt: z.iso.datetime().optional() }),
   describe({ consumer: { start, stop }, params }) {
+    // Without a text for `undo`, the stop after a recovery is never undone.
     if (params.which === "recovered") return { role: "prepare", action: `stop after the recovery: ${stop}` };
     return {
       action: `stop (${params.which} meta): ${stop}${formatAutoRestartNote(params)}`,
       undo: `start: ${start}`,
     };
   },
-  // The engine also observes right after `apply`. That observation begins to hold off the auto-restart.
+  // Besides observing, this begins to send the signals that hold off an auto-restart. `apply` relies on that, because the
+  // engine observes every step right after applying it.
   observe: (context) => observeStoppedAndBlockRestart(getStepMetaServer(context)),
   async apply(context) {
     const meta = getStepMetaServer(context);
@@ -115,56 +114,11 @@ export const stopMeta = definePegasusStep({
     await stopService(meta);
     if (context.params.which !== "primary") return { stoppedAt };
 
-    // The primary stops last, so from now on no meta renews the replica servers' leases.
+    // The primary stops last, so from now on no meta renews the replica servers' leases. They keep serving their clients
+    // until the leases expire, and the report counts the pause only from that time, `servesUntil`.
     const record = context.resultIfAny(recordCluster, getRecordStepId(context.consumer.name));
     return { stoppedAt, servesUntil: computeServiceEnd(stoppedAt, record) };
   },
-  async undo(context) {
-    const meta = getStepMetaServer(context);
-    await requireRecoveryDisabled(meta);
-    // This does nothing if the meta's host has already started the meta.
-    await startService(meta);
-    // The host may have done so while config.ini named the destination. An earlier undo has restored the file since.
-    if (await mayRunOnDestination(context)) await restartService(meta);
-    await waitForLeader(context);
-  },
-  /** The undo may skip an unreachable meta as long as another meta leads. */
-  async canSkipUndo(context, failure) {
-    const { step, runtime } = context;
-    if (isRemovedHostError(failure, step.host)) return true;
-    if (!(failure instanceof HostUnreachable)) return false;
-    const leaderAnswer = await ask(queryShell(runtime, getShellLocation(context), CLUSTER_INFO));
-    return isConfirmed(leaderAnswer, ({ ok }) => ok);
-  },
+  undo: (context) => undoStop(context),
+  canSkipUndo: (context, failure) => canSkipUndoOfStop(context, failure),
 });
-
-/** Whether the meta's process has loaded the destination's servers, or it cannot be told which servers it has loaded. */
-async function mayRunOnDestination(context: Context): Promise<boolean> {
-  const { host, args } = getStepMetaServer(context);
-  const loaded = await observeLoadedConfig(host, args.port, toRepointing(context));
-  if (!loaded) return false;
-  return !loaded.isCertain || hasSameServers(loaded.hostsList, context.to.connectString);
-}
-
-/** Waits until a meta leads, which takes a moment after a start. */
-async function waitForLeader(context: Context): Promise<void> {
-  const { runtime, host } = context;
-  const shell = addFallbackHost(getShellLocation(context), host.name);
-  const observeLeader = async () => {
-    const answer = await queryShell(runtime, shell, CLUSTER_INFO);
-    return { done: answer.ok, found: answer.ok ? "a meta leads" : formatShellFailure(answer.failure) };
-  };
-  const observation = await waitFor(observeLeader, { timeoutMs: LEAD_TIMEOUT_MS, everyMs: 500 });
-  if (observation.done) return;
-  throw new MigrationError(
-    "pegasus-no-leader-after-undo",
-    `${host.name}: no meta server leads ${LEAD_TIMEOUT_MS / 1000} s after its start (${observation.found}). Check this meta server's log, fix the cause, and run the same command again.`,
-  );
-}
-
-/** Lets Pegasus's shell also run on this host, because a failure of the shell's own host may have caused the undo. */
-function addFallbackHost(shell: ShellLocation, host: string): ShellLocation {
-  const runsOnOperatorsMachine = shell.on === undefined;
-  if (runsOnOperatorsMachine) return shell;
-  return { ...shell, others: [...(shell.others ?? []), host] };
-}

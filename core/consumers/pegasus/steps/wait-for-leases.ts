@@ -12,7 +12,7 @@ import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/d
 import type { RuntimeContext } from "../../../zookeeper/steps/definition/runtime";
 import { undeclaredMetaRunsProblem } from "../check-cluster";
 import type { PegasusMove } from "../facts";
-import { observeOtherMetas } from "../metadata";
+import { observeOtherMetas } from "../lock-queue";
 import type { MetaPort } from "../running-metas";
 import { getClusterZnodes } from "../znodes";
 import { listDeclaredMetas, type Context } from "./context";

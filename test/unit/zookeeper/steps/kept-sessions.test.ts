@@ -242,7 +242,7 @@ describe("with forwarding", () => {
       expect(move.selectKeptSessions(1, 2)).toEqual([1, 2]);
 
       const findRecordedResult = (id: string) =>
-        move.results.get(id) && { result: move.results.get(id)!, stands: true };
+        move.results.get(id) && { result: move.results.get(id)!, isInEffect: true };
       const stages = planRepointStages(
         move.args,
         {
