@@ -66,10 +66,9 @@ function inspectNewHosts(hosts: Hosts, args: EnsembleArgs): Promise<readonly Hos
 function areDirectoriesUsable(hosts: readonly HostFacts[]): boolean {
   return hosts.every(({ seen }) => {
     if (!seen) return true;
-    // `directories` lists only those that have a problem.
-    const hasUnfitDirectory = Boolean(seen.directories?.length);
+    const hasUnfitDirectory = Boolean(seen.directoryProblems?.length);
     const isInUse =
-      Boolean(seen.dataUsers?.length) || seen.foreignFiles.size > 0 || seen.otherVersion !== undefined;
+      Boolean(seen.pidsSharingData?.length) || seen.foreignFiles.size > 0 || seen.otherVersion !== undefined;
     return !hasUnfitDirectory && !isInUse;
   });
 }

@@ -17,8 +17,8 @@ import {
 import { OPEN_ACL, type ZooKeeperClient } from "../../core/zookeeper/protocol/client";
 import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
 import { serviceHandlers } from "../../core/zookeeper/steps/service/kinds";
+import { checkRootsRemovable } from "../../core/zookeeper/steps/finalize/removable-roots";
 import {
-  checkRootsRemovable,
   removeCopiedRoots,
   removeCopiedRootsStep,
 } from "../../core/zookeeper/steps/finalize/remove-copied-roots";

@@ -57,7 +57,7 @@ function toNamespace({ port }: ZooKeeper, logins: readonly string[] = []) {
 
 function copyFinally(root: string, logins: readonly string[] = []) {
   const [from, to] = [toNamespace(old, logins), toNamespace(next, logins)];
-  return copyAndVerify({ from, to, roots: [root], excluded: () => false }, () => undefined);
+  return copyAndVerify({ from, to, roots: [root], isExcluded: () => false }, () => undefined);
 }
 
 describe("an ACL that would stop the final copy", () => {

@@ -107,9 +107,9 @@ const LOCK_MUTANTS: readonly Mutant[] = [
 const COMMIT_MUTANTS: readonly Mutant[] = [
   {
     name: "commit: the destination is not asked once more during the pin",
-    file: "core/zookeeper/steps/cutover/cutover.ts",
-    text: "relay.verifyTail(transactions), relay.confirmCommitted()",
-    instead: "relay.verifyTail(transactions)",
+    file: "core/zookeeper/steps/cutover/run-attempt.ts",
+    text: "    relay.confirmCommitted(),\n",
+    instead: "",
     caughtBy: RULE_TESTS,
     title: "loses its quorum during the pin",
   },
@@ -135,16 +135,16 @@ const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: "a replacement takes the id of a member that could not be disabled",
     file: "core/zookeeper/steps/install/assign-ids.ts",
-    text: "chooseUnusedId([...skippedIds, ...ids.values(), ...Object.values(myIds ?? {})], records);\n    const rival = findOtherHolder(holders, id, address);",
+    text: "chooseUnusedId([...reservedIds, ...ids.values()]);\n    const rival = findOtherHolder(holders, id, address);",
     instead: "1;\n    const rival = findOtherHolder([], id, address);",
     caughtBy: "test/unit/model/ensemble-changes.test.ts",
     title: "whenever it returns",
   },
   {
     name: "a replacement votes while a survivor still lists the former member",
-    file: "core/zookeeper/steps/install/rounds.ts",
-    text: "{ ...change, restartsTogether: true }",
-    instead: "change",
+    file: "core/zookeeper/steps/install/restart-method.ts",
+    text: 'if (isSafeReplacement(situation, change)) return { kind: "together" };',
+    instead: 'if (isSafeReplacement(situation, change)) return { kind: "rolling" };',
     caughtBy: "test/unit/model/ensemble-changes.test.ts",
     title: "whenever it returns",
   },
@@ -246,7 +246,7 @@ const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a resumed move trusts an emptied destination",
-    file: "core/zookeeper/steps/service/stop.ts",
+    file: "core/zookeeper/steps/service/stop-behaviours.ts",
     text: "stopped.done && (await hasLostPreparedFiles",
     instead: "false && (await hasLostPreparedFiles",
     caughtBy: "test/unit/model/explorer/past-bugs.test.ts",
@@ -567,7 +567,7 @@ const CUTOVER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "rule 2: servers whose logs were not read are pinned too",
-    file: "core/zookeeper/steps/cutover/cutover.ts",
+    file: "core/zookeeper/steps/cutover/run-attempt.ts",
     text: "fence.pin([...drained.keys()])",
     instead: "fence.pin(fence.names)",
     caughtBy: RULE_TESTS,
@@ -647,7 +647,7 @@ const CUTOVER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "rule 8: sessions are ended on the target before the commit",
-    file: "core/zookeeper/steps/cutover/cutover.ts",
+    file: "core/zookeeper/steps/cutover/run-attempt.ts",
     text: "  const pinnedAt = ",
     instead: "  await relay.endSessions(() => false);\n  const pinnedAt = ",
     caughtBy: RULE_TESTS,
@@ -701,7 +701,7 @@ const EQUAL_DATA_TESTS = "test/unit/model/equal-data.test.ts";
 const EQUAL_DATA_MUTANTS: readonly Mutant[] = [
   {
     name: "equal data: the drained transactions are not compared",
-    file: "core/zookeeper/steps/cutover/cutover.ts",
+    file: "core/zookeeper/steps/cutover/run-attempt.ts",
     text: "relay.verifyTail(transactions)",
     instead: "Promise.resolve({ transactions: 0, hasHigherChildVersions: false })",
     caughtBy: EQUAL_DATA_TESTS,
@@ -820,9 +820,9 @@ const EXISTING_TARGET_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "existing target: a server that still runs is handed back disabled",
-    file: "core/zookeeper/steps/service/start.ts",
-    text: "isHandedBack = opens && servesOthers",
-    instead: "isHandedBack = opens && !servesOthers",
+    file: "core/zookeeper/steps/service/start-purpose.ts",
+    text: "Boolean(opens && servesOthers)",
+    instead: "Boolean(opens && !servesOthers)",
     caughtBy: EXISTING_TARGET_TESTS,
     title: "able to restart",
   },
@@ -886,7 +886,8 @@ const EXISTING_TARGET_MUTANTS: readonly Mutant[] = [
     name: "existing target: an undo takes any later snapshot for the copy",
     file: "core/zookeeper/steps/fence/reclaimed.ts",
     text: "(await hasReplicatedCopy(server, seedName))",
-    instead: "((await hasReplicatedCopy(server, seedName)) || (await hasSnapshotSince(server, seedName)))",
+    instead:
+      "((await hasReplicatedCopy(server, seedName)) || (await hasSeedOrNewerSnapshot(server, seedName)))",
     caughtBy: EXISTING_TARGET_TESTS,
     title: "a later snapshot",
   },
@@ -952,7 +953,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a stopped member restarts with a longer list of members",
-    file: "core/zookeeper/steps/install/transitions.ts",
+    file: "core/zookeeper/steps/install/catch-up.ts",
     text: " || mustStartMembersFirst(situation, next);",
     instead: ";",
     caughtBy: "test/unit/model/explorer/past-bugs.test.ts",
@@ -1087,7 +1088,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "the drained transactions are not replayed",
-    file: "core/zookeeper/steps/cutover/cutover.ts",
+    file: "core/zookeeper/steps/cutover/run-attempt.ts",
     text: "relay.replayTail(transactions)",
     instead: "relay.replayTail(transactions.slice(0, 0))",
     caughtBy: RULE_TESTS,
@@ -1247,7 +1248,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "logs that end before the checkpoint are accepted",
-    file: "core/zookeeper/steps/cutover/cutover.ts",
+    file: "core/zookeeper/steps/cutover/run-attempt.ts",
     text: "  requireCheckpointLogged(attempt, [...drained.keys()]);\n",
     instead: "  if (drained.size === 0) requireCheckpointLogged(attempt, []);\n",
     caughtBy: RULE_TESTS,
@@ -1381,8 +1382,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "cleanUpSource deletes a znode that was written after the dump",
     file: "core/zookeeper/steps/finalize/remove-copied-roots.ts",
-    text: "removeTree(from, roots, BigInt(params.copiedZxid ?? 0))",
-    instead: "removeTree(from, roots)",
+    text: "removeTree(source, roots, BigInt(copiedZxid ?? 0))",
+    instead: "removeTree(source, roots)",
     caughtBy: "test/contract/tree-advice.test.ts",
     title: "after the dump",
   },
@@ -1466,7 +1467,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a move is undone although a quorum may still run",
-    file: "core/zookeeper/steps/undo/undo-guard.ts",
+    file: "core/zookeeper/steps/undo/destination-writes.ts",
     text: "servers.length - stopped.length >= quorum",
     instead: "servers.length - stopped.length > quorum",
     caughtBy: "test/unit/zookeeper/steps/undo-guard.test.ts",

@@ -23,7 +23,10 @@ export async function startTreeMove(move: Move): Promise<(expected: Tree) => Pro
   return async (tree) => {
     await requireRefusals(from, tree);
     // From here on, the operator has set makeZnodesPersistent, and given the superuser's login.
-    await copyAndVerify({ from: source, to: target, roots: [ROOT], excluded: () => false }, () => undefined);
+    await copyAndVerify(
+      { from: source, to: target, roots: [ROOT], isExcluded: () => false },
+      () => undefined,
+    );
     const expected = convertKinds(selectCopied(tree), { containers: false, ttls: false });
     const found = selectCopied(await scene.readTree(destination));
     requireEqual(expected, found, ["data", "acl", "kind"]);

@@ -57,7 +57,7 @@ export function planRestartOnOwnFiles(move: MoveArgs, facts: Facts, data: OlderD
 function planAbandoningServers({ from }: MoveArgs, facts: Facts): Step[] {
   // An undo would start these servers again, but must not start one that has lost its data. The undo recognizes such a
   // server by files that end before this zxid, that of the snapshot which the migration gave to `from`.
-  const receivedSeedZxid = facts.fromSeedZxid?.toString();
+  const receivedSeedZxid = facts.earlierSeedZxid?.toString();
   const { servers } = from.selectServers(facts.reachableFrom);
   return servers.map((server) => abandonStep(from, server, receivedSeedZxid));
 }
@@ -68,7 +68,7 @@ function planQuorumRecheck(move: MoveArgs, { reachableFrom, reachableTo }: Facts
 
 function planStarts({ to }: MoveArgs, { reachableTo }: Facts): Step[] {
   const { servers } = to.selectServers(reachableTo);
-  return servers.map((server) => startStep(to, server, { ownFiles: true, opens: true }));
+  return servers.map((server) => startStep(to, server, "ownFiles"));
 }
 
 /**

@@ -41,8 +41,8 @@ export function planWholeEnsembleMigration(
       ...chosen,
       ...earlierMoves,
       leaseSeconds: computeSnapshotLeaseSeconds(move.args, sourceFacts),
-      toIsClosable: closable?.target,
-      fromIsClosable: closable?.source,
+      isDestinationClosable: closable?.target,
+      isOriginClosable: closable?.source,
     },
   );
 }
@@ -81,7 +81,9 @@ export function toMoveArgs(move: DataMove): MoveArgs {
 /** Plans a move between two ensembles whose hosts can all be reached. */
 function planHealthyMove(
   move: DataMove,
-  facts: Donor & Pick<MoveFacts, "leaseSeconds" | "toIsClosable" | "fromIsClosable"> & EarlierMoveFacts,
+  facts: Donor &
+    Pick<MoveFacts, "leaseSeconds" | "isDestinationClosable" | "isOriginClosable"> &
+    EarlierMoveFacts,
 ): Plan {
   return planMove(toMoveArgs(move), {
     ...facts,

@@ -87,9 +87,9 @@ async function planHandBack(
 
 /** Ends the forwarding, restores the servers' own data if a migration has replaced it, and opens them to clients. */
 function planServerReturn(target: Ensemble, { backupRunId, isOwnDataReplaced }: BorrowedServers): Stage[] {
-  // `opens` removes the firewall rule that has kept clients out. `servesOthers` says that the owner's clients use the server
-  // from now on, so that no undo may stop it again.
-  const startForOwner = (server: Server) => startStep(target, server, { opens: true, servesOthers: true });
+  // A start with the purpose `handBack` removes the firewall rule that has kept clients out. The owner's clients use the
+  // server from then on, so no undo stops it again.
+  const startForOwner = (server: Server) => startStep(target, server, "handBack");
   return buildStages(
     "clean up",
     target.mayForward ? target.servers.map(removeForwardingStep) : [],

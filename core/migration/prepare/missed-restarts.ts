@@ -24,8 +24,8 @@ export function listMissedRestarts(ensemble: Ensemble, { runs, active, findLastM
   const restartsById = new Map<string, Step>();
   for (const run of laterRuns) {
     for (const name of listServersLeftStopped(run, ensemble)) {
-      // `servesOthers` keeps an undo of this start from stopping the server again.
-      const restart = startStep(ensemble, { name }, { servesOthers: true });
+      // The purpose `backInService` keeps an undo of this start from stopping the server again.
+      const restart = startStep(ensemble, { name }, "backInService");
       if (!isCompletedSince(runs, run, restart.id)) restartsById.set(restart.id, restart);
     }
   }

@@ -57,8 +57,8 @@ export function describeRound(roster: Roster, change: PlannedChange, round: Roun
   const continuing = live.filter(({ name }) => !round.added.includes(name));
   const current = { roster, change, round, live, continuing, isFirstRound: round === change.rounds[0] };
 
-  if (round.isOffline) return [...describeStops(current), ...describeEachMemberChange(current)];
-  if (round.olderData) {
+  if (round.kind === "offline") return [...describeStops(current), ...describeEachMemberChange(current)];
+  if (round.kind === "olderData") {
     const restart: Row = ["Restart", `${round.live.join(", ")}: ${OLDER_DATA_RESTART_TEXT}`];
     return [...describeEachMemberChange(current), restart];
   }
@@ -70,11 +70,12 @@ function describeRollingOrJointRound(current: RoundInChange): Row[] {
   const preparations = isFirstRound ? [...describeNewRelease(current), ...describeStarts(current)] : [];
   const removals = describeRemovals(current);
   const additions = describeAdditionsInOneRow(current);
-  const additionsAndRestarts = round.restartsTogether
-    ? [describeJointRestart(current), ...additions]
-    : [...additions, ...describeRollingRestart(current)];
+  const additionsAndRestarts =
+    round.kind === "together"
+      ? [describeJointRestart(current), ...additions]
+      : [...additions, ...describeRollingRestart(current)];
   // A member that leaves is normally stopped first. It stops late if the leader needs its vote while the followers restart.
-  if (round.stopsLate) return [...preparations, ...additionsAndRestarts, ...removals];
+  if (round.lateLeaver) return [...preparations, ...additionsAndRestarts, ...removals];
   return [...preparations, ...removals, ...additionsAndRestarts];
 }
 
@@ -143,7 +144,11 @@ function describeRollingRestart({
     return [["Restart", `${formatNames(continuing)}: ${UNKNOWN_ORDER_TEXT}`]];
 
   // The members that leave in a later round restart after the other followers.
-  const restarts = listRollingRestarts(selectMembers(roster.args, round.members), live, round.leavesLater);
+  const restarts = listRollingRestarts(
+    selectMembers(roster.args, round.members),
+    live,
+    round.removedInLaterRounds,
+  );
   if (restarts.length === 0) return [];
   return [["Restart", restarts.map(formatNameAndMode).join(", then ")]];
 }

@@ -7,7 +7,7 @@
 import type { Host } from "../../host/contract";
 import { getHostAddress } from "../../zookeeper/config/args";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { DIGESTS_SECRET } from "../../zookeeper/steps/tree/tree-args";
+import { DIGESTS_SECRET } from "../../zookeeper/steps/tree/tree-clients";
 import { formatDigestLogins, getLostMembers, type MigrationArgs } from "../inputs/args";
 import { listHostMaps } from "../inputs/host-maps";
 import { getMigrationId } from "../inputs/migration-id";

@@ -17,12 +17,8 @@ import type { FoundMigration } from "../../migration/ownership/found-migrations"
 import { awaitsStartByMove } from "../../migration/ownership/unfinished-move";
 import { needsChange } from "../../zookeeper/steps/install/drift";
 import { isDead } from "../../zookeeper/steps/install/observe";
-import {
-  changesMembers,
-  planRounds,
-  type PlannedRounds,
-  type Round,
-} from "../../zookeeper/steps/install/rounds";
+import { planRounds, type PlannedRounds } from "../../zookeeper/steps/install/plan-rounds";
+import { changesMembers, type Round } from "../../zookeeper/steps/install/rounds";
 import { findInterruptedRestart } from "./interrupted-restart";
 import { buildJointRound, listUnlistedHosts } from "./member-lists";
 import type { EnsembleObservation } from "./observe-hosts";
@@ -57,7 +53,7 @@ export async function chooseRounds(
 }
 
 function planJointRestart({ roster, servers }: EnsembleObservation): PlannedRounds {
-  return { rounds: [{ ...buildJointRound(roster, servers), restartsTogether: true }], problems: [] };
+  return { rounds: [{ ...buildJointRound(roster, servers), kind: "together" }], problems: [] };
 }
 
 /**
@@ -93,8 +89,8 @@ function adaptToStoppedEnsemble(
 ): readonly Round[] {
   const { roster, servers } = observation;
   if (mustChangeOffline(observation, rounds))
-    return [{ ...buildJointRound(roster, servers), isOffline: true }];
-  return rounds.filter(({ restoresQuorum }) => !restoresQuorum);
+    return [{ ...buildJointRound(roster, servers), kind: "offline" }];
+  return rounds.filter(({ kind }) => kind !== "restoreQuorum");
 }
 
 /**

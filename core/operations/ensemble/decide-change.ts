@@ -161,7 +161,7 @@ async function replaceRoundsWithRestart(
   requireNoProblems(await checkConsumersBeforeRestart({ roster, members: roster.wanted, consumers }));
   return {
     ...change,
-    rounds: [{ ...buildJointRound(roster, servers), olderData: data }],
+    rounds: [{ ...buildJointRound(roster, servers), kind: "olderData", olderData: data }],
     olderDataRows: describeOlderData(description, consumers),
   };
 }

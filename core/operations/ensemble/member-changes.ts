@@ -59,9 +59,9 @@ export function listFollowingConsumers({ consumers = [], onlyChecksConsumers }: 
 export function listMembersToFollow(
   roster: Roster,
   servers: readonly ServerState[],
-  { removed, live, added, olderData }: Round,
+  { kind, removed, live, added }: Round,
 ): string[] | undefined {
-  if (olderData) return undefined;
+  if (kind === "olderData") return undefined;
   const removesServingMember = servers.some((server) => removed.includes(server.name) && isServing(server));
   if (!removesServingMember) return undefined;
   return roster.wanted.filter((name) => live.includes(name) && !added.includes(name));

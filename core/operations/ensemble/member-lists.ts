@@ -10,7 +10,7 @@ import { selectAuthoritative } from "../../zookeeper/steps/install/authoritative
 import type { Voter } from "../../zookeeper/steps/install/installation";
 import type { ServerState } from "../../zookeeper/steps/install/observe";
 import type { Roster } from "../../zookeeper/steps/install/roster";
-import type { Round } from "../../zookeeper/steps/install/rounds";
+import type { RoundMembers } from "../../zookeeper/steps/install/rounds";
 
 /** Returns the lists that count, one for each server. There is none before the first installation. */
 export function listMemberLists(
@@ -36,9 +36,9 @@ export function listUnlistedHosts({ args, wanted }: Roster, servers: readonly Se
 
 /**
  * Builds a round that goes to the wanted members in one step. That is safe only while all servers are stopped, because no server
- * then votes with an old list. The caller sets the field of the round that says how they are stopped.
+ * then votes with an old list. The caller adds the `kind`, which says how they are stopped.
  */
-export function buildJointRound(roster: Roster, servers: readonly ServerState[]): Round {
+export function buildJointRound(roster: Roster, servers: readonly ServerState[]): RoundMembers {
   const { args, wanted } = roster;
   return {
     members: wanted,

@@ -55,9 +55,9 @@ async function listMemberFaults(
   return listHostFaults(ensemble, { restarted: listNames(hungServers) });
 }
 
-/** `stopsLate` names a leaving member that keeps running until the others have restarted. */
-function runsInRound(name: string, { live, stopsLate }: Round): boolean {
-  return live.includes(name) || stopsLate === name;
+/** `lateLeaver` names a leaving member that keeps running until the others have restarted. */
+function runsInRound(name: string, { live, lateLeaver }: Round): boolean {
+  return live.includes(name) || lateLeaver === name;
 }
 
 /** Whether the host has the wanted release, or a zoo.cfg of any release. A host with neither is new, and cannot be serving yet. */

@@ -65,7 +65,7 @@ function findDueConsumerWork(
 ): PassEnd | undefined {
   const hasConsumers = (options.consumers ?? []).length > 0;
   const wasHoldRequested = earlierPasses.some(({ kind }) => kind === "hold consumers");
-  if (round.olderData && hasConsumers && !wasHoldRequested) return { kind: "hold consumers" };
+  if (round.kind === "olderData" && hasConsumers && !wasHoldRequested) return { kind: "hold consumers" };
 
   // These are the members that stay. Undefined if the round removes no serving member.
   const members = listMembersToFollow(roster, servers, round);

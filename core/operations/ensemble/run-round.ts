@@ -46,7 +46,7 @@ export async function runRound(
   const [round] = change.rounds;
 
   // An id is recorded before a host gets it. A round that only restores the quorum adds and removes no member, so it records none.
-  if (!round.restoresQuorum) await saveIdRecords(runtime, roster, progress.log);
+  if (round.kind !== "restoreQuorum") await saveIdRecords(runtime, roster, progress.log);
   const plan = planEnsemble(roster.args, { servers, round, leaveDown: reasonToStayStopped !== undefined });
   logServersLeftStopped(progress, change);
 
@@ -78,9 +78,9 @@ export async function runRound(
  * Whether the round removes the current leader. Its plan then only stops that server and awaits the election, because the order of
  * the restarts depends on who wins. The next pass plans the same round again, and then restarts and verifies the servers.
  */
-export function endsAfterElection(servers: readonly ServerState[], { removed, olderData }: Round): boolean {
+export function endsAfterElection(servers: readonly ServerState[], { kind, removed }: Round): boolean {
   // A restart on older data stops all servers at once, whoever leads.
-  if (olderData) return false;
+  if (kind === "olderData") return false;
   return servers.some(({ name, mode }) => mode === "leader" && removed.includes(name));
 }
 
@@ -120,7 +120,7 @@ async function removeRulesOfMove(
  */
 function findAlreadyRestoredId({ args: { restoreFrom } }: Roster, round: Round): string | undefined {
   if (!restoreFrom) return undefined;
-  const isRestoringNow = Boolean(round.olderData?.restores);
+  const isRestoringNow = round.kind === "olderData" && Boolean(round.olderData.restores);
   return isRestoringNow ? undefined : getRestoreId(restoreFrom);
 }
 

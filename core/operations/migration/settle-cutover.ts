@@ -28,7 +28,7 @@ import { requireHostNamesUnchanged } from "../../migration/session/renamed-hosts
 import type { History } from "../../migration/state/history";
 import { decideRecovery, type RecoveryAction } from "../../migration/state/next-recovery";
 import type { OperationRun } from "../../migration/state/operation-run";
-import { DestinationNotOpened } from "../../zookeeper/steps/cutover/commit";
+import { DestinationNotOpened } from "../../zookeeper/steps/cutover/open-destination";
 import { withUndoOnFailure } from "./failed-move";
 import { undoToleratingDestinationFailures } from "./undo";
 import { withdrawUnsafeCommit, withdrawUnsafeCommitForRecovery } from "./withdraw-commit";

@@ -21,7 +21,7 @@ import { formatFinding } from "../../../core/engine/errors";
 import { checkInstallDirectories } from "../../../core/zookeeper/steps/install/check-directories";
 import { createDirectories, createDirectoriesStep } from "../../../core/zookeeper/steps/install/configure";
 import { planRemoval } from "../../../core/zookeeper/steps/install/plan-removal";
-import { inspectHostScript } from "../../../core/zookeeper/steps/install/preflight";
+import { inspectHostScript } from "../../../core/zookeeper/steps/install/inspect-host";
 import { remove, removeStep } from "../../../core/zookeeper/steps/install/remove";
 import { toEnsemble } from "../../../core/zookeeper/server/build-ensemble";
 import { createShellHost } from "../../unit/shell";

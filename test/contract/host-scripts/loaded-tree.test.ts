@@ -23,6 +23,6 @@ test.each([
     ensemble: { managed: { digestLog } },
   };
   const expected = { zxid: "16", digest: "7" } as TreeExpectation;
-  const problems = await compareLoadedTree(server as unknown as Server, "snapshot.10", expected);
-  expect(problems?.map(({ code }) => code)).toEqual(codes);
+  const { problems } = await compareLoadedTree(server as unknown as Server, "snapshot.10", expected);
+  expect(problems.map(({ code }) => code)).toEqual(codes);
 });

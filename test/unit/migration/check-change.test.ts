@@ -18,7 +18,7 @@ function buildFacts(added: string[], removed: string[], input: Partial<EnsembleI
     situation: FINALIZED,
     roster,
     servers: [],
-    rounds: [{ members: roster.wanted, live: roster.wanted, added, removed }],
+    rounds: [{ kind: "rolling", members: roster.wanted, live: roster.wanted, added, removed }],
   };
 }
 

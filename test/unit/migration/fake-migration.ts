@@ -30,7 +30,7 @@ import { readExpiryScript } from "../../../core/zookeeper/server/expiry";
 import { measureFlushScript } from "../../../core/zookeeper/server/fence/host-latency";
 import { readFenceScript } from "../../../core/zookeeper/server/fence/requests";
 import { inspectJavaScript } from "../../../core/zookeeper/steps/install/java";
-import { inspectHostScript } from "../../../core/zookeeper/steps/install/preflight";
+import { inspectHostScript } from "../../../core/zookeeper/steps/install/inspect-host";
 import { buildFakeRun } from "../engine/fake-execution";
 import { fakeEmptyFirewall } from "../firewall";
 import { createShellHost } from "../shell";

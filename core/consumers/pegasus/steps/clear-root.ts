@@ -12,7 +12,7 @@ import { waitFor } from "../../../engine/wait";
 import { isAtOrBelow } from "../../../zookeeper/protocol/znode-path";
 import { listServerNames } from "../../../zookeeper/server/ensemble";
 import { saveDump } from "../../../zookeeper/steps/tree/save-dump";
-import { createDigestCredentialsReader } from "../../../zookeeper/steps/tree/tree-args";
+import { createDigestCredentialsReader } from "../../../zookeeper/steps/tree/tree-clients";
 import { createNamespace, dumpTree, removeTree, surveyTree, type Namespace } from "../../../zookeeper/tree";
 import { readLockPath, readZooKeeperSettings } from "../config";
 import { withEnsembleClient } from "../ensemble-client";

@@ -18,7 +18,7 @@ import { DecisionRequiredError } from "../../../engine/advice";
 import type { Step } from "../../../engine/step";
 import { settleUnexpectedStarts } from "../../../journal/unexpected-starts";
 import { nameParam } from "../../../zookeeper/steps/definition/define-step";
-import { buildTreeCopySpec } from "../../../zookeeper/steps/tree/tree-args";
+import { buildTreeCopySpec } from "../../../zookeeper/steps/tree/tree-clients";
 import { copyAndVerify } from "../../../zookeeper/steps/tree/verify-copy";
 import type { PegasusMove } from "../facts";
 import { hasSameServers } from "../hosts-list";

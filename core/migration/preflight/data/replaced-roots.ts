@@ -10,7 +10,7 @@ import type { Loss } from "../../../engine/consent";
 import { defineProblem, type Problem } from "../../../engine/errors";
 import { advise, OR, type Advice } from "../../../engine/remedy";
 import type { Route } from "../../../engine/route";
-import { createDigestCredentialsReader } from "../../../zookeeper/steps/tree/tree-args";
+import { createDigestCredentialsReader } from "../../../zookeeper/steps/tree/tree-clients";
 import { verifyCopy } from "../../../zookeeper/steps/tree/verify-copy";
 import { createNamespace } from "../../../zookeeper/tree/namespace";
 import { listReplacedRoots, readRootStamps, type RootStamp } from "../../../zookeeper/tree/root-stamps";

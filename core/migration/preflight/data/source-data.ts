@@ -13,7 +13,7 @@ import { USUAL_SCHEMES, type TreeSummary } from "../../../zookeeper/protocol/fil
 import { decompressSnapshot } from "../../../zookeeper/protocol/files/unpack";
 import { readSnapshotAclSchemes } from "../../../zookeeper/server/acl-schemes";
 import { getDataFilePath, type NamedFile } from "../../../zookeeper/server/data/data-directory";
-import { createDigestCredentialsReader } from "../../../zookeeper/steps/tree/tree-args";
+import { createDigestCredentialsReader } from "../../../zookeeper/steps/tree/tree-clients";
 import { createNamespace, surveyTree } from "../../../zookeeper/tree";
 import { createAddressSearch } from "../clients/stored-addresses";
 import { findLeaderFacts, memoizePerObservation, type ObservedMigration } from "../facts";

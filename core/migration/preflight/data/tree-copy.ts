@@ -15,7 +15,7 @@ import { isEnabled } from "../../../zookeeper/config/setting-values";
 import { getTargetSettings, isManaged } from "../../../zookeeper/config/target";
 import { copyBulk } from "../../../zookeeper/steps/tree/copy-bulk";
 import { checkNoExpiringZnodes } from "../../../zookeeper/steps/tree/expiring-znodes";
-import { buildTreeCopySpec } from "../../../zookeeper/steps/tree/tree-args";
+import { buildTreeCopySpec } from "../../../zookeeper/steps/tree/tree-clients";
 import {
   listAclObstacles,
   surveyTree,
@@ -60,7 +60,7 @@ export async function checkTreeRollback(
   const {
     from: targetNamespace,
     to: sourceNamespace,
-    excluded: isExcluded,
+    isExcluded,
   } = buildTreeCopySpec(runtime, { from: target, to: source, roots, excluded });
 
   const surveyAndCheckAcls = async (namespace: Namespace) => {

@@ -19,7 +19,7 @@ import { BATCH_LIMITS, splitIntoBatches } from "../../tree/write";
 import { createAlwaysApplyObserver, defineEnsembleStep, zxidParam } from "../definition/define-step";
 import { namesParam } from "../definition/params";
 import type { RuntimeContext } from "../definition/runtime";
-import { createDigestCredentialsReader } from "../tree/tree-args";
+import { createDigestCredentialsReader } from "../tree/tree-clients";
 
 export const writeBoundSchema = z.object({
   /** The target's last transaction when the migration stopped writing. */

@@ -1,13 +1,15 @@
 /**
- * Part of handing an existing target back to its owner: gives its servers the data that they had before the migration,
- * and sets the migration's copy aside.
+ * Part of handing an existing target back to its owner: gives its servers the data that they had before the migration.
  *
- * A move disables a server that it stops, by putting a marker into `version-2` that prevents a start
- * (`server/disable.ts`). Only servers that are still disabled are touched. Any other has been enabled by its owner, and
- * may have clients by now.
+ * When the migration took a server over, it renamed the server's `version-2` directories to a backup. That data had no
+ * znodes, or the server would have been refused. By now `version-2` holds the migration's copy, and the move away from
+ * the target has disabled the server. This step swaps the two back. It deletes no data, because the copy is kept under
+ * another name.
+ *
+ * A server that is no longer disabled is skipped. Its owner has enabled it, and it may have clients by now.
  */
 import { z } from "zod";
-import { askEach, selectUnconfirmed } from "../../../engine/ask";
+import { askEach, assumeIfUnknown } from "../../../engine/ask";
 import { defineProblem, gatherOrRefuse, Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { readForeignZnodes } from "../../observation/foreign-znodes";
@@ -34,39 +36,52 @@ export const restoreOwnData = defineEnsembleStep({
   observe: createAlwaysApplyObserver("restored", "not restored yet"),
   async apply({ ensemble, params: { takeOverRun }, run }) {
     await gatherOrRefuse(ensemble.servers.map((server) => restoreServer(server, { takeOverRun, run })));
-    if (!(await hasServingQuorum(ensemble))) await requireNoCopyLeft(ensemble);
+    // If a quorum serves, the owner is using the ensemble again, and its znodes are the owner's business.
+    if (await hasServingQuorum(ensemble)) return;
+    await requireNoCopyLeft(ensemble);
   },
 });
 
+/** Leaves the server stopped and disabled, with data that has no znodes. */
 async function restoreServer(
   server: Server,
   { takeOverRun, run }: { readonly takeOverRun: string; readonly run: string },
 ): Promise<void> {
   if (!(await server.isDisabled())) return;
+
+  // 1. Disabling only prevents the next start. If an earlier stop has failed, the server still runs.
   await server.stop({ disable: true });
+
+  // 2. Set the copy aside, and rename the owner's backup to `version-2`. Without a backup, this does nothing.
   await restoreVersionDirs(server, takeOverRun);
-  // The server's own data had no znodes, or it would not have been taken over. If there are znodes now, the owner has deleted
-  // the backup, so nothing was restored and the migration's copy is still in place. Exchange it for an empty `version-2`.
+
+  // 3. If there are still znodes, the owner has deleted the backup. Backing the copy up leaves an empty `version-2` instead.
   if (await mayHaveZnodes(server)) await backUpVersionDirs(server, run);
-  // The marker that disables the server has moved away with the replaced `version-2`, so put it into the new one.
+
+  // 4. The invalid log that disables the server was set aside together with the copy. Write such a log into the new
+  // `version-2`, and delete the old log from the directories that were set aside.
   await server.disable();
   await removeKeptInvalidLogs(server);
 }
 
 /** Whether the server's files hold any znode besides ZooKeeper's own, or are too corrupt to tell. */
 async function mayHaveZnodes({ host, ensemble }: Server): Promise<boolean> {
-  const znodes = await readForeignZnodes(host, ensemble, []);
-  return znodes === undefined || znodes.length > 0;
+  const ignoredTrees: never[] = [];
+  const znodes = await readForeignZnodes(host, ensemble, ignoredTrees);
+  const isUnreadable = znodes === undefined;
+  return isUnreadable || znodes.length > 0;
 }
 
 /**
- * Refuses if a server that was skipped still has znodes. When the stopped ensemble starts, that server would win the
- * election, and the owner would get the migration's outdated copy.
+ * Refuses if any server has znodes, or cannot be asked. The restored servers have none, so this finds a skipped server
+ * that still holds the migration's outdated copy. When the ensemble starts, that server would win the election, and
+ * serve the copy.
  */
 async function requireNoCopyLeft({ servers, dataLogDir }: Ensemble): Promise<void> {
-  // A server that cannot be asked counts as one with znodes.
-  const isEmpty = async (server: Server) => !(await mayHaveZnodes(server));
-  const holders = selectUnconfirmed(await askEach(servers, isEmpty), Boolean);
+  const holders: Server[] = [];
+  for (const [server, answer] of await askEach(servers, mayHaveZnodes)) {
+    if (assumeIfUnknown(answer, true)) holders.push(server);
+  }
   if (holders.length > 0) throw new Refusal([copyLeftProblem(holders, dataLogDir)]);
 }
 

@@ -1,6 +1,8 @@
 /**
- * Hands the claimed roots (`roots.ts`) back to the owner of an existing target. They are the subtrees that a partial move has used
- * there.
+ * Hands the roots back to the owner of an existing target. The _roots_ are the subtrees that a partial move has used
+ * there, while other applications kept using the rest of the tree. Before the move wrote anything, it _claimed_ them
+ * (`roots.ts`): it checked that they were empty or absent, and recorded their ACLs and which of the paths were absent.
+ * This step restores that state:
  *
  * 1. A root with znodes that may be another application's is _foreign_. It is left as it is.
  * 2. The znodes below the other roots are dumped to a file, and deleted.
@@ -19,7 +21,12 @@ import { joinChildPath, readLastZxid, type Namespace } from "../../tree/namespac
 import { withTreeReader } from "../../tree/read";
 import { removeTree } from "../../tree/remove";
 import { surveyTree } from "../../tree/survey";
-import { createAlwaysApplyObserver, defineEnsembleStep, nameParam } from "../definition/define-step";
+import {
+  createAlwaysApplyObserver,
+  defineEnsembleStep,
+  nameParam,
+  type StepContextFor,
+} from "../definition/define-step";
 import { namesParam } from "../definition/params";
 import { saveDump } from "../tree/save-dump";
 import { listForeignRoots, writeBoundSchema } from "./own-znodes";
@@ -37,12 +44,19 @@ const paramsSchema = claimSchema.extend({
   servers: namesParam,
   /** The ids of the runs that have claimed the roots, oldest first. */
   claimRuns: z.array(nameParam).readonly(),
-  /** Where the migration's writes ended. `listForeignRoots` tells its znodes from those of other applications by this. */
+  /**
+   * The point in the target's history at which the migration's writes ended. A znode from after that point is not the
+   * migration's.
+   */
   bound: writeBoundSchema.optional(),
 });
 
+type Context = StepContextFor<typeof paramsSchema, { readonly ensemble: Ensemble }>;
+
 /**
- * Only for a maintenance run. Those are never resumed, so the roots cannot come from a forged journal entry.
+ * Plan this step only in a maintenance run. It deletes whatever roots its params name, so they must never be read back
+ * from the untrusted journal, and a maintenance run is never resumed.
+ *
  * @param serving the servers of the target that serve
  */
 export function returnRootsStep(
@@ -61,37 +75,38 @@ export const returnRoots = defineEnsembleStep({
     action: `dump ${roots.join(", ")} of the target beside the journal, and delete it there`,
   }),
   observe: createAlwaysApplyObserver("deleted", "not deleted yet"),
-  async apply(context) {
-    const { runtime, params, warn } = context;
-    const target = openStepNamespace(context);
-    // This is read first, because the check below cannot vouch for what is written while it runs, or afterwards.
-    const zxidBeforeCheck = await readLastZxid(target);
-    const foreignRoots = await listForeignRoots(runtime, target, {
-      roots: params.roots,
-      bound: params.bound,
-    });
-    for (const root of foreignRoots)
-      warn(`${root} stays on the target, because it has znodes that may be another application's`);
-
-    const { rootsToEmpty, rootsToReset, pathsToDelete } = planHandBack(params, foreignRoots);
-    if (rootsToEmpty.length === 0) return;
-    await dumpAndEmptyRoots(context, target, { roots: rootsToEmpty, zxidBeforeCheck });
-    await resetRoots(context, target, { roots: rootsToReset, claimRuns: params.claimRuns });
-    await deleteIfChildless(target, pathsToDelete);
-  },
+  apply: handBackRoots,
 });
+
+async function handBackRoots(context: Context): Promise<void> {
+  const { runtime, params, warn } = context;
+  const target = openStepNamespace(context);
+
+  // Another application may write below a root while the roots are being checked, or afterwards. The deletion therefore
+  // refuses any znode that is newer than this zxid.
+  const zxidBeforeCheck = await readLastZxid(target);
+  const foreignRoots = await listForeignRoots(runtime, target, { roots: params.roots, bound: params.bound });
+  for (const root of foreignRoots)
+    warn(`${root} stays on the target, because it has znodes that may be another application's`);
+
+  const { rootsToEmpty, rootsToReset, pathsToDelete } = planHandBack(params, foreignRoots);
+  if (rootsToEmpty.length === 0) return;
+  await dumpAndEmptyRoots(context, target, { roots: rootsToEmpty, zxidBeforeCheck });
+  await resetRoots(context, target, { roots: rootsToReset, claimRuns: params.claimRuns });
+  await deleteIfChildless(target, pathsToDelete);
+}
 
 interface HandBack {
   /** Step 2: all roots that are not foreign. */
   readonly rootsToEmpty: readonly string[];
-  /** Step 3: those among them that existed before the claim. */
+  /** Step 3: the emptied roots that existed before the claim. */
   readonly rootsToReset: readonly string[];
   /** Step 4: the roots and ancestors that the migration has created, unless a foreign root is at or below them. */
   readonly pathsToDelete: readonly string[];
 }
 
 function planHandBack(claim: RootClaim, foreignRoots: readonly string[]): HandBack {
-  // The roots and their ancestors that were absent at the claim.
+  // The migration has created those roots, and ancestors of roots, that were absent at the claim.
   const createdPaths = claim.absent;
   const holdsForeignRoot = (path: string) => foreignRoots.some((root) => isAtOrBelow(root, path));
   const rootsToEmpty = claim.roots.filter((root) => !foreignRoots.includes(root));
@@ -119,8 +134,9 @@ async function dumpAndEmptyRoots(
 const SESSION_EXPIRY_TIMEOUT_MS = 120_000;
 
 /**
- * A consumer that has left without closing its session still has ephemerals, until that session expires. This waits for them to go,
- * and returns the last survey of the roots. A timeout is no error here, because `removeTree` refuses if any remain.
+ * A consumer that has left without closing its session still has ephemerals, until that session expires. This waits for
+ * them to go, and returns the last survey of the roots. A timeout is no error here, because `removeTree` refuses if any
+ * remain.
  */
 function surveyOnceEphemeralsExpire(target: Namespace, roots: readonly string[]) {
   const observeEphemeralsGone = async () => {

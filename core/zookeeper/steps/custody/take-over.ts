@@ -31,11 +31,13 @@ type Context = StepContextFor<typeof params, { readonly ensemble: Ensemble }>;
 /**
  * Returns no step unless the destination is an existing target, which is the only kind of ensemble with a `profile`.
  */
-export function takeOverSteps({ to }: MoveArgs, { toHasEarlierCopy = false }: MoveFacts): Step[] {
+export function takeOverSteps({ to }: MoveArgs, { destinationHasEarlierCopy = false }: MoveFacts): Step[] {
   if (!to.profile) return [];
   // The servers must stay stopped until the move starts them. A resumed run that finds one running starts over.
   const holdsUntil = `start ${listServerNames(to)[0]}`;
-  return [takeOver.step({ ensemble: to }, { params: { hasEarlierCopy: toHasEarlierCopy }, holdsUntil })];
+  return [
+    takeOver.step({ ensemble: to }, { params: { hasEarlierCopy: destinationHasEarlierCopy }, holdsUntil }),
+  ];
 }
 
 export const takeOver = defineEnsembleStep({

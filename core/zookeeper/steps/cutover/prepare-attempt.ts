@@ -1,6 +1,7 @@
 /**
- * Does everything for an attempt at a live cutover (`cutover.ts`) that can be done while `from` still serves. Nothing here pauses
- * writes. The aim is a short pause: whatever can fail should fail now, and whatever can be read or compared is done now.
+ * Does everything for an attempt at a live cutover (`cutover.ts`) that can be done while `from` still serves. Nothing
+ * here pauses writes. The aim is a short pause: whatever can fail should fail now, and whatever can be read or compared
+ * is done now.
  *
  * The relay keeps replaying the transactions of `from` on the destination meanwhile. So three zxids of `from` are reached one
  * after the other, and none is lower than the one before:
@@ -41,7 +42,7 @@ export interface PreparedAttempt {
   readonly checkpoint: Checkpoint;
   readonly verifiedZxid: bigint;
   /** Where to go on reading each server's log, by name. A server without an entry is frozen, but not read or pinned. */
-  readonly tails: ReadonlyMap<string, LogTail>;
+  readonly logReaders: ReadonlyMap<string, LogTail>;
 }
 
 export interface AttemptOptions extends Pick<PreparedAttempt, "fence" | "relay"> {
@@ -60,8 +61,8 @@ export async function prepareAttempt(options: AttemptOptions): Promise<PreparedA
   const { fence, relay } = options;
   await relay.whilePaused(() => requireHealthyDestination(options));
 
-  // The first comparison of the logs may take long. The second, below, covers only what clients have written meanwhile, and so
-  // leaves little for the pause.
+  // The first comparison of the logs may take long. The second, below, covers only what clients have written meanwhile,
+  // and so leaves little for the pause.
   await relay.verify();
 
   const logEnds = await prepareHosts(options);
@@ -71,8 +72,8 @@ export async function prepareAttempt(options: AttemptOptions): Promise<PreparedA
   const verifiedPosition = await relay.verify({ atLeast: checkpoint.zxid });
   const verifiedZxid = verifiedPosition.originalZxid;
 
-  const tails = await readLogsAhead(options, logEnds, verifiedZxid);
-  return { fence, relay, checkpoint, verifiedZxid, tails };
+  const logReaders = await readLogsAhead(options, logEnds, verifiedZxid);
+  return { fence, relay, checkpoint, verifiedZxid, logReaders };
 }
 
 /**
@@ -163,8 +164,8 @@ async function catchUpToCheckpoint(options: AttemptOptions): Promise<Checkpoint>
 }
 
 /**
- * Reads the logs of `from` ahead, so that the pause has only the newest transactions to fetch. A `LogTail` is a position in one
- * server's log, together with the transactions that were read up to that position.
+ * Reads the logs of `from` ahead, so that the pause has only the newest transactions to fetch. A `LogTail` is a
+ * position in one server's log, together with the transactions that were read up to that position.
  * @returns the advanced tails. A server that fails or is slow keeps its old tail, and has more to read in the pause
  */
 async function readLogsAhead(

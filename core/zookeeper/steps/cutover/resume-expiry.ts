@@ -1,19 +1,33 @@
 /**
- * During a live move, the destination must not delete TTL znodes by its own clock, so its servers run with a very long
- * interval between their checks for expired znodes (`server/expiry.ts`). These steps restart them with the usual
- * interval. Only the leader does those checks, so the followers can be restarted before the cutover, while they have no
- * clients. The leader is restarted afterwards, which disconnects each client once.
+ * The steps that let the destination of a live move delete expired TTL znodes on time again.
+ *
+ * A leader checks for expired znodes at a fixed interval. While the destination replicates, it must not delete any by
+ * its own clock, so its servers are started with a very long interval. This is the expiry mode `suspended`, as opposed
+ * to `normal`. Only a restart changes the mode, and there are two steps for that:
+ *
+ * 1. `resumeFollowerExpiry` restarts the followers before the cutover, while they have no clients. That is harmless,
+ *    because only a leader deletes.
+ * 2. `resumeExpiry` restarts the leader, and any server that is left, after the cutover. This disconnects each client once.
+ *
+ * Either step _postpones_ a restart, with a warning, if the restart would cost the quorum or could damage the server's ACLs.
  */
 import { z } from "zod";
 import { requestEach } from "../../../engine/concurrently";
-import type { Step } from "../../../engine/step";
-import { formatServers, type Ensemble } from "../../server/ensemble";
+import type { Observation, Step } from "../../../engine/step";
+import { formatServers, type Ensemble, type Server } from "../../server/ensemble";
 import { describeSlowExpiry, listServersWithExpiryMode, readZnodeExpiryMode } from "../../server/expiry";
 import { restartWithExpiryMode } from "../../server/expiry-restarts";
 import { findLeader, waitForLeader } from "../../server/quorum";
 import { restartMember } from "../../server/restart-member";
-import { createAlwaysApplyObserver, defineEnsembleStep, nameParam } from "../definition/define-step";
+import {
+  createAlwaysApplyObserver,
+  defineEnsembleStep,
+  nameParam,
+  type StepContext,
+} from "../definition/define-step";
 import { getRunningRelay } from "./running-relay";
+
+type Context<Params> = StepContext<Params> & { readonly ensemble: Ensemble };
 
 /** Returns no step unless the servers allow TTL znodes. */
 export function resumeFollowerExpirySteps(ensemble: Ensemble): Step[] {
@@ -26,18 +40,27 @@ export const resumeFollowerExpiry = defineEnsembleStep({
   role: "prepare",
   describe: () => ({ action: "restart the followers that would delete TTL znodes late" }),
   observe: createAlwaysApplyObserver("restarted", "not restarted yet"),
-  async apply({ runtime, ensemble, log, warn }) {
-    const relay = getRunningRelay(runtime);
-    await relay?.expiryGuard.disableAfterChecks();
-    await waitForLeader(ensemble);
-    const leader = await findLeader(ensemble);
-    if (!leader) return warn(`no leader has answered, so ${describeSlowExpiry(formatServers(ensemble))}`);
-    const suspended = await listServersWithExpiryMode(ensemble, "suspended");
-    const servers = suspended.filter((server) => server !== leader);
-    const restart = () => restartWithExpiryMode(ensemble, { servers, wanted: "normal" }, { log, warn });
-    await (relay ? relay.whilePaused(restart) : restart());
-  },
+  apply: restartFollowers,
 });
+
+async function restartFollowers({ runtime, ensemble, log, warn }: Context<unknown>): Promise<void> {
+  const relay = getRunningRelay(runtime);
+  // The relay's expiry guard regularly restarts any server that is not in the mode `suspended`, so it would reverse
+  // this step.
+  await relay?.expiryGuard.disableAfterChecks();
+
+  await waitForLeader(ensemble);
+  const leader = await findLeader(ensemble);
+  if (!leader) return warn(`no leader has answered, so ${describeSlowExpiry(formatServers(ensemble))}`);
+  const suspended = await listServersWithExpiryMode(ensemble, "suspended");
+  const followers = suspended.filter((server) => server !== leader);
+
+  const restart = () =>
+    restartWithExpiryMode(ensemble, { servers: followers, wanted: "normal" }, { log, warn });
+  // A server that restarts while transactions arrive could load wrong ACLs, so replication is paused meanwhile.
+  if (relay) await relay.whilePaused(restart);
+  else await restart();
+}
 
 /** @param servers names of the servers whose expiry is suspended, or was when an earlier run began */
 export function resumeExpiryStep(ensemble: Ensemble, servers: readonly string[]): Step {
@@ -52,23 +75,35 @@ export const resumeExpiry = defineEnsembleStep({
   describe: ({ params }) => ({
     action: `restart ${params.servers.join(", ")}, so that TTL znodes are deleted on time; this disconnects each client once`,
   }),
-  async observe({ ensemble, params, applied }) {
-    const { servers } = ensemble.selectServers(params.servers);
-    const modes = await requestEach(servers, readZnodeExpiryMode);
-    const due = modes.filter(([, mode]) => mode !== "normal").map(([server]) => server);
-    // `apply` may postpone a restart, and then warns of it. The step still counts as done if every server's mode could
-    // be read, because each later run plans it again for the servers that are left.
-    const isPostponed = applied && modes.every(([, mode]) => mode !== undefined);
-    return {
-      done: due.length === 0 || isPostponed,
-      found: due.length === 0 ? "restarted" : `${formatServers({ servers: due })} not restarted`,
-    };
-  },
-  async apply({ ensemble, params, log, warn }) {
-    // First start any server that a killed run has left stopped.
-    const named = ensemble.selectServers(params.servers);
-    await Promise.all(named.servers.map((server) => restartMember(server, { peers: ensemble })));
-    const servers = await listServersWithExpiryMode(named, "suspended");
-    await restartWithExpiryMode(ensemble, { servers, wanted: "normal", hasClients: true }, { log, warn });
-  },
+  observe: observeExpiryResumed,
+  apply: restartRemainingServers,
 });
+
+type ResumeContext = Context<{ readonly servers: readonly string[] }>;
+
+async function observeExpiryResumed({
+  ensemble,
+  params,
+  applied,
+}: ResumeContext): Promise<Observation<never>> {
+  const { servers } = ensemble.selectServers(params.servers);
+  // A server that does not run has no mode.
+  const modes = await requestEach(servers, readZnodeExpiryMode);
+  const pending = modes.filter(([, mode]) => mode !== "normal").map(([server]) => server);
+  if (pending.length === 0) return { done: true, found: "restarted" };
+
+  // If a server still runs in the mode `suspended` right after `apply`, its restart was postponed. The step then counts
+  // as done, because each later run plans it again for the servers that are left.
+  const areAllRunning = modes.every(([, mode]) => mode !== undefined);
+  return { done: applied && areAllRunning, found: `${formatServers({ servers: pending })} not restarted` };
+}
+
+async function restartRemainingServers({ ensemble, params, log, warn }: ResumeContext): Promise<void> {
+  const planned = ensemble.selectServers(params.servers);
+  // A run that was killed during a restart may have left a server stopped. `restartMember` leaves a running server running.
+  const startIfStopped = (server: Server) => restartMember(server, { peers: ensemble });
+  await Promise.all(planned.servers.map(startIfStopped));
+
+  const servers = await listServersWithExpiryMode(planned, "suspended");
+  await restartWithExpiryMode(ensemble, { servers, wanted: "normal", hasClients: true }, { log, warn });
+}

@@ -1,15 +1,20 @@
 /**
- * Arms one server of the ensemble that a move abandons, so that `ensemble-fence.ts` can later freeze (suspend) it for
- * the cutover. Arming does not affect the server. The work on the host is `armFence` in `server/fence/fence.ts`, which
- * starts the watchdogs that resume a frozen server if the write pause exceeds its limit.
+ * Arms one server of the ensemble that a move abandons: starts the watchdogs on its host that will resume the server if
+ * the write pause exceeds its limit. Arming does not affect the server itself.
  *
- * The later steps that freeze the server and pin it (disable it for good) have no undo of their own. The undo of this
- * step reverses them too: it releases the fence, which resumes a frozen server, and restarts the server if it was
- * killed.
+ * Later steps freeze (suspend) the server, and then pin it, which also disables it. They have no undo of their own, so
+ * the undo of this step reverses them too. It begins by _releasing_ the fence, which resumes the server, and enables it
+ * again if it was running when it was armed. The rest depends on the server's state at that time:
+ *
+ * | when it was armed, the server | after the release, the undo                                |
+ * | ----------------------------- | ---------------------------------------------------------- |
+ * | was running                   | starts it if it was killed since, and waits for a leader   |
+ * | was stopped, but could start  | enables it, because the pin may have disabled it           |
+ * | was disabled, or not armed    | does nothing more                                          |
  */
 import { z } from "zod";
-import { ask, isConfirmed } from "../../../engine/ask";
-import { HostUnreachable, MigrationError, Refusal } from "../../../engine/errors";
+import { ask } from "../../../engine/ask";
+import { HostUnreachable, MigrationError, Refusal, type Problem } from "../../../engine/errors";
 import type { Run } from "../../../engine/journal";
 import { getOppositeSide } from "../../../engine/operation";
 import type { Step } from "../../../engine/step";
@@ -29,50 +34,92 @@ export function armStep(server: Server): Step {
   return arm.step({ server }, { id: getArmStepId(server), params: {} });
 }
 
+const resultSchema = z.object({
+  /** Absent if the server could not be armed. The freeze decides whether enough servers are armed. */
+  fence: armedFenceSchema.optional(),
+  /** True for the second row of the table. */
+  isDownButEnabled: z.boolean().optional(),
+});
+
+type ArmResult = z.output<typeof resultSchema>;
+type Context = StepContext<unknown> & { readonly server: Server };
+
 export const arm = defineServerStep({
   kind: "zk.arm",
   role: "prepare",
-  result: z.object({
-    /** Absent if the server could not be armed. The freeze decides whether enough servers are armed. */
-    fence: armedFenceSchema.optional(),
-    /**
-     * Set if the server was stopped when it was armed, but nothing prevented its start. The pin later disables every
-     * server, and releasing the fence enables only those that were running, so the undo has to enable this one itself.
-     */
-    isDownButEnabled: z.boolean().optional(),
-  }),
+  result: resultSchema,
   describe: () => ({ action: "start the timers that limit the pause", undo: "thaw or start" }),
   observe: createAlwaysApplyObserver("armed", "not armed yet"),
-  async apply({ runtime, server, log }) {
-    await refuseAddressesOfDestination(server, runtime.ensemble(getOppositeSide(server.ensemble.side)));
-    try {
-      const fence = await replaceFence(server);
-      return fence.isRunning ? { fence } : { fence, isDownButEnabled: !(await server.isDisabled()) };
-    } catch (error) {
-      if (!(error instanceof MigrationError)) throw error;
-      log(`continuing without this server: ${error.text}`);
-      return {};
-    }
-  },
-  async undo({ server, step, resultIfAny }): Promise<void> {
-    const { ensemble } = server;
-    const seedZxid = resultIfAny(seed)?.lastZxid;
-    const { fence, isDownButEnabled } = resultIfAny(arm, step.id) ?? {};
-    try {
-      await releaseFence(server.endpoint);
-      if (isDownButEnabled) await enableForStart(server);
-      // Only a server that ran before the move has to run again.
-      if (!fence?.isRunning) return;
-      const expectedZxid = seedZxid === undefined ? undefined : BigInt(seedZxid);
-      await restartMember(server, { peers: ensemble, expectedZxid });
-    } catch (error) {
-      throw error instanceof HostUnreachable ? toManualStartError(server, error) : error;
-    }
-    await waitForLeader(ensemble);
-  },
+  apply: armServer,
+  undo: restoreServer,
   // The undo may skip a server, whose host may be gone for good, if the other servers form a quorum.
   canSkipUndo: ({ server }) => hasServingQuorum(server.ensemble),
 });
+
+async function armServer({ runtime, server, log }: Context): Promise<ArmResult> {
+  const destination = runtime.ensemble(getOppositeSide(server.ensemble.side));
+  await refuseAddressesOfDestination(server, destination);
+  try {
+    const fence = await replaceFence(server);
+    if (fence.isRunning) return { fence };
+    const isDisabled = await server.isDisabled();
+    return { fence, isDownButEnabled: !isDisabled };
+  } catch (error) {
+    if (!(error instanceof MigrationError)) throw error;
+    log(`continuing without this server: ${error.text}`);
+    return {};
+  }
+}
+
+/**
+ * Refuses if this host now holds the IP address of a server of the destination, for example because somebody has moved
+ * that address. The preflight has checked the same, but copying the data may have taken an hour since.
+ */
+async function refuseAddressesOfDestination({ name, host }: Server, destination: Ensemble): Promise<void> {
+  const ownAddresses = await ask(readOwnAddresses(host));
+  // A host whose addresses cannot be read is not refused.
+  if (ownAddresses.state === "unknown") return;
+
+  const problems: Problem[] = [];
+  for (const owner of destination.servers) {
+    // A host name is replaced by the IP address that it had when it was recorded.
+    const address = toRecordedAddress(host, owner.address);
+    if (!isLoopback(address) && ownAddresses.value.has(address))
+      problems.push(addressMovedProblem({ address, owner: owner.name, holder: name }));
+  }
+  if (problems.length > 0) throw new Refusal(problems);
+}
+
+/** Arms a server. An earlier run whose undo could not reach this host may have left a fence, so that is released first. */
+export async function replaceFence(server: Server): Promise<ArmedFence> {
+  await releaseFence(server.endpoint);
+  return armFence(server);
+}
+
+/** The undo, as in the table above. */
+async function restoreServer({ server, step, resultIfAny }: Context): Promise<void> {
+  const seedZxid = resultIfAny(seed)?.lastZxid;
+  const { fence, isDownButEnabled }: ArmResult = resultIfAny(arm, step.id) ?? {};
+  const wasRunning = fence?.isRunning === true;
+  try {
+    await releaseFence(server.endpoint);
+    if (isDownButEnabled) await enableForStart(server);
+    if (wasRunning) await startIfKilled(server, seedZxid);
+  } catch (error) {
+    throw error instanceof HostUnreachable ? toManualStartError(server, error) : error;
+  }
+  if (wasRunning) await waitForLeader(server.ensemble);
+}
+
+/**
+ * `restartMember` leaves a running server running. It starts a server that has lost its data only after the server's peers.
+ * @param seedZxid the last transaction that the move has copied from this ensemble. A snapshot that reaches it proves
+ *   that a server still has its data
+ */
+function startIfKilled(server: Server, seedZxid: string | undefined): Promise<void> {
+  const expectedZxid = seedZxid === undefined ? undefined : BigInt(seedZxid);
+  return restartMember(server, { peers: server.ensemble, expectedZxid });
+}
 
 /** Returns the fence that the arm steps of this run have prepared. */
 export function getArmedFence(
@@ -94,28 +141,4 @@ export function readArmedFence(from: Ensemble, run: Pick<Run, "results">): Ensem
 
 function getArmStepId({ name }: Server): string {
   return `arm ${name}`;
-}
-
-/**
- * Arms a server. An earlier run whose undo could not reach this host may have left a fence, so that is released first.
- */
-export async function replaceFence(server: Server): Promise<ArmedFence> {
-  await releaseFence(server.endpoint);
-  return armFence(server);
-}
-
-/**
- * Refuses if this host now holds the IP address of a server of the destination, for example because somebody has moved
- * that address. The preflight has checked the same, but copying the data may have taken an hour since. If the host's
- * addresses cannot be read, nothing is refused here.
- */
-async function refuseAddressesOfDestination({ name, host }: Server, to: Ensemble): Promise<void> {
-  const ownAddresses = await ask(readOwnAddresses(host));
-  const taken = to.servers
-    .map((owner) => ({ address: toRecordedAddress(host, owner.address), owner: owner.name, holder: name }))
-    .filter(
-      ({ address }) =>
-        !isLoopback(address) && isConfirmed(ownAddresses, (addresses) => addresses.has(address)),
-    );
-  if (taken.length > 0) throw new Refusal(taken.map(addressMovedProblem));
 }

@@ -20,10 +20,10 @@ import { getArmedFence } from "./arm";
 import { STRAGGLER_TIMEOUT_MS } from "./ensemble-fence";
 
 export function freezeStep(move: MoveArgs, facts: MoveFacts): Step {
-  const { donor, leaseSeconds, fromIsClosable = false } = facts;
+  const { donor, leaseSeconds, isOriginClosable = false } = facts;
   return freeze.step(move, {
     host: donor,
-    params: { donor, leaseSeconds, fromIsClosable },
+    params: { donor, leaseSeconds, fromIsClosable: isOriginClosable },
   });
 }
 

@@ -1,6 +1,17 @@
 /**
  * Recognizes a server that its owner has taken back. An existing target was installed by somebody else, and a move only
- * borrows it, so that owner may have reset it while a move or a standby was unfinished. Undo steps ask here first.
+ * borrows it. While a move or a standby is unfinished, the owner may reset a server and use it again. An undo must then
+ * neither stop that server nor touch its files, so undo steps ask here first.
+ *
+ * A server counts as _reclaimed_ unless one of three things proves that the undo may touch it:
+ *
+ * 1. Its `version-2` still has the invalid transaction log with which the move disables it. A reset would have removed
+ *    that file.
+ * 2. It has the seed's own file, or a snapshot that it has derived from the seed while replicating. A live move starts
+ *    its destination 1000 epochs after the seed's epoch. A reset ensemble counts its epochs from zero, and never gets
+ *    that far.
+ * 3. No client can have used it, because its `myid` is still renamed or its port is still closed. In addition, it holds
+ *    nothing that could be its owner's.
  */
 import { pathExists } from "../../../host/exists";
 import { readForeignZnodes } from "../../observation/foreign-znodes";
@@ -8,14 +19,10 @@ import { getStartBlockingTxnLogPath } from "../../server/disable";
 import type { Server } from "../../server/ensemble";
 import { isPortClosed } from "../../server/port-rule";
 import type { StepContext } from "../definition/define-step";
-import { hasReplicatedCopy, hasSnapshotSince } from "../seed/held-copy";
+import { hasReplicatedCopy, hasSeedOrNewerSnapshot } from "../seed/held-copy";
 import { seed } from "../seed/seed";
 
-/**
- * Whether the server must be treated as its owner's again, because nothing proves that its files are the move's. An
- * undo must then neither stop the server nor touch its files. The undo skips such a server instead of failing, because
- * the source may not serve again until the undo has finished.
- */
+/** The undo skips a reclaimed server instead of failing, because the source may not serve again until the undo has finished. */
 export function isReclaimed(
   server: Server,
   { resultIfAny }: Pick<StepContext<unknown>, "resultIfAny">,
@@ -27,40 +34,34 @@ export function isReclaimed(
 export async function isReclaimedSinceSeed(server: Server, seedName: string | undefined): Promise<boolean> {
   // Only an existing target has another owner, and only it has a profile, which is its discovered release and settings.
   if (!server.ensemble.profile) return false;
-  return !(await hasFilesOfMove(server, seedName));
+  return !(await mayUndoTouch(server, seedName));
 }
 
-/** Looks for one of three proofs that the server's files are still those of the move. */
-async function hasFilesOfMove(server: Server, seedName: string | undefined): Promise<boolean> {
-  // 1. The move's marker is still among the files.
-  if (await hasStartBlockingLog(server)) return true;
-
-  // 2. The server has the seed's own file, or a snapshot in the much later epoch that only a replicating server reaches.
+/** Tries the three proofs, in the order of the header. */
+async function mayUndoTouch(server: Server, seedName: string | undefined): Promise<boolean> {
+  if (await hasInvalidLog(server)) return true;
   if (seedName !== undefined && (await hasReplicatedCopy(server, seedName))) return true;
-
-  // 3. No client can have used the server, and it holds nothing that could be its owner's.
-  return (await isShutOffFromClients(server)) && (await holdsCopyOrNothing(server, seedName));
+  return (await isShutOffFromClients(server)) && (await holdsNothingOfOwner(server, seedName));
 }
 
-/**
- * The move keeps an invalid transaction log in `version-2` until it opens the server to clients. An owner who has reset the server
- * has removed that file with the rest.
- */
-function hasStartBlockingLog({ host, ensemble }: Server): Promise<boolean> {
+function hasInvalidLog({ host, ensemble }: Server): Promise<boolean> {
   return pathExists(host, getStartBlockingTxnLogPath(ensemble.dataLogDir));
 }
 
-/** Whether the server still cannot start, because the move has renamed its `myid`, or is still behind the move's firewall rule. */
+/** The invalid log is gone at this point, so a server that is still disabled has a renamed `myid`. */
 async function isShutOffFromClients(server: Server): Promise<boolean> {
   return (await server.isDisabled()) || (await isPortClosed(server.endpoint));
 }
 
 /**
- * Whether the server has a snapshot that is at least as new as the seed, or has no znodes at all. On an open server, such a
- * snapshot could be of the owner's tree. On a server that is shut off, it is the copy, received again from the leader.
+ * For a server that is shut off from clients. Such a server may have lost its files, and received the copy again from
+ * its leader, as a newer snapshot. On an open server, a newer snapshot would prove nothing, because it could be of the
+ * owner's tree.
+ *
+ * A server without znodes has nothing that an undo could destroy.
  */
-async function holdsCopyOrNothing(server: Server, seedName: string | undefined): Promise<boolean> {
-  if (seedName !== undefined && (await hasSnapshotSince(server, seedName))) return true;
+async function holdsNothingOfOwner(server: Server, seedName: string | undefined): Promise<boolean> {
+  if (seedName !== undefined && (await hasSeedOrNewerSnapshot(server, seedName))) return true;
   return isKnownToBeEmpty(server);
 }
 

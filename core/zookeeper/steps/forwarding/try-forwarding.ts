@@ -1,32 +1,27 @@
 /**
  * Tests whether each host of `from` could forward its client port to `to`, as it does after a move with `forwardClientPort`.
  *
- * The test uses a spare port. Its two legs, from a client to the proxy and from the proxy to `to`, are tried separately.
- * The first goes over loopback, because the host's firewall need not admit anyone to the spare port.
+ * To forward, a TPROXY firewall rule hands the clients' packets to a proxy on the same host, which connects to `to`.
+ * Our rules recognize the proxy's packets by a firewall mark (fwmark). So a host must pass three tests:
+ *
+ * 1. There is a mark to which none of the host's own firewall rules reacts.
+ * 2. No client comes through a network bridge that the host's firewall cannot forward from.
+ * 3. A trial proxy works (`trial-proxy.ts`).
  */
 import { askEach, selectUnconfirmed } from "../../../engine/ask";
 import type { ComparedWarning } from "../../../engine/compared-warning";
 import { defineProblem, type Problem } from "../../../engine/errors";
 import { checkEach } from "../../../engine/unknown-answers";
 import { toRecordedAddress } from "../../../host/addresses";
-import { parseDialFailure } from "../../../host/contract";
 import { findBridgedPeersScript, hasSystemdScript } from "../../../host/firewall/forwarding";
 import { chooseMark, findMarkSensitiveRule } from "../../../host/firewall/marks";
 import { listRulesScript } from "../../../host/firewall/port-filter";
-import { joinHostAndPort } from "../../../host/host-and-port";
 import { openTemporaryListeners } from "../../../host/listen";
-import { splitFirstWord } from "../../../host/script";
-import { findFreePort } from "../../../host/sockets";
 import { listClientPorts } from "../../config/client-ports";
 import type { Client } from "../../observation/clients";
-import { probePort } from "../../protocol/try-port";
 import { formatServers, type Ensemble, type EnsemblePair, type Server } from "../../server/ensemble";
-import { buildForwardingSpec, getForwardingDestination, listPortPairs } from "../../server/forwarding-pairs";
-import { forwardTemporarily } from "../../server/forwarding-rules";
-import { isPortClosed } from "../../server/port-rule";
-
-/** The search for a free port for the trial begins here. */
-const SPARE_PORT = 21810;
+import { listPortPairs } from "../../server/forwarding-pairs";
+import { runTrialProxy } from "./trial-proxy";
 
 /**
  * Tries the forwarding from every host of `from`. Where no server of `to` runs yet, a temporary listener stands in for
@@ -69,12 +64,14 @@ async function checkHostCanForward(
   return problems;
 }
 
-/**
- * Chooses the firewall mark for the proxy's packets. The host's own rules see that mark too, so this throws if they cannot
- * be listed.
- * @returns `sensitiveRule`, a rule that would react to the mark, if no mark is harmless
- */
-export async function chooseHostMark({ host }: Server): Promise<{ mark: string; sensitiveRule?: string }> {
+interface MarkChoice {
+  readonly mark: string;
+  /** Set if every mark that we could use would change what some rule of the host does. This is such a rule. */
+  readonly sensitiveRule?: string;
+}
+
+/** Test 1. @throws if the host's rules cannot be listed */
+export async function chooseHostMark({ host }: Server): Promise<MarkChoice> {
   const listing = await host.query(listRulesScript, {});
   const mark = chooseMark(listing);
   return { mark, sensitiveRule: findMarkSensitiveRule(listing, mark) };
@@ -89,8 +86,9 @@ const markComparedProblem = defineProblem("forwarding-mark-compared", (where: st
 }));
 
 /**
- * Refuses if clients reach the host through a network bridge, because iptables cannot forward those. Besides the
- * current clients, the addresses of all servers are tested, as examples of clients on other hosts.
+ * Test 2. Only nftables can forward a client that comes through a bridge, so the script finds nothing on a host that
+ * has nftables. Besides the current clients, the addresses of all servers are tested, as examples of clients on other
+ * hosts.
  */
 async function checkNoBridgedPeers(
   { from, to }: EnsemblePair,
@@ -101,60 +99,21 @@ async function checkNoBridgedPeers(
     ...[...from.servers, ...to.servers].map(({ address }) => toRecordedAddress(host, address)),
     ...clients.filter(({ server }) => server === name).map(({ peer }) => peer.address),
   ];
-  const bridged = await host.query(findBridgedPeersScript, { args: [...new Set(peers)] });
-  return bridged.slice(0, 1).map(({ peer, bridge }) => ({
-    code: "forwarding-through-bridge",
-    where: name,
+  const [example] = await host.query(findBridgedPeersScript, { args: [...new Set(peers)] });
+  // The fix is the same for all bridged peers, so only the first is reported.
+  return example ? [bridgedPeerProblem(name, example)] : [];
+}
+
+const bridgedPeerProblem = defineProblem(
+  "forwarding-through-bridge",
+  (where: string, { peer, bridge }: { peer: string; bridge: string }) => ({
+    where,
     message:
       `${peer} reaches this host through the bridge ${bridge}, whose frames pass the IP firewall. ` +
       "Only nftables can forward such a client, and iptables cannot.",
     fix: "Install nftables there, which needs Linux 4.19. Or give a container on that host only the other hosts' addresses, or the host's network. Or set the sysctl net.bridge.bridge-nf-call-iptables=0, if nothing there needs it.",
-  }));
-}
-
-async function runTrialProxy(
-  move: EnsemblePair,
-  { name, host }: Server,
-  { toPort, mark }: { readonly toPort: number; readonly mark: string },
-): Promise<Problem[]> {
-  const port = await findFreePort(host, SPARE_PORT);
-  const forwarding = { ...buildForwardingSpec(move, name), port, mark, pairs: [[port, toPort] as const] };
-  const trial = await forwardTemporarily(forwarding);
-  try {
-    // The trial proxy prints `ready` if it can connect to the destination, and `blocked REASON` if not. Any other line
-    // says why it could not be set up.
-    const [outcome, reason] = splitFirstWord(trial.firstLine);
-    if (outcome !== "ready" && outcome !== "blocked") return [cannotForwardProblem(name, trial.firstLine)];
-    const toProxy = await probePort({ host, port, address: "127.0.0.1" });
-    if (toProxy.kind !== "open")
-      return [cannotForwardProblem(name, `no connection to 127.0.0.1:${port}: ${toProxy.reason}`)];
-    if (outcome === "ready") return [];
-    // A destination whose port an earlier move has closed answers with a reset, so it can be reached.
-    const destination = getForwardingDestination(move, name);
-    if (parseDialFailure(reason) === "refused" && (await isPortClosed(destination.endpoint))) return [];
-    return [
-      {
-        code: "forwarding-blocked",
-        where: name,
-        message:
-          `there is no connection to ${joinHostAndPort(forwarding.toAddress, toPort)}: ${reason}. ` +
-          "With forwardClientPort, a proxy connects there as the user nobody.",
-        fix: `Let the firewall of ${forwarding.toAddress} admit ${name} to port ${toPort}, and allow that connection in the outgoing rules of ${name}.`,
-      },
-    ];
-  } finally {
-    await trial.release();
-  }
-}
-
-const cannotForwardProblem = defineProblem("forwarding-not-possible", (where: string, reason: string) => ({
-  where,
-  message:
-    `this host cannot forward a port: ${reason}. ` +
-    "Forwarding needs nftables or iptables, a kernel with TPROXY, and a firewall that accepts " +
-    "loopback connections.",
-  fix: "Provide what is missing, and run the same command again. Or set forwardClientPort: false, and list every client application under consumers, so that the migration gives it the target's addresses.",
-}));
+  }),
+);
 
 /** Warns about hosts without systemd, where nothing restores the forwarding after a reboot. */
 export async function collectRebootWarnings({ servers }: Ensemble): Promise<ComparedWarning[]> {

@@ -15,35 +15,39 @@ const MAX_SERVER_ID = 255;
  */
 const IDS_SKIPPED_AFTER_LOST_MAJORITY = 10;
 
+interface IdHistory {
+  /** The ids that were ever used, each with its address. */
+  readonly records: readonly IdRecord[];
+  /** Whether a majority of the members' hosts is lost, so that the records may be incomplete. */
+  readonly hasLostMajority: boolean;
+}
+
 /**
- * Returns `knownIds`, with an id added for each host that has none. The first of these that exists is used:
+ * Returns `knownIds`, with an id added for each wanted host that has none. The first of these that exists is used:
  *
  * 1. the id that the user has set in `myIds`
  * 2. the id that an interrupted change has already issued to the host's address, so that the ids stay as reviewed
  * 3. an id that was never used
  *
- * @param options.records the ids that were ever used, with their addresses
+ * @param knownIds the ids that hosts have already, by name. It includes hosts that leave, which `args` no longer has
  * @throws Refusal if `myIds` has an id that belongs to another address
  */
 export function addNewIds(
-  { hosts, myIds }: EnsembleArgs,
+  args: EnsembleArgs,
   knownIds: ReadonlyMap<string, number>,
-  { records, hasLostMajority }: { readonly records: readonly IdRecord[]; readonly hasLostMajority: boolean },
+  history: IdHistory,
 ): Map<string, number> {
-  const highestId = Math.max(...knownIds.values(), ...records.map(({ id }) => id));
-  // New ids follow the highest id that counts as taken, so the last of the skipped ids stands for them all.
-  const skippedIds = hasLostMajority ? [highestId + IDS_SKIPPED_AFTER_LOST_MAJORITY] : [];
+  const holders = listIdHolders(args, knownIds, history);
+  const reservedIds = listReservedIds(args, knownIds, history);
+  const newcomers = listHostNames(args.hosts).filter((name) => !knownIds.has(name));
+
   const ids = new Map(knownIds);
-  const members = [...ids]
-    .filter(([name]) => name in hosts)
-    .map(([name, id]) => ({ id, address: getHostAddress(hosts, name) }));
-  const holders = [...records, ...members];
-  for (const name of listHostNames(hosts).filter((newcomer) => !ids.has(newcomer))) {
-    const address = getHostAddress(hosts, name);
+  for (const name of newcomers) {
+    const address = getHostAddress(args.hosts, name);
     const id =
-      myIds?.[name] ??
-      findIssuedId(address, records, holders) ??
-      chooseUnusedId([...skippedIds, ...ids.values(), ...Object.values(myIds ?? {})], records);
+      args.myIds?.[name] ??
+      findIssuedId(address, history, holders) ??
+      chooseUnusedId([...reservedIds, ...ids.values()]);
     const rival = findOtherHolder(holders, id, address);
     if (rival) throw new Refusal([idOfFormerMemberProblem(name, rival)]);
     ids.set(name, id);
@@ -51,25 +55,54 @@ export function addNewIds(
   return ids;
 }
 
+/** Lists who has which id, or has had it: the servers on record, and the members that stay. */
+function listIdHolders(
+  { hosts }: EnsembleArgs,
+  knownIds: ReadonlyMap<string, number>,
+  { records }: IdHistory,
+): Voter[] {
+  const holders: Voter[] = [...records];
+  for (const [name, id] of knownIds) {
+    if (name in hosts) holders.push({ id, address: getHostAddress(hosts, name) });
+  }
+  return holders;
+}
+
+/** Lists the ids that {@link chooseUnusedId} must avoid. It continues after the highest of them. */
+function listReservedIds(
+  { myIds }: EnsembleArgs,
+  knownIds: ReadonlyMap<string, number>,
+  { records, hasLostMajority }: IdHistory,
+): number[] {
+  const usedIds = [...knownIds.values(), ...records.map(({ id }) => id)];
+  const requestedIds = Object.values(myIds ?? {});
+  if (!hasLostMajority) return [...usedIds, ...requestedIds];
+  // If the highest used id is 5, this reserves 15, and the next new id is 16.
+  const lastSkippedId = Math.max(...usedIds) + IDS_SKIPPED_AFTER_LOST_MAJORITY;
+  return [...usedIds, ...requestedIds, lastSkippedId];
+}
+
 /** Finds a server that has, or has had, the id at another address. */
 export function findOtherHolder(holders: readonly Voter[], id: number, address: string): Voter | undefined {
   return holders.find((holder) => holder.id === id && holder.address !== address);
 }
 
-/** Finds an id that was issued to this address, and that no server at another address has had. */
+/**
+ * Finds the id that an interrupted change has issued to this address, unless another address has had that id. A record
+ * has `isIssued` from just before its host is added until that host leaves, so a former member that comes back does not
+ * get its old id.
+ */
 function findIssuedId(
   address: string,
-  records: readonly IdRecord[],
+  { records }: IdHistory,
   holders: readonly Voter[],
 ): number | undefined {
-  return records
-    .filter((record) => record.isIssued && record.address === address)
-    .find(({ id }) => !findOtherHolder(holders, id, address))?.id;
+  const issued = records.filter((record) => record.isIssued && record.address === address);
+  return issued.find(({ id }) => !findOtherHolder(holders, id, address))?.id;
 }
 
-/** Returns the id after the highest that was ever used, or the lowest free one if that would exceed ZooKeeper's limit. */
-function chooseUnusedId(currentIds: readonly number[], records: readonly IdRecord[]): number {
-  const takenIds = [...currentIds, ...records.map((record) => record.id)];
+/** Returns the id after the highest taken id, or the lowest free id if that would exceed ZooKeeper's limit. */
+function chooseUnusedId(takenIds: readonly number[]): number {
   const nextId = Math.max(0, ...takenIds) + 1;
   if (nextId <= MAX_SERVER_ID) return nextId;
   let id = 1;

@@ -1,6 +1,10 @@
 /**
- * Preflight checks of an ensemble's directories: where their symbolic links lead, and whether they hold unrelated
- * files.
+ * Checks before an installation that `dataDir`, `dataLogDir` and `logDir` can be given to the server's user, and closed
+ * to other users. That would break whatever else uses such a directory. So, with its symbolic links resolved, each
+ * directory must pass two tests:
+ *
+ * 1. It is in a suitable place: not a system directory, and not inside something that this tool replaces.
+ * 2. It holds nothing but the ensemble's own files.
  */
 import { posix } from "node:path";
 import { requestEach } from "../../../engine/concurrently";
@@ -19,44 +23,14 @@ import {
 } from "../../config/own-directories";
 
 /**
- * Prints the real paths of `home` (the release), `dataDir`, `dataLogDir` and `logDir`, one per line and in that order. Then
- * prints each of its positional arguments that is a whole line of the installed zoo.cfg or java.env.
- */
-export const resolveDirectoriesScript = defineScript<{
-  home: string;
-  dataDir: string;
-  dataLogDir: string;
-  logDir: string;
-  /** The positional arguments: the three configuration lines to look for. */
-  args: readonly string[];
-}>(__dirname, "scripts/resolve-directories.sh", { isShared: true }).returning(({ stdout }) => {
-  const [home, dataDir, dataLogDir, logDir, ...installedLines] = stdout.split("\n");
-  return { realPaths: { home, dataDir, dataLogDir, logDir }, installedLines };
-});
-
-/**
- * Lists up to 50 paths below `directory`, or none if it does not exist. `args` are the tests of `find` for the paths to skip,
- * each after `-o`. An error is listed like a path, so that an unreadable directory counts as holding unrelated files.
- */
-export const listDirectoryScript = defineScript<{ directory: string; args: readonly string[] }>(
-  __dirname,
-  "scripts/list-directory.sh",
-  { isShared: true },
-).returning(({ stdout }) => stdout.split("\n").filter((path) => path !== ""));
-
-/**
- * Checks that each directory can safely be given to the server's user. Directories that the installed configuration
- * already names are skipped, because they already belong to that user and a refusal would only prevent repairs.
+ * Directories that the installed configuration already names are skipped. They belong to the server's user already, and
+ * a refusal would only prevent repairs.
  * @param host must be connected as root
  */
 export async function checkInstallDirectories(host: Host, ensemble: EnsembleArgs): Promise<Problem[]> {
   const layout = await resolveLayout(host, ensemble);
   const newDirectories = layout.directories.filter(({ isInstalled }) => !isInstalled);
-  const objections = await requestEach(
-    newDirectories,
-    async (directory) =>
-      describeMisplacement(directory, layout) ?? describeUnrelatedFiles(host, directory, layout),
-  );
+  const objections = await requestEach(newDirectories, (directory) => findObjection(host, directory, layout));
   const problems: Problem[] = [];
   for (const [{ argument }, reason] of objections)
     if (reason !== undefined)
@@ -84,71 +58,123 @@ interface Layout {
 async function resolveLayout(host: Host, ensemble: EnsembleArgs): Promise<Layout> {
   const { dataDir, dataLogDir, logDir } = ensemble;
   const home = getReleaseDirectory(ensemble);
-  const configLines = {
-    dataDir: `dataDir=${dataDir}`,
-    dataLogDir: `dataLogDir=${dataLogDir}`,
-    logDir: `export ZOO_LOG_DIR=${quote(logDir)}`,
-  };
-  const params = { home, dataDir, dataLogDir, logDir, args: Object.values(configLines) };
-  const { realPaths, installedLines } = await host.query(resolveDirectoriesScript, params);
+  const { realPaths, installed } = await host.query(resolveDirectoriesScript, {
+    home,
+    dataDir,
+    dataLogDir,
+    logDir,
+    dataDirLine: `dataDir=${dataDir}`,
+    dataLogDirLine: `dataLogDir=${dataLogDir}`,
+    logDirLine: `export ZOO_LOG_DIR=${quote(logDir)}`,
+  });
   const getRealPath = (argument: DirectoryArgument) => realPaths[argument] || ensemble[argument];
   return {
     home: realPaths.home || home,
     directories: DIRECTORY_ARGUMENTS.map((argument) => ({
       argument,
       realPath: getRealPath(argument),
-      isInstalled: installedLines.includes(configLines[argument]),
+      isInstalled: installed.includes(argument),
     })),
-    // The JVM replaces %p with its pid and %t with the time, and appends a number to a rotated file.
     jvmLogs: listJvmLogFiles(ensemble).inLogDir.map((file) =>
-      posix.join(getRealPath("logDir"), `${file.replace(/%[pt]/g, "*")}*`),
+      posix.join(getRealPath("logDir"), toLogPattern(file)),
     ),
   };
 }
 
-/** Says why no ensemble may use a directory at this place, whatever it holds. */
+/**
+ * The JVM replaces %p with its pid and %t with the time, and appends a number to a rotated file: `gc-%p.log` becomes
+ * `gc-*.log*`.
+ */
+function toLogPattern(file: string): string {
+  return `${file.replace(/%[pt]/g, "*")}*`;
+}
+
+/** Says why the directory cannot be used, or returns undefined if it can. */
+async function findObjection(
+  host: Host,
+  directory: ResolvedDirectory,
+  layout: Layout,
+): Promise<string | undefined> {
+  return describeMisplacement(directory, layout) ?? describeUnrelatedFiles(host, directory, layout);
+}
+
+/** Test 1. */
 function describeMisplacement(
   { realPath }: ResolvedDirectory,
   { home, directories }: Layout,
 ): string | undefined {
   if (isSystemDirectory(realPath)) return `the system directory ${realPath}`;
   if (containsPath(home, realPath)) return `${realPath}, inside the release, which is replaced and removed`;
-  const parent = directories.find((directory) =>
-    /^(version-2|myid)/.test(posix.relative(directory.realPath, realPath)),
-  );
+  const parent = directories.find((directory) => isInsideZooKeeperFiles(realPath, directory));
   if (parent) return `${realPath}, inside ZooKeeper's own files in ${parent.argument}, which a move replaces`;
   return undefined;
 }
 
-/**
- * Describes the unrelated files in a directory. The ensemble's other directories, the release and the JVM's logs may be
- * nested in it, and the directories in between are accepted if they hold nothing else.
- */
+/** For example, `/data/version-2/logs` is inside ZooKeeper's files in `/data`. */
+function isInsideZooKeeperFiles(path: string, directory: ResolvedDirectory): boolean {
+  const relativePath = posix.relative(directory.realPath, path);
+  return relativePath.startsWith("version-2") || relativePath.startsWith("myid");
+}
+
+/** Test 2. The release, the JVM's logs and the ensemble's other directories may be nested in the directory, at any depth. */
 async function describeUnrelatedFiles(
   host: Host,
   { realPath }: ResolvedDirectory,
-  { home, directories, jvmLogs }: Layout,
+  layout: Layout,
 ): Promise<string | undefined> {
-  const ownPaths = [home, ...jvmLogs, ...directories.map((other) => other.realPath)].filter(
-    (path) => path !== realPath,
-  );
-  const ownNamePatterns = directories
-    .filter((other) => other.realPath === realPath)
-    .flatMap(({ argument }) => OWN_NAME_PATTERNS[argument]);
-  const skipped = [
-    ...ownPaths,
-    ...[...ownNamePatterns, "lost+found"].map((name) => posix.join(realPath, name)),
-    // Leftovers of an interrupted installation next to the release.
-    ...[".apache-zookeeper-*", ".unpack-*"].map((name) => posix.join(posix.dirname(home), name)),
-  ];
-  const paths = await host.query(listDirectoryScript, {
-    directory: realPath,
-    args: skipped.flatMap((path) => ["-o", "-path", path]),
-  });
-  // A listed path is acceptable only as a directory on the way to one of the ensemble's own paths.
-  const unrelated = paths.filter((path) => !ownPaths.some((ownPath) => containsPath(path, ownPath)));
+  const { home, jvmLogs, directories } = layout;
+  const ownPaths = [home, ...jvmLogs, ...directories.map((directory) => directory.realPath)];
+  const otherOwnPaths = ownPaths.filter((path) => path !== realPath);
+  const skippedPatterns = [...otherOwnPaths, ...listExpectedFilePatterns(realPath, layout)];
+  const paths = await host.query(listDirectoryScript, { directory: realPath, args: skippedPatterns });
+
+  // If dataLogDir is /data/a/b, then the listing of /data has /data/a, which is not unrelated.
+  const isAncestorOfOwnPath = (path: string) => otherOwnPaths.some((ownPath) => containsPath(path, ownPath));
+  const unrelated = paths.filter((path) => !isAncestorOfOwnPath(path));
   return unrelated.length === 0 ? undefined : `unrelated files, such as ${unrelated.slice(0, 3).join(", ")}`;
 }
+
+/** Returns glob patterns for the files that the ensemble may have left in a directory, such as `version-2` in dataDir. */
+function listExpectedFilePatterns(realPath: string, { home, directories }: Layout): string[] {
+  // Several arguments may name the same directory, which then holds the files of each.
+  const uses = directories.filter((directory) => directory.realPath === realPath);
+  const names = [...uses.flatMap(({ argument }) => OWN_NAME_PATTERNS[argument]), "lost+found"];
+  // An interrupted installation leaves these next to the release.
+  const leftovers = [".apache-zookeeper-*", ".unpack-*"];
+  return [
+    ...names.map((name) => posix.join(realPath, name)),
+    ...leftovers.map((name) => posix.join(posix.dirname(home), name)),
+  ];
+}
+
+/** Returns the real paths, and the names of those directories whose line the installed configuration has. */
+export const resolveDirectoriesScript = defineScript<{
+  home: string;
+  dataDir: string;
+  dataLogDir: string;
+  logDir: string;
+  dataDirLine: string;
+  dataLogDirLine: string;
+  logDirLine: string;
+}>(__dirname, "scripts/resolve-directories.sh", { isShared: true }).returning((output) => ({
+  realPaths: {
+    home: output.first("home"),
+    dataDir: output.first("dataDir"),
+    dataLogDir: output.first("dataLogDir"),
+    logDir: output.first("logDir"),
+  },
+  installed: output.all("installed"),
+}));
+
+/**
+ * Lists up to 50 paths below `directory`, except those that match a glob pattern in `args`. An error is listed like a
+ * path, so that an unreadable directory counts as holding unrelated files.
+ */
+export const listDirectoryScript = defineScript<{ directory: string; args: readonly string[] }>(
+  __dirname,
+  "scripts/list-directory.sh",
+  { isShared: true },
+).returning(({ stdout }) => stdout.split("\n").filter((path) => path !== ""));
 
 const notExclusiveProblem = defineProblem(
   "folder-not-exclusive",

@@ -5,7 +5,8 @@ import type { Listener } from "../../../host/sockets";
 import { untrustedProgramProblem } from "../../../host/trusted-path";
 import { findDirectoriesInRelease, type EnsembleArgs } from "../../config/args";
 import { MAIN_CLASS } from "../../discovery/process";
-import { isManagedServer, listRequiredPorts, type ObservedHost } from "./preflight";
+import { isManagedServer, listRequiredPorts } from "./other-servers";
+import type { ObservedHost } from "./preflight";
 
 /** Free disk space for the release and some snapshots and logs. With less, the installation would fail later anyway. */
 const MIN_FREE_DISK_KIB = 1024 * 1024;
@@ -46,18 +47,18 @@ export function checkHost(args: EnsembleArgs, name: string, seen: ObservedHost):
   ];
 }
 
-function checkDirectories(args: EnsembleArgs, { directories = [] }: ObservedHost): readonly Problem[] {
+function checkDirectories(args: EnsembleArgs, { directoryProblems = [] }: ObservedHost): readonly Problem[] {
   // `check-preflight.ts` has already refused a directory that lies inside the release.
-  return findDirectoriesInRelease(args).length > 0 ? [] : directories;
+  return findDirectoriesInRelease(args).length > 0 ? [] : directoryProblems;
 }
 
 function checkNoOtherZooKeeperRuns(
   args: EnsembleArgs,
   name: string,
-  { otherServer, dataUsers = [] }: ObservedHost,
+  { otherServer, pidsSharingData = [] }: ObservedHost,
 ): Problem[] {
   const problems = otherServer ? [hostServesAnotherProblem(name, args.clientPort, otherServer)] : [];
-  for (const pid of dataUsers) if (pid !== otherServer?.pid) problems.push(dataInUseProblem(name, pid));
+  for (const pid of pidsSharingData) if (pid !== otherServer?.pid) problems.push(dataInUseProblem(name, pid));
   return problems;
 }
 

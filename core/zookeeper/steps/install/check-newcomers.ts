@@ -1,6 +1,7 @@
 /**
- * Refuses to add a host that already has a ZooKeeper server or data, because that data could replace the ensemble's in an election.
- * The exception is a host whose data came from this ensemble, during a run that was interrupted while it added the host. Pure.
+ * Refuses to add a host that already has a ZooKeeper server or data, because that data could replace the ensemble's in
+ * an election. The exception is a host whose data came from this ensemble, during a run that was interrupted while it
+ * added the host. Pure.
  */
 import { defineProblem, type Problem } from "../../../engine/errors";
 import { advise, OR, replaceHost, unset, UP } from "../../../engine/remedy";
@@ -61,21 +62,21 @@ function isEmptyAndStopped({ data, mode }: ServerState): boolean {
 }
 
 /**
- * Whether an earlier run has found the host empty and issued its id, so that its data came from this ensemble. That counts only
- * while there is a leader. `checkNoMemberAheadOfLeader` can then compare the host's data with the leader's, and refuses a host
- * that would win the next election.
+ * Whether an earlier run has found the host empty and issued its id, so that its data came from this ensemble. That
+ * counts only while there is a leader. `checkNoMemberAheadOfLeader` can then compare the host's data with the leader's,
+ * and refuses a host that would win the next election.
  */
 function wasAdmittedEarlier(
-  { admitted = [] }: Roster,
+  { issuedEarlier = [] }: Roster,
   { name }: ServerState,
   servers: readonly ServerState[],
 ): boolean {
-  return admitted.includes(name) && includesLeader(servers);
+  return issuedEarlier.includes(name) && includesLeader(servers);
 }
 
 /**
- * Whether the server runs with a zoo.cfg that has the current ids, both its own and those of the members. A former member that has
- * come back runs too, but its zoo.cfg has outdated ids.
+ * Whether the server runs with a zoo.cfg that has the current ids, both its own and those of the members. A former
+ * member that has come back runs too, but its zoo.cfg has outdated ids.
  */
 function runsWithCurrentIds(args: EnsembleArgs, { state, peersLists }: Newcomer): boolean {
   const { name, mode, voters: ownConfig = [] } = state;

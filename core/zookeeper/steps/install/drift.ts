@@ -17,6 +17,11 @@ export function describeDrift(
   );
 }
 
+/** Whether any of these servers differs from the arguments, or does not serve. */
+export function hasDrift(args: EnsembleArgs, servers: readonly ServerState[]): boolean {
+  return describeDrift(args, { servers }).length > 0;
+}
+
 /** Whether the server may be serving clients. One that runs but does not answer counts, so that it is restarted with care. */
 export function isServing(state: ServerState): boolean {
   return !isDead(state) && state.mode !== "no quorum";

@@ -1,6 +1,14 @@
 /**
- * Keeps the files with which a server last served, until it has proved its new files by a write. The copies are on the
- * host, so a run that resumes after a kill can still restore them.
+ * Keeps what a server last served with, so that a change of its settings or release can be taken back. All of it is on
+ * the host, so a run that resumes after a kill can still go back. A server keeps two things until a test write has
+ * _confirmed_ the change:
+ *
+ * - A copy of each overwritten configuration file, named `FILE.previous`.
+ * - Its previous release. Each release has its own directory, and is _active_ if that has a zoo.cfg. During an upgrade,
+ *   the old and the new release are both active. Renaming zoo.cfg to `zoo.cfg.inactive` deactivates a release.
+ *
+ * A change ends with either {@link discardPreviousFiles} or {@link restorePreviousFiles}. In both, `args` describes the
+ * new state.
  */
 import { requestEach } from "../../../engine/concurrently";
 import type { Host } from "../../../host/contract";
@@ -25,33 +33,47 @@ export async function savePreviousFile(host: Host, { path, owner }: ConfigFile):
   if (content && !copy) await host.writeFile(getPreviousPath(path), content, { mode: SECRET_MODE, owner });
 }
 
-/** Ends a change that was proved: deletes the copies, and deactivates every other release. */
+/** Ends a change that was confirmed: deletes the copies, and leaves the new release as the only active one. */
 export async function discardPreviousFiles(host: Host, args: EnsembleArgs): Promise<void> {
   for (const { file } of await readPreviousFiles(host, args))
     await removePath(host, getPreviousPath(file.path));
-  const { versions, inactiveVersions } = await inspectInstallation(host, args);
-  for (const version of versions)
-    if (version !== args.version) await deactivateRelease(host, { ...args, version });
-  if (inactiveVersions.includes(args.version)) await removePath(host, getZooCfgPath(args) + INACTIVE_SUFFIX);
+
+  const { versions: activeVersions, inactiveVersions } = await inspectInstallation(host, args);
+  const oldVersions = activeVersions.filter((version) => version !== args.version);
+  for (const version of oldVersions) await deactivateRelease(host, { ...args, version });
+
+  // The new release still has a `zoo.cfg.inactive` if an earlier upgrade to it was taken back, or if this change is a
+  // downgrade.
+  const wasDeactivatedEarlier = inactiveVersions.includes(args.version);
+  if (wasDeactivatedEarlier) await removePath(host, getZooCfgPath(args) + INACTIVE_SUFFIX);
 }
 
-/** Gives a stopped server its previous files back, and its previous release. */
+/** Takes back the change of a stopped server: restores the copies, and leaves the old release as the only active one. */
 export async function restorePreviousFiles(host: Host, args: EnsembleArgs): Promise<void> {
-  for (const { file, content } of await readPreviousFiles(host, args)) {
-    // The previous zoo.cfg may hold `secretSettings` although the new one does not.
-    const mode = SECRET_SETTING.test(String(content)) ? SECRET_MODE : file.mode;
-    await host.writeFile(file.path, content, { mode, owner: file.owner });
-    if (file.path === UNIT_PATH) await host.run(["systemctl", "daemon-reload"]);
-    await removePath(host, getPreviousPath(file.path));
-  }
-  const { versions } = await inspectInstallation(host, args);
-  if (versions.some((version) => version !== args.version)) await deactivateRelease(host, args);
+  for (const previous of await readPreviousFiles(host, args)) await restoreFile(host, previous);
+
+  const { versions: activeVersions } = await inspectInstallation(host, args);
+  const isUpgrade = activeVersions.some((version) => version !== args.version);
+  // The old release is still active, so it is enough to deactivate the new release.
+  if (isUpgrade) await deactivateRelease(host, args);
 }
 
-export async function readPreviousFiles(
-  host: Host,
-  args: EnsembleArgs,
-): Promise<{ readonly file: ConfigFile; readonly content: Buffer }[]> {
+interface PreviousFile {
+  /** The file as the new arguments describe it. */
+  readonly file: ConfigFile;
+  /** What the file held before. */
+  readonly content: Buffer;
+}
+
+async function restoreFile(host: Host, { file, content }: PreviousFile): Promise<void> {
+  // The previous zoo.cfg may hold `secretSettings` although the new zoo.cfg does not.
+  const mode = SECRET_SETTING.test(String(content)) ? SECRET_MODE : file.mode;
+  await host.writeFile(file.path, content, { mode, owner: file.owner });
+  if (file.path === UNIT_PATH) await host.run(["systemctl", "daemon-reload"]);
+  await removePath(host, getPreviousPath(file.path));
+}
+
+export async function readPreviousFiles(host: Host, args: EnsembleArgs): Promise<PreviousFile[]> {
   // Only the paths are used, and they do not depend on the version of Java.
   const files = renderConfigFiles(args, host.name, { javaMajor: 0 });
   const copies = await requestEach(files, ({ path }) => host.readFile(getPreviousPath(path)));

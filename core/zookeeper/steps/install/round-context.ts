@@ -36,7 +36,7 @@ export function buildRoundContext(
   { round, leaveDown }: Pick<RoundContext, "round" | "leaveDown">,
 ): RoundContext {
   const liveMembers = servers.filter(({ name }) => round.live.includes(name));
-  const lateLeaver = servers.find(({ name }) => name === round.stopsLate);
+  const lateLeaver = servers.find(({ name }) => name === round.lateLeaver);
   const ensembleHosts = lateLeaver ? [...round.members, lateLeaver.name] : round.members;
   const hasData = liveMembers.some(({ data }) => hasTransactions(data));
   return {

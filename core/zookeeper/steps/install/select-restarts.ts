@@ -1,12 +1,21 @@
 /**
- * Decides which members a round starts or restarts, and when. `plan-restarts.ts` turns that into steps. Pure.
+ * Decides which members a round changes, and when. `plan-restarts.ts` turns that into steps. Pure.
  *
- * | member                                                              | restart                                      |
+ * A member is changed _immediately_ if stopping it costs no vote, or if the round gives up the quorum anyway. All such
+ * members are stopped and configured at the beginning of the round. The other outdated members then have a _rolling_
+ * restart, one at a time.
+ *
+ * | member                                                              | change                                       |
  * | ------------------------------------------------------------------- | -------------------------------------------- |
- * | runs, and has the wanted release and files                          | none                                         |
- * | is new, down, hung or without a quorum, so no vote is lost          | _immediate_: all such members at once        |
- * | is any member of a round that gives up the quorum                   | immediate                                    |
- * | serves, and lacks the wanted release or files                       | _rolling_: one at a time, after the others   |
+ * | serves, and has the wanted release and files                        | none                                         |
+ * | serves, and lacks them                                              | rolling                                      |
+ * | is new, down or hung                                                | immediate                                    |
+ * | lacks them, and has no quorum or is in a round that gives that up   | immediate                                    |
+ * | is empty, and runs while there is no leader                         | immediate, so that it does not vote too soon |
+ * | is in an empty ensemble that restarts together to force an election | immediate                                    |
+ *
+ * While a move is in charge of the servers, the round has the option `leaveDown`. It then starts no member that is
+ * down. Those members, the list `leftDown`, only get their new files, if they need any.
  */
 import { getHostAddress, type EnsembleArgs } from "../../config/args";
 import { hasTransactions } from "../../server/member-data";
@@ -16,32 +25,41 @@ import { listsAddress } from "./installation";
 import { isDead, type ServerState } from "./observe";
 import type { RoundContext } from "./round-context";
 
-/** A member that is stopped, if it runs, and configured at the beginning of the round. */
-export interface ImmediateRestart {
-  readonly state: ServerState;
-  /**
-   * - `together`: with the other members that have data. In a new ensemble, that applies to all members.
-   * - `alone`: after those, and one at a time. The member is empty, and empty members must not elect one of themselves.
-   * - `never`: the round only prepares this member (`leaveDown`).
-   */
-  readonly start: "together" | "alone" | "never";
-  /** Whether its current files are kept to go back to, until the change is confirmed. */
-  readonly keepsPreviousFiles: boolean;
-  /** Whether a login is tried with its new files before it starts. */
-  readonly triesLoginBeforeStart: boolean;
+/** The members that are changed immediately. Each list is a part of `all`, in the same order. */
+export interface ImmediateChanges {
+  readonly all: readonly ServerState[];
+  /** All but the members that are left down. This list is divided into the next two. */
+  readonly started: readonly ServerState[];
+  /** These start together. In a new ensemble, all members count as having data. */
+  readonly withData: readonly ServerState[];
+  /** These start afterwards, one at a time, because empty members must not elect one of themselves. */
+  readonly empty: readonly ServerState[];
+  /** These keep their current files to go back to, until the change is confirmed. */
+  readonly restorable: readonly ServerState[];
+  /** For these, a login is tried with the new files before the server starts. */
+  readonly triedBeforeStart: readonly ServerState[];
 }
 
-export function selectImmediateRestarts(context: RoundContext): ImmediateRestart[] {
+export function selectImmediateChanges(context: RoundContext): ImmediateChanges {
   const order = orderByData(context);
-  // An empty server that runs while there is no leader must be stopped, so that it does not vote before the servers with data.
-  const runningEmptyMembers = listMembersToStopFirst(order);
-  return context.liveMembers
-    .filter((state) => canStopAtOnce(context, state))
-    .filter((state) => needsRestart(context, state) || runningEmptyMembers.includes(state.data))
-    .map((state) => toImmediateRestart(context, state, order));
+  const emptyNames = order.later.map(({ name }) => name);
+  const emptyVoterNames = listMembersToStopFirst(order).map(({ name }) => name);
+
+  const stoppable = context.liveMembers.filter((state) => canStopAtOnce(context, state));
+  const all = stoppable.filter(
+    (state) => needsStartOrChange(context, state) || emptyVoterNames.includes(state.name),
+  );
+  const started = all.filter((state) => !context.leftDown.includes(state));
+  const empty = started.filter(({ name }) => emptyNames.includes(name));
+  const withData = started.filter(({ name }) => !emptyNames.includes(name));
+
+  const restorable = withData.filter((state) => hasFilesWorthKeeping(context, state));
+  const needsLoginTrial = (state: ServerState) => empty.includes(state) || hasUntestedFiles(context, state);
+  const triedBeforeStart = hasTimeForLoginTrials(context) ? started.filter(needsLoginTrial) : [];
+  return { all, started, withData, empty, restorable, triedBeforeStart };
 }
 
-/** Divides the servers that will run into those with data (`first`) and the empty ones (`later`). */
+/** Divides the servers that will run into those with data (`first`) and the empty servers (`later`). */
 export function orderByData({ membersAndLeaver, leftDown }: RoundContext): StartOrder {
   const servers = membersAndLeaver.filter((state) => !leftDown.includes(state));
   return computeStartOrder(servers.map(({ data }) => data));
@@ -49,13 +67,13 @@ export function orderByData({ membersAndLeaver, leftDown }: RoundContext): Start
 
 /** Whether the member may be stopped without waiting for its turn in the rolling restart. */
 function canStopAtOnce(context: RoundContext, state: ServerState): boolean {
-  if (context.round.restartsTogether) return true;
+  if (context.round.kind === "together") return true;
   return !isServing(state) || isUnlisted(context, state);
 }
 
 /**
- * Whether the server is being added, and no other member has it in its zoo.cfg yet. Such a server may be running with the list of
- * members of an abandoned change, but it has no vote.
+ * Whether the server is being added, and no other member has it in its zoo.cfg yet. Such a server may be running with
+ * the list of members of an abandoned change, but it has no vote.
  */
 function isUnlisted({ args, round, membersAndLeaver }: RoundContext, { name }: ServerState): boolean {
   if (!round.added.includes(name)) return false;
@@ -64,54 +82,54 @@ function isUnlisted({ args, round, membersAndLeaver }: RoundContext, { name }: S
   return !peers.some(({ voters = [] }) => listsAddress(voters, address));
 }
 
-function needsRestart(
+function needsStartOrChange(
   { args, round, leaveDown, leftDown, hasData }: RoundContext,
   state: ServerState,
 ): boolean {
-  if (isDead(state) && !leftDown.includes(state)) return true;
-  // An empty ensemble is restarted together in order to force an election, so even members whose files are right take part.
-  const forcesElection = round.restartsTogether && !hasData && !leaveDown;
+  const mustBeStarted = isDead(state) && !leftDown.includes(state);
+  if (mustBeStarted) return true;
+  const forcesElection = round.kind === "together" && !hasData && !leaveDown;
   return forcesElection || needsChange(args, state);
 }
 
-function toImmediateRestart(context: RoundContext, state: ServerState, order: StartOrder): ImmediateRestart {
-  const { args, round, liveMembers, leftDown } = context;
-  if (leftDown.includes(state))
-    return { state, start: "never", keepsPreviousFiles: false, triesLoginBeforeStart: false };
-
-  const isEnsembleServing = liveMembers.some(isServing);
-  // A login trial takes time, and must not prolong an outage. Without a quorum, it therefore runs after the start.
-  const hasTimeForLoginTrial = isEnsembleServing && !round.restartsTogether;
-  const isEmpty = order.later.includes(state.data);
-  if (isEmpty)
-    return { state, start: "alone", keepsPreviousFiles: false, triesLoginBeforeStart: hasTimeForLoginTrial };
-
-  return {
-    state,
-    start: "together",
-    // A stopped member of a serving ensemble may be down only because a run was killed while it restarted that member. So its
-    // current files may be good.
-    keepsPreviousFiles:
-      isEnsembleServing && hasTransactions(state.data) && listChangedFiles(args, state).length > 0,
-    // A member that starts on the files with which it has served before needs no trial.
-    triesLoginBeforeStart: hasTimeForLoginTrial && (state.isUnconfirmed === true || needsChange(args, state)),
-  };
+/**
+ * Whether the member's files are about to change, and are probably good: the ensemble serves, and the member has served
+ * in it. It may be down now only because a run was killed while it restarted that member.
+ */
+function hasFilesWorthKeeping({ args, liveMembers }: RoundContext, state: ServerState): boolean {
+  return (
+    liveMembers.some(isServing) && hasTransactions(state.data) && listChangedFiles(args, state).length > 0
+  );
 }
 
+/** Whether the member starts on files with which it has not served yet: new files, or those of an earlier, unconfirmed change. */
+function hasUntestedFiles({ args }: RoundContext, state: ServerState): boolean {
+  return state.isUnconfirmed === true || needsChange(args, state);
+}
+
+/** A login trial takes time, and must not prolong an outage. Without a quorum, it therefore runs after the start. */
+function hasTimeForLoginTrials({ round, liveMembers }: RoundContext): boolean {
+  return liveMembers.some(isServing) && round.kind !== "together";
+}
+
+/**
+ * A server that runs but does not answer may still be serving, so it also waits for its turn. It goes first, because
+ * the quorum cannot be relied on to have its vote while another server restarts.
+ */
 const ROLLING_ORDER: readonly ServerState["mode"][] = ["no answer", "follower", "leader", "standalone"];
 
 /**
  * Lists the serving members that need a change, in the order of a rolling restart.
- * @param leavesLater the members that a later round removes. They come last among the servers of the same mode
+ * @param removedInLaterRounds the members that a later round removes. They come last among the servers of the same mode
  */
 export function listRollingRestarts(
   args: EnsembleArgs,
   members: readonly ServerState[],
-  leavesLater: readonly string[] = [],
+  removedInLaterRounds: readonly string[] = [],
 ): ServerState[] {
   const outdated = members.filter((state) => isServing(state) && needsChange(args, state));
-  const staying = outdated.filter(({ name }) => !leavesLater.includes(name));
-  const leaving = outdated.filter(({ name }) => leavesLater.includes(name));
+  const staying = outdated.filter(({ name }) => !removedInLaterRounds.includes(name));
+  const leaving = outdated.filter(({ name }) => removedInLaterRounds.includes(name));
   const stayingFirst = [...staying, ...leaving];
   return ROLLING_ORDER.flatMap((mode) => stayingFirst.filter((state) => state.mode === mode));
 }

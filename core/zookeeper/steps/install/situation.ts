@@ -1,6 +1,6 @@
 /**
  * Reads from the observed servers where a change of members stands: which list of members each server has in its zoo.cfg,
- * and from which list `rounds.ts` continues. The lists differ if an earlier run was interrupted. Pure.
+ * and from which list `plan-rounds.ts` continues. The lists differ if an earlier run was interrupted. Pure.
  *
  * A _leaver_ is a host that is not among the wanted members.
  */
@@ -31,7 +31,7 @@ export interface Situation {
   readonly unreachable: readonly string[];
   /** The leavers that the plan may start for the sake of their votes. Empty unless `startsLeavers` is set. */
   readonly startableLeavers: readonly string[];
-  /** The servers that run. To plan a later round, `rounds.ts` makes a copy with the servers that will run by then. */
+  /** The servers that run. To plan a later round, `plan-rounds.ts` makes a copy with the servers that will run by then. */
   readonly running: ReadonlySet<string>;
 }
 

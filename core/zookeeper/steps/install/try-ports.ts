@@ -17,7 +17,7 @@ import { isPortSilent, probePort, type PortProbeResult } from "../../protocol/tr
 import { isRecordedAsClosed } from "../../server/closed";
 import type { Ensemble, Server } from "../../server/ensemble";
 import { isPortClosed } from "../../server/port-rule";
-import { listRequiredPorts } from "./preflight";
+import { listRequiredPorts } from "./other-servers";
 
 export interface TriedPorts {
   readonly problems: readonly Problem[];
@@ -31,8 +31,8 @@ interface Options {
   /** Hosts that stand in for undeclared clients. One of them must reach the client port. @default none */
   readonly witnesses?: readonly Host[];
   /**
-   * The ensemble that is yet to be installed. The test then listens temporarily on its ports that have no server, and includes
-   * the quorum ports.
+   * The ensemble that is yet to be installed. The test then listens temporarily on its ports that have no server, and
+   * includes the quorum ports.
    * @default only the client ports of running servers are tested
    */
   readonly installation?: EnsembleArgs;

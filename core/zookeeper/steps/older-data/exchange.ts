@@ -7,7 +7,7 @@ import { z } from "zod";
 import type { Step } from "../../../engine/step";
 import { parseFileZxid } from "../../protocol/files/file-name";
 import { TailWriter } from "../../protocol/files/tail-writer";
-import { backUpVersionDirs, hasBackup, restoreVersionDirs } from "../../server/data/backup";
+import { backUpOneDirectory, hasBackup, restoreVersionDirs } from "../../server/data/backup";
 import { listServerFiles } from "../../server/data/data-directory";
 import { exchangeDataForStagedSnapshot } from "../../server/data/staged-snapshot";
 import { writeToServers } from "../../server/data/write-to-servers";
@@ -18,7 +18,10 @@ import { createAlwaysApplyObserver, defineServerStep, type StepContextFor } from
 import { requireServerStopped } from "../service/require-stopped";
 import { stageOlderData } from "./stage";
 
-const exchangeParams = z.object({ enables: z.literal(true).optional() });
+const exchangeParams = z.object({
+  /** Set if the step enables the server. Otherwise it leaves the server disabled. */
+  enables: z.literal(true).optional(),
+});
 
 type Context = StepContextFor<typeof exchangeParams, { readonly server: Server }>;
 
@@ -50,30 +53,34 @@ export const exchangeOlderData = defineServerStep({
 async function exchangeData({ server, host, run, result, params }: Context): Promise<void> {
   const stagedZxid = BigInt(result(stageOlderData).zxid);
   await exchangeVersionDirs(server, run, stagedZxid);
-  // The invalid log that disabled the server has moved into the backup, so a server that is to stay disabled needs another.
-  if (params.enables) await enableServer(host, server.ensemble);
-  else await server.disable();
+  const staysDisabled = !params.enables;
+  // The invalid log that disabled the server has moved into the backup, so the server has to be disabled again.
+  if (staysDisabled) await server.disable();
+  else await enableServer(host, server.ensemble);
   await writeFirstLog(server, stagedZxid);
 }
 
-/** Exchanges `version-2` in dataDir and then in dataLogDir, or completes an attempt that was interrupted between the two. */
+/**
+ * One script exchanges `version-2` first in dataDir and then in dataLogDir. An earlier attempt may have been
+ * interrupted, so the files tell what is left to do:
+ *
+ * | dataDir has the new snapshot | dataLogDir has older logs | left to do       |
+ * | ---------------------------- | ------------------------- | ---------------- |
+ * | no                           |                           | both directories |
+ * | yes                          | yes                       | only dataLogDir  |
+ * | yes                          | no                        | nothing          |
+ */
 async function exchangeVersionDirs(server: Server, run: string, stagedZxid: bigint): Promise<void> {
-  const { snapshots, logs } = await listServerFiles(server.host, server.ensemble);
+  const { host, ensemble } = server;
+  const { snapshots, logs } = await listServerFiles(host, ensemble);
   await requireServerStopped(server);
-  const hasStagedSnapshot = snapshots.some(({ name }) => parseFileZxid(name) === stagedZxid);
-  if (!hasStagedSnapshot) return backUpAndMoveSnapshotIn(server, run, stagedZxid);
-  const hasOldLogs = logs.some(({ name }) => parseFileZxid(name) < stagedZxid);
-  if (hasOldLogs) await backUpOnlyLogDirectory(server, run);
-}
 
-/** Given a file name, the backup's script also moves the staged snapshot into the new `version-2` under that name. */
-function backUpAndMoveSnapshotIn(server: Server, run: string, stagedZxid: bigint): Promise<void> {
-  return exchangeDataForStagedSnapshot(server, run, `snapshot.${stagedZxid.toString(16)}`);
-}
+  const isDataDirExchanged = snapshots.some(({ name }) => parseFileZxid(name) === stagedZxid);
+  if (!isDataDirExchanged)
+    return exchangeDataForStagedSnapshot(server, run, `snapshot.${stagedZxid.toString(16)}`);
 
-/** The backup always covers two directories, so dataLogDir is given as both. That leaves the real dataDir alone. */
-function backUpOnlyLogDirectory({ host, ensemble: { dataLogDir } }: Server, run: string): Promise<void> {
-  return backUpVersionDirs({ host, ensemble: { dataDir: dataLogDir, dataLogDir } }, run);
+  const hasOlderLogs = logs.some(({ name }) => parseFileZxid(name) < stagedZxid);
+  if (hasOlderLogs) await backUpOneDirectory(host, ensemble.dataLogDir, run);
 }
 
 /** No session has this id, so closing it changes nothing. */
@@ -101,8 +108,8 @@ async function restoreData({ server, run, resultIfAny }: Context): Promise<void>
   await requireServerStopped(server);
   // If clients have written to the new data, it stays in `version-2`, where later checks for lost writes look. If the logs
   // cannot tell, the backup is restored. That deletes nothing, because the new data is kept under another name.
-  const writes = await readServerWrites(server, staged);
-  const hasKnownWrites = writes.state === "known";
-  if (!hasKnownWrites) await restoreVersionDirs(server, run);
+  const writes = await readServerWrites(server, { zxid: staged.zxid });
+  const haveClientsWritten = writes.state === "known";
+  if (!haveClientsWritten) await restoreVersionDirs(server, run);
   await server.disable();
 }

@@ -29,7 +29,7 @@ export async function hasReplicatedCopy(server: Server, seedName: string): Promi
  * Whether the server holds the seed or any later snapshot. If not, it has lost the copy. If so, that is no proof of the
  * copy, because the later snapshot may be of another tree.
  */
-export async function hasSnapshotSince(server: Server, seedName: string): Promise<boolean> {
+export async function hasSeedOrNewerSnapshot(server: Server, seedName: string): Promise<boolean> {
   return (await listSnapshotZxids(server)).some((zxid) => zxid >= parseFileZxid(seedName));
 }
 

@@ -1,19 +1,11 @@
 /**
- * The step that starts one server, which counts as started when it answers. `await-quorum.ts` waits for a quorum once all
- * servers are started.
+ * The step that starts one server. It first enables a server that is disabled, and launches no second process for a
+ * server that runs. The server counts as started when it answers. `await-quorum.ts` waits for a quorum once all servers
+ * are started.
  *
- * The params are stored in plans as separate flags, of which these combinations occur:
- *
- * | the server is                                                     | flags                                |
- * | ----------------------------------------------------------------- | ------------------------------------ |
- * | a member of a managed ensemble, during a change                   | none, or `withoutData`               |
- * | the destination of a live move                                    | `isReplicating`                      |
- * | the destination of a move by snapshot                             | none, or `opens` if it is not closed |
- * | the destination of a rollback that copies nothing                 | `opens`, `ownFiles`                  |
- * | needed again, after an earlier run has left it stopped            | `servesOthers`                       |
- * | handed back to its owner, who installed it as an existing target  | `opens`, `servesOthers`              |
+ * A planner names the purpose of the start, such as `replica`. `start-purpose.ts` lists the purposes, and the flags
+ * that store each.
  */
-import { z } from "zod";
 import { listSteps, type Observation, type Plan, type Step } from "../../../engine/step";
 import type { Ensemble, Server } from "../../server/ensemble";
 import { observeStarted } from "../../server/start-server";
@@ -23,33 +15,30 @@ import { getLeaseRemainingMs } from "../fence/freeze";
 import { isReclaimed } from "../fence/reclaimed";
 import { hasReplicatedCopy } from "../seed/held-copy";
 import { seed } from "../seed/seed";
+import {
+  FLAGS_BY_START_PURPOSE,
+  isHandBack,
+  startParams,
+  type StartParams,
+  type StartPurpose,
+} from "./start-purpose";
 
-const params = z.object({
-  /** Whether the server replicates the other ensemble. */
-  isReplicating: z.boolean().optional(),
-  /** Whether clients use the server from this start on, so that any firewall rule of an earlier move is removed. */
-  opens: z.boolean().optional(),
-  /** Whether the server starts on its own files rather than on a copy. This marks the plan, and changes no command. */
-  ownFiles: z.boolean().optional(),
-  /** Whether the server has lost its data, and will sync from the running members. This changes only the description. */
-  withoutData: z.boolean().optional(),
-  /** Whether the server also serves other clients, in which case the step is never undone. */
-  servesOthers: z.boolean().optional(),
-});
+type Context = StepContextFor<typeof startParams, { readonly server: Server }>;
 
-type StartOptions = z.output<typeof params>;
-type Context = StepContextFor<typeof params, { readonly server: Server }>;
-
+/** The step is `lasting`: a resumed run observes it again, and starts over if it is no longer done. */
 export function startStep(
   ensemble: Ensemble,
   { name }: Pick<Server, "name">,
-  options: StartOptions = {},
+  purpose: StartPurpose = "member",
 ): Step {
   const server = ensemble.server(name);
-  return start.step({ server }, { id: getStartStepId(server), params: options, lasting: true });
+  return start.step(
+    { server },
+    { id: getStartStepId(server), params: FLAGS_BY_START_PURPOSE[purpose], lasting: true },
+  );
 }
 
-/** Whether the plan is the rollback of last resort, which copies nothing from the other ensemble. */
+/** Whether the plan is a rollback that copies nothing, and starts its destination on the files that it has. */
 export function startsOnOwnFiles(plan: Plan): boolean {
   return listSteps(plan).some((step) => step.kind === start.kind && step.params["ownFiles"]);
 }
@@ -57,18 +46,18 @@ export function startsOnOwnFiles(plan: Plan): boolean {
 export const start = defineServerStep({
   kind: "zk.start",
   role: "restart",
-  params,
-  describe: ({ params: options }) => ({
-    action: describeStart(options),
+  params: startParams,
+  describe: ({ params }) => ({
+    action: describeStart(params),
     // The engine undoes only a step that describes its undo, so a server with other clients is left running.
-    undo: options.servesOthers ? undefined : "stop",
+    undo: params.servesOthers ? undefined : "stop",
   }),
   observe: observeStart,
   apply: startServer,
   undo: stopUnlessReclaimed,
 });
 
-function describeStart({ ownFiles, withoutData }: StartOptions): string {
+function describeStart({ ownFiles, withoutData }: StartParams): string {
   if (ownFiles) return "start on its own files";
   if (withoutData) return "start without data, and sync from the others";
   return "start";
@@ -83,18 +72,18 @@ async function observeStart(context: Context): Promise<Observation<never>> {
 }
 
 /**
- * A move disables a server before it stops it, so after a failed stop the server runs but could never restart. If the
- * server is being handed back, this start is the last chance to enable it, so the step is applied although the server runs.
+ * A move disables a server before it stops it. If that stop has failed, the server runs, but could never restart. A
+ * server that is handed back to its owner must not stay like that, so the step is applied although the server runs,
+ * which only enables it.
  */
-async function isHandedBackDisabled({ server, params: { opens, servesOthers } }: Context): Promise<boolean> {
-  const isHandedBack = opens && servesOthers;
-  if (!isHandedBack) return false;
+async function isHandedBackDisabled({ server, params }: Context): Promise<boolean> {
+  if (!isHandBack(params)) return false;
   return server.isDisabled();
 }
 
 /**
  * A replicating server may have lost its files and been restarted while the move was waiting. The step then counts as
- * reverted, so that the run starts over and copies the seed again.
+ * not done, so that the run starts over and copies the seed again.
  */
 async function isReplicaWithoutSeed({
   server,

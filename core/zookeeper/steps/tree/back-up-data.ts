@@ -3,8 +3,9 @@ import { z } from "zod";
 import type { Step } from "../../../engine/step";
 import { dumpTree } from "../../tree/dump";
 import { surveyTree } from "../../tree/survey";
+import { defineTreeStep, resolveStepTreeCopySpec, treeParams } from "./define-tree-step";
 import { hasSavedDump, saveDump } from "./save-dump";
-import { defineTreeStep, resolveStepTreeCopySpec, treeParams, type TreePart } from "./tree-args";
+import type { TreePart } from "./tree-clients";
 
 export function backUpDataStep({ excluded, ...part }: TreePart): Step {
   return backUpData.step(part, { params: { excluded: [...excluded] } });
@@ -28,8 +29,8 @@ export const backUpData = defineTreeStep({
   },
   async apply(context) {
     const { runtime, host, run, log } = context;
-    const { to, roots, excluded } = resolveStepTreeCopySpec(context);
-    const dump = dumpTree(to, roots, { excluded });
+    const { to, roots, isExcluded } = resolveStepTreeCopySpec(context);
+    const dump = dumpTree(to, roots, { excluded: isExcluded });
     const kept = await saveDump(runtime, { host, name: getDumpName(run) }, dump);
     log(`the old znodes are in ${kept.path}`);
     return { ...kept };

@@ -1,6 +1,10 @@
 /**
- * The first copy of the strategy `tree`: copies the roots as an ordinary client while their clients are still running.
- * Little is then left for the final copy (`verify-copy.ts`), which runs once the clients are stopped.
+ * The _bulk copy_ of the strategy `tree`: copies some subtrees (the roots) as an ordinary client, while their clients
+ * are still running. Little is then left for the _final copy_ (`verify-copy.ts`), which runs once those clients are
+ * stopped.
+ *
+ * The clients' writes may disturb the bulk copy. It then stops early without failing, because the final copy does the
+ * rest. Whatever would stop the final copy too must fail now, while no client has been stopped.
  */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
@@ -11,14 +15,25 @@ import { formatTreeProgress } from "../../tree/progress";
 import { listAclObstacles, toAclSubject } from "../../tree/rights";
 import { surveyTree } from "../../tree/survey";
 import { createAlwaysApplyObserver } from "../definition/define-step";
-import { requireNoExpiringZnodes } from "./expiring-znodes";
 import {
   defineTreeStep,
   resolveStepTreeCopySpec,
   treeParams,
-  type TreeCopySpec,
-  type TreePart,
-} from "./tree-args";
+  type TreeStepContext,
+} from "./define-tree-step";
+import { requireNoExpiringZnodes } from "./expiring-znodes";
+import type { TreeCopySpec, TreePart } from "./tree-clients";
+
+/**
+ * The journal stores the result as an open record, with these fields:
+ *
+ * | field                      | present              | read by                                                          |
+ * | -------------------------- | -------------------- | ---------------------------------------------------------------- |
+ * | `seconds` and `CopyCounts` | if the copy finished | the report                                                       |
+ * | `stopped`, the reason      | if it stopped early  | the report                                                       |
+ * | `checkedZxid`              | if a check was made  | the final copy, which then checks only the later transactions    |
+ */
+const resultSchema = z.record(z.string(), z.union([z.number(), z.string(), z.array(z.string())]).optional());
 
 export function copyBulkStep({ excluded, ...part }: TreePart): Step {
   return copyBulk.step(part, { params: { excluded: [...excluded] } });
@@ -29,50 +44,69 @@ export const copyBulk = defineTreeStep({
   id: "copy bulk",
   role: "copy",
   params: treeParams,
-  /**
-   * For the report: the counts of `copy-counts.ts`, or the reason why the copy stopped. The final copy reads only
-   * `checkedZxid`, up to which the roots had no containers or TTL znodes.
-   */
-  result: z.record(z.string(), z.union([z.number(), z.string(), z.array(z.string())]).optional()),
+  result: resultSchema,
   describe: ({ roots }) => ({
     action: `copy ${roots.join(", ")} while its clients work; ephemerals stay behind`,
   }),
   observe: createAlwaysApplyObserver("copied", "not copied by this process"),
-  async apply(context) {
-    const { log } = context;
-    const spec = resolveStepTreeCopySpec(context);
-    const { from, to, roots, excluded } = spec;
-    // The final copy will delete the znodes that only the destination has, so check now that their ACLs allow that.
-    await requireAclsAllowCopy(to, spec);
-    const zxid = context.runtime.options.makeZnodesPersistent
-      ? undefined
-      : await requireNoExpiringZnodes(context.from, { ...context.params, roots });
-    const checkedZxid = zxid?.toString();
-    try {
-      const { seconds, ...counts } = await copyTree({
-        source: from,
-        target: to,
-        roots,
-        options: { excluded, progress: (now) => log(formatTreeProgress(now)) },
-      });
-      return { ...counts, seconds, checkedZxid };
-    } catch (error) {
-      if (!(error instanceof TreeStoppedError) || error instanceof TreeAclError) throw error;
-      // Check the ACLs of the remaining znodes now, because they could stop the second copy after the fence.
-      await requireAclsAllowCopy(from, spec);
-      // Do not fail when a concurrent write interferes. The second copy, after the clients are stopped, copies the rest
-      // or reports why it cannot.
-      log(`the bulk copy stopped early: ${error.message}`);
-      return { stopped: error.message, checkedZxid };
-    }
-  },
+  apply: copyWhileClientsWrite,
 });
 
+async function copyWhileClientsWrite(context: TreeStepContext): Promise<z.output<typeof resultSchema>> {
+  const { log } = context;
+  const spec = resolveStepTreeCopySpec(context);
+  // The final copy will delete the znodes that only the destination has, so check now that their ACLs allow that.
+  await requireAclsAllowCopy(spec.to, spec);
+  const checkedZxid = await checkExpiringZnodes(context);
+  try {
+    const { seconds, ...counts } = await copyTree({
+      source: spec.from,
+      target: spec.to,
+      roots: spec.roots,
+      options: { excluded: spec.isExcluded, progress: (now) => log(formatTreeProgress(now)) },
+    });
+    return { ...counts, seconds, checkedZxid };
+  } catch (error) {
+    if (!canFinalCopyContinue(error)) throw error;
+    // The copy has not reached all znodes, so it has not met all their ACLs. Check those now.
+    await requireAclsAllowCopy(spec.from, spec);
+    log(`the bulk copy stopped early: ${error.message}`);
+    return { stopped: error.message, checkedZxid };
+  }
+}
+
+/**
+ * Checks the ACLs of the znodes on `side`: we must be able to read and change those znodes, and both ensembles must
+ * accept the ACLs.
+ */
 async function requireAclsAllowCopy(
   side: Namespace,
-  { from, to, roots, excluded }: TreeCopySpec,
+  { from, to, roots, isExcluded }: TreeCopySpec,
 ): Promise<void> {
-  const survey = await surveyTree(side, roots, { excluded });
+  const survey = await surveyTree(side, roots, { excluded: isExcluded });
   const [obstacle] = await listAclObstacles(side, survey, [from, to].map(toAclSubject));
   if (obstacle) throw obstacle;
+}
+
+/**
+ * The copy makes container and TTL znodes persistent, so it refuses them unless the user has accepted that.
+ * @returns the zxid up to which the roots had no such znodes, if that was checked
+ */
+async function checkExpiringZnodes({
+  runtime,
+  from,
+  roots,
+  params,
+}: TreeStepContext): Promise<string | undefined> {
+  if (runtime.options.makeZnodesPersistent) return undefined;
+  const zxid = await requireNoExpiringZnodes(from, { roots, excluded: params.excluded });
+  return zxid?.toString();
+}
+
+/**
+ * A `TreeStoppedError` normally means that a client has created or deleted a znode during the copy. Its subclass
+ * `TreeAclError` is the exception, because an ACL stops the final copy just the same.
+ */
+function canFinalCopyContinue(error: unknown): error is TreeStoppedError {
+  return error instanceof TreeStoppedError && !(error instanceof TreeAclError);
 }

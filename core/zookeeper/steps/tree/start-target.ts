@@ -25,7 +25,7 @@ export function planTargetStart(target: Ensemble, { outdated }: StoppedTarget): 
     "prepare",
     servers.map((server) => stopStep(target, server, "replace")),
     servers.map((server) => retireData.step({ server }, { id: `retire data ${server.name}`, params: {} })),
-    target.servers.map((server) => startStep(target, server, { servesOthers: true })),
+    target.servers.map((server) => startStep(target, server, "backInService")),
   );
 }
 

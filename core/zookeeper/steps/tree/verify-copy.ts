@@ -12,14 +12,9 @@ import { formatTreeProgress } from "../../tree/progress";
 import { readRootStamps, rootStampSchema } from "../../tree/root-stamps";
 import { createAlwaysApplyObserver, zxidParam } from "../definition/define-step";
 import { copyBulk } from "./copy-bulk";
+import { defineTreeStep, resolveStepTreeCopySpec, treeParams } from "./define-tree-step";
 import { requireNoExpiringZnodes } from "./expiring-znodes";
-import {
-  defineTreeStep,
-  resolveStepTreeCopySpec,
-  treeParams,
-  type TreeCopySpec,
-  type TreePart,
-} from "./tree-args";
+import type { TreeCopySpec, TreePart } from "./tree-clients";
 
 const MAX_NAMED_DIFFERENCES = 5;
 
@@ -66,7 +61,7 @@ export const verifyCopy = defineTreeStep({
  * @throws MigrationError if they still differ
  */
 export async function copyAndVerify(
-  { from, to, roots, excluded }: TreeCopySpec,
+  { from, to, roots, isExcluded: excluded }: TreeCopySpec,
   log: (line: string) => void,
 ): Promise<{ readonly znodes: number; readonly bytes: number }> {
   const copied = { source: from, target: to, roots };

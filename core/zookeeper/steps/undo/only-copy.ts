@@ -15,7 +15,7 @@ import type { Ensemble, Server } from "../../server/ensemble";
 import { hasServingQuorum } from "../../server/quorum";
 import type { StepContext } from "../definition/define-step";
 import type { ResultReader } from "../definition/result-reader";
-import { hasSnapshotSince } from "../seed/held-copy";
+import { hasSeedOrNewerSnapshot } from "../seed/held-copy";
 import { seed } from "../seed/seed";
 import { findAcknowledgedZxid } from "./data-guard";
 import { describeQuorumDataLoss } from "./quorum-data-loss";
@@ -40,7 +40,7 @@ export async function refuseIfOnlyCopy(context: Context): Promise<void> {
  */
 async function hasCopiedData({ server, resultIfAny }: Context): Promise<boolean> {
   const seeded = resultIfAny(seed);
-  return seeded !== undefined && hasSnapshotSince(server, seeded.name);
+  return seeded !== undefined && hasSeedOrNewerSnapshot(server, seeded.name);
 }
 
 /** Describes what a serving `from` lacks of the data that was copied from it. Undefined if it lacks nothing. */

@@ -1,11 +1,13 @@
 /**
- * Keeps `back-up-data.ts` from replacing a destination server's `version-2` if it holds writes of clients, which the other
- * ensemble does not have. That directory holds the server's own data until the run has made its backup, and the run's
- * copy afterwards. There is one check for each case.
+ * Keeps `back-up-data.ts` from replacing a destination server's `version-2` if it holds writes of clients, which the
+ * other ensemble does not have. That directory holds the server's own data until the run has made its backup, and the
+ * run's copy afterwards. There is one check for each case.
  *
- * If the server's logs are inconclusive, because they have a gap or damage, the other voters are consulted.
+ * A server's logs give one of three answers (`Writes`): `known` if clients have written, `absent` if they have not, and
+ * `unknown` if the logs are _inconclusive_, because they have a gap or damage. In the last case, the other voters are
+ * consulted.
  */
-import { askEach, RETHROW_FAILED, selectUnconfirmed } from "../../../engine/ask";
+import { askEach, RETHROW_FAILED, selectConfirmed } from "../../../engine/ask";
 import { CommandFailed, Refusal } from "../../../engine/errors";
 import { ABSENT } from "../../../engine/fact";
 import { hasBackup } from "../../server/data/backup";
@@ -30,28 +32,33 @@ interface BackUpParams {
 type Context = StepContext<BackUpParams> & { readonly server: Server };
 
 /**
- * Reads the clients' writes on a server, which is the step's own server or another voter. Each voter runs its own backup
- * step concurrently, so a reader must first find out whether that server has made its backup yet.
+ * Reads the clients' writes on a server, which is the step's own server or another voter.
+ *
+ * Each voter runs its own backup step or undo concurrently, so another voter may no longer hold the files in question.
+ * It has then passed this same check before it replaced them, or it never had them. The answer for such a voter is
+ * therefore `ABSENT`.
  */
 type ReadWrites = (member: Server) => Promise<Writes>;
 
 /** For the files that the server had before this run. It may have accepted writes since the move was planned. */
-export function requireNoWritesInOwnData({ server, run, params }: Context): Promise<void> {
-  return requireNoClientWrites(server, async (member) => {
-    const zxid = params.unchangedSince;
-    if (zxid === undefined) return ABSENT;
+export async function requireNoWritesInOwnData({ server, run, params }: Context): Promise<void> {
+  const zxid = params.unchangedSince;
+  // A server that was stopped when the move was planned is not checked again.
+  if (zxid === undefined) return;
+  await requireNoClientWrites(server, async (member) => {
     const holdsOwnData = !(await hasBackup(member, run));
     return holdsOwnData ? readServerWrites(member, { zxid }) : ABSENT;
   });
 }
 
-/**
- * For files that hold this run's copy. Before the cutover of a live move, any write there that the relay has not made is a
- * client's. A move by snapshot needs no check here: its destination is either closed, or guarded by `undo-guard.ts`.
- */
-export function requireNoWritesInCopy(context: Context): Promise<void> {
-  return requireNoClientWrites(context.server, async (member) => {
-    if (!context.params.isReplicating || hasCutOver(context)) return ABSENT;
+/** For files that hold this run's copy. In a live move, any write there that the relay has not made is a client's. */
+export async function requireNoWritesInCopy(context: Context): Promise<void> {
+  // The destination of a move by snapshot is either closed, or guarded by `undo-guard.ts`.
+  if (!context.params.isReplicating) return;
+  // The cutover has proved that the logs of both ensembles hold the same writes, and the destination stays closed until
+  // the commit.
+  if (hasCutOver(context)) return;
+  await requireNoClientWrites(context.server, async (member) => {
     const holdsCopy = await hasBackup(member, context.run);
     return holdsCopy ? readClientWritesOnReplica(member) : ABSENT;
   });
@@ -80,15 +87,17 @@ async function requireNoClientWrites(server: Server, readWrites: ReadWrites): Pr
 }
 
 /**
- * Whether fewer than a quorum of the voters are inconclusive, counting `server` itself and the lost members. Every
- * acknowledged write is then in a conclusive log. What that log shows does not matter here, because a voter that has
- * client writes protects them by refusing its own step.
+ * An acknowledged write is in the logs of a quorum. If fewer than a quorum of the voters are inconclusive, every such
+ * write is therefore in a conclusive log. What that log shows does not matter here, because a voter that has client
+ * writes protects them by refusing its own step.
  */
 async function canOtherVotersTell(server: Server, readWrites: ReadWrites): Promise<boolean> {
   const { voters } = server.ensemble;
-  const canTell = async (voter: Server) => voter.name !== server.name && hasConclusiveLogs(voter, readWrites);
-  const answers = await askEach(voters.servers, canTell, RETHROW_FAILED);
-  const inconclusiveCount = selectUnconfirmed(answers).length + voters.lost.length;
+  const others = voters.servers.filter(({ name }) => name !== server.name);
+  // A host that does not answer is inconclusive. With `RETHROW_FAILED`, a failure on a working host is thrown instead.
+  const answers = await askEach(others, (voter) => hasConclusiveLogs(voter, readWrites), RETHROW_FAILED);
+  const voterCount = voters.servers.length + voters.lost.length;
+  const inconclusiveCount = voterCount - selectConfirmed(answers).length;
   return inconclusiveCount < voters.quorum;
 }
 

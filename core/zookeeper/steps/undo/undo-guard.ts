@@ -1,35 +1,29 @@
 /**
- * Keeps an undo from losing writes that clients have made on the destination.
+ * The step that keeps an undo from losing writes that clients have made on the destination. It does nothing when the
+ * move runs, and exists only for its undo, which the engine runs before all other undos, and before a run starts over.
  *
  * A move needs this guard if it starts its destination open to clients: by snapshot without a firewall, or on the
- * destination's own files. Any client that knows its addresses can write to it, whether declared or not. An undo,
- * or a run that starts over, would replace that data, so both first stop the destination and then read its logs. If a
- * client has written, the destination is restarted and the move is past its point of no return.
+ * destination's own files. Any client that knows the addresses can then write there, whether declared or not. So the
+ * guard stops the destination and reads its logs (`destination-writes.ts`). If a client has written, the move is past
+ * its point of no return.
  */
 import { z } from "zod";
-import { DecisionRequiredError } from "../../../engine/advice";
 import { askEach, selectConfirmed } from "../../../engine/ask";
 import type { Loss } from "../../../engine/consent";
-import { MigrationError, Refusal } from "../../../engine/errors";
-import { unknownFact } from "../../../engine/fact";
 import type { Run } from "../../../engine/journal";
-import { getOppositeSide } from "../../../engine/operation";
-import { advise, repair, SAME_COMMAND } from "../../../engine/remedy";
 import type { Step } from "../../../engine/step";
-import { CannotUndo } from "../../../engine/undo";
 import { describeDiscardedWrites } from "../../server/discarded-writes";
-import { formatServers, type Ensemble, type Server } from "../../server/ensemble";
-import { waitForLeader } from "../../server/quorum";
-import { restartMember } from "../../server/restart-member";
-import { formatWriteList, readWritesSince, type Writes } from "../../server/writes-since";
+import type { Ensemble, Server } from "../../server/ensemble";
+import { readWritesSince } from "../../server/writes-since";
 import { defineEnsembleStep, zxidParam, type StepContextFor } from "../definition/define-step";
 import type { MoveArgs, ReachableHosts } from "../definition/move";
 import { namesParam } from "../definition/params";
+import { toResultReader, type ResultReader } from "../definition/result-reader";
 import { isReclaimed } from "../fence/reclaimed";
-import { checkNoUnfencedQuorum } from "../fence/unfenced-quorum";
-import { hasSnapshotSince } from "../seed/held-copy";
+import { hasSeedOrNewerSnapshot } from "../seed/held-copy";
 import { seed } from "../seed/seed";
 import { tail } from "../tail/tail";
+import { stopAndRequireNoWrites } from "./destination-writes";
 
 const params = z.object({
   /** Names of the destination servers that the move starts. */
@@ -63,122 +57,62 @@ export const undoGuard = defineEnsembleStep({
     action: "from now on, an undo first checks for writes of clients",
     undo: `stop ${step.params.servers.join(", ")}; proceed only if no client has written`,
   }),
-  // This step exists only for its undo, which `guardsUndo` makes run before all other undos.
   observe: async () => ({ done: true, found: "nothing to do" }),
   apply: async () => undefined,
-  /**
-   * Lets the undo proceed if there is no copy to guard, if no client has written, or if the user accepts the loss.
-   * @throws DecisionRequiredError if it is unknown whether a client has written
-   * @throws CannotUndo if one has, after restarting the destination
-   */
-  async undo(context) {
-    // Without a tail result, the destination never had all the data and so was never opened.
-    const zxid = context.params.zxid ?? context.resultIfAny(tail)?.zxid;
-    if (zxid === undefined) return;
-    if (await isQuorumReclaimed(context)) return;
-
-    const stopped = await stopDestination(context);
-    const writes = await readWrites(context, stopped, zxid);
-    if (writes.state === "absent") return;
-    if (await isLossAccepted(context, stopped, zxid)) return;
-
-    const guarded = selectGuardedServers(context);
-    if (writes.state === "unknown") throw createWritesUnknownError(guarded);
-    // Clients have written, so the move stays, and the servers that were just stopped must serve again.
-    const reason = `${formatServers(guarded)}: clients have written there (${formatWriteList(writes.value)}), so the move stays. Undoing it would discard those writes. Finish it with pulumi up, and roll back afterwards if you want to.`;
-    const restartFailures = await restartDestination(context);
-    throw new CannotUndo("clients-have-written", [reason, ...restartFailures].join("\n"));
-  },
+  undo: protectWrites,
 });
 
-/** Whether the run has started its destination open to clients, which it does in the same stage as this guard. */
-export function hasDestinationOpened({ has }: Pick<Context, "has">): boolean {
-  return has(String(undoGuard.id));
+async function protectWrites(context: Context): Promise<void> {
+  const { runtime, run, ensemble } = context;
+  const zxid = findStartZxid(context.params, context.resultIfAny);
+  if (zxid === undefined) return;
+  if (await isQuorumReclaimed(context)) return;
+  const guarded = ensemble.selectServers(context.params.servers);
+  await stopAndRequireNoWrites({ runtime, run, ensemble, guarded, zxid });
 }
 
-/** Returns the loss for which the guard would refuse to undo the run, if there is one. Stops no server. */
-export async function predictDestinationLoss(run: Run, destination: Ensemble): Promise<Loss | undefined> {
-  const guardParams = undoGuard.findParams(run.plan);
-  const zxid = guardParams?.zxid ?? tail.findResult({ results: run.found })?.zxid;
-  if (zxid === undefined || !run.begunSteps.some(({ kind }) => kind === undoGuard.kind)) return undefined;
-  const servers = destination.servers.filter(({ name }) => guardParams?.servers.includes(name));
-  const writes = await readWritesSince({ servers, quorum: destination.quorum }, { zxid });
-  if (writes.state === "absent") return undefined;
-  return describeDiscardedWrites({ side: destination.side, servers }, zxid, run.id);
-}
-
-/** @throws Refusal if the loss is accepted, but a quorum of the destination may still run */
-async function isLossAccepted(context: Context, stopped: readonly string[], zxid: string): Promise<boolean> {
-  const { runtime, ensemble, run } = context;
-  if (runtime.options.acceptLoss === undefined) return false;
-  if (!runtime.consent.accepts(await describeDiscardedWrites(selectGuardedServers(context), zxid, run)))
-    return false;
-  const origin = runtime.ensemble(getOppositeSide(ensemble.side));
-  const problems = await checkNoUnfencedQuorum({ from: ensemble, to: origin }, stopped);
-  if (problems.length > 0) throw new Refusal(problems);
-  return true;
+/** @returns undefined if the tail was not copied. The destination then never had all the data, and so was never opened */
+function findStartZxid(
+  guardParams: Context["params"] | undefined,
+  readResult: ResultReader,
+): string | undefined {
+  return guardParams?.zxid ?? readResult(tail)?.zxid;
 }
 
 /**
  * Whether the owner of an existing target has reset a quorum of its servers. That has removed the copy, together with
- * whatever clients had written to it, so there is nothing left to guard. A server with a snapshot newer than the copied
- * one does not count as reset: clients may have written so much that the copied snapshot was purged.
+ * whatever clients had written to it, so there is nothing left to guard.
  */
 async function isQuorumReclaimed(context: Context): Promise<boolean> {
   const { voters, quorum } = context.ensemble;
-  const seeded = context.resultIfAny(seed);
-  const hasLostCopy = async (server: Server) =>
-    (await isReclaimed(server, context)) && !(seeded && (await hasSnapshotSince(server, seeded.name)));
-  const answers = await askEach(voters.servers, hasLostCopy);
+  const seedName = context.resultIfAny(seed)?.name;
+  const answers = await askEach(voters.servers, (server) => wasReset(server, seedName, context));
   return selectConfirmed(answers).length >= quorum;
 }
 
-function selectGuardedServers({ ensemble, params }: Context) {
-  return ensemble.selectServers(params.servers);
+async function wasReset(server: Server, seedName: string | undefined, context: Context): Promise<boolean> {
+  if (!(await isReclaimed(server, context))) return false;
+  if (seedName === undefined) return true;
+  // A server also looks reclaimed if clients have written so much that the seed was purged. It then has a newer snapshot.
+  const mayStillHaveCopy = await hasSeedOrNewerSnapshot(server, seedName);
+  return !mayStillHaveCopy;
 }
 
-/**
- * Restarts the destination. Failures are collected rather than thrown, because a server that does not start may be the
- * reason why the move failed, and the move stands regardless.
- * @returns the messages of the failures
- */
-async function restartDestination(context: Context): Promise<string[]> {
-  const guarded = selectGuardedServers(context);
-  const failures: string[] = [];
-  const recordFailure = (error: unknown) => {
-    if (!(error instanceof MigrationError)) throw error;
-    failures.push(error.text);
-  };
-  await Promise.all(
-    guarded.servers.map((server) => restartMember(server, { peers: guarded }).catch(recordFailure)),
-  );
-  await waitForLeader(context.ensemble).catch(recordFailure);
-  return failures;
+/** Whether the run has started its destination open to clients, which it does in the same stage as this guard. */
+export function hasDestinationOpened({ has: isDoneInJournal }: Pick<Context, "has">): boolean {
+  return isDoneInJournal(String(undoGuard.id));
 }
 
-/** @returns the names of the servers that are known to be stopped */
-async function stopDestination(context: Context): Promise<string[]> {
-  const { servers } = selectGuardedServers(context);
-  const stopped = await askEach(servers, async (server) => {
-    await server.stop({ disable: true });
-    return (await server.observeStopped()).done;
-  });
-  return selectConfirmed(stopped).map(({ name }) => name);
-}
+/** Returns the loss that the user would have to accept in order to undo the run, if there is one. Stops no server. */
+export async function predictDestinationLoss(run: Run, destination: Ensemble): Promise<Loss | undefined> {
+  const guardParams = undoGuard.findParams(run.plan);
+  const zxid = findStartZxid(guardParams, toResultReader(run));
+  const hasGuardBegun = run.begunSteps.some(({ kind }) => kind === undoGuard.kind);
+  if (zxid === undefined || !hasGuardBegun) return undefined;
 
-async function readWrites(context: Context, stopped: readonly string[], zxid: string): Promise<Writes> {
-  const { servers } = selectGuardedServers(context);
-  const { quorum } = context.ensemble;
-  if (servers.length - stopped.length >= quorum) return unknownFact("a quorum that may still run");
-  return readWritesSince({ servers, quorum }, { zxid });
-}
-
-function createWritesUnknownError(guarded: Ensemble): DecisionRequiredError {
-  const hosts = guarded.servers.map(({ name }) => name);
-  return new DecisionRequiredError(
-    "writes-unknown",
-    `${formatServers(guarded)}: too few of these servers can be stopped and have their logs read, so it is unknown whether a ` +
-      "client has written there. Undoing the interrupted run would discard such writes. Nothing was undone.",
-    { advice: advise`Bring ${repair(hosts, "the hosts")} back, and run ${SAME_COMMAND} again.` },
-  );
+  const servers = destination.servers.filter(({ name }) => guardParams?.servers.includes(name));
+  const writes = await readWritesSince({ servers, quorum: destination.quorum }, { zxid });
+  const hasNoWrites = writes.state === "absent";
+  if (hasNoWrites) return undefined;
+  return describeDiscardedWrites({ side: destination.side, servers }, zxid, run.id);
 }

@@ -24,10 +24,10 @@ const MAX_INTERNAL_ZNODES = 2;
 
 export interface TreeExpectation extends ExpectedTree {
   /**
-   * Whether clients have written since the servers loaded the tree. If so, only the initially loaded state is compared.
+   * Set if clients may have written since the servers loaded the tree. Then only the initially loaded state is compared.
    * @default false
    */
-  readonly hasChanged?: boolean;
+  readonly ignoresLaterWrites?: boolean;
 }
 
 /** Compares the number of znodes and the zxid in the server's answer to `srvr`. */
@@ -46,7 +46,7 @@ export async function compareSrvrAnswer(
   // A new leader begins a new epoch, so the server's zxid may be higher than the distributed zxid, but never lower.
   const zxid = BigInt(expected.zxid);
   const problems: Problem[] = [];
-  if (!expected.hasChanged && (surplus < 0 || surplus > MAX_INTERNAL_ZNODES))
+  if (!expected.ignoresLaterWrites && (surplus < 0 || surplus > MAX_INTERNAL_ZNODES))
     problems.push(toProblem(`${answer.nodeCount} znodes`, `${expected.znodes} as distributed`));
   if (answer.zxid < zxid)
     problems.push(toProblem(`zxid ${formatZxid(answer.zxid)}`, `at least ${formatZxid(zxid)}`));
@@ -56,22 +56,24 @@ export async function compareSrvrAnswer(
 /**
  * Compares the digest that the server logged, or the snapshot that it wrote, when it loaded its files.
  * @param receivedSnapshot the name of the snapshot that the server received
- * @returns undefined if the server recorded neither
+ * @returns `hasRecord` is false if the server recorded neither
  */
 export async function compareLoadedTree(
   { host, ensemble }: Server,
   receivedSnapshot: string,
   expected: TreeExpectation,
-): Promise<readonly Problem[] | undefined> {
+): Promise<{ readonly hasRecord: boolean; readonly problems: readonly Problem[] }> {
   const { dataDir, managed } = ensemble;
-  if (managed?.digestLog !== undefined) return compareLoggedDigest(host, managed.digestLog, expected);
+  if (managed?.digestLog !== undefined)
+    return { hasRecord: true, problems: await compareLoggedDigest(host, managed.digestLog, expected) };
 
   // No log with a digest is known, so look for a snapshot that the server itself has written at the expected zxid.
   const { snapshots } = await listServerFiles(host, { dataDir, dataLogDir: dataDir });
   const zxid = BigInt(expected.zxid);
   const written = snapshots.find(({ name }) => name !== receivedSnapshot && parseFileZxid(name) === zxid);
-  if (!written) return undefined;
-  return compareWrittenSnapshot(host, getDataFilePath(dataDir, written.name), expected);
+  if (!written) return { hasRecord: false, problems: [] };
+  const problems = await compareWrittenSnapshot(host, getDataFilePath(dataDir, written.name), expected);
+  return { hasRecord: true, problems };
 }
 
 export const findLastMatchScript = defineScript<{ file: string; pattern: string }>(
@@ -86,7 +88,7 @@ async function compareLoggedDigest(
 ): Promise<Problem[]> {
   const zxid = BigInt(expected.zxid).toString(16);
   // If clients have written, match the log line by zxid: a later restart would have logged a different digest.
-  const pattern = `Snapshot loaded in${expected.hasChanged ? `.* zxid is 0x${zxid},` : ""}`;
+  const pattern = `Snapshot loaded in${expected.ignoresLaterWrites ? `.* zxid is 0x${zxid},` : ""}`;
   const logged = await host.query(findLastMatchScript, { file: logFile, pattern }, { accept: "any" });
   const where = `${host.name}:${logFile}`;
   const [, loggedZxid, loggedDigest] = /highest zxid is 0x([0-9a-f]+), digest is (-?\d+)/.exec(logged) ?? [];

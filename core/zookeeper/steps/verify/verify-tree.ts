@@ -1,6 +1,7 @@
 /**
  * The step that verifies that the started destination holds the copied data, before any consumer is repointed.
- * `require-tree.ts` compares the trees. This file decides what is expected, and what else is tested, in three cases:
+ * `replica-tree.ts` and `snapshot-copy-tree.ts` compare the trees.
+ * This file decides what is expected, and what else is tested, in three cases:
  *
  * - In a live move, the servers must hold exactly the seed's tree. No test write is made, because only the relay may write.
  * - In a move by snapshot, they must hold the tree that was computed from the seed and the tail. A test write on one
@@ -29,12 +30,9 @@ import {
   expectedTreeSchema,
   type ExpectedTree,
 } from "./compute-expected-tree";
-import {
-  requireLoadedTrees,
-  requireReplicaTree,
-  requireSnapshotCopyTree,
-  type TreeCheck,
-} from "./require-tree";
+import { requireReplicaTree } from "./replica-tree";
+import { requireLoadedTrees, type TreeCheck } from "./require-tree";
+import { requireSnapshotCopyTree } from "./snapshot-copy-tree";
 
 const params = z.object({
   servers: namesParam,
@@ -103,7 +101,7 @@ async function verifyBeforeRollback(check: TreeCheck, serving: readonly Server[]
 }
 
 async function verifyReplica({ params: { servers } }: Context, check: TreeCheck) {
-  const trees = await requireReplicaTree(check);
+  const { fullyCompared: trees } = await requireReplicaTree(check);
   await flushSeed(check);
   await probeClientHandshakes(check);
   return { servers, trees, ...check.expected, probe: "no test write, since the servers replicate" };
@@ -112,7 +110,7 @@ async function verifyReplica({ params: { servers } }: Context, check: TreeCheck)
 async function verifySnapshotCopy(context: Context, check: TreeCheck) {
   const { servers } = context.params;
   const { started } = check;
-  const trees = await requireSnapshotCopyTree(check);
+  const { fullyCompared: trees } = await requireSnapshotCopyTree(check);
   await flushSeed(check);
   await requireDigestsAgree(started.servers, () => probeWrite(started.servers), context);
   const probe = `a write on ${servers[0]} was seen on ${servers.length - 1} others`;

@@ -12,7 +12,7 @@ import { downloadArchiveScript } from "../../../../core/zookeeper/steps/install/
 import { inspectInstallationScript } from "../../../../core/zookeeper/steps/install/installation";
 import { inspectJavaScript } from "../../../../core/zookeeper/steps/install/java";
 import { readServerLogScript } from "../../../../core/zookeeper/server/server-log";
-import { inspectHostScript } from "../../../../core/zookeeper/steps/install/preflight";
+import { inspectHostScript } from "../../../../core/zookeeper/steps/install/inspect-host";
 import { findRemainingScript, removePathsScript } from "../../../../core/zookeeper/steps/install/remove";
 import { unpackScript } from "../../../../core/zookeeper/steps/install/unpack";
 import { gzipSync } from "node:zlib";
@@ -61,7 +61,7 @@ modelScript(readReleaseSettingsScript, ({ disk }, { installDir }) => {
 modelScript(inspectJavaScript, () => ({ java: { version: "17.0.15", major: 17 } }));
 modelScript(resolveDirectoriesScript, () => ({
   realPaths: { home: "", dataDir: "", dataLogDir: "", logDir: "" },
-  installedLines: [],
+  installed: [],
 }));
 modelScript(listDirectoryScript, () => []);
 

@@ -141,8 +141,8 @@ describe("a running ensemble that was installed by hand is not adopted", () => {
   };
 
   test.each<[string, Partial<ObservedHost>]>([
-    ["host-serves-another-ensemble", { otherServer: { pid: 9 }, dataUsers: [9] }],
-    ["data-directory-in-use", { dataUsers: [9] }],
+    ["host-serves-another-ensemble", { otherServer: { pid: 9 }, pidsSharingData: [9] }],
+    ["data-directory-in-use", { pidsSharingData: [9] }],
   ])("and %s is the only problem, so the operator is not advised to change its files", (code, change) => {
     const seen = { ...SUITABLE_HOST, ...ITS_FILES, ...change };
     const found = checkPreflight(buildEnsembleArgs({ service: "systemd" }), [{ name: "zk1", seen }]);

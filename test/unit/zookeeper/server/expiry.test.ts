@@ -71,7 +71,10 @@ test.each<[string, Expiry, boolean, true | undefined]>([
   const { runtime, ensemble, expiries } = setUpFakeServers(["stopped"], "normal");
   const sums = { znodes: 5, digest: "1", aclDigest: "1" };
   const distributed = { ...sums, name: "snapshot.1", lastZxid: "1", hasExpiring };
-  const context = createTestContext(startStep(ensemble, { name: "zk1" }, { isReplicating }), runtime);
+  const context = createTestContext(
+    startStep(ensemble, { name: "zk1" }, isReplicating ? "replica" : "closedCopy"),
+    runtime,
+  );
   await start.handler.apply({ ...context, has: (id) => id === "seed", result: () => distributed });
   expect(expiries.get("zk1")).toBe(expected);
 });

@@ -37,7 +37,7 @@ function setUpStoppedServers(files: readonly Files[], { hasBackup = false } = {}
   const [from, to] = [runtime.ensemble("target"), runtime.ensemble("source")];
   const move = { from, to, route: { strategy: "live" } } as MoveArgs;
   const server = to.server("zk1");
-  const step = backUpDataStep(move, { runningTo: [server.name], toUnchangedSince: "2" }, server);
+  const step = backUpDataStep(move, { runningTo: [server.name], replaceableUpToZxid: "2" }, server);
   return { runtime, server, context: createTestContext(step, runtime) };
 }
 

@@ -111,7 +111,9 @@ test("a destination that can be closed starts before the pin, and needs no undo 
 
 test("a destination that cannot be closed starts after the pin, behind an undo guard", () => {
   const order = ["freeze", "tail", "pin", "start zk-new1", "undo guard", "verify tree", "commit"];
-  expect(listInOrder(buildPlan({}, { toIsClosable: false }), [...order, "close zk-new1"])).toEqual(order);
+  expect(listInOrder(buildPlan({}, { isDestinationClosable: false }), [...order, "close zk-new1"])).toEqual(
+    order,
+  );
 });
 
 test("undoes a fence by a thaw and a backup by a restore, until the commit", () => {

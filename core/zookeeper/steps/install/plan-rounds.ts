@@ -1,0 +1,154 @@
+/**
+ * Divides a change of a managed ensemble's members into rounds (`rounds.ts`). Pure.
+ *
+ * Each server has a list of members, the `server.N` lines in its zoo.cfg. A round adds, removes or replaces one member,
+ * and restarts the others with the new list. Only unreachable members leave together. The planning has four steps:
+ *
+ * 1. `situation.ts` reads from the servers' zoo.cfg where the change stands, so an interrupted change needs no other record.
+ * 2. `transitions.ts` chooses the sequence of lists.
+ * 3. `catch-up.ts` may put a _catch-up_ first, which brings every server to the current list, because no third list may
+ *    appear while two are in use. If the members do not change, the catch-up is the only round.
+ * 4. `restart-method.ts` chooses for each transition how the servers restart, or refuses the change.
+ */
+import type { Problem } from "../../../engine/errors";
+import { hasTransactions } from "../../server/member-data";
+import { findCatchUp } from "./catch-up";
+import { checkNewcomersEmpty } from "./check-newcomers";
+import { hasMajority, subtract } from "./member-lists";
+import type { ServerState } from "./observe";
+import { chooseRestartMethod, type AllowedRestart } from "./restart-method";
+import type { Roster } from "./roster";
+import type { Round } from "./rounds";
+import { includesLeader, isJoined, isLive, readSituation, type Situation } from "./situation";
+import { listMemberChanges, type Transition } from "./transitions";
+
+export interface PlannedRounds {
+  /** At least one round, unless there are problems. */
+  readonly rounds: readonly Round[];
+  readonly problems: readonly Problem[];
+}
+
+/**
+ * The planner makes a concession only if there is no plan without it. The two concessions are alternatives, and are
+ * never combined:
+ * - `start leavers`: a stopped member that is to leave may be started, because its vote is needed. Such a member
+ *   normally counts as dead, but it may only have been stopped by an interrupted run.
+ * - `lose quorum`: all live members may restart together, to remove a dead member or to finish a round while a member
+ *   is dead.
+ */
+type Concession = "none" | "start leavers" | "lose quorum";
+
+/**
+ * Returns the first plan without problems. If even the concessions give none, returns the problems of the strict plan.
+ * @param servers the states of all reachable hosts in the roster
+ */
+export function planRounds(roster: Roster, servers: readonly ServerState[]): PlannedRounds {
+  const strictPlan = planWithConcession(roster, servers, "none");
+  const plans = [
+    strictPlan,
+    planWithConcession(roster, servers, "start leavers"),
+    planWithConcession(roster, servers, "lose quorum"),
+  ];
+  return plans.find(({ problems }) => problems.length === 0) ?? strictPlan;
+}
+
+function planWithConcession(
+  roster: Roster,
+  servers: readonly ServerState[],
+  concession: Concession,
+): PlannedRounds {
+  const situation = readSituation(roster, servers, { startsLeavers: concession === "start leavers" });
+  const memberChanges = listMemberChanges(situation);
+  const planned = buildRounds(situation, memberChanges, { mayLoseQuorum: concession === "lose quorum" });
+  if (planned.problems.length > 0) return planned;
+
+  // A host that joins must not bring its own data. A refusal of the change as a whole is reported first.
+  const problems = checkNewcomersEmpty(roster, servers, situation.lists);
+  if (problems.length > 0) return { rounds: [], problems };
+
+  // A change of members restarts the leader, and so causes an election anyway. A catch-up alone may restart nobody.
+  const isOnlyCatchUp = memberChanges.length === 0;
+  if (!isOnlyCatchUp) return planned;
+  return { rounds: planned.rounds.map((round) => forceElectionIfStuck(round, servers)), problems: [] };
+}
+
+/** Builds a round for each change of members, after a round that prepares the ensemble, if that is needed. */
+function buildRounds(
+  situation: Situation,
+  memberChanges: readonly Transition[],
+  options: { readonly mayLoseQuorum: boolean },
+): PlannedRounds {
+  const catchUp = findCatchUp(situation, memberChanges[0]);
+  const transitions = catchUp ? [catchUp, ...memberChanges] : memberChanges;
+
+  const rounds: Round[] = [];
+  // The members change only while there is a quorum. A catch-up starts the stopped members anyway.
+  if (!catchUp && needsQuorumRestored(situation)) rounds.push(buildQuorumRestoration(situation));
+  for (const transition of transitions) {
+    const situationBefore = predictSituationAfter(rounds, situation);
+    const method = chooseRestartMethod(situationBefore, transition, options);
+    if (method.kind === "refused") return { rounds: [], problems: [method.problem] };
+    rounds.push(buildRound(situationBefore, transition, method));
+  }
+  return { rounds, problems: [] };
+}
+
+/** Whether the ensemble has no leader, and starting its stopped members can give it one. */
+function needsQuorumRestored(situation: Situation): boolean {
+  const { current, leader, running } = situation;
+  const live = selectLive(situation, current);
+  return leader === undefined && hasMajority(current, live) && live.some((name) => !running.has(name));
+}
+
+function buildQuorumRestoration(situation: Situation): Round {
+  const members = situation.current;
+  return { kind: "restoreQuorum", members, live: selectLive(situation, members), added: [], removed: [] };
+}
+
+/** Selects the members that run, or that the next round starts. */
+function selectLive(situation: Situation, members: readonly string[]): string[] {
+  return members.filter((name) => isLive(situation, name));
+}
+
+/** Returns the situation with the servers that will be running once these rounds are complete. */
+function predictSituationAfter(rounds: readonly Round[], situation: Situation): Situation {
+  const running = new Set(situation.running);
+  for (const { live, removed } of rounds) {
+    for (const name of live) running.add(name);
+    for (const name of removed) running.delete(name);
+  }
+  return { ...situation, running };
+}
+
+function buildRound(
+  situation: Situation,
+  { newList: members, added, removed }: Transition,
+  { kind, lateLeaver }: AllowedRestart,
+): Round {
+  const live = selectLive(situation, members);
+  return {
+    kind,
+    members,
+    live,
+    added,
+    removed,
+    lateLeaver,
+    removedInLaterRounds: subtract(live, situation.wanted),
+  };
+}
+
+/**
+ * Restarts the members of an empty ensemble together, which forces an election, if a member does not join the leader.
+ *
+ * A member refuses a leader whose epoch is older than its own (`Learner.registerWithLeader`). That happens if the other
+ * members have lost their files, and have begun again with a low epoch. Without any transaction, the names of the data
+ * files cannot confirm this cause. But a new election would cure it, and costs nothing in an empty ensemble.
+ */
+function forceElectionIfStuck(round: Round, servers: readonly ServerState[]): Round {
+  const isConfigured = ({ voters = [] }: ServerState) => voters.length > 0;
+  const hasMemberOutside =
+    includesLeader(servers) && servers.some((state) => isConfigured(state) && !isJoined(state));
+  const isEmpty = !servers.some(({ data }) => hasTransactions(data));
+  const needsElection = hasMemberOutside && isEmpty && round.removed.length === 0;
+  return needsElection ? { ...round, kind: "together" } : round;
+}

@@ -1,0 +1,91 @@
+/**
+ * How the step that stops a server (`stop.ts`) is applied and observed, for each purpose of the stop.
+ *
+ * The purpose `replace` is the first of four steps, which together give a server new data:
+ *
+ * 1. This step stops the server.
+ * 2. The backup step renames its `version-2`, and disables the server by writing an invalid log into the new, empty
+ *    `version-2`.
+ * 3. The move copies its data there.
+ * 4. The start step removes the invalid log, and starts the server. From then on, a resumed run no longer observes step 1.
+ */
+import type { Observation } from "../../../engine/step";
+import { discardClosedState } from "../../server/closed";
+import { hasBackup } from "../../server/data/backup";
+import { hasStartBlockingTxnLog } from "../../server/disable";
+import type { Server } from "../../server/ensemble";
+import type { StepContext } from "../definition/define-step";
+import { getBackUpStepId } from "../definition/step-ids";
+import type { StopPurpose } from "./stop-purpose";
+
+type Context = StepContext<unknown> & { readonly server: Server };
+
+interface Behaviour {
+  apply(context: Context): Promise<void>;
+  observe(context: Context): Promise<Observation<never>>;
+}
+
+export const STOP_BEHAVIOURS: Readonly<Record<StopPurpose, Behaviour>> = {
+  abandon: { apply: stopAndDisable, observe: (context) => observeDisabled(context, { quick: false }) },
+  // The commit has just killed a retired server, and consumers are waiting.
+  retire: { apply: retireServer, observe: (context) => observeDisabled(context, { quick: true }) },
+  replace: { apply: stopTemporarily, observe: observeReadyForNewData },
+  plain: { apply: stopTemporarily, observe: ({ server }) => server.observeStopped("step") },
+};
+
+/** Does not wait for the end of the stop command (`detach`), which shortens the write pause. */
+async function stopAndDisable({ server }: Context): Promise<void> {
+  await server.stop({ disable: true, detach: true });
+}
+
+async function retireServer(context: Context): Promise<void> {
+  await stopAndDisable(context);
+  // The earlier move to this server kept clients out with a firewall rule. That rule is still there if that move's
+  // commit never reached this host, so remove it.
+  await discardClosedState(context.server);
+}
+
+async function stopTemporarily({ server, run }: Context): Promise<void> {
+  // If this run has backed up the server's own data already, it is starting over, and the server holds its earlier copy.
+  // The server is then disabled, so that no supervisor restarts it on that copy.
+  const holdsEarlierCopy = await hasBackup(server, run);
+  await server.stop({ disable: holdsEarlierCopy });
+}
+
+/**
+ * The step is done if the server is both stopped and disabled. The exception is a server that cannot be disabled, as on
+ * a read-only disk. That must not block a rollback, so it is enough that this process has just tried.
+ * @param options.quick whether to wait only briefly for an address of the server that neither accepts nor refuses a
+ *   connection
+ */
+async function observeDisabled(
+  { server, applied, log }: Context,
+  { quick }: { readonly quick: boolean },
+): Promise<Observation<never>> {
+  const [stopped, isDisabled] = await Promise.all([
+    server.observeStopped(quick ? "cutover" : "step"),
+    server.isDisabled(),
+  ]);
+  if (!stopped.done) return stopped;
+  if (isDisabled) return { ...stopped, done: true };
+  if (!applied) return { done: false, found: "stopped but not disabled, and may have run since" };
+  log("stopped, but could not be disabled: make sure that nobody starts it");
+  return { ...stopped, done: true };
+}
+
+/**
+ * The step is done if the server is stopped, with one exception. If somebody has emptied the new `version-2` while the
+ * run was interrupted, the step reports "not done". The resumed run then starts over, and so repeats steps 2 and 3.
+ */
+async function observeReadyForNewData(context: Context): Promise<Observation<never>> {
+  const stopped = await context.server.observeStopped("step");
+  if (stopped.done && (await hasLostPreparedFiles(context)))
+    return { done: false, found: "stopped, but its version-2 was emptied or removed" };
+  return stopped;
+}
+
+/** Between steps 2 and 4, the invalid log must be there. If it is gone, so are the other files. */
+async function hasLostPreparedFiles({ server, has: isDoneInJournal }: Context): Promise<boolean> {
+  if (!isDoneInJournal(getBackUpStepId(server))) return false;
+  return !(await hasStartBlockingTxnLog(server.host, server.ensemble));
+}
