@@ -5,7 +5,18 @@
  * have lost their files meanwhile, what is left is *older data*: files that lack writes which clients have seen. If the user
  * accepts that loss (`origin-loss.ts`), all servers get the best surviving copy, so that they start on the same data.
  *
- * The exchange starts no server, because the move's destination may be open to clients until the undo.
+ * The plan has two parts:
+ * 1. It *holds* the consumers, that is, keeps them from writing, because a consumer whose state in ZooKeeper has gone back in time
+ *    could damage its own data. A later plan brings that state up to date, and releases them (`consumer-holds.ts`).
+ * 2. It stops and disables each reachable server, and gives it the copy. It starts no server, because the move's destination may
+ *    be open to clients until the undo.
+ *
+ * There is no exchange in these cases:
+ * - The unfinished move is a rollback, and the arguments still ask for one. A new rollback then follows the undo at once. It reads
+ *   the origin's files as they are, and chooses the best copy by itself.
+ * - The user has not accepted the loss, so the undo will refuse it. But an exchange that has begun is always finished.
+ * - A quorum of the servers still runs with the data in memory, and so need not restart from the files.
+ * - No server has any transaction left, so there is nothing to copy.
  */
 import type { Consumer } from "../../consumers/drivers";
 import { Refusal } from "../../engine/errors";
@@ -77,9 +88,7 @@ export async function planDataExchange(
 }
 
 function isExchangeDue(context: MigrationContext, move: Run, isLossAccepted: boolean): boolean {
-  // The rollback that follows works from the origin's files as they are, and chooses among them by itself.
   if (isRollbackRetried(context)) return false;
-  // Without consent, the undo itself refuses the loss. But an exchange that has begun must be finished in any case.
   return isLossAccepted || isExchangeInterrupted(context.history, move);
 }
 
@@ -100,10 +109,13 @@ async function findBestSurvivingCopy(
   const baseline = findDataBaseline(history, history.active);
   const candidates = listCandidateServers(facts, baseline);
   if (candidates.length === 0) return undefined;
-  // A server refuses a client that has seen a later zxid than its own. So the copy gets an epoch above every zxid that the
-  // journal or any server's files show.
+
+  // A server refuses a client that has seen a later zxid than its own. So the servers must restart in an epoch above every zxid
+  // that the journal or any server's files show.
   const fileZxids = listMemberData(facts).map(({ fileZxid }) => fileZxid);
-  return reviewSurvivors(ensemble.selectServers(candidates), [baseline.zxid, ...fileZxids]);
+  const zxidsToExceed = [baseline.zxid, ...fileZxids];
+  // This reads the newest tree among the candidates, and chooses that epoch.
+  return reviewSurvivors(ensemble.selectServers(candidates), zxidsToExceed);
 }
 
 /**
@@ -123,7 +135,6 @@ function listCandidateServers({ servers }: EnsembleFacts, baseline: DataBaseline
   return intact.length > 0 ? intact : emptied;
 }
 
-/** Holds the consumers, and then disables each reachable server and gives it the copy. */
 function buildExchangePlan(
   context: MigrationContext,
   { ensemble, facts }: ObservedOrigin,
@@ -132,10 +143,11 @@ function buildExchangePlan(
   const side = context.history.active;
   const reachable = ensemble.selectServers(listSeenNames(facts));
   const holds = planConsumerHolds(context, consumers, side);
-  const stops = reachable.servers.map((server) => abandonStep(ensemble, server));
+  // To abandon a server is to stop and disable it.
+  const abandonSteps = reachable.servers.map((server) => abandonStep(ensemble, server));
   return {
     title: `give the ${side} older data`,
     operation: { kind: "maintenance" },
-    stages: [...holds, ...buildStages("copy", stops, ...olderDataSteps(reachable, bestCopy.data))],
+    stages: [...holds, ...buildStages("copy", abandonSteps, ...olderDataSteps(reachable, bestCopy.data))],
   };
 }

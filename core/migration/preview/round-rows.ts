@@ -9,8 +9,18 @@
  * | offline       | a rollback has left the data outdated, so no server may run  | Stop, Remove, Add                    |
  * | older data    | the operator has agreed to restart all servers on older data | Remove, Add, Restart                 |
  *
- * `Release` and `Start` appear only in the first round. In a round, the *members* are all hosts in the servers' zoo.cfg, and the
- * *live* members are those that are not dead.
+ * `Release` and `Start` appear only in the first round. In a rolling or joint round, `Remove` comes last instead if the leader needs
+ * the vote of the member that leaves while the followers restart (`lateLeaver`).
+ *
+ * Suppose that d replaces c in the ensemble [a, b, c, x], whose member x is dead for good, and leaves in a later round. Then:
+ *
+ * | set                | meaning                                                          | example    |
+ * | ------------------ | ---------------------------------------------------------------- | ---------- |
+ * | `round.removed`    | the hosts that leave in this round                               | c          |
+ * | `round.added`      | the hosts that join in this round                                | d          |
+ * | `round.members`    | the hosts that the round writes into zoo.cfg                     | a, b, d, x |
+ * | `survivingMembers` | the members that are not dead for good, even if they are stopped | a, b, d    |
+ * | `keptMembers`      | the surviving members, without those that the round adds         | a, b       |
  */
 import type { Row } from "../../report/model";
 import { assignServerIds, getHostAddress } from "../../zookeeper/config/args";
@@ -41,21 +51,27 @@ interface PlannedChange {
 
 /** One round, with what its rows are made from. */
 interface RoundInChange {
+  /** All hosts of the change, from which a row takes a member's address and id. */
   readonly roster: Roster;
   readonly change: PlannedChange;
   readonly round: Round;
   readonly isFirstRound: boolean;
-  /** The round's live members. */
-  readonly live: readonly ServerState[];
-  /** The live members, without those that this round adds. */
-  readonly continuing: readonly ServerState[];
+  readonly survivingMembers: readonly ServerState[];
+  readonly keptMembers: readonly ServerState[];
 }
 
 /** @param roster the ensemble's members, including those that leave and those that are lost (dead for good) */
 export function describeRound(roster: Roster, change: PlannedChange, round: Round): Row[] {
-  const live = change.servers.filter(({ name }) => round.live.includes(name));
-  const continuing = live.filter(({ name }) => !round.added.includes(name));
-  const current = { roster, change, round, live, continuing, isFirstRound: round === change.rounds[0] };
+  const survivingMembers = change.servers.filter(({ name }) => round.live.includes(name));
+  const keptMembers = survivingMembers.filter(({ name }) => !round.added.includes(name));
+  const current = {
+    roster,
+    change,
+    round,
+    survivingMembers,
+    keptMembers,
+    isFirstRound: round === change.rounds[0],
+  };
 
   if (round.kind === "offline") return [...describeStops(current), ...describeEachMemberChange(current)];
   if (round.kind === "olderData") {
@@ -79,8 +95,8 @@ function describeRollingOrJointRound(current: RoundInChange): Row[] {
   return [...preparations, ...removals, ...additionsAndRestarts];
 }
 
-function describeStops({ live }: RoundInChange): Row[] {
-  const running = live.filter(({ mode }) => mode !== "down");
+function describeStops({ survivingMembers }: RoundInChange): Row[] {
+  const running = survivingMembers.filter(({ mode }) => mode !== "down");
   if (running.length === 0) return [];
   return [["Stop", `${formatNames(running)}: running on the outdated data that a rollback has left`]];
 }
@@ -103,17 +119,17 @@ function describeAdditionsInOneRow({ roster, round }: RoundInChange): Row[] {
   return [["Add", round.added.map((name) => formatMember(roster, name)).join(", ")]];
 }
 
-function describeNewRelease({ roster, live }: RoundInChange): Row[] {
+function describeNewRelease({ roster, survivingMembers }: RoundInChange): Row[] {
   // During an upgrade, `replaced` is the previous release, which is still configured on the host.
-  const oldVersion = live.find(({ replaced }) => replaced)?.replaced?.version;
+  const oldVersion = survivingMembers.find(({ replaced }) => replaced)?.replaced?.version;
   if (!oldVersion) return [];
   return [["Release", `${oldVersion} → ${roster.args.version}; ${oldVersion} stays on the hosts`]];
 }
 
 /** Lists the members that do not serve, and are started again before anything else changes. */
-function describeStarts({ change, continuing }: RoundInChange): Row[] {
+function describeStarts({ change, keptMembers }: RoundInChange): Row[] {
   if (change.reasonToStayStopped) return [];
-  const idle = continuing.filter((state) => !isServing(state) && isConfigured(state));
+  const idle = keptMembers.filter((state) => !isServing(state) && isConfigured(state));
   return idle.length > 0 ? [["Start", idle.map(formatNameAndMode).join(", ")]] : [];
 }
 
@@ -122,35 +138,28 @@ function isConfigured({ voters = [] }: ServerState): boolean {
   return voters.length > 0;
 }
 
-function describeJointRestart({ change, continuing }: RoundInChange): Row {
+function describeJointRestart({ change, keptMembers }: RoundInChange): Row {
   const hasData = change.servers.some(({ data }) => hasTransactions(data));
   const how = hasData ? JOINT_RESTART_TEXT : "together; they have no data yet";
-  return ["Restart", `${formatNames(continuing)}: ${how}`];
+  return ["Restart", `${formatNames(keptMembers)}: ${how}`];
 }
 
-function describeRollingRestart({
-  roster,
-  change,
-  round,
-  isFirstRound,
-  live,
-  continuing,
-}: RoundInChange): Row[] {
-  const removesLeader = change.servers.some(
-    ({ name, mode }) => mode === "leader" && round.removed.includes(name),
-  );
-  // In both cases there may be an election before the restarts, and their order depends on its result.
-  if (!isFirstRound || removesLeader)
-    return [["Restart", `${formatNames(continuing)}: ${UNKNOWN_ORDER_TEXT}`]];
+function describeRollingRestart(current: RoundInChange): Row[] {
+  const { roster, round, survivingMembers, keptMembers } = current;
+  if (mayElectBeforeRestarts(current))
+    return [["Restart", `${formatNames(keptMembers)}: ${UNKNOWN_ORDER_TEXT}`]];
 
-  // The members that leave in a later round restart after the other followers.
-  const restarts = listRollingRestarts(
-    selectMembers(roster.args, round.members),
-    live,
-    round.removedInLaterRounds,
-  );
+  // The present leader will still lead, so the row can list the restarts in the order that the plan gives them.
+  const argsOfRound = selectMembers(roster.args, round.members);
+  const restarts = listRollingRestarts(argsOfRound, survivingMembers, round.removedInLaterRounds);
   if (restarts.length === 0) return [];
   return [["Restart", restarts.map(formatNameAndMode).join(", then ")]];
+}
+
+/** Another server may lead by the time of the restarts if an earlier round has restarted the leader, or this round removes it. */
+function mayElectBeforeRestarts({ change, round, isFirstRound }: RoundInChange): boolean {
+  if (!isFirstRound) return true;
+  return change.servers.some(({ name, mode }) => mode === "leader" && round.removed.includes(name));
 }
 
 function formatMember({ args }: Roster, name: string): string {

@@ -16,9 +16,10 @@ import type { ExpectedPause } from "../estimates/estimate-pause";
 import type { MigrationArgs } from "../inputs/args";
 import type { ReviewedChoices } from "../inputs/route";
 import { collectPlanNotes, collectPlanWarnings } from "../preflight/plan-warnings";
+import type { ReviewBrief } from "./brief";
 import { formatExpectedPauses } from "./expected-pause";
 import { describeForwarding, formatRollbackRows } from "./next-steps";
-import type { Review, ReviewBrief } from "./review";
+import type { Review } from "./review";
 import type { ClientsBrief } from "./review-clients";
 import { formatRollbackTime, formatSlowRollbackRows } from "./rollback-time";
 import { formatDisconnectionRow } from "./sessions";
@@ -129,7 +130,7 @@ function formatWayBack({ args, brief }: SummaryInput): Row[] {
 }
 
 function formatTitleRow({ brief, route, plan }: SummaryInput): Row {
-  if (brief?.move) return ["Move", brief.move];
+  if (brief?.shortHeadline) return ["Move", brief.shortHeadline];
   if (route.to === "source") return ["Roll back", plan.title];
   // This migration was planned from the arguments alone, without observing the hosts.
   return ["Plan", plan.title];

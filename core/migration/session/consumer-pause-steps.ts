@@ -8,6 +8,16 @@
  *   for some seconds, which is the consumer's *lease* (unrelated to the lease of a frozen ZooKeeper server). If the repointing
  *   brings the coordinator back in time, that renews the lease, and the clients notice nothing.
  * - `reconnecting`: the move forwards the consumer's connections. Its clients wait only until it has reconnected.
+ *
+ * Each of the other functions recognizes one moment in such a pause:
+ *
+ * | moment                    | `paused`                | `suspended`                                | `reconnecting`                       |
+ * | ------------------------- | ----------------------- | ------------------------------------------ | ------------------------------------ |
+ * | the pause begins          | `hasStoppedWrites`      | at the time from `readLeaseEnd`            | `hasStoppedWrites`                   |
+ * | the move ends it          |                         |                                            | `hasReconnected`                     |
+ * | the repointing ends it    | `hasPassedEndOfPause`   | `hasRenewedLease` or `hasPassedEndOfPause` | `hasFoundWritable`, at the latest    |
+ * |                           |                         |                                            | `hasPassedEndOfPause`                |
+ * | the move's undo ends it   | `hasUndoneStartOfPause` | `hasUndoneStartOfPause`                    | any undone step                      |
  */
 import type { StepEvent } from "../../engine/progress";
 import {
@@ -26,20 +36,30 @@ type FinishedSteps = ReadonlyMap<string, StepEvent>;
 // The steps of a move.
 
 export function classifyConsumer(move: Plan, consumer: string): "paused" | "suspended" | "reconnecting" {
-  const stoppingSteps = listConsumerSteps(move, "fence", consumer);
-  const stopsCoordinator = stoppingSteps.some(({ role }) => role === "suspend");
-  const stopsClients = stoppingSteps.some(({ role }) => role === "fence");
-  if (stopsCoordinator && !stopsClients) return "suspended";
-  return resumesAtCutover({ plan: move }, consumer) ? "reconnecting" : "paused";
+  // The phase `fence` has the steps that stop consumers before the cutover. A step's role says what it stops: `suspend` only the
+  // coordinator, and `fence` the clients' writes.
+  const roles = listConsumerSteps(move, "fence", consumer).map(({ role }) => role);
+  const stopsOnlyCoordinator = roles.includes("suspend") && !roles.includes("fence");
+  if (stopsOnlyCoordinator) return "suspended";
+
+  const isForwardedAndNotStopped = resumesAtCutover({ plan: move }, consumer);
+  return isForwardedAndNotStopped ? "reconnecting" : "paused";
 }
 
-/** A stage that only suspends a consumer does not count, because its clients can still write. */
-export function isInStageThatStopsWrites({ plan, step }: StepEvent): boolean {
+/**
+ * Whether clients are unable to write now that this step has finished. That is so if its stage is the cutover, or stops a
+ * consumer's writes. Suspending a coordinator is not enough, because the clients write on until the lease ends.
+ */
+export function hasStoppedWrites({ plan, step }: StepEvent): boolean {
   return plan.stages.some((stage) => stopsWritesAtOnce(stage) && containsStep(stage, step));
 }
 
-/** Here a stage that only suspends a consumer counts too, because the pause follows from it when the lease ends. */
-export function isInFirstStageOfPause({ plan, step }: StepEvent): boolean {
+/**
+ * Whether an undo, which goes through the stages backwards, has reached the stage with which the pause began. That is the first
+ * stage that stops writes or suspends a coordinator.
+ * @param event that of an undone step
+ */
+export function hasUndoneStartOfPause({ plan, step }: StepEvent): boolean {
   const firstStage = plan.stages.find(blocksWrites);
   return firstStage !== undefined && containsStep(firstStage, step);
 }

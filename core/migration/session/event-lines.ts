@@ -1,6 +1,12 @@
 /**
  * Puts the events of a run into lines, such as `source → target  cut over: zk1, zk2` or `WRITES RESUMED: ZooKeeper`. Every
  * display (`progress.ts`) gets its lines from here, so that none can lack a line that another has.
+ *
+ * The lines also show whether writers are waiting. A pause has two sources, which can overlap, and `PauseTracker` follows both:
+ * - A whole *phase* blocks writes, for example because it has stopped a consumer. That lasts until the next phase begins.
+ * - A *step* reports that writes are `paused`, and later that they have `resumed`, as each attempt at a cutover does.
+ *
+ * Not every pause has a step that reports its end. So an operation ends with the event `verified`, once it has seen writes work.
  */
 import { compareHostNames } from "../../arguments/hosts";
 import { formatTruncatedList, MAX_LISTED_HOSTS } from "../../engine/errors";
@@ -11,15 +17,21 @@ import { PauseTracker } from "./pause-tracker";
 
 export interface EventLine {
   readonly text: string;
-  /** Only for the summary that ends an operation: the text to show instead if another resource of the command fails. */
+  /**
+   * Only the event `conclude` sets this, for the summary that ends an operation. It is shown instead of `text` if another
+   * resource of the command fails.
+   */
   readonly textAfterFailure?: string;
   /** Set for an event whose time every display shows. */
   readonly at?: Date;
   /** Whether the next line replaces this one, so that it is omitted from the final output. @default false */
   readonly isTransient?: boolean;
-  /** Whether the display puts `WRITES PAUSED` before the text, because writers wait for this work. @default false */
+  /** Whether this line gets the prefix `WRITES PAUSED`, because writers wait for the work that it names. @default false */
   readonly showsPausedPrefix?: boolean;
-  /** Switches the pause indicator in the terminal's last line on or off. @default the indicator stays as it is */
+  /**
+   * Unlike the prefix, this outlasts the line: it switches the pause indicator at the bottom of the terminal on or off.
+   * @default the indicator stays as it is
+   */
   readonly isPausedFromNowOn?: boolean;
 }
 
@@ -40,17 +52,27 @@ export function formatEventsAsLines(write: (line: EventLine) => void): LineProgr
     });
   }
 
-  function writePauseChange({ state, subject, at }: WritesEvent): void {
-    if (state === "paused") {
-      pause.beginStepPause();
-      write({ text: `WRITES PAUSED: ${subject}`, at, isPausedFromNowOn: true });
-      return;
+  function writePauseChange(event: WritesEvent): void {
+    switch (event.state) {
+      case "paused":
+        return writePaused(event);
+      case "resumed":
+        return writeResumed(event);
+      case "verified":
+        // No line is needed if there never was a pause, or if a step has already reported its end.
+        if (pause.owesResumeLine) writeResumed(event);
+        return;
     }
-    // The other states are `resumed` and `verified`. Every operation ends with `verified`, which gets a line only if no
-    // step has reported the end of the pause.
-    const needsLine = state === "resumed" || pause.owesResumeLine;
-    if (!needsLine) return;
+  }
+
+  function writePaused({ subject, at }: WritesEvent): void {
+    pause.beginStepPause();
+    write({ text: `WRITES PAUSED: ${subject}`, at, isPausedFromNowOn: true });
+  }
+
+  function writeResumed({ subject, at }: WritesEvent): void {
     pause.endPause();
+    // The indicator may stay on. If a cutover is aborted, ZooKeeper resumes, but a consumer that the phase has stopped still waits.
     write({ text: `WRITES RESUMED: ${subject}`, at, isPausedFromNowOn: pause.isPaused });
   }
 

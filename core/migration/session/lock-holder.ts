@@ -1,6 +1,14 @@
 /**
  * Finds out which process holds the lock of a migration or an ensemble, for code that must not disturb it, such as `status`.
  * Changes nothing, and takes no lock.
+ *
+ * Each host records the lock's last owner, and keeps that name after the lock is released. A process counts as a holder if:
+ * 1. it holds the lock now; or
+ * 2. it is the last owner, and is a Pulumi command that still runs on this machine. Such a command releases the lock after each
+ *    resource, and takes it again for the next; or
+ * 3. it is a `pulumi up` on this machine that is still checking the hosts, and has not taken the lock yet.
+ *
+ * The last two cases apply only if the caller passes {@link LocalCommandOptions}.
  */
 import { hostname } from "node:os";
 import { listHostNames } from "../../arguments/hosts";
@@ -12,26 +20,15 @@ import { STATE_DIRECTORY } from "../../journal/state-directory";
 import type { MigrationContext } from "../state/context";
 import { listJournalHosts } from "./read-journal";
 
-/**
- * A Pulumi command holds the lock for only part of its time. These options let a caller find such a command in between
- * too, if it runs on this machine.
- */
 export interface LocalCommandOptions {
-  /**
-   * Whether a process on this machine belongs to a Pulumi command. Such a command releases the lock between its resources.
-   * @default only the lock counts
-   */
+  /** For cases 2 and 3: whether a process on this machine belongs to a Pulumi command. @default no process does */
   readonly isPulumiProcess?: (pid: number) => boolean;
-  /**
-   * Returns the identity of the last `pulumi up` on this machine, which checks the hosts before it takes any lock.
-   * @default only the lock counts
-   */
+  /** For case 3: returns the identity of the last `pulumi up` on this machine, in the format of an owner. @default there is none */
   readonly readLocalUpdate?: () => string | undefined;
 }
 
 /**
- * Asks all hosts of a journal who has the lock. A holder counts if it has half of the hosts that answer in one ensemble,
- * because it then blocks other runs (`lockHosts`). Of several holders, the one with the highest rank is returned.
+ * Asks all hosts of a journal who has the lock. Of several holders, the one with the highest rank is returned.
  *
  * @param ensembles the journal's hosts, by ensemble. For a migration, see {@link groupJournalHosts}
  * @returns undefined if the hosts that answer show no holder
@@ -40,11 +37,43 @@ export async function findLockHolder(
   ensembles: readonly (readonly Host[])[],
   options: LocalCommandOptions = {},
 ): Promise<LockHolder | undefined> {
-  const holders = (await Promise.all(ensembles.map((hosts) => listHolders(hosts, options)))).flat();
-  const update = options.readLocalUpdate?.();
-  if (update !== undefined && isLocalPulumiCommand(update, options))
-    holders.push({ owner: update, rank: "command" });
-  return holders.find((holder) => !holders.some((other) => outranks(other.rank, holder.rank)));
+  const holdersByEnsemble = await Promise.all(ensembles.map((hosts) => findHolderInEnsemble(hosts, options)));
+  const candidates = [...holdersByEnsemble, findLocalUpdate(options)];
+  return selectHighestRank(candidates.filter((holder) => holder !== undefined));
+}
+
+/** An owner counts if it has at least half of the hosts that answer, because it then blocks other runs (`lockHosts`). */
+async function findHolderInEnsemble(
+  hosts: readonly Host[],
+  options: LocalCommandOptions,
+): Promise<LockHolder | undefined> {
+  const readLock = (host: Host) => host.query(readLockScript, { directory: STATE_DIRECTORY });
+  // A host on which the lock was never taken answers with undefined.
+  const answers = listEvidence(await askEach(hosts, readLock));
+  const holdsOrWillRetake = ({ owner, isHeld }: LockState) => isHeld || isLocalPulumiCommand(owner, options);
+  const claims = answers.filter((state) => state !== undefined).filter(holdsOrWillRetake);
+  const countHosts = (owner: string) => claims.filter((claim) => claim.owner === owner).length;
+  return selectHighestRank(claims.filter(({ owner }) => countHosts(owner) >= answers.length / 2));
+}
+
+function findLocalUpdate(options: LocalCommandOptions): LockHolder | undefined {
+  const owner = options.readLocalUpdate?.();
+  if (owner === undefined || !isLocalPulumiCommand(owner, options)) return undefined;
+  return { owner, rank: "command" };
+}
+
+function isLocalPulumiCommand(owner: string, { isPulumiProcess }: LocalCommandOptions): boolean {
+  const { operator, pid } = parseOwner(owner);
+  return operator.endsWith(`@${hostname()}`) && pid !== undefined && isPulumiProcess?.(pid) === true;
+}
+
+/** Of holders with equal rank, the first wins. */
+function selectHighestRank(holders: readonly LockHolder[]): LockHolder | undefined {
+  let highest: LockHolder | undefined;
+  for (const holder of holders) {
+    if (!highest || outranks(holder.rank, highest.rank)) highest = holder;
+  }
+  return highest;
 }
 
 /** Returns the hosts of a migration's journal, by ensemble. A finalized migration never contacts its source. */
@@ -62,19 +91,4 @@ export function parseOwner(owner: string): { operator: string; pid?: number; sin
   const [, pid, since] = /, pid (\d+), since (\d{4}-[\d-]+T[\d:.]+Z)$/.exec(owner) ?? [];
   const operator = getOperatorName(owner);
   return pid === undefined ? { operator } : { operator, pid: Number(pid), since };
-}
-
-/** Returns the live holders that have the lock on at least half of the hosts that answer, once for each such host. */
-async function listHolders(hosts: readonly Host[], options: LocalCommandOptions): Promise<LockHolder[]> {
-  const readLock = (host: Host) => host.query(readLockScript, { directory: STATE_DIRECTORY });
-  const states = listEvidence(await askEach(hosts, readLock));
-  const isAlive = ({ owner, isHeld }: LockState) => isHeld || isLocalPulumiCommand(owner, options);
-  const live = states.filter((state) => state !== undefined).filter(isAlive);
-  const countHosts = (owner: string) => live.filter((state) => state.owner === owner).length;
-  return live.filter(({ owner }) => countHosts(owner) >= states.length / 2);
-}
-
-function isLocalPulumiCommand(owner: string, { isPulumiProcess }: LocalCommandOptions): boolean {
-  const { operator, pid } = parseOwner(owner);
-  return operator.endsWith(`@${hostname()}`) && pid !== undefined && isPulumiProcess?.(pid) === true;
 }

@@ -5,11 +5,11 @@
  * still reach the original machine. So the migration keeps an *address record* (`host/address-record.ts`), of which this file
  * uses three parts:
  *
- * | part     | key                                     | value                                                      |
- * | -------- | --------------------------------------- | ---------------------------------------------------------- |
- * | `ssh`    | the name that SSH is configured to dial | the IP address that SSH reached under that name            |
- * | `tables` | the address at which a server is known  | how the servers' names resolved on that server's host      |
- * | `taken`  | (a list)                                | the IP addresses that have moved from one host to another  |
+ * - `ssh` maps each DNS name that SSH is configured to dial to the IP address that SSH has reached under that name.
+ * - `tables` has an entry for each server's host that has been recorded, under the server's address. The entry says what the
+ *   servers' names resolved to on that host.
+ * - `taken` lists the IP addresses that have moved from one host, their `owner`, to another, their `holder`. If both machines have
+ *   the same host key, a login to the owner succeeds on the holder, and the entry has `takesLogin`.
  */
 import { isIP } from "node:net";
 import { mapValues } from "../../engine/json";
@@ -35,6 +35,12 @@ interface HostSurroundings {
   readonly deferrable?: readonly string[];
 }
 
+/**
+ * Returns the SSH connection to a host, wrapped in three layers. From the inside out:
+ * 1. A cache, through which the checks of one phase share what they read from the machine.
+ * 2. The recorded addresses of the servers, for connections that are made from this host to them.
+ * 3. A hint for the error message, in case the host cannot be reached.
+ */
 export async function openDeclaredHost(
   name: string,
   args: HostArgs,
@@ -44,12 +50,9 @@ export async function openDeclaredHost(
   const impostor = findHostThatTookLogin(name, record);
   if (impostor !== undefined) return createRefusingHost(name, args, impostor);
 
-  const opened = await openAtRecordedAddress(name, args, surroundings);
-  // The checks of one phase share what they read from a machine. The cache's key has the address that is actually dialed.
-  const dialedConnection = { ...args.connection, host: getSshAddress(args, record) };
-  const caching = shareReads(opened, { ...args, connection: dialedConnection });
-  // Connections from this host to the servers use the recorded addresses too.
-  const host = record ? pinAddresses(caching, record) : caching;
+  const sshHost = await openAtRecordedAddress(name, args, surroundings);
+  const cachingHost = addReadCache(sshHost, args, record);
+  const host = record ? pinAddresses(cachingHost, record) : cachingHost;
   return { ...host, unrecordedName: findUnrecordedName(args, host, record) };
 }
 
@@ -84,6 +87,7 @@ function openAtRecordedAddress(
         };
   return openHost(name, args, {
     recorded,
+    // If the machine shows an unexpected key, these let the error say which declared host has answered instead.
     otherHostKeys: mapValues(otherHosts, (host) => host.connection.hostKey),
     // The ensembles' hosts are listed first, so a recovery does not wait for the logins to a whole fleet.
     queuePosition: Object.keys(hosts).indexOf(name),
@@ -94,6 +98,9 @@ function openAtRecordedAddress(
 /**
  * Whether the host key identifies the machine, which it does not among clones of one image. The same key at the same address is
  * no clone, but one machine that is declared as a server and as a consumer.
+ *
+ * With a unique key, SSH may try the DNS name before the recorded address, because it would notice a wrong machine. That helps an
+ * operator whose network differs from that of the operator who made the record.
  */
 function hasUniqueHostKey(
   host: HostArgs,
@@ -107,13 +114,22 @@ function hasUniqueHostKey(
   return hostKey !== undefined && !otherHosts.some(isClone);
 }
 
+/** The cache tells machines apart by their connection. So it gets the recorded address, and not a name that may have moved. */
+function addReadCache(host: Host, args: HostArgs, record: AddressRecord | undefined): Host {
+  const connection = { ...args.connection, host: getSshAddress(args, record) };
+  return shareReads(host, { ...args, connection });
+}
+
 function getSshAddress({ connection }: HostArgs, record: AddressRecord | undefined): string {
   return record?.ssh[connection.host] ?? connection.host;
 }
 
 /**
- * Returns the DNS name that SSH dials, if the record does not cover this host. Such a name may lead to another machine by now,
- * which the advice mentions if the host cannot be reached.
+ * Returns the DNS name that SSH dials, if this host has not been recorded. Such a name may lead to another machine by now, which
+ * the advice mentions if the host cannot be reached.
+ *
+ * It is the entry in `tables` that marks a host as recorded. An entry in `ssh` would not do: a recorded host lacks that
+ * entry if no address was found for its SSH name, as when only a jump host can resolve the name.
  */
 function findUnrecordedName(
   { connection }: HostArgs,

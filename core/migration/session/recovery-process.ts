@@ -3,17 +3,26 @@
  * by itself when its lease expires, but the cutover then pins it, and a pinned server stays blocked.
  *
  * So every move has a detached *child* process beside it (`recovery-child.ts`). The child is *started* early, so that it has loaded
- * its code in time, and is *armed* shortly before the pause. An armed child runs `recover` if this process exits. This file
- * decides when to do which, and tracks whose pause it is:
+ * its code in time, and is *armed* shortly before the pause. An armed child runs `recover` if this process exits.
  *
- * | event                                        | the pause            | the child                          |
- * | -------------------------------------------- | -------------------- | ---------------------------------- |
- * | the operation finds consumers already paused | `none` → `inherited` | armed, unless one is armed already |
- * | a move begins, and nothing is paused         | stays `none`         | started                            |
- * | a move begins during an inherited pause      | `inherited` → `own`  | armed                              |
- * | a phase begins that may pause writes         | `none` → `own`       | armed                              |
- * | the operation fails after planning a move    | `inherited` → `own`  | unchanged                          |
- * | nobody waits any more                        | unchanged            | killed                             |
+ * This process serves one *command*, such as `pulumi up`. A command has several *operations*: a move, and then a repointing for each
+ * consumer. Each operation has its own `RecoveryProcess`, and may meet a child from earlier:
+ * - The child of an earlier operation of this command stays armed while consumers are paused. Arming a new child kills it.
+ * - The child of an earlier command that has died may be recovering right now, and is no child of this process. It ends by itself
+ *   when it sees a new plan in the journal, or when the migration's pid file names a successor.
+ *
+ * The class tracks whose pause it is ({@link PauseState}), and what that means for the child:
+ *
+ * | event                                        | method                      | the pause            | the child            |
+ * | -------------------------------------------- | --------------------------- | -------------------- | -------------------- |
+ * | the operation finds consumers already paused | `inheritPause`              | `none` → `inherited` | armed, if none is    |
+ * | a move begins, and nothing is paused         | `followPhase`               | stays `none`         | started              |
+ * | a move begins during an inherited pause      | `followPhase`               | `inherited` → `own`  | armed                |
+ * | a phase begins that may pause writes         | `followPhase`               | `none` → `own`       | armed                |
+ * | the operation fails after planning a move    | `takeOverInheritedPause`    | `inherited` → `own`  |                      |
+ * | this process begins to recover by itself     | `evictEarlierCommandsChild` |                      | armed and registered |
+ * | this process has to leave work unfinished    | `handOver`                  |                      | a fresh one recovers |
+ * | nobody waits any more                        | `stop`                      |                      | killed               |
  */
 import type { PhaseEvent } from "../../engine/progress";
 import type { MigrationArgs } from "../inputs/args";
@@ -30,7 +39,7 @@ export const BACKGROUND_RECOVERY_MINUTES = 60;
 /**
  * What an operation has to do with a write pause:
  * - `none`: nothing so far.
- * - `inherited`: an earlier run has left consumers paused, and this operation has not begun a move.
+ * - `inherited`: an earlier operation or command has left consumers paused, and this operation has not begun a move.
  * - `own`: this operation's move may have paused writes, or has taken over an inherited pause.
  */
 type PauseState = "none" | "inherited" | "own";
@@ -57,13 +66,13 @@ export class RecoveryProcess {
   }
 
   /** Whether this operation's move may have paused writes, or has taken over a pause. If so, it must end that pause on failure. */
-  get mayHavePaused(): boolean {
+  get ownsPause(): boolean {
     return this.pause === "own";
   }
 
-  /** Whether this operation may have paused writes, or follows an operation of this process whose child is still armed. */
+  /** Whether this operation owns a pause, or follows an operation of this command whose child is still armed. */
   get hasSeenPauseInThisCommand(): boolean {
-    return this.mayHavePaused || this.child.isAnyArmed;
+    return this.ownsPause || this.child.isAnyArmed;
   }
 
   /**
@@ -96,9 +105,9 @@ export class RecoveryProcess {
 
   /**
    * Call this before this process tries to recover by itself. An earlier command's child may still be working, and would compete
-   * with it. That child ends when the migration's pid file names another process, so this writes the pid of its own child there.
+   * with it. A recovery need not write a new plan, so this ends that child by registering this operation's child in the pid file.
    */
-  async replaceEarlierProcess(): Promise<void> {
+  async evictEarlierCommandsChild(): Promise<void> {
     // The child is armed first, so that it goes on if this process is killed.
     this.child.arm();
     const { pid } = this.child;

@@ -1,11 +1,16 @@
 /**
  * Observes an operation that another process is running, for `status`. The lock tells a live run from an interrupted one,
  * which look the same in the journal. Changes nothing, and takes no lock.
+ *
+ * A {@link RunningOperation} has three parts. The status of a migration and that of an ensemble each combine the parts they need:
+ * 1. `describeRunningOperation` says who is running which step.
+ * 2. `measureCurrentPause` gives `writesPausedSeconds`.
+ * 3. `observeServing` gives `serving`.
  */
 import { createInterval } from "../../engine/interval";
 import type { Run } from "../../engine/journal";
 import { formatOperation } from "../../engine/operation";
-import { listSteps } from "../../engine/step";
+import { listSteps, type Step } from "../../engine/step";
 import { findWritesPausedTime } from "../../engine/timeline";
 import type { Host } from "../../host/contract";
 import type { LockHolder } from "../../journal/lock-rank";
@@ -50,7 +55,7 @@ export function describeRunningOperation(
   { owner }: Pick<LockHolder, "owner">,
   runs: readonly Run[],
   consumers: readonly string[] = [],
-): RunningOperation {
+): Pick<RunningOperation, "operator" | "pid" | "since" | "step"> {
   const identity = parseOwner(owner);
   // Only a run with an entry since the lock was taken is running; an earlier process may have left others unfinished.
   // The two times can be compared, because both come from the clock of the lock's owner.
@@ -85,23 +90,25 @@ export function measureSecondsSince(since: string | undefined, now = new Date())
 }
 
 /**
- * Checks that an ensemble serves beside a running operation. A failure counts only if it is repeated after the journal was
- * read again and an election has had its time, because the run may just have begun its cutover, or restarted the leader.
+ * Checks that an ensemble serves beside a running operation. That operation may just have begun its cutover, or restarted the
+ * leader, and neither should be reported as an outage. So there are up to two attempts:
+ * 1. Ask the servers, without waiting. If they serve, that is the result.
+ * 2. Read the journal again, in case the cutover has begun. If it has not, ask the servers again, and allow time for an election.
  *
- * @param findServingEnsemble reads the journal, and returns undefined while no ensemble has to serve
+ * @param readEnsembleThatMustServe reads the journal anew at each call, and returns undefined while no ensemble has to serve
  * @param clientHosts hosts to connect from, besides the ensemble's own
  * @returns undefined if no ensemble has to serve
  */
 export async function observeServing(
-  findServingEnsemble: () => Promise<Ensemble | undefined>,
+  readEnsembleThatMustServe: () => Promise<Ensemble | undefined>,
   clientHosts: readonly Host[] = [],
 ): Promise<Serving | undefined> {
-  const ensemble = await findServingEnsemble();
+  const ensemble = await readEnsembleThatMustServe();
   if (!ensemble) return undefined;
   const { serving } = await verifyServing(ensemble, { clientHosts, awaitsElection: false });
   if (serving === ensemble.side) return serving;
 
-  const ensembleNow = await findServingEnsemble();
+  const ensembleNow = await readEnsembleThatMustServe();
   if (!ensembleNow) return undefined;
   return (await verifyServing(ensembleNow, { clientHosts, awaitsElection: true })).serving;
 }
@@ -121,18 +128,28 @@ function findRunningStep(
   const stage = plan.stages.find(({ steps }) => steps.some(({ id }) => id === lastBegun?.step));
   if (!stage) return undefined;
   const activeSteps = isUndoing
-    ? stage.steps.filter(({ undo }) => undo !== undefined)
+    ? stage.steps.filter(canBeUndone)
     : stage.steps.filter(({ id }) => !results.has(id));
   const [step] = activeSteps;
   if (!step) return undefined;
+
   const numbers = numberSteps(runGroup, consumers);
+  const numbersInPlan = listSteps(plan).flatMap((planned) => numbers.get(planned) ?? []);
+  const operation = formatOperation(plan.operation);
   return {
-    operation: `${isUndoing ? "undo of the " : ""}${formatOperation(plan.operation)}`,
+    operation: isUndoing ? `undo of the ${operation}` : operation,
     number: numbers.get(step),
-    lastNumber: listSteps(plan)
-      .flatMap((planned) => numbers.get(planned) ?? [])
-      .at(-1),
+    lastNumber: numbersInPlan.at(-1),
     hosts: activeSteps.filter(({ kind }) => kind === step.kind).map(({ host }) => host),
-    description: (isUndoing ? step.undo : undefined) ?? step.description,
+    description: isUndoing ? describeUndo(step) : step.description,
   };
+}
+
+/** A step's `undo` is the text that describes its undo. A step with nothing to undo has none. */
+function canBeUndone({ undo }: Step): boolean {
+  return undo !== undefined;
+}
+
+function describeUndo({ undo, description }: Step): string {
+  return undo ?? description;
 }

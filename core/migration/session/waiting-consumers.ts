@@ -24,8 +24,8 @@ import {
   hasPassedEndOfPause,
   hasReconnected,
   hasRenewedLease,
-  isInFirstStageOfPause,
-  isInStageThatStopsWrites,
+  hasStoppedWrites,
+  hasUndoneStartOfPause,
   readLeaseEnd,
 } from "./consumer-pause-steps";
 
@@ -69,7 +69,7 @@ export class WaitingConsumers {
   private followUndoneStep(event: StepEvent): void {
     this.reconnecting.clear();
     // Steps are undone in reverse order, so the plan's pause is over once the stage that began it is undone.
-    if (isInFirstStageOfPause(event)) this.awaitingRepointing = new Set(this.awaitingRepointingBeforePlan);
+    if (hasUndoneStartOfPause(event)) this.awaitingRepointing = new Set(this.awaitingRepointingBeforePlan);
   }
 
   private rememberFinishedStep(event: StepEvent): void {
@@ -81,7 +81,7 @@ export class WaitingConsumers {
   private followMoveStep(event: StepEvent, consumer: string): void {
     switch (classifyConsumer(event.plan, consumer)) {
       case "paused":
-        if (isInStageThatStopsWrites(event)) this.awaitingRepointing.add(consumer);
+        if (hasStoppedWrites(event)) this.awaitingRepointing.add(consumer);
         return;
       case "suspended": {
         const leaseEnd = readLeaseEnd(event, consumer);
@@ -92,7 +92,7 @@ export class WaitingConsumers {
       }
       case "reconnecting":
         if (hasReconnected(event.plan, consumer, this.finishedSteps)) this.reconnecting.delete(consumer);
-        else if (isInStageThatStopsWrites(event)) this.reconnecting.add(consumer);
+        else if (hasStoppedWrites(event)) this.reconnecting.add(consumer);
         return;
     }
   }

@@ -18,7 +18,7 @@ import { prepareForwardingDefinition } from "../../zookeeper/steps/forwarding/st
 import type { MigrationArgs } from "../inputs/args";
 import { findForwardingDrift } from "../preflight/forwarding/drift";
 import { checkForwardingRepair } from "../preflight/forwarding/repair";
-import { listTakenAddresses } from "../preflight/network/moved-addresses";
+import { listTakenAddresses } from "../preflight/network/taken-addresses";
 import { listUnsettledConsumers, type MigrationContext } from "../state/context";
 import { findForwardingPair } from "../state/forwarding";
 import type { History } from "../state/history";

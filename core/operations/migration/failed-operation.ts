@@ -50,13 +50,13 @@ type Failure =
 /** @returns the error with which the operation fails */
 export async function handleFailedOperation(operation: FailedOperation): Promise<unknown> {
   const { args, recoveryProcess, error } = operation;
-  const { mayHavePaused } = recoveryProcess;
-  const failure = await classifyFailure(args, error, { mayHavePaused });
+  const { ownsPause } = recoveryProcess;
+  const failure = await classifyFailure(args, error, { ownsPause });
 
   switch (failure.kind) {
     case "bug":
       // After a bug, a new process is more likely to succeed than this process.
-      if (mayHavePaused) await recoverInBackground(recoveryProcess);
+      if (ownsPause) await recoverInBackground(recoveryProcess);
       return error;
     case "ensemble claimed":
       omitWritesFromExitMessage(args);
@@ -73,14 +73,14 @@ export async function handleFailedOperation(operation: FailedOperation): Promise
 async function classifyFailure(
   args: MigrationArgs,
   error: unknown,
-  { mayHavePaused }: { readonly mayHavePaused: boolean },
+  { ownsPause }: { readonly ownsPause: boolean },
 ): Promise<Failure> {
   if (!(error instanceof MigrationError)) return { kind: "bug" };
   if (error instanceof EnsembleClaimed) return { kind: "ensemble claimed" };
   if (!getKnownJournal(args)) return { kind: "journal not opened" };
 
   // The journal may also show a pause that is not this operation's to end. Such a pause is left alone.
-  if (!isResponsibleForPause(error, { mayHavePaused })) return { kind: "other", error };
+  if (!isResponsibleForPause(error, { ownsPause })) return { kind: "other", error };
   const isUnfinished = await withKnownHistory(args, isCutoverUnfinished);
   return { kind: isUnfinished ? "cutover unfinished" : "other", error };
 }
@@ -88,13 +88,13 @@ async function classifyFailure(
 /** Whether the failed operation has to end a write pause, if the journal shows a pause. */
 function isResponsibleForPause(
   error: MigrationError,
-  { mayHavePaused }: { readonly mayHavePaused: boolean },
+  { ownsPause }: { readonly ownsPause: boolean },
 ): boolean {
   // An unreachable host or a lost lock has merely interrupted the operation, which may have been about to end an earlier pause.
   if (isAccessFailure(error)) return true;
   // A consumer whose repointing has failed for any other reason stays paused, as the option `onFailure` asks.
   if (error instanceof RepointFailed) return false;
-  return mayHavePaused;
+  return ownsPause;
 }
 
 async function recoverInBackground(recoveryProcess: RecoveryProcess): Promise<void> {

@@ -21,7 +21,8 @@ import { tryHostPrerequisites } from "../../migration/preflight/hosts/try-hosts"
 import { runSlowChecks } from "../../migration/preflight/migration-checks";
 import { inspectMigration } from "../../migration/prepare/inspect-migration";
 import { prepareMigration } from "../../migration/prepare/migration";
-import { reviewMigration } from "../../migration/preview/review";
+import { buildBrief } from "../../migration/preview/brief";
+import { buildReview } from "../../migration/preview/review";
 import { writePlanPage } from "../../migration/report/plan-page";
 import type { Caller } from "../../migration/session/progress";
 import { isManaged } from "../../zookeeper/config/target";
@@ -128,8 +129,9 @@ async function describePlan(
 ): Promise<Preview> {
   const { runtime, args } = context;
   const { route, forwarding, consumers, plan } = migration;
-  // `review` describes the move in full, and `brief` has its short forms for the terminal.
-  const { review, brief } = reviewMigration(migration, inspection);
+  // `review` describes the move in full, and `brief` has what the terminal summary shows besides.
+  const review = buildReview(migration, inspection);
+  const brief = buildBrief(migration, inspection);
   // What the preview has decided for the arguments that are `auto`. `up` keeps these choices.
   const chosen = { strategy: isAutoStrategy(args) ? route.strategy : undefined, forwarding };
   const linkSpeed = await measureLinkForPause(runtime, migration);
@@ -145,7 +147,7 @@ async function describePlan(
       brief,
       consumers,
       leftToUp: checksLeftToUp,
-      expectedPause: brief.pause,
+      expectedPause: brief.pauseEstimate,
       link: linkSpeed,
       clients: brief,
     },

@@ -44,7 +44,7 @@ export async function recoverAfterFailure(
   const { caller } = backgroundProcess;
   caller.log(`the cutover has not ended, and is being recovered: ${formatErrorHeadline(failure)}`);
   // The background process of an earlier command may still be trying to recover, and would compete with us for the lock.
-  await backgroundProcess.replaceEarlierProcess();
+  await backgroundProcess.evictEarlierCommandsChild();
 
   const outcome = await attemptRecovery(args, caller, failure);
   // A cutover needs only a quorum, so it can end although some hosts are down and _miss_ it. The background process waits for those

@@ -74,7 +74,7 @@ test.each([
     const target = buildEnsembleInput({ zooCfg: { extendedTypesEnabled: "true" } });
     const args = parseMigration({ source: EXISTING_ENSEMBLE, target, postponeTtlRestart });
     const brief = {
-      pause: { text: "" },
+      pauseEstimate: { text: "" },
       rehearsal: "zk-old1",
       byHand: [],
       consumerHosts: [],
@@ -86,7 +86,7 @@ test.each([
       route,
       plan,
       brief,
-      expectedPause: brief.pause,
+      expectedPause: brief.pauseEstimate,
       clients: brief,
       consumers: [],
     });
@@ -107,7 +107,7 @@ test("the page opens with what is done by hand, and has at most ten rows for any
     ),
   });
   const brief = {
-    pause: { text: "about 1 s" },
+    pauseEstimate: { text: "about 1 s" },
     byHand: ["repoint app1"],
     consumerHosts: names,
     otherClients: [],
@@ -115,7 +115,7 @@ test("the page opens with what is done by hand, and has at most ten rows for any
   const input = {
     args,
     brief,
-    expectedPause: brief.pause,
+    expectedPause: brief.pauseEstimate,
     clients: brief,
     route: getRequestedRoute(args, "target"),
     plan: planMoveOffline(args, "target"),

@@ -3,6 +3,12 @@
  * and stopped it for good. Such writes exist if somebody has started the servers again. The active side lacks them, so
  * whatever replaces or deletes the abandoned data looks for them first.
  *
+ * Each server holds one of two sets of files, and each set has its own reader:
+ * - The *original files* are those with which the move has stopped the server. Every write after the last transaction that
+ *   the move has copied is new. That transaction is the *baseline*.
+ * - The *copied files* come from a later move back to this ensemble, which has not finished. That move has checked the original
+ *   files before it replaced them, so only the copy can have new writes.
+ *
  * The transaction logs are read from the disks, so the servers need not run. The result, `Writes`, has one of three states:
  * - `absent`: no client has written.
  * - `known`: clients have written, and the value lists what.
@@ -14,7 +20,12 @@ import { getOppositeSide, type ActiveSide } from "../../../engine/operation";
 import { hasBackup } from "../../../zookeeper/server/data/backup";
 import type { WriteBaseline } from "../../../zookeeper/server/data/changes-after";
 import type { Ensemble, Server } from "../../../zookeeper/server/ensemble";
-import { collectWrites, formatWriteList, type Writes } from "../../../zookeeper/server/writes-since";
+import {
+  collectWrites,
+  formatWriteList,
+  readServerWrites,
+  type Writes,
+} from "../../../zookeeper/server/writes-since";
 import { getRecordedEnsemble } from "../../inputs/sides";
 import type { MigrationContext } from "../../state/context";
 import { readWritesInCopiedFiles } from "./writes-in-copied-files";
@@ -29,9 +40,9 @@ interface Abandonment {
   readonly side: ActiveSide;
   /** The last finished move away from that side, if there is one. */
   readonly move: Run | undefined;
-  /** The transaction after which a write is new. Undefined if no finished move has copied the whole ensemble. */
+  /** Undefined if there is no such move, or if that move has not copied the whole ensemble. */
   readonly baseline: WriteBaseline | undefined;
-  /** The unfinished attempts since then to move back to that side. Each may have replaced some servers' files. */
+  /** The unfinished moves since then. They all lead to this side, because a move always leads to the inactive side. */
   readonly laterMoves: readonly Run[];
 }
 
@@ -55,19 +66,32 @@ async function readWritesOnServer(
   server: Server,
   { side, move, baseline, laterMoves }: Abandonment,
 ): Promise<Writes> {
-  // A later move has checked the original files before it replaced them with a copy. So only the copy can have new writes.
   const replacingMove = await findMoveThatReplacedFiles(server, laterMoves);
   if (replacingMove) return readWritesInCopiedFiles(server, replacingMove);
-
-  // The target has no baseline before the first rollback, or after a rollback that copied nothing, because the operator gave
-  // up all of the target's data and restarted the source on its own files. Either way, nothing there needs protection.
-  if (side === "target" && !baseline) return ABSENT;
-
-  // The source has had data from the start. So if the source has no baseline, the result is `unknown`.
-  return readWritesInOriginalFiles(server, move, baseline);
+  if (baseline) return readWritesInOriginalFiles(server, move, baseline);
+  return readWritesWithoutBaseline(server, side);
 }
 
-/** Reads what clients have written on an ensemble since the unfinished `move` pinned it. */
+/** Finds the latest of these moves that has replaced the server's files, which shows in the backup that it has made. */
+async function findMoveThatReplacedFiles(server: Server, moves: readonly Run[]): Promise<Run | undefined> {
+  for (const move of moves.toReversed()) {
+    if (await hasBackup(server, move.id)) return move;
+  }
+  return undefined;
+}
+
+async function readWritesWithoutBaseline(server: Server, side: ActiveSide): Promise<Writes> {
+  // A target without a baseline has nothing to protect, for one of two reasons:
+  // - No rollback has abandoned it yet, so it has never been the active side.
+  // - A rollback has copied nothing from it, because the operator has given up all of its data.
+  if (side === "target") return ABSENT;
+
+  // The source has had data from the start, and without a baseline its old writes cannot be told from new ones. Given no
+  // baseline, this reader answers `unknown`.
+  return readServerWrites(server, undefined);
+}
+
+/** Reads what clients have written on an ensemble since `move` stopped it, for a move that has not finished yet. */
 export function readWritesSincePinned(ensemble: Ensemble, move: Run): Promise<Writes> {
   const baseline = findLastCopiedTransaction(move);
   return collectWrites(ensemble, (server) => readWritesInOriginalFiles(server, move, baseline));
@@ -80,14 +104,6 @@ export function readWritesSincePinned(ensemble: Ensemble, move: Run): Promise<Wr
 export function listUnfinishedMovesAfter(move: Run | undefined, runs: readonly Run[]): Run[] {
   const laterRuns = move ? runs.slice(runs.indexOf(move) + 1) : runs;
   return laterRuns.filter(({ plan, outcome }) => plan.operation.kind === "move" && outcome === undefined);
-}
-
-/** Finds the latest of these moves that has replaced the server's files, which shows in the backup that it has made. */
-async function findMoveThatReplacedFiles(server: Server, moves: readonly Run[]): Promise<Run | undefined> {
-  for (const move of moves.toReversed()) {
-    if (await hasBackup(server, move.id)) return move;
-  }
-  return undefined;
 }
 
 /**

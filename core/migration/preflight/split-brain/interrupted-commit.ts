@@ -7,14 +7,21 @@
  * the pin. Opening `to` would then split the clients between two ensembles, or lose what they have written on `from`.
  *
  * The commit is either resumed or *withdrawn*. A withdrawn commit counts as never begun, so that the move can be undone.
+ * Withdrawing is *safe* if it loses no write, which takes three things:
+ * 1. No host of `from` has redirected its clients yet.
+ * 2. `to` has provably never been open to clients.
+ * 3. `from` can still restart with all its writes.
  *
- * | the pin                           | the destination     | decision                                                        |
- * | --------------------------------- | ------------------- | --------------------------------------------------------------- |
- * | holds                             | is fit to take over | resume, which is the normal case                                |
- * | holds                             | is unfit            | withdraw if safe, else resume                                   |
- * | is unconfirmed, as hosts are down | has its data        | resume, with the operator's consent unless clients can reach it |
- * | is unconfirmed                    | has lost data       | withdraw if safe, else resume with the same consent             |
- * | was lifted                        | any                 | withdraw if safe, else refuse until `from` is given up again    |
+ * The decision depends on the state of the pin, and each row has its own function:
+ *
+ * | the pin                        | withdraw if that is safe, and  | otherwise                                             |
+ * | ------------------------------ | ------------------------------ | ----------------------------------------------------- |
+ * | holds                          | `to` is unfit (see below)      | resume, which is the normal case                      |
+ * | is unconfirmed: hosts are down | `to` has lost data             | resume; needs consent unless clients can reach `to`   |
+ * | was lifted                     | (no further condition)         | refuse until `from` is stopped again and the operator |
+ * |                                |                                | has given up its new writes; then resume              |
+ *
+ * `to` is *unfit* if it cannot be opened, if it has lost data, or if it has no leader while the arguments ask for `from` anyway.
  *
  * If a commit is resumed although the destination has lost data, the final verification reports the loss.
  */
@@ -82,24 +89,14 @@ export async function decideInterruptedCommit(
   const interrupted = findInterruptedCommit(context);
   if (!interrupted) return { action: "none" };
   const observed = await observeCommit(context, interrupted);
-  const { pin, hasDestinationLostData, run, step } = observed;
-  const withdraw: CommitDecision = { action: "withdraw", run, step };
-
+  const { pin } = observed;
   switch (pin.state) {
-    case "holds": {
-      const isUnfit = cannotOpen || hasDestinationLostData || isLeaderlessAndUnwanted(context, observed);
-      if (!isUnfit) return RESUME;
-      return (await isWithdrawalSafe(observed)) ? withdraw : RESUME;
-    }
+    case "holds":
+      return decideWithIntactPin(context, observed, { cannotOpen });
     case "unconfirmed":
-      if (hasDestinationLostData && (await isWithdrawalSafe(observed))) return withdraw;
-      return resumeWithConsent(context, observed, pin.unreachableHosts);
-    case "lifted": {
-      if (await isWithdrawalSafe(observed)) return withdraw;
-      // The operator must stop the servers of `from` again, and give up what clients have written there.
-      const writeProblems = await checkDiscardAccepted(context, observed, pin.writes);
-      return resumeUnlessRefused([...pin.openServerProblems, ...writeProblems]);
-    }
+      return decideWithUnconfirmedPin(context, observed, pin.unreachableHosts);
+    case "lifted":
+      return decideWithLiftedPin(context, observed, pin);
   }
 }
 
@@ -136,15 +133,51 @@ async function observeCommit(
   };
 }
 
-/** A destination that merely has no leader is given up only if the arguments ask for the other side anyway. */
-function isLeaderlessAndUnwanted(
+async function decideWithIntactPin(
   { args }: MigrationContext,
-  { from, destinationStatuses }: ObservedCommit,
-): boolean {
-  return args.active === from.side && !destinationStatuses.some(hasLeader);
+  observed: ObservedCommit,
+  { cannotOpen }: { readonly cannotOpen: boolean },
+): Promise<CommitDecision> {
+  const { from, destinationStatuses, hasDestinationLostData } = observed;
+  // A destination without a leader may still elect one. That is worth waiting for, unless the operator wants to go back.
+  const wantsToGoBack = args.active === from.side;
+  const hasNoLeader = !destinationStatuses.some(hasLeader);
+  const isUnfit = cannotOpen || hasDestinationLostData || (wantsToGoBack && hasNoLeader);
+  if (isUnfit && (await isWithdrawalSafe(observed))) return withdraw(observed);
+  return RESUME;
 }
 
-/** Going back loses nothing if no client can have written on `to`, and `from` still has all its data. */
+/**
+ * The unreachable hosts of `from` may have served, so resuming is not known to be safe. But withdrawing would discard `to`,
+ * the only ensemble within reach. So the operator decides, unless clients can reach `to` already.
+ */
+async function decideWithUnconfirmedPin(
+  context: MigrationContext,
+  observed: ObservedCommit,
+  unreachableHosts: readonly string[],
+): Promise<CommitDecision> {
+  const { run, from, to, hasRedirectedClients, hasDestinationLostData } = observed;
+  if (hasDestinationLostData && (await isWithdrawalSafe(observed))) return withdraw(observed);
+  if (hasRedirectedClients || (await hasOpenServer(context, to))) return RESUME;
+  return resumeUnlessRefused(
+    checkUnconfirmedPinAccepted(context, from, { hosts: unreachableHosts, run: run.id }),
+  );
+}
+
+/**
+ * A pin counts as lifted if servers of `from` accept clients, if their logs have new writes, or both. Each sign has its own
+ * problem: the operator must stop those servers, and must consent to losing those writes.
+ */
+async function decideWithLiftedPin(
+  context: MigrationContext,
+  observed: ObservedCommit,
+  { openServerProblems, writes }: Extract<Pin, { state: "lifted" }>,
+): Promise<CommitDecision> {
+  if (await isWithdrawalSafe(observed)) return withdraw(observed);
+  const writeProblems = await checkDiscardAccepted(context, observed, writes);
+  return resumeUnlessRefused([...openServerProblems, ...writeProblems]);
+}
+
 async function isWithdrawalSafe(observed: ObservedCommit): Promise<boolean> {
   const { run, from, to, hasRedirectedClients, destinationStatuses } = observed;
   if (hasRedirectedClients) return false;
@@ -154,35 +187,22 @@ async function isWithdrawalSafe(observed: ObservedCommit): Promise<boolean> {
 
 /** Whether `from` can still restart with all its writes, because no quorum can form from servers that lack some. */
 async function canRestartWithAllWrites(from: Ensemble, run: Run): Promise<boolean> {
-  const fenceZxid = findAcknowledgedZxid(toResultReader(run));
-  if (fenceZxid === undefined) return true;
-  const lacking = await describeLackingVoters(from, fenceZxid);
+  const acknowledgedZxid = findAcknowledgedZxid(toResultReader(run));
+  // The move has recorded no transaction that `from` has acknowledged, so there is none that a server could be shown to lack.
+  if (acknowledgedZxid === undefined) return true;
+  const lacking = await describeLackingVoters(from, acknowledgedZxid);
   return lacking.length < from.quorum;
 }
 
-/**
- * The unreachable hosts of `from` may have served, so resuming is not known to be safe. But withdrawing would give up `to`,
- * the only ensemble within reach. So the operator decides, unless clients can reach `to` already.
- */
-async function resumeWithConsent(
-  context: MigrationContext,
-  { run, from, to, hasRedirectedClients }: ObservedCommit,
-  unreachableHosts: readonly string[],
-): Promise<CommitDecision> {
-  if (hasRedirectedClients || (await hasOpenServer(context, to))) return RESUME;
-  return resumeUnlessRefused(
-    checkUnconfirmedPinAccepted(context, from, { hosts: unreachableHosts, run: run.id }),
-  );
+function withdraw({ run, step }: InterruptedCommit): CommitDecision {
+  return { action: "withdraw", run, step };
 }
 
 function resumeUnlessRefused(problems: readonly Problem[]): CommitDecision {
   return problems.length > 0 ? { action: "refuse", problems } : RESUME;
 }
 
-/**
- * Asks for consent to lose the writes that were found on `from`. If none were found, the pin counts as lifted only because a
- * server accepts clients, and that server already refuses the commit.
- */
+/** If clients' writes were found on `from`, returns a problem until the operator consents to losing them. */
 async function checkDiscardAccepted(
   { runtime: { consent } }: MigrationContext,
   { run, from, to }: InterruptedCommit,

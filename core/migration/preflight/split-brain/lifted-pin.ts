@@ -65,33 +65,52 @@ export function isOpeningDeferred({ deferred }: History): boolean {
   return deferred.some(({ steps }) => steps.some(({ kind }) => kind === openPort.kind));
 }
 
+/**
+ * Asks each pinned server whether it is still disabled, and reads the logs if that leaves any doubt. A *suspect* is a server that
+ * is enabled, or whose host does not answer. The first row that applies decides:
+ *
+ * |   | the servers                             | clients' writes  | usage       |
+ * | - | --------------------------------------- | ---------------- | ----------- |
+ * | 1 | none is enabled; suspects are no quorum | (not read)       | unused      |
+ * | 2 | any                                     | ruled out        | unused      |
+ * | 3 | some are enabled                        | found            | used        |
+ * | 4 | the suspects are a quorum               | found or unknown | unconfirmed |
+ * | 5 | some are enabled, but they are too few  | unknown          | unused      |
+ */
 async function observeUsage(context: MigrationContext, pinned: Ensemble): Promise<Usage> {
-  const answers = await askEach(pinned.servers, (server) => server.isDisabled(), RETHROW_FAILED);
-  const disabled = selectConfirmed(answers, (isDisabled) => isDisabled);
-  const enabled = selectConfirmed(answers, (isDisabled) => !isDisabled);
-  // The suspects are the enabled servers, and those whose hosts do not answer.
-  const suspects = pinned.servers.filter((server) => !disabled.includes(server));
-  const couldQuorumHaveServed = pinned.includesQuorum(suspects);
-  const isPinIntact = enabled.length === 0 && !couldQuorumHaveServed;
-  if (isPinIntact) return { state: "unused" };
+  const { enabled, suspects } = await classifyServers(pinned);
+  const areSuspectsQuorum = pinned.includesQuorum(suspects);
+  if (enabled.length === 0 && !areSuspectsQuorum) return { state: "unused" };
 
   const writes = await readWritesSinceAbandoned(context, pinned.side);
-  const areWritesRuledOut = writes.state === "absent";
-  if (areWritesRuledOut) return { state: "unused" };
-  const areWritesFound = writes.state === "known";
-  if (areWritesFound && enabled.length > 0) return { state: "used", enabled, writes };
+  if (writes.state === "absent") return { state: "unused" };
+  if (writes.state === "known" && enabled.length > 0) return { state: "used", enabled, writes };
+  if (areSuspectsQuorum) return { state: "unconfirmed", suspects };
 
-  // Two cases remain: too few logs can be read, or the logs have writes although every server that answers is disabled.
-  return couldQuorumHaveServed ? { state: "unconfirmed", suspects } : { state: "unused" };
+  // Row 5: the logs prove nothing, but the suspects cannot accept a write, as every quorum needs a server that is still disabled.
+  return { state: "unused" };
 }
 
+async function classifyServers(
+  pinned: Ensemble,
+): Promise<{ readonly enabled: readonly Server[]; readonly suspects: readonly Server[] }> {
+  const answers = await askEach(pinned.servers, (server) => server.isDisabled(), RETHROW_FAILED);
+  const disabled = selectConfirmed(answers, (isDisabled) => isDisabled);
+  return {
+    enabled: selectConfirmed(answers, (isDisabled) => !isDisabled),
+    suspects: pinned.servers.filter((server) => !disabled.includes(server)),
+  };
+}
+
+/** Whether at least one server of the destination is open to clients. The opening of the others may still be deferred. */
 async function hasDestinationOpened(context: MigrationContext): Promise<boolean> {
   const { runtime, history } = context;
   const destination = getRecordedEnsemble(runtime, history.runs, history.active);
-  // A commit ends with a test write on the destination. If that write has not succeeded, the move still finishes, but the
-  // journal marks its commit as unconfirmed, and only the servers can tell whether they are open.
-  if (isCommitUnconfirmed(history.findLastMoveTo(history.active))) return hasOpenServer(context, destination);
-  return true;
+  // A commit ends with a test write on the destination. If that write has succeeded, it proves that a server is open.
+  const hasTestWriteSucceeded = !isCommitUnconfirmed(history.findLastMoveTo(history.active));
+  if (hasTestWriteSucceeded) return true;
+  // The move finishes even if the test write fails, and then only the servers can tell.
+  return hasOpenServer(context, destination);
 }
 
 const abandonedSideUsedProblem = defineProblem(

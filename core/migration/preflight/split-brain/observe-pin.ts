@@ -33,14 +33,19 @@ export interface PinObservation {
 
 /** What one host says of its server. */
 interface FenceReport {
+  /** Whether the server cannot start at present, whoever has disabled it. */
   readonly isDisabled: boolean;
+  /** Whether the server is disabled, and the fence's record on the host also says that a cutover has pinned it. */
   readonly isPinned: boolean;
+  /** Whether the server is pinned, and its host has gone on to execute its part of the commit. */
   readonly hasCommitted: boolean;
 }
 
 /**
- * Clients are waiting, so this first asks the hosts only whether their servers are still pinned, which is quick. The servers
- * and their logs are examined only if too few hosts confirm that.
+ * Clients are waiting, so the quick question comes first:
+ * 1. Ask the hosts whether their servers are still pinned. If enough confirm that, the pin holds.
+ * 2. Otherwise examine the servers and their logs. Any sign of use means that the pin was lifted.
+ * 3. Without such a sign, decide whether the unreachable hosts could hide one.
  */
 export async function observePin(
   context: MigrationContext,
@@ -57,10 +62,21 @@ export async function observePin(
   if (isEnough(listServerNames({ servers: pinned })))
     return { pin: { state: "holds" }, hasRedirectedClients };
 
-  const seenDisabled = selectConfirmed(reports, ({ isDisabled }) => isDisabled);
-  const couldQuorumStart = servers.length - seenDisabled.length >= from.quorum;
-  const pin = await examineServers(context, { from, run, needsEveryMember, couldQuorumStart });
-  return { pin, hasRedirectedClients };
+  const { openServerProblems, writes, unreachableHosts } = await findSignsOfUse(context, from, run);
+  if (openServerProblems.length > 0 || writes.state === "known")
+    return { pin: { state: "lifted", openServerProblems, writes }, hasRedirectedClients };
+
+  // No sign of use was found. Servers may still have served if a quorum of them could start, and too few logs are readable to
+  // rule that out. If every member had to be pinned, not even the logs of a majority rule out a write on the others.
+  const disabled = selectConfirmed(reports, ({ isDisabled }) => isDisabled);
+  const couldQuorumStart = servers.length - disabled.length >= from.quorum;
+  const mayHaveServed = needsEveryMember || (couldQuorumStart && writes.state === "unknown");
+
+  // That doubt counts only while a host is unreachable, because its return would settle the question. If all hosts have been
+  // examined, waiting brings no further evidence, and so the pin is taken to hold even if some logs are unreadable.
+  if (mayHaveServed && unreachableHosts.length > 0)
+    return { pin: { state: "unconfirmed", unreachableHosts }, hasRedirectedClients };
+  return { pin: { state: "holds" }, hasRedirectedClients };
 }
 
 async function readFenceReport(server: Server): Promise<FenceReport> {
@@ -71,30 +87,19 @@ async function readFenceReport(server: Server): Promise<FenceReport> {
   return { isDisabled, isPinned: hasCommitted || fence?.state === "pinned", hasCommitted };
 }
 
-/** A pin that too few hosts have confirmed. */
-interface DoubtfulPin {
-  readonly from: Ensemble;
-  readonly run: Run;
-  readonly needsEveryMember: boolean;
-  /** Whether a quorum of the servers was not seen to be disabled. */
-  readonly couldQuorumStart: boolean;
+interface SignsOfUse {
+  /** Reports the servers that accept clients now. */
+  readonly openServerProblems: readonly Problem[];
+  /** What clients have written since the pin, according to the logs. */
+  readonly writes: Writes;
+  /** The hosts that could not be examined. */
+  readonly unreachableHosts: readonly string[];
 }
 
-/** Looks for signs that `from` has served: servers that accept clients now, and clients' writes in the logs. */
-async function examineServers(
-  context: MigrationContext,
-  { from, run, needsEveryMember, couldQuorumStart }: DoubtfulPin,
-): Promise<Pin> {
+async function findSignsOfUse(context: MigrationContext, from: Ensemble, run: Run): Promise<SignsOfUse> {
   const statuses = await Promise.all(from.servers.map(observeServer));
   const openServerProblems = await reportServersOpenToClients(context, from.side, statuses);
   const writes = await readWritesSincePinned(from, run);
-  if (openServerProblems.length > 0 || writes.state === "known")
-    return { state: "lifted", openServerProblems, writes };
-
-  // Servers may have served unnoticed if a quorum of them could start, and too few logs are readable to rule that out.
-  // If every member had to be pinned, not even the logs of a majority rule out a write on the others.
-  const mayHaveServed = needsEveryMember || (couldQuorumStart && writes.state === "unknown");
   const unreachableHosts = statuses.filter(({ answer }) => !answer).map(({ name }) => name);
-  if (mayHaveServed && unreachableHosts.length > 0) return { state: "unconfirmed", unreachableHosts };
-  return { state: "holds" };
+  return { openServerProblems, writes, unreachableHosts };
 }

@@ -8,7 +8,18 @@
  * 2. In a live move only, the transactions that the *relay* replays on the running server.
  * 3. The *tail*, which is the last transactions.
  *
- * So the journal has to tell how far the copy has got, and only what follows in the log counts as a client's write.
+ * So the journal has to tell how far the move has got:
+ *
+ * | the move                                  | what counts as a client's write                           | `EndOfCopy`   |
+ * | ----------------------------------------- | --------------------------------------------------------- | ------------- |
+ * | is live, and has not finished its tail    | all after the seed, except the relay's transactions       | `replicating` |
+ * | is by snapshot, and has no recorded seed  | all after the server's oldest snapshot                    | `unrecorded`  |
+ * | has its seed, and has not begun its tail  | all after the seed                                        | `recorded`    |
+ * | was interrupted in its tail               | all after the seed's epoch, to which the tail belongs too | `recorded`    |
+ * | has finished its tail                     | all after the tail                                        | `recorded`    |
+ *
+ * This file examines only a move that is being undone, or that still replicates. Any other move may yet be resumed, which keeps
+ * the clients' writes. Should that move be undone instead, its own first undo step looks for them (`undo-guard.ts`).
  */
 import { ABSENT } from "../../../engine/fact";
 import type { Run } from "../../../engine/journal";
@@ -35,32 +46,32 @@ type EndOfCopy =
   /** Everything after the baseline was written by clients. */
   | { readonly kind: "recorded"; readonly baseline: WriteBaseline };
 
-/** @param move the unfinished move that has put the files on the server */
+/**
+ * @param move the unfinished move that has put the files on the server
+ * @returns `absent` also for a move that is not examined here, because no write on its copy is at risk yet
+ */
 export async function readWritesInCopiedFiles(server: Server, move: Run): Promise<Writes> {
   const end = findEndOfCopy(move);
-  if (isLeftToUndoGuard(move, end)) return ABSENT;
+  const isExaminedHere = move.isUndoing || end.kind === "replicating";
+  if (!isExaminedHere) return ABSENT;
+
   switch (end.kind) {
     case "replicating":
       // This reader recognizes the relay's transactions, and reports all other writes after the seed.
       return readClientWritesOnReplica(server, end.seedZxid);
     case "unrecorded":
-      // No relay has run here. The same reader is used because, given no zxid, it takes the oldest snapshot for the seed.
-      return readClientWritesOnReplica(server);
+      return readWritesAfterOldestSnapshot(server);
     case "recorded":
       return readServerWrites(server, end.baseline);
   }
 }
 
-/**
- * Whether any writes are reported elsewhere. A move that is not being undone may have opened the copy to clients on purpose.
- * If the move is resumed, their writes are kept, and before it is undone, `undo-guard.ts` looks for them. That guard does
- * not cover a copy that is still replicating.
- */
-function isLeftToUndoGuard(move: Run, end: EndOfCopy): boolean {
-  return !move.isUndoing && end.kind !== "replicating";
+/** Given no zxid, the reader for replicas begins at the oldest snapshot. It also skips a relay's transactions, but there are none. */
+function readWritesAfterOldestSnapshot(server: Server): Promise<Writes> {
+  return readClientWritesOnReplica(server);
 }
 
-/** Goes through the move's progress from its beginning to its end. */
+/** Follows the rows of the table in the header. */
 function findEndOfCopy(move: Run): EndOfCopy {
   const { seedZxid, tailZxid } = findDestinationZxids(move);
   const isLive = replicate.isIn(move.plan);
@@ -68,14 +79,13 @@ function findEndOfCopy(move: Run): EndOfCopy {
   if (seedZxid === undefined) return { kind: "unrecorded" };
 
   if (tailZxid === undefined) {
-    // A tail that was interrupted may have copied any number of transactions, all in the seed's epoch.
     const hasBegunTail = move.begunSteps.some(({ kind }) => kind === tail.kind);
-    const endOfSeed = { zxid: seedZxid };
-    return { kind: "recorded", baseline: hasBegunTail ? toEndOfEpoch(endOfSeed) : endOfSeed };
+    if (!hasBegunTail) return { kind: "recorded", baseline: { zxid: seedZxid } };
+    return { kind: "recorded", baseline: toEndOfEpoch({ zxid: seedZxid }) };
   }
 
-  // The copy ends with the tail. If the run has copied the data a second time, however, the recorded tail may be that of
-  // the first attempt, and older than the seed.
+  // The tail is normally later than the seed. But a resumed run may start over and copy a new seed, while the journal still has
+  // the tail of the first attempt. The copy then ends with that new seed.
   const lastZxid = maxZxid([BigInt(seedZxid), BigInt(tailZxid)]);
   return { kind: "recorded", baseline: { zxid: String(lastZxid) } };
 }

@@ -17,7 +17,7 @@ import { isTargetUnused } from "../../../migration/declared-consumers/target-unu
 import { saveMigrationDiscovery } from "../../../migration/discovery/saved-values";
 import type { ReviewedChoices } from "../../../migration/inputs/route";
 import { prepareMigration } from "../../../migration/prepare/migration";
-import { summarizeFacts } from "../../../migration/preview/review";
+import { summarizeFacts } from "../../../migration/report/planned-facts";
 import type { MigrationSession } from "../../../migration/session/open";
 import type { MigrationContext } from "../../../migration/state/context";
 import type { History } from "../../../migration/state/history";

@@ -32,21 +32,29 @@ export function listTakenAddresses({ target }: MigrationArgs): readonly TakenAdd
   return target.addressRecord?.taken ?? [];
 }
 
-/**
- * Runs before a move. Refuses all taken addresses that discovery has found or, if it has found none, searches again.
- */
-export async function checkNoAddressTaken({ runtime, args }: MigrationContext): Promise<Problem[]> {
-  const discovered = listTakenAddresses(args);
+/** Runs before a move, and refuses it if an address is taken. */
+export async function checkNoAddressTaken(context: MigrationContext): Promise<Problem[]> {
+  const discovered = listTakenAddresses(context.args);
   if (discovered.length > 0) return discovered.map(addressMovedProblem);
 
-  // Discovery ran before the lock was taken, so its result may be outdated. A strict search is refused if a host is up
-  // but cannot list its addresses.
+  // Discovery does not search before the first move. Later it does, but an address may have moved since it ran.
+  const crossed = await searchCrossedAddresses(context);
+  return crossed.map(addressMovedProblem);
+}
+
+/**
+ * Asks the hosts now for addresses that belong to one ensemble, but arrive at a host of the other.
+ *
+ * An address that arrives at another host of its own ensemble is left to other code. Before the first move, that is more
+ * likely a mistake in the arguments, which `checkAddresses` explains. After the first move, discovery reports it.
+ *
+ * @throws if a host is up, but cannot list its own addresses (`isStrict`)
+ */
+async function searchCrossedAddresses({ runtime, args }: MigrationContext): Promise<TakenAddress[]> {
   const source = runtime.ensemble("source");
   const servers = [...source.servers, ...runtime.ensemble("target").servers].map(toAddressedServer);
   const taken = await findTakenAddresses(servers, source.peerNames, { isStrict: true });
-  // This search also runs before the first move. If an address then leads to another host of the same ensemble, a
-  // mistake in the arguments is more likely, which `checkAddresses` explains.
-  return taken.filter((address) => hasCrossedEnsembles(address, args.source.hosts)).map(addressMovedProblem);
+  return taken.filter((address) => hasCrossedEnsembles(address, args.source.hosts));
 }
 
 function toAddressedServer({ host, ensemble: { side, clientPort, inContainers } }: Server): AddressedServer {
@@ -60,8 +68,8 @@ function hasCrossedEnsembles(address: TakenAddress, sourceHosts: Hosts): boolean
 }
 
 /**
- * Refuses the old addresses that new hosts have taken if the target lacks one of the source's client ports, whose
- * clients would reach nothing.
+ * After a migration, an operator may give an old host's address to a new host, so that clients need not be reconfigured.
+ * Those clients still dial the source's port. This reports such addresses if the target lacks one of the source's client ports.
  */
 export function checkTakenPortsServed({ runtime, args }: MigrationContext): Problem[] {
   const targetPorts = listClientPorts(runtime.ensemble("target"));
@@ -82,18 +90,21 @@ export function checkTakenPortsServed({ runtime, args }: MigrationContext): Prob
 }
 
 /**
- * Returns the findings for the verification. An address is critical if its clients reach no server, as when it has left
- * the serving side.
+ * Returns the findings for an operation's final verification. Every taken address gets at least a warning. Two cases are
+ * critical, because the clients of that address reach no server:
+ * - The address has left the ensemble that serves, for a host of the other ensemble.
+ * - A new host has taken an old address, but does not serve the old port ({@link checkTakenPortsServed}).
  */
 export function describeTakenAddresses(context: MigrationContext): Finding[] {
   const { args, history } = context;
   if (history.finalized) return [];
   const servingHosts = args[findServingSide(history)].hosts;
-  const findings = listTakenAddresses(args).map((taken) => {
-    const hasLeft = isOwnerAmong(servingHosts, taken) && !isHolderAmong(servingHosts, taken);
-    return toFinding(hasLeft ? "critical" : "warning", addressMovedProblem(taken));
+  const addressFindings = listTakenAddresses(args).map((taken) => {
+    const hasLeftServingSide = isOwnerAmong(servingHosts, taken) && !isHolderAmong(servingHosts, taken);
+    return toFinding(hasLeftServingSide ? "critical" : "warning", addressMovedProblem(taken));
   });
-  return [...checkTakenPortsServed(context).map((problem) => toFinding("critical", problem)), ...findings];
+  const portFindings = checkTakenPortsServed(context).map((problem) => toFinding("critical", problem));
+  return [...portFindings, ...addressFindings];
 }
 
 function isOwnerAmong(hosts: Hosts, { owner }: TakenAddress): boolean {
