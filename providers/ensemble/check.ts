@@ -21,7 +21,7 @@ import { discoverEnsemble } from "../../core/migration/discovery/discover-ensemb
 import { managedEnsembleSchema } from "../../core/migration/inputs/args";
 import { hasPendingEnsembleWork } from "../../core/operations/ensemble/ensemble-journal";
 import { reviewEnsemble } from "../../core/operations/ensemble/review-change";
-import { waitForSshd } from "../../core/operations/migration/known-hosts";
+import { waitForSshd } from "../../core/operations/migration/pending-machines";
 import type { EnsembleArgs, WrittenEnsemble } from "../../core/zookeeper/config/args";
 import { completeEnsembleArgs } from "../../core/zookeeper/discovery/complete-managed";
 import { listLeavingHosts } from "../../core/zookeeper/steps/install/roster";

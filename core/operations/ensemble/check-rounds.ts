@@ -11,7 +11,6 @@ import { hasTransactions } from "../../zookeeper/server/member-data";
 import { checkPeerNames } from "../../zookeeper/server/peer-names";
 import { isServing, needsChange } from "../../zookeeper/steps/install/drift";
 import { isDead, listNames, type ServerState } from "../../zookeeper/steps/install/observe";
-import type { Roster } from "../../zookeeper/steps/install/roster";
 import { checkChange } from "./check-change";
 import type { ChosenRounds, Rounds } from "./choose-rounds";
 import type { EnsembleObservation } from "./observe-hosts";
@@ -21,30 +20,35 @@ export function requireRoundsAllowed(
   observation: EnsembleObservation,
   { rounds, reasonToStayStopped }: ChosenRounds,
 ): void {
-  const { roster, servers, situation, options } = observation;
-  // A migration's target must keep its members. `observeHosts` has checked that against the members that the journal records for the
-  // last finished change. But suppose that the first installation was interrupted, and the operator has then edited `hosts`. The
-  // journal has no finished change to compare with, so only the rounds show that the members are about to change.
-  if (changesMembersAfterFirstRound(rounds, roster))
-    requireAllowed(situation, { operation: "change the members", isTarget: options.isTarget });
+  const { roster, servers, situation } = observation;
+  requireLaterMemberChangesAllowed(observation, rounds);
 
   const hasForwarded = hasOpenMigrationForwarded(observation);
   requireNoProblems(checkChange({ roster, servers, rounds, situation, reasonToStayStopped, hasForwarded }));
 }
 
 /**
- * After an interrupted installation, the first round completes that installation with its old members, and only later rounds change
- * them. `observeHosts` would refuse those later rounds, but not before the first round had run.
+ * An ensemble must keep its members while a migration depends on them. This refuses, before the first round has changed anything, a
+ * change whose later rounds would break that rule.
+ *
+ * Most such changes never get here, because `hosts` was already compared with the members of the last finished change. But if the
+ * first installation was interrupted and the operator has then edited `hosts`, there is no finished change to compare with. The first
+ * round then completes the installation with the old members, and only the later rounds reveal the edit.
  */
-function changesMembersAfterFirstRound([firstRound, ...laterRounds]: Rounds, { wanted }: Roster): boolean {
-  const beginsWithWantedMembers = isDeepStrictEqual(new Set(firstRound.members), new Set(wanted));
-  return !beginsWithWantedMembers && laterRounds.length > 0;
+function requireLaterMemberChangesAllowed(
+  { roster, situation, options }: EnsembleObservation,
+  [firstRound, ...laterRounds]: Rounds,
+): void {
+  const beginsWithWantedMembers = isDeepStrictEqual(new Set(firstRound.members), new Set(roster.wanted));
+  if (beginsWithWantedMembers || laterRounds.length === 0) return;
+  // This passes if no migration depends on the members, as in an ordinary change of several rounds.
+  requireAllowed(situation, { operation: "change the members", isTarget: options.isTarget });
 }
 
 /** Whether a migration that is not finalized has had a move with forwarding. */
 function hasOpenMigrationForwarded({ migrations, situation }: EnsembleObservation): boolean {
-  // A host that was down during the finalizing has a journal that still looks open. `situation` also knows the marker file that
-  // finalizing leaves on the hosts, and so overrules such a journal.
+  // `migrations` comes from the journals on the hosts, and a host that was down during the finalizing still shows its migration as
+  // open. `situation` also takes account of the marker file that finalizing leaves, so it is asked first.
   if (situation.state === "finalized") return false;
   const openMigrations = migrations.filter(({ history }) => !history.finalized);
   const runs = openMigrations.flatMap(({ history }) => history.runs);

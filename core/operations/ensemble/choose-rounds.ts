@@ -1,20 +1,18 @@
 /**
- * Chooses the rounds of a change to a managed ensemble, for `decide-change.ts`. Changes nothing. There are four kinds of round:
+ * Chooses the rounds of a change to a managed ensemble, for `decide-change.ts`. Changes nothing. It can choose four kinds of round:
  *
- * | kind             | what it does                                                                             |
- * | ---------------- | ---------------------------------------------------------------------------------------- |
- * | rolling          | restarts the servers one at a time, and may add or remove a member; the normal case      |
- * | restoring quorum | only starts the stopped members of an ensemble without a leader, ahead of rolling rounds |
- * | joint            | restarts all members together, for example to restore a backup                           |
- * | offline          | stops all servers, changes their files, and starts none                                  |
+ * | kind            | what it does                                                                        |
+ * | --------------- | ----------------------------------------------------------------------------------- |
+ * | `rolling`       | restarts the servers one at a time, and may add or remove a member; the normal case |
+ * | `restoreQuorum` | only starts the stopped members of an ensemble without a leader                     |
+ * | `together`      | restarts all members at the same time, for example to restore a backup              |
+ * | `offline`       | stops all members, changes their files, and starts none                             |
  *
- * The rounds are first planned as if the ensemble were meant to serve. But a move may have stopped its servers on purpose, because the
- * current data is elsewhere. The rounds are then adapted, so that they start no stopped server.
+ * 1. Plan the rounds as if the ensemble were meant to serve.
+ * 2. Find out whether its stopped servers must stay stopped, for example because a move has taken the data elsewhere.
+ * 3. If so, adapt the rounds. Rolling rounds can stay, because `run-round.ts` then leaves the stopped servers down.
  */
 import { requireNoProblems } from "../../engine/errors";
-import { isAbandonedByMigration, isAbandonedByRollback } from "../../migration/ownership/abandoned-ensemble";
-import type { FoundMigration } from "../../migration/ownership/found-migrations";
-import { awaitsStartByMove } from "../../migration/ownership/unfinished-move";
 import { needsChange } from "../../zookeeper/steps/install/drift";
 import { isDead } from "../../zookeeper/steps/install/observe";
 import { planRounds, type PlannedRounds } from "../../zookeeper/steps/install/plan-rounds";
@@ -22,6 +20,7 @@ import { changesMembers, type Round } from "../../zookeeper/steps/install/rounds
 import { findInterruptedRestart } from "./interrupted-restart";
 import { buildJointRound, listUnlistedHosts } from "./member-lists";
 import type { EnsembleObservation } from "./observe-hosts";
+import { isDataOutdated } from "./outdated-data";
 import type { RestartCause } from "./restart-cause";
 import { findReasonToStayStopped } from "./stay-stopped";
 
@@ -94,38 +93,18 @@ function adaptToStoppedEnsemble(
 }
 
 /**
- * Somebody may have started a server by hand although its data is out of date. If that server needs new files, a rolling change
- * would restart it on the outdated data. So the files are changed offline instead: all servers are stopped, and none is started.
+ * Suppose that a move has made the ensemble's data out of date, and somebody has since started a server by hand. If that server needs
+ * new files, a rolling round would restart it on the outdated data. So the files are changed offline instead.
  */
 function mustChangeOffline(observation: EnsembleObservation, rounds: readonly Round[]): boolean {
-  const { wantedArgs, servers, migrations } = observation;
-  const isDataOutdated = migrations.some((migration) => hasCurrentDataElsewhere(observation, migration));
-  if (!isDataOutdated) return false;
+  const { wantedArgs, servers } = observation;
+  // Servers also stay stopped while they wait for their first migration. They have no outdated data then.
+  if (!isDataOutdated(observation)) return false;
   if (rounds.some(changesMembers)) return false;
   return servers.some((server) => !isDead(server) && needsChange(wantedArgs, server));
 }
 
-/** Whether this migration has made the ensemble's own files out of date. */
-function hasCurrentDataElsewhere(
-  { wantedArgs, situation }: EnsembleObservation,
-  migration: FoundMigration,
-): boolean {
-  switch (situation.state) {
-    case "rolled back":
-      // The ensemble was the target, and the rollback has taken the data back to the source. That move is over.
-      return isAbandonedByRollback(wantedArgs, migration.history);
-    case "migrated": {
-      // The ensemble is the source that the migration has left, or the destination of a further move.
-      const wasMigratedAway = isAbandonedByMigration(wantedArgs, migration);
-      return wasMigratedAway || awaitsStartByMove(wantedArgs, migration);
-    }
-    default:
-      // An unfinished move is replacing the ensemble's data, and will start the servers itself.
-      return awaitsStartByMove(wantedArgs, migration);
-  }
-}
-
-/** A plan without problems always has a rolling or a joint round. */
+/** A plan without problems always has a round of another kind than `restoreQuorum`. */
 function toNonEmpty([firstRound, ...laterRounds]: readonly Round[]): Rounds {
   if (!firstRound) throw new Error("a change was planned without any round");
   return [firstRound, ...laterRounds];

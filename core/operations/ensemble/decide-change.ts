@@ -2,17 +2,21 @@
  * Decides what remains to be done to a managed ensemble, and whether that is allowed. `run-pass.ts` calls this before each round,
  * and the preview calls it once. Changes nothing.
  *
- * The first case that applies decides:
- *
- * | case                                                     | result                                                       |
- * | -------------------------------------------------------- | ------------------------------------------------------------ |
- * | a move has stopped the servers on purpose                | the files are updated, but no stopped server is started      |
- * | there is no _restart cause_                              | rolling restarts, with one round for each change of a member |
- * | there is a cause, and a backup or a survivor has data    | one round, in which all members restart on that older data   |
- * | there is a cause, but no data that could be put in place | the servers start on the files that they have, even if empty |
- *
  * A _restart cause_ is a reason why the ensemble cannot simply go on with its data: a backup is to be restored, a majority of the
  * members is unreachable or has lost its files, or an earlier restart on older data was interrupted.
+ *
+ * 1. Observe the hosts, look for a restart cause, and choose and check the rounds.
+ * 2. If a move has stopped the servers on purpose, the rounds only update their files, and that is the result.
+ * 3. Check that the first round's servers can start, and look for members that have lost their files. That needs the rounds, so a
+ *    majority without files is the one restart cause that is found only now.
+ * 4. If there is a restart cause, choose the data to go on with. Any loss needs the operator's consent.
+ *
+ * | step 4 finds                                      | result                                                              |
+ * | ------------------------------------------------- | ------------------------------------------------------------------- |
+ * | `older data`: a backup, or a surviving member's   | one round replaces the chosen rounds, and restarts all on that data |
+ * | `start empty`: a majority is empty, none has data | the chosen rounds, which start an empty ensemble                    |
+ * | `nothing lost`: the ensemble has never had data   | the chosen rounds                                                   |
+ * | anything else                                     | a refusal                                                           |
  */
 import { defineProblem, Refusal, requireNoProblems } from "../../engine/errors";
 import { advise, unset, UP } from "../../engine/remedy";
@@ -22,7 +26,6 @@ import type { MemberData } from "../../zookeeper/server/member-data";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { ServerState } from "../../zookeeper/steps/install/observe";
 import type { Roster } from "../../zookeeper/steps/install/roster";
-import type { ReviewedOlderData } from "../../zookeeper/steps/older-data/survivors";
 import type { ChangeOptions } from "./change-options";
 import { requireRestartable, requireRoundsAllowed } from "./check-rounds";
 import { chooseRounds, type Rounds } from "./choose-rounds";
@@ -60,27 +63,19 @@ export async function decideChange(
   options: ChangeOptions,
 ): Promise<Change> {
   const observation = await observeHosts(runtime, roster, options);
-  const restartCause = await findRestartCause(observation);
-  const { rounds, reasonToStayStopped } = await chooseRounds(observation, restartCause);
+  const knownCause = await findRestartCause(observation);
+  const { rounds, reasonToStayStopped } = await chooseRounds(observation, knownCause);
   requireRoundsAllowed(observation, { rounds, reasonToStayStopped });
 
   if (reasonToStayStopped) {
-    if (restartCause?.kind === "restore")
-      throw new Refusal([restoreWhileStoppedProblem(reasonToStayStopped)]);
+    if (knownCause?.kind === "restore") throw new Refusal([restoreWhileStoppedProblem(reasonToStayStopped)]);
     return buildStoppedChange(observation, rounds, reasonToStayStopped);
   }
 
   await requireRestartable(observation, selectServersOfFirstRound(observation, rounds));
-  // Members that have lost their files are the one restart cause that needs the rounds. It is looked for only if there is no other.
-  const dataLoss = restartCause ? NO_DATA_LOSS : await findDataLoss(observation, rounds);
-  const change = await buildStartingChange(observation, rounds, dataLoss);
-
-  const cause = restartCause ?? dataLoss.restartCause;
-  if (!cause) return change;
-  const review = await reviewOlderData(observation, cause);
-  // The table's last row: the operator has accepted an empty ensemble, or the ensemble has never had data.
-  if (review.kind === "start empty" || review.kind === "nothing lost") return change;
-  return replaceRoundsWithRestart(observation, change, review);
+  const { cause, emptiedMembers } = await findDataLoss(observation, rounds, knownCause);
+  const change = await buildStartingChange(observation, rounds, emptiedMembers);
+  return cause ? adaptToRestartCause(observation, change, cause) : change;
 }
 
 function buildStoppedChange(
@@ -104,16 +99,23 @@ function selectServersOfFirstRound({ servers }: EnsembleObservation, [firstRound
 }
 
 interface DataLoss {
+  /** Absent if the ensemble can go on with its data. */
+  readonly cause?: RestartCause;
   /** The members that have lost their files. As a minority, they get the data back from the leader when they start. */
   readonly emptiedMembers: readonly MemberData[];
-  /** Set if they are a majority, which is a restart cause. */
-  readonly restartCause?: RestartCause;
 }
 
-const NO_DATA_LOSS: DataLoss = { emptiedMembers: [] };
+/**
+ * @param knownCause the restart cause of step 1. If there is one, it stands, and the members' files are not examined
+ * @throws Refusal if starting the servers would overwrite data that only a stopped member has
+ */
+async function findDataLoss(
+  observation: EnsembleObservation,
+  rounds: Rounds,
+  knownCause: RestartCause | undefined,
+): Promise<DataLoss> {
+  if (knownCause) return { cause: knownCause, emptiedMembers: [] };
 
-/** @throws Refusal if starting the servers would overwrite data that only a stopped member has */
-async function findDataLoss(observation: EnsembleObservation, rounds: Rounds): Promise<DataLoss> {
   const { runtime, wantedArgs, options } = observation;
   const [firstRound] = rounds;
   const ensemble = runtime.ensemble("target").selectServers(firstRound.live);
@@ -128,14 +130,14 @@ async function findDataLoss(observation: EnsembleObservation, rounds: Rounds): P
   // A member that is only now being added has had no data to lose.
   const emptiedMembers = emptied.filter(({ name }) => !firstRound.added.includes(name));
   if (!emptyMajority) return { emptiedMembers };
-  return { emptiedMembers, restartCause: { kind: "empty majority", problem: emptyMajority } };
+  return { emptiedMembers, cause: { kind: "empty majority", problem: emptyMajority } };
 }
 
 /** A change that starts servers also completes what members have missed at the end of a move. */
 async function buildStartingChange(
   observation: EnsembleObservation,
   rounds: Rounds,
-  { emptiedMembers }: DataLoss,
+  emptiedMembers: readonly MemberData[],
 ): Promise<Change> {
   const { runtime, servers, migrations, situation, forwardingMembers } = observation;
   const roundServers = selectServersOfFirstRound(observation, rounds);
@@ -149,20 +151,24 @@ async function buildStartingChange(
 }
 
 /**
- * Returns the change with a single round, which restarts all members on the older data.
- * @throws Refusal if a consumer is not ready for older data
+ * Step 4.
+ * @throws Refusal without the operator's consent or usable data, or if a consumer is not ready for older data
  */
-async function replaceRoundsWithRestart(
-  { roster, servers, options }: EnsembleObservation,
+async function adaptToRestartCause(
+  observation: EnsembleObservation,
   change: Change,
-  { data, description }: ReviewedOlderData,
+  cause: RestartCause,
 ): Promise<Change> {
+  const { roster, servers, options } = observation;
+  const review = await reviewOlderData(observation, cause);
+  if (review.kind !== "older data") return change;
+
   const consumers = options.consumers ?? [];
   requireNoProblems(await checkConsumersBeforeRestart({ roster, members: roster.wanted, consumers }));
   return {
     ...change,
-    rounds: [{ ...buildJointRound(roster, servers), kind: "olderData", olderData: data }],
-    olderDataRows: describeOlderData(description, consumers),
+    rounds: [{ ...buildJointRound(roster, servers), kind: "olderData", olderData: review.data }],
+    olderDataRows: describeOlderData(review.description, consumers),
   };
 }
 

@@ -1,14 +1,15 @@
 /**
- * While another process is changing a managed ensemble, `status` must not raise an alarm about servers that are meant to be down. This
- * file reads from the journals which members should have a quorum right now. Changes nothing. The first row that applies decides:
+ * While another process is changing a managed ensemble, `status` raises an alarm only if clients need a quorum and have none. This file
+ * reads from the journals whether they need one right now, and of which members. Changes nothing. The first row that applies decides:
  *
- * | case                                                                                 | result         |
- * | ------------------------------------------------------------------------------------ | -------------- |
- * | the journals cannot be read                                                          | `unknown`      |
- * | no client depends on the ensemble, because of a migration                            | `not expected` |
- * | the ensemble is being installed for the first time, or is being or has been removed  | `not expected` |
- * | the latest change has members that our arguments lack, which may be those that serve | `unknown`      |
- * | otherwise                                                                            | `expected`     |
+ * | case                                                                                  | result         |
+ * | ------------------------------------------------------------------------------------- | -------------- |
+ * | the journals cannot be read                                                           | `unknown`      |
+ * | no client depends on the ensemble, because of a migration                             | `not expected` |
+ * | the ensemble is being installed for the first time, or is being or has been removed   | `not expected` |
+ * | all members are being restarted on older data, which is a real outage for the clients | `expected`     |
+ * | the latest change has members that our arguments lack, which may be those that serve  | `unknown`      |
+ * | otherwise                                                                             | `expected`     |
  */
 import { ask, assumeIfUnknown } from "../../engine/ask";
 import type { Run } from "../../engine/journal";
@@ -52,14 +53,17 @@ async function readExpectedQuorum(
 
   const changes = runs.filter(({ plan }) => changesServers(plan.operation));
   const latestChange = changes.at(-1);
-  if (!isInstalled(changes) || latestChange?.plan.operation.kind !== "install")
-    return { kind: "not expected" };
+  if (!latestChange || !hasFinishedInstallation(changes)) return { kind: "not expected" };
+  const { operation } = latestChange.plan;
+  const isBeingRemoved = operation.kind !== "install";
+  if (isBeingRemoved) return { kind: "not expected" };
 
   const ensemble = runtime.ensemble("target");
-  const addresses = latestChange.plan.operation.members ?? ensemble.servers.map(({ address }) => address);
+  const addresses = operation.members ?? ensemble.servers.map(({ address }) => address);
   const knownMembers = ensemble.servers.filter(({ address }) => addresses.includes(address));
   const hasUnknownMembers = knownMembers.length < addresses.length;
-  if (hasUnknownMembers && !isStoppingAllMembers(latestChange)) return { kind: "unknown" };
+  const mayUnknownMembersServe = hasUnknownMembers && !isRestartingOnOlderData(latestChange);
+  if (mayUnknownMembersServe) return { kind: "unknown" };
   return { kind: "expected", members: ensemble.selectServers(knownMembers.map(({ name }) => name)) };
 }
 
@@ -68,13 +72,13 @@ export function changesServers({ kind }: Operation): boolean {
   return kind === "install" || kind === "remove";
 }
 
-/** Whether the last change that has succeeded has left an ensemble. */
-function isInstalled(changes: readonly Run[]): boolean {
+/** False during the first installation, and after a finished removal. */
+function hasFinishedInstallation(changes: readonly Run[]): boolean {
   return changes.findLast(({ outcome }) => outcome === "done")?.plan.operation.kind === "install";
 }
 
-/** An unfinished restart on older data stops every member. Members that our arguments lack can then not be serving either. */
-function isStoppingAllMembers({ plan, outcome }: Run): boolean {
+/** Such a restart stops every member, so the members that our arguments lack cannot be serving either. */
+function isRestartingOnOlderData({ plan, outcome }: Run): boolean {
   return !outcome && stageOlderData.isIn(plan);
 }
 
@@ -89,14 +93,14 @@ async function isUsedByClients(
   if (effects.includes("moving") || effects.includes("led away")) return false;
   if (effects.includes("led here")) return true;
 
-  // No journal shows a move. With `startsWithData`, the servers are first started by the migration that brings their data.
+  // No migration has moved data here or away. The ensemble is in use, unless it is still waiting for a migration to bring its data.
   const getsDataFromMigration = isTarget || args.startsWithData;
-  if (!getsDataFromMigration) return true;
-  // Such an ensemble is still waiting, unless its migration was finalized so long ago that no present host has that journal.
-  return isFinalized(runtime);
+  // If that migration was finalized long ago, the present hosts may lack its journal. They still have its marker file.
+  const awaitsItsData = getsDataFromMigration && !(await isFinalized(runtime));
+  return !awaitsItsData;
 }
 
-/** What a migration whose journal is on these hosts has done with the data. */
+/** What a migration whose journal is on these hosts has done with the data. A move that was undone has done `nothing`. */
 function classifyMigration(
   args: EnsembleArgs,
   migration: FoundMigration,

@@ -3,11 +3,10 @@
  * a new host may have files of another ensemble, and a wiped member may have started afresh. This file selects the _survivors_, the
  * reachable servers whose files descend from the ensemble's data. Changes nothing.
  *
- * For each server, the first rule that applies decides:
- * 1. It survives if an earlier restart on older data has given it that data, and it has not served since.
- * 2. It does not if it was no member, or has no transactions.
- * 3. It does not if it lacks the data that a migration has brought, because it has restarted empty since.
- * 4. Otherwise it survives.
+ * A server survives in either of two cases:
+ * - An earlier restart on older data has given it a copy of the data, which it has not used yet. The journal vouches for such a copy,
+ *   so it does not matter whether the server was a member.
+ * - It was a member when the majority was lost, has transactions, and has not restarted empty since a migration brought the data.
  */
 import { filterConcurrently } from "../../engine/concurrently";
 import { getHostAddress } from "../../zookeeper/config/args";
@@ -44,22 +43,29 @@ export async function findSurvivors(
 
 /** Lists the names of the servers that were members when the majority was lost. */
 async function listMembersBeforeLoss(
-  { runtime, roster, servers }: EnsembleObservation,
+  observation: EnsembleObservation,
   cause: MajorityLossCause,
 ): Promise<readonly string[]> {
-  const addressesOfUnfinishedChanges = await listMembersOfUnfinishedChanges(runtime);
+  const membersByConfiguration = await listConfiguredMembers(observation);
+  // An interrupted recovery from this loss may already have rewritten zoo.cfg, so its own record takes precedence.
+  return findSurvivorsOfInterruptedRecovery(cause) ?? membersByConfiguration;
+}
 
-  // An earlier attempt to recover from this loss may have rewritten zoo.cfg before it was interrupted. So the survivors that the attempt
-  // has recorded, its `donors`, are used instead. The restore of a backup (`restores` has its id) has recorded no survivors.
-  const wasRecoveryInterrupted = cause.kind === "interrupted" && !cause.earlier.restores;
-  if (wasRecoveryInterrupted) return cause.earlier.donors;
+/** Lists the servers that some member's zoo.cfg names, or that an interrupted change was adding. */
+async function listConfiguredMembers({ runtime, roster, servers }: EnsembleObservation): Promise<string[]> {
+  // A host that an interrupted change has added may have the newest data, even if only the lost members name it in zoo.cfg.
+  const plannedAddresses = await listMembersOfUnfinishedChanges(runtime);
+  const wasBeingAdded = (name: string) => plannedAddresses.includes(getHostAddress(roster.args.hosts, name));
+  // The new hosts are those in the argument `hosts` that no reachable member's zoo.cfg names.
+  const newHosts = listUnlistedHosts(roster, servers);
+  return servers.map(({ name }) => name).filter((name) => !newHosts.includes(name) || wasBeingAdded(name));
+}
 
-  const unlistedHosts = listUnlistedHosts(roster, servers);
-  const isListedInZooCfg = (name: string) => !unlistedHosts.includes(name);
-  // A host that an interrupted change has added may have the newest data, even if only the lost members list it in zoo.cfg.
-  const wasBeingAdded = (name: string) =>
-    addressesOfUnfinishedChanges.includes(getHostAddress(roster.args.hosts, name));
-  return servers.map(({ name }) => name).filter((name) => isListedInZooCfg(name) || wasBeingAdded(name));
+/** Returns the servers from which an interrupted restart was taking its data, unless that restart was restoring a backup. */
+function findSurvivorsOfInterruptedRecovery(cause: MajorityLossCause): readonly string[] | undefined {
+  if (cause.kind !== "interrupted") return undefined;
+  const { restores: backupId, donors } = cause.earlier;
+  return backupId ? undefined : donors;
 }
 
 /** Lists the addresses of the members that the unfinished rolling changes were going to have. */
@@ -95,7 +101,8 @@ async function hasMigratedData(
   const files = await listServerFiles(runtime.host(name), roster.args);
   return listMigratedBaselines(roster.args, migrations).every((baseline) => {
     const hasReachedSeed = fileZxid >= (baseline.seed?.zxid ?? 0n);
-    // Elections raise the zxid of a server that has restarted empty too, so the names of its files are also examined.
+    // A server that has restarted empty can pass the seed's zxid by elections alone. What betrays it is a snapshot or log whose
+    // name has a zxid from before the seed, or the lack of any snapshot.
     return hasReachedSeed && !isEmptiedAndNotRefilled(files, fileZxid, baseline);
   });
 }

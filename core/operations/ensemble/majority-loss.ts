@@ -2,11 +2,16 @@
  * Asks for the operator's consent before a managed ensemble that has lost its majority restarts with the data that is left. The first
  * `pulumi up` is refused, and prints a token. The operator puts that token into `acceptLoss`, and the second `pulumi up` goes ahead.
  *
- * Nothing is stored in between: the token is a hash of the loss's _identity_. So the identity must come out the same for as long as
- * the situation lasts, even if the restart is interrupted and repeated. And it must differ for any later loss, which a token that was
- * left in the configuration must not accept.
+ * Nothing is stored in between: the token is a hash of three facts about the loss.
  *
- * A _lost_ host is a member that the operator has removed from `hosts`, and that cannot be reached.
+ * | fact                  | why it stays the same if the restart is interrupted and repeated                          |
+ * | --------------------- | ----------------------------------------------------------------------------------------- |
+ * | the data that is left | it is taken from the journal's record of the interrupted restart, unless more is lost now |
+ * | the lost hosts        | that record has them too, even if zoo.cfg no longer does                                  |
+ * | the _occasion_        | it is the last finished change, and an interrupted restart has not finished               |
+ *
+ * Every recovery ends with a finished change. So a later loss has another occasion, and a token that was left in the configuration
+ * does not accept it. A _lost_ host is a member that the operator has removed from `hosts`, and that cannot be reached.
  */
 import { listHostNames } from "../../arguments/hosts";
 import type { Loss } from "../../engine/consent";
@@ -55,45 +60,53 @@ export async function requireMajorityLossAccepted(
   throw new Refusal([toConsentProblem(roster, cause, runtime.consent.offer(loss))]);
 }
 
-/** Returns the fields that are hashed into the token. */
+/** Puts the three facts into the fields that every kind of loss has, all of which are hashed into the token. */
 async function identifyLoss(
-  { runtime, roster, options }: EnsembleObservation,
+  observation: EnsembleObservation,
   cause: MajorityLossCause,
   remaining: RemainingData,
 ): Promise<Omit<Loss, "outcome">> {
-  const { zxid, donors } = selectDataForToken(cause, remaining);
-  // An interrupted restart may already have dropped the lost hosts from zoo.cfg, so they are also taken from that restart's record.
-  const lostEarlier = cause.kind === "interrupted" ? (cause.earlier.lost ?? []) : [];
-  // Every recovery ends with a finished change, so the id of the last such change tells this loss from an earlier loss.
-  const lastChange = (await readRuns(runtime)).findLast(isFinishedChange);
-  // If all hosts were rebuilt, the journal with that id is gone. The `acceptLoss` of the last update, from Pulumi's state, stands in.
-  const earlierTokens = lastChange ? undefined : options.previousLossTokens;
+  const interruptedRestart = cause.kind === "interrupted" ? cause.earlier : undefined;
+  const { zxid, donors } = selectDataForToken(remaining, interruptedRestart);
+  const { lastChangeId, tokensOfLastUpdate } = await identifyOccasion(observation);
   return {
     kind: "lost-majority",
     // A managed ensemble is always called the target, even if it stands alone.
     continues: "target",
-    run: lastChange?.id,
-    hosts: [...new Set([...roster.lost, ...lostEarlier])],
+    run: lastChangeId,
+    hosts: listLostHosts(observation.roster, interruptedRestart),
     zxid: BigInt(zxid),
-    // `evidence` takes any further values that are to be hashed.
-    evidence: [donors, earlierTokens],
+    // `evidence` takes the values that have no field of their own.
+    evidence: [donors, tokensOfLastUpdate],
   };
 }
 
-/**
- * If the survivors still have everything that an interrupted restart was going to use, the loss is the same as it was then. The
- * data of that restart is then hashed, so that the token which the operator has already set stays valid.
- */
+/** Selects the data of the interrupted restart if the token that the operator has set for that restart should stay valid. */
 function selectDataForToken(
-  cause: MajorityLossCause,
   remaining: RemainingData,
+  interruptedRestart: OlderData | undefined,
 ): Pick<RemainingData, "zxid" | "donors"> {
-  if (cause.kind !== "interrupted") return remaining;
-  const { earlier } = cause;
   // The restore of a backup needs no token, so there is none to keep valid.
-  if (isRestoreOfBackup(earlier)) return remaining;
-  const isNothingMoreLost = BigInt(remaining.zxid) >= BigInt(earlier.zxid);
-  return isNothingMoreLost ? earlier : remaining;
+  if (!interruptedRestart || isRestoreOfBackup(interruptedRestart)) return remaining;
+  const isMoreLostNow = BigInt(remaining.zxid) < BigInt(interruptedRestart.zxid);
+  return isMoreLostNow ? remaining : interruptedRestart;
+}
+
+/**
+ * If all hosts were rebuilt, the journal is gone, and the last finished change with it. The `acceptLoss` that Pulumi's state has from
+ * the last update then tells two losses apart: at the second loss it has the token of the first, which it did not have at the first.
+ */
+async function identifyOccasion({
+  runtime,
+  options,
+}: EnsembleObservation): Promise<{ readonly lastChangeId?: string; readonly tokensOfLastUpdate?: unknown }> {
+  const lastChange = (await readRuns(runtime)).findLast(isFinishedChange);
+  return lastChange ? { lastChangeId: lastChange.id } : { tokensOfLastUpdate: options.previousLossTokens };
+}
+
+function listLostHosts(roster: Roster, interruptedRestart: OlderData | undefined): string[] {
+  const lostEarlier = interruptedRestart?.lost ?? [];
+  return [...new Set([...roster.lost, ...lostEarlier])];
 }
 
 /** A restart on older data takes that data either from survivors, or from the backup whose id is in `restores`. */
@@ -122,16 +135,22 @@ function toConsentProblem(roster: Roster, cause: MajorityLossCause, offer: Advic
   }
 }
 
+// In an `advise` template, `revertSetting`, `repair` and `UP` print a setting, some words or a command, and also record that action, so
+// that tests can carry out the advice. `OR` prints nothing, and marks where an alternative begins.
+
 const deadMajorityProblem = defineProblem("dead-majority", (lost: readonly string[], offer: Advice) => ({
   where: lost.join(", "),
   message:
     "these members are unreachable, and the others are too few for a quorum. " +
     "The last acknowledged writes may exist only on the unreachable members.",
-  ...advise`Undo your change to ${revertSetting("hosts")}, bring ${repair(lost, "one of these members")} back, and run ${SAME_COMMAND} again. ${OR}If they are gone
-      for good, you can restart the ensemble without them, and lose any writes that only they have. ${offer}`,
+  ...advise`Undo your change to ${revertSetting("hosts")}, bring ${repair(lost, "one of these members")} back, and run ${SAME_COMMAND} again.
+    ${OR}If they are gone for good, you can restart the ensemble without them, and lose any writes that only they have. ${offer}`,
 }));
 
-/** A restart on older data was interrupted, and the operator has since removed the setting that had asked for it. */
+/**
+ * A restart on older data was interrupted, and no token accepts its loss. The message names the usual reason, that the operator has
+ * removed the setting. The problem is also raised if more data was lost since, so that the earlier token no longer fits.
+ */
 export const restartUnfinishedProblem = defineProblem(
   "older-data-unfinished",
   ({ hosts }: EnsembleArgs, interrupted: OlderData, offer: Advice) => ({

@@ -42,43 +42,44 @@ export async function observeMigrationFindings(
   statuses: readonly ServerStatus[],
   { isTarget }: { readonly isTarget: boolean },
 ): Promise<JournalVerdict> {
-  const judge = isTarget ? judgeKnownTarget : judgeOtherEnsemble;
-  const verdict = await ask(judge(runtime, statuses));
+  const verdict = await ask(judgeJournals(runtime, statuses, { isTarget }));
   if (verdict.state === "known") return verdict.value;
   const text = `the journals were not checked: ${verdict.error.text}`;
   return { findings: [{ level: "unknown", text }], clients: "unknown" };
 }
 
-/** The side that the journals call `target` is this ensemble, so they tell directly where the clients are. */
-async function judgeKnownTarget(
+async function judgeJournals(
   runtime: RuntimeContext,
   statuses: readonly ServerStatus[],
-): Promise<JournalVerdict> {
-  const { open, finalized } = await readRecordedMigrations(runtime);
-  const incomingMigration = open.find(({ history }) => findServingSide(history) === "target");
-  const missingData = await describeMissingData(runtime, statuses, incomingMigration ?? finalized);
-  const findings = [...open.flatMap(describePause), ...open.flatMap(describeClosedSource), ...missingData];
-
-  if (incomingMigration) return { findings, clients: "sent here" };
-  const areAllOnSource = open.length > 0 && open.every(({ history }) => history.isSettledOn("source"));
-  return { findings, clients: areAllOnSource ? "left on source" : "not migrating" };
-}
-
-/** This ensemble may be the source of an open migration, so a migration counts as incoming only if its move's plan names these hosts. */
-async function judgeOtherEnsemble(
-  runtime: RuntimeContext,
-  statuses: readonly ServerStatus[],
+  { isTarget }: { readonly isTarget: boolean },
 ): Promise<JournalVerdict> {
   const migrations = await readRecordedMigrations(runtime);
-  const incomingMigration = findOpenMigrationToHere(runtime, migrations);
-  const missingData = await describeMissingData(runtime, statuses, incomingMigration ?? migrations.finalized);
-  const findings = [...migrations.open.flatMap(describePause), ...missingData];
-  return { findings, clients: incomingMigration ? "sent here" : "not migrating" };
+  const { open, finalized } = migrations;
+  // Unless this ensemble is known to be the target, it may be the source of an open migration. A migration then counts as incoming
+  // only if the plan of its move names these hosts, and nothing is said about "the source" or its clients.
+  const incoming = isTarget ? open.find(isServedByTarget) : findOpenMigrationToHere(runtime, migrations);
+
+  const missingData = await describeMissingData(runtime, statuses, incoming ?? finalized);
+  const pauses = open.flatMap(describePause);
+  const closedSources = isTarget ? open.flatMap(describeClosedSource) : [];
+  const findings = [...pauses, ...closedSources, ...missingData];
+
+  if (incoming) return { findings, clients: "sent here" };
+  if (isTarget && areAllSettledOnSource(open)) return { findings, clients: "left on source" };
+  return { findings, clients: "not migrating" };
+}
+
+function isServedByTarget({ history }: FoundMigration): boolean {
+  return findServingSide(history) === "target";
+}
+
+function areAllSettledOnSource(migrations: readonly FoundMigration[]): boolean {
+  return migrations.length > 0 && migrations.every(({ history }) => history.isSettledOn("source"));
 }
 
 /**
- * An interrupted cutover counts as a pause even if its servers have resumed by themselves, because the other ensemble cannot be
- * asked without the migration's arguments.
+ * Returns a finding if the journal shows that writes are paused. The pause may have ended by itself since, but without the migration's
+ * arguments the other ensemble cannot be asked.
  */
 function describePause({ history }: FoundMigration): Finding[] {
   // Without those arguments no consumer is declared either. The consumers that the journal itself names are still considered.
@@ -88,12 +89,13 @@ function describePause({ history }: FoundMigration): Finding[] {
 }
 
 /**
- * A live rollback keeps the source closed to clients until its commit. Suppose that the commit could not reach some of the source's
- * hosts, and that its test write was never confirmed. The source may then have no quorum that clients can reach.
+ * Returns a finding if a rollback may have left the source without a quorum that clients can reach. A live rollback keeps the source
+ * closed to clients until its commit, which opens the servers and then confirms with a test write that they serve. The finding needs
+ * both failures: the opening of some servers was deferred because their hosts were down, and the test write was not confirmed.
  */
 function describeClosedSource({ history }: FoundMigration): Finding[] {
-  const isAnySourceServerClosed = history.active === "source" && isOpeningDeferred(history);
-  if (!isAnySourceServerClosed) return [];
+  const isDataOnSource = history.active === "source";
+  if (!isDataOnSource || !isOpeningDeferred(history)) return [];
   const rollback = history.findLastMoveTo("source");
   if (!isCommitUnconfirmed(rollback)) return [];
   const text = "WRITES MAY BE PAUSED: the source accepted no write after the rollback.";
@@ -114,7 +116,10 @@ async function describeMissingData(
   ];
 }
 
-/** The problem about missing writes advises restoring them from the surviving copies. This adds the alternative of giving them up. */
+/**
+ * If the ensemble lacks writes, the problem's advice is to restore them from the copies that other servers still have. This appends the
+ * alternative, a token with which the operator accepts the loss.
+ */
 function addOfferOfLoss(problem: Problem, loss: Loss, consent: Consent): Problem {
   if (!areWritesMissing(problem)) return problem;
   return appendAlternative(problem, advise`Or give up those copies. ${consent.offer(loss)}`);

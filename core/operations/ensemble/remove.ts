@@ -1,6 +1,13 @@
-/** What `pulumi destroy` does for a `ZooKeeperEnsemble`: checks that nobody needs the ensemble any more, and uninstalls it. */
+/**
+ * What `pulumi destroy` does for a `ZooKeeperEnsemble`:
+ *
+ * 1. Refuse if a migration still needs the ensemble.
+ * 2. Leave out the _lost_ hosts. A host is lost if SSH cannot reach it, and no other member sees its server running.
+ * 3. Refuse if clients are connected, or if `removeData` would delete writes that exist nowhere else.
+ * 4. Uninstall the servers, and remove what moves have left on their hosts.
+ */
 import { listHostNames } from "../../arguments/hosts";
-import { defineProblem, MigrationError, Refusal, requireNoProblems } from "../../engine/errors";
+import { defineProblem, MigrationError, Refusal, requireNoProblems, type Problem } from "../../engine/errors";
 import { unobservedProblem } from "../../engine/unknown-answers";
 import { deleteEnsembleDiscovery } from "../../migration/discovery/discover-ensemble";
 import { findMigrationsOfEnsemble, type FoundMigration } from "../../migration/ownership/found-migrations";
@@ -20,7 +27,7 @@ import {
 import { listProxiedClients } from "../../zookeeper/observation/forwarded-clients";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
 import { discardClosedState, isRecordedAsClosed } from "../../zookeeper/server/closed";
-import { listServerNames, type Server } from "../../zookeeper/server/ensemble";
+import { listServerNames, type Ensemble, type Server } from "../../zookeeper/server/ensemble";
 import { removeForwarding } from "../../zookeeper/server/forwarding-rules";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { findLostServers } from "../../zookeeper/steps/install/lost-servers";
@@ -33,8 +40,7 @@ import { withEnsembleSession } from "./session";
 import { isFinalized, readSituationOf } from "./situation";
 
 /**
- * Stops and removes the ensemble. Hosts that are gone for good are left out. Its data stays, unless `removeData` is
- * set.
+ * Stops and removes the ensemble. Its data stays, unless `removeData` is set.
  * @returns false when nothing was removed: its migration is finalized, or another resource owns the ensemble
  * @throws Refusal when its owner is unknown, clients are connected, a migration has its data on this ensemble, or
  *   `removeData` would delete writes
@@ -65,19 +71,25 @@ export async function removeEnsemble(args: EnsembleArgs, caller: Caller): Promis
   });
 }
 
+/** What is to be uninstalled, as the checks have found it. */
+interface Removal {
+  readonly args: EnsembleArgs;
+  /** The members, without the lost hosts. */
+  readonly ensemble: Ensemble;
+  readonly facts: Awaited<ReturnType<typeof observeEnsemble>>;
+  readonly lostHosts: readonly string[];
+  /** The members whose hosts forward their client port to the source, since a rollback. */
+  readonly forwardingServers: readonly Server[];
+}
+
 async function checkAndRemove(session: Session, args: EnsembleArgs, caller: Caller): Promise<void> {
   const { runtime } = session;
   const migrations = await findMigrationsOfEnsemble(runtime, args);
-  await requireRemovalAllowed(runtime, migrations);
+  await requireNoMigrationNeedsEnsemble(runtime, migrations);
+  // At a forwarded address, the source answers. This call also keeps the later observations from taking the source for a member.
   const forwardingServers = await detectAndExpectForwarding(runtime, migrations);
 
-  const declared = runtime.ensemble("target");
-  const goneHosts = listServerNames({ servers: await findLostServers(declared) });
-  for (const name of goneHosts)
-    caller.log(`${name}  gone: the others are removed without it. What was installed on it stays there.`);
-  const ensemble = declared.selectServers(
-    listServerNames(declared).filter((name) => !goneHosts.includes(name)),
-  );
+  const { ensemble, lostHosts } = await leaveOutLostHosts(runtime.ensemble("target"), caller);
 
   const facts = await observeEnsemble(ensemble);
   await requireNoClients(await observeClients(ensemble, facts), forwardingServers);
@@ -86,23 +98,10 @@ async function checkAndRemove(session: Session, args: EnsembleArgs, caller: Call
     requireNoProblems(await checkRemovalLosesNoWrites(ensemble, histories));
   }
 
-  // The migration's deletion has normally ended the forwarding, unless Pulumi's state lacks that resource.
-  await Promise.all(forwardingServers.map(({ endpoint }) => removeForwarding(endpoint)));
-  await withAllMarkedLost(runtime, { args, lost: goneHosts, log: caller.log }, () =>
-    session.run(planRemoval(args, ensemble, facts)),
-  );
-  // A server is "closed" if a live move has set up a firewall rule that keeps clients out of it.
-  for (const server of ensemble.servers) {
-    if (await isRecordedAsClosed(server)) await discardClosedState(server);
-  }
-  await deleteEnsembleDiscovery(runtime, args, listServerNames(ensemble));
+  await uninstall(session, { args, ensemble, facts, lostHosts, forwardingServers }, caller);
 }
 
-/**
- * Refuses to remove an ensemble that a migration still uses. The refusal also names the hosts' faults, because the journal
- * on a full disk may be out of date.
- */
-async function requireRemovalAllowed(
+async function requireNoMigrationNeedsEnsemble(
   runtime: RuntimeContext,
   migrations: readonly FoundMigration[],
 ): Promise<void> {
@@ -113,16 +112,34 @@ async function requireRemovalAllowed(
     }),
   );
   if (problems.length === 0) return;
-  await tryHostPrerequisites(runtime).catch((error: unknown) => {
+  // A host's fault may be the real reason: on a full disk, for example, the journal may be out of date.
+  throw new Refusal([...problems, ...(await listHostFaults(runtime))]);
+}
+
+async function listHostFaults(runtime: RuntimeContext): Promise<readonly Problem[]> {
+  try {
+    await tryHostPrerequisites(runtime);
+    return [];
+  } catch (error) {
     if (!(error instanceof MigrationError)) throw error;
-    problems.push(...error.problems);
-  });
-  throw new Refusal(problems);
+    return error.problems;
+  }
+}
+
+async function leaveOutLostHosts(
+  declared: Ensemble,
+  caller: Caller,
+): Promise<Pick<Removal, "ensemble" | "lostHosts">> {
+  const lostHosts = listServerNames({ servers: await findLostServers(declared) });
+  for (const name of lostHosts)
+    caller.log(`${name}  gone: the others are removed without it. What was installed on it stays there.`);
+  const remainingHosts = listServerNames(declared).filter((name) => !lostHosts.includes(name));
+  return { ensemble: declared.selectServers(remainingHosts), lostHosts };
 }
 
 /**
  * Refuses while any client is connected, directly or through a forwarded port. Connections that a server counts but its
- * host does not show are clients too. A host that is down does not prevent the removal.
+ * host does not show are clients too. A host that has gone down meanwhile does not prevent the removal.
  */
 async function requireNoClients(clients: Clients, forwardingServers: readonly Server[]): Promise<void> {
   const counts = countConnectionsByClient([
@@ -137,6 +154,27 @@ async function requireNoClients(clients: Clients, forwardingServers: readonly Se
       problems.push(unobservedProblem(name, "its clients", completeness.failure));
   }
   if (problems.length > 0) throw new Refusal(problems);
+}
+
+async function uninstall(
+  session: Session,
+  { args, ensemble, facts, lostHosts, forwardingServers }: Removal,
+  caller: Caller,
+): Promise<void> {
+  const { runtime } = session;
+  // The migration's deletion has normally ended the forwarding, unless Pulumi's state lacks that resource.
+  await Promise.all(forwardingServers.map(({ endpoint }) => removeForwarding(endpoint)));
+
+  // The hosts keep a record of the lost members, whose server ids stay reserved. Any host may get lost during the removal, so all
+  // members are recorded as lost beforehand, and afterwards only `lostHosts` stay so.
+  const removeServers = () => session.run(planRemoval(args, ensemble, facts));
+  await withAllMarkedLost(runtime, { args, lost: lostHosts, log: caller.log }, removeServers);
+
+  // An unfinished live move may have closed a server to clients. That firewall rule must not outlive the server.
+  for (const server of ensemble.servers) {
+    if (await isRecordedAsClosed(server)) await discardClosedState(server);
+  }
+  await deleteEnsembleDiscovery(runtime, args, listServerNames(ensemble));
 }
 
 const ensembleHasClientsProblem = defineProblem(

@@ -1,9 +1,12 @@
 /**
- * A check of `pulumi destroy` with `removeData`, which deletes an ensemble's data directories. Clients may have written to the
- * ensemble after a move abandoned it, and such writes exist nowhere else, so they must not be deleted.
+ * A check of `pulumi destroy` with `removeData`, which deletes an ensemble's data directories.
+ *
+ * An ensemble is _abandoned_ if the latest move has copied its data away and stopped its servers for good. If somebody has started them
+ * again, clients may have written to them since. Such writes exist nowhere else, so they must not be deleted.
  */
-import type { Problem } from "../../engine/errors";
+import { defineProblem, type Problem } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
+import { getOppositeSide } from "../../engine/operation";
 import type { Plan } from "../../engine/step";
 import { formatStrayWrites } from "../../migration/preflight/split-brain/abandoned-writes";
 import { findWriteBaseline } from "../../migration/preflight/split-brain/writes-in-original-files";
@@ -23,24 +26,17 @@ export async function checkRemovalLosesNoWrites(
 ): Promise<Problem[]> {
   const latest = findLatestMove(histories);
   if (!latest || !hasAbandoned(latest.move.plan, ensemble)) return [];
-  const side = latest.history.active === "source" ? "target" : "source";
-  const copied = findWriteBaseline(latest.history, side);
-  const writes = await readWritesSince(ensemble, copied);
-  if (writes.state === "absent") return [];
-  // Logs that cannot be read now normally count as writes. But if the rollback could not read them either, it has
-  // recorded no copied zxid, and the user has already accepted their loss.
-  const isLossAccepted = writes.state === "unknown" && !copied;
+
+  const abandonedSide = getOppositeSide(latest.history.active);
+  const lastCopied = findWriteBaseline(latest.history, abandonedSide);
+  const laterWrites = await readWritesSince(ensemble, lastCopied);
+  const hasNoLaterWrites = laterWrites.state === "absent";
+  if (hasNoLaterWrites) return [];
+  // Logs that cannot be read may have writes, and so normally cause a refusal. The exception is a rollback that has recorded no last
+  // copied transaction: it could not read these logs either, and has run only because the operator accepted their loss.
+  const isLossAccepted = laterWrites.state === "unknown" && !lastCopied;
   if (isLossAccepted) return [];
-  return [
-    {
-      code: "writes-would-be-removed",
-      where: formatServers(ensemble),
-      message:
-        `there are ${formatStrayWrites(writes, side)}. ` +
-        "The other ensemble lacks any such writes, and removeData leaves no copy.",
-      fix: "Nothing was removed. Set removeData: false. If you have rolled back, also set active: source. Run pulumi up, and then pulumi destroy, which now leaves the data on the hosts.",
-    },
-  ];
+  return [writesWouldBeRemovedProblem(ensemble, formatStrayWrites(laterWrites, abandonedSide))];
 }
 
 /** Finds the finished move that began last, among those of all migrations. */
@@ -53,8 +49,18 @@ function findLatestMove(histories: readonly History[]): { history: History; move
   return lastMoves.sort((a, b) => b.move.begun.localeCompare(a.move.begun))[0];
 }
 
-/** Compares addresses, because hosts may have been renamed since. */
+/** Whether the move has stopped any of these servers for good. Compares addresses, because hosts may have been renamed since. */
 function hasAbandoned(move: Plan, { servers }: Ensemble): boolean {
-  const retired = listRetiredHosts(move).map((name) => move.members?.[name]);
-  return servers.some(({ address }) => retired.includes(address));
+  const addressesByName = move.members ?? {};
+  const stoppedAddresses = listRetiredHosts(move).map((name) => addressesByName[name]);
+  return servers.some(({ address }) => stoppedAddresses.includes(address));
 }
+
+const writesWouldBeRemovedProblem = defineProblem(
+  "writes-would-be-removed",
+  (ensemble: Ensemble, writes: string) => ({
+    where: formatServers(ensemble),
+    message: `there are ${writes}. The other ensemble lacks any such writes, and removeData leaves no copy.`,
+    fix: "Nothing was removed. Set removeData: false. If you have rolled back, also set active: source. Run pulumi up, and then pulumi destroy, which now leaves the data on the hosts.",
+  }),
+);

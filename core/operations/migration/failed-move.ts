@@ -1,16 +1,20 @@
 /**
  * Decides what happens when a move fails while its session still holds the lock. Normally the move is undone, so that the ensemble
- * which served before serves again (`undo-failed-move.ts`). In the following cases nothing is undone. The first row that applies decides.
+ * which served before serves again (`undo-failed-move.ts`). In the following cases it is not. The first row that applies decides.
  *
- * | case                                                   | why it is not undone                                             |
- * | ------------------------------------------------------ | ---------------------------------------------------------------- |
- * | a bug, or a lost lock                                  | this session must not go on; `runOperation` ends any write pause |
- * | an undo is known to be futile                          | see {@link findObstacleToUndo}                                   |
- * | the journal has no unfinished move                     | there is nothing to undo                                         |
- * | the commit has begun                                   | clients may have written to the destination                      |
- * | a rollback has got halfway, and was merely interrupted | the operator still needs it, and the next command continues it   |
+ * | case                               | why it is not undone here                     | who goes on                          |
+ * | ---------------------------------- | --------------------------------------------- | ------------------------------------ |
+ * | a bug, or a lost lock              | this session must not go on                   | `runOperation` ends any write pause  |
+ * | `CannotUndo`                       | an undo has just found it too late            | `activateSide` finishes the move     |
+ * | `FollowerNotRestarted`             | an undo would repeat the failed start command | the operator                         |
+ * | `PinNotReleased`                   | this session cannot reach the pinned servers  | `runOperation` reconnects and undoes |
+ * | the journal has no unfinished move | there is nothing to undo                      | nobody                               |
+ * | `DestinationNotOpened`             | the commit has begun, but let no client in    | a recovery may take the commit back  |
+ * | the commit has begun otherwise     | clients may have written to the destination   | a recovery or `up` finishes the move |
+ * | a rollback has failed halfway      | the operator still needs the rollback         | the next command continues it        |
  *
- * In every case the move ends with an error, which tells the operator the outcome (`move-errors.ts`).
+ * Whether or not the move was undone, this file throws. The callers in the last column recognize their case by the error's class.
+ * Any other error tells the operator the outcome (`move-errors.ts`).
  */
 import { MigrationError, Refusal } from "../../engine/errors";
 import { StepFailed } from "../../engine/execute";
@@ -27,8 +31,7 @@ import { createPastPointOfNoReturnError, createRollbackStoppedHalfwayError } fro
 import { undoFailedMove, type FailedMove } from "./undo-failed-move";
 
 type Decision =
-  | { readonly kind: "leave as it is"; readonly errorToThrow: Error }
-  | { readonly kind: "undo"; readonly move: FailedMove };
+  { readonly kind: "throw"; readonly error: Error } | { readonly kind: "undo"; readonly move: FailedMove };
 
 /**
  * Runs a move, and handles its failure as described above.
@@ -47,7 +50,7 @@ export async function withUndoOnFailure(
     if (isBug || isLockLost) throw error;
 
     const decision = await decideOnUndo(session, to, error);
-    if (decision.kind === "leave as it is") throw decision.errorToThrow;
+    if (decision.kind === "throw") throw decision.error;
     const errorWithOutcome = await undoFailedMove(session, decision.move);
     throw errorWithOutcome;
   }
@@ -59,46 +62,33 @@ async function decideOnUndo(
   to: ActiveSide,
   error: MigrationError,
 ): Promise<Decision> {
-  const obstacle = findObstacleToUndo(error);
-  if (obstacle) return leaveAsItIs(obstacle);
+  const { cause } = error;
+  // Resuming an interrupted move may begin with an undo, in order to start over. That undo is where `CannotUndo` comes from.
+  if (error instanceof CannotUndo) return { kind: "throw", error };
+  // The rehearsal has restarted a follower of the source, and the follower has not come back.
+  if (cause instanceof FollowerNotRestarted) return { kind: "throw", error: cause };
+  // An aborted cutover could not reach the servers that it has pinned, and a session does not dial a host again.
+  if (cause instanceof PinNotReleased) return { kind: "throw", error: cause };
 
-  const { unfinishedMove: move } = await session.readHistory();
-  if (!move) return leaveAsItIs(error);
-  const { run, state } = move;
+  const { unfinishedMove } = await session.readHistory();
+  if (!unfinishedMove) return { kind: "throw", error };
+  const { run, state } = unfinishedMove;
 
-  // The commit has begun, but too few servers have opened, so no client was sent to the destination. `settle-cutover.ts` catches
-  // this error, and may still take the commit back.
-  if (error.cause instanceof DestinationNotOpened) return leaveAsItIs(error.cause);
-  if (canOnlyBeFinished(state)) return leaveAsItIs(createPastPointOfNoReturnError(error, to));
+  // The commit has opened too few of the destination's servers for a quorum.
+  if (cause instanceof DestinationNotOpened) return { kind: "throw", error: cause };
+  if (hasCommitBegun(state)) return { kind: "throw", error: createPastPointOfNoReturnError(error, to) };
 
   // A rollback that was refused is undone even halfway, because continuing it would only be refused again.
-  const isInterruptedRollback = to === "source" && !isRefusal(error);
-  if (isInterruptedRollback && isHalfway(state))
-    return leaveAsItIs(createRollbackStoppedHalfwayError(error, state));
+  const isRollbackWorthContinuing = to === "source" && !isRefusal(error) && isHalfway(state);
+  if (isRollbackWorthContinuing)
+    return { kind: "throw", error: createRollbackStoppedHalfwayError(error, state) };
 
   return { kind: "undo", move: { run, state, to, error } };
 }
 
-function leaveAsItIs(errorToThrow: Error): Decision {
-  return { kind: "leave as it is", errorToThrow };
-}
-
-/** Returns the error, or its cause, if that shows that an undo cannot succeed in this session. */
-function findObstacleToUndo(error: MigrationError): Error | undefined {
-  // Resuming an interrupted move may begin with an undo, in order to start over. That undo has found the move past its point of no
-  // return. `activateSide` catches this error, and finishes the move instead.
-  if (error instanceof CannotUndo) return error;
-  // The follower that the rehearsal has restarted did not come back. An undo would only repeat the same start command.
-  if (error.cause instanceof FollowerNotRestarted) return error.cause;
-  // An aborted cutover could not reach the servers that it has pinned, and this session does not dial them again. `runOperation`
-  // undoes the move afterwards, over new connections.
-  if (error.cause instanceof PinNotReleased) return error.cause;
-  return undefined;
-}
-
-function canOnlyBeFinished(state: MoveState): boolean {
-  const actionOfNextUp = MOVE_STATES[state].up;
-  return actionOfNextUp === "finish";
+/** From the beginning of the commit on, all that `pulumi up` may do with a move is to finish it. */
+function hasCommitBegun(state: MoveState): boolean {
+  return MOVE_STATES[state].up === "finish";
 }
 
 /** Whether a check has refused to go on, which a retry cannot fix. */

@@ -7,16 +7,17 @@
  *
  * The first row that applies decides:
  *
- * | kind of failure      | what happens                                                                 | resulting error         |
- * | -------------------- | ---------------------------------------------------------------------------- | ----------------------- |
- * | `bug`                | if the operation may have paused writes, a background process recovers       | the same                |
- * | `ensemble claimed`   | the terminal says nothing about writes, which another migration now controls | the same                |
- * | `journal not opened` | nothing, because the operation cannot have changed anything                  | the same                |
- * | `cutover unfinished` | this process recovers, and checks whether clients can write                  | adds how that has ended |
- * | `other`              | this process checks whether clients can write                                | the same                |
+ * | kind of failure      | when                                        | what happens                                            |
+ * | -------------------- | ------------------------------------------- | ------------------------------------------------------- |
+ * | `bug`                | the error is unexpected                     | a background process ends any pause that it caused      |
+ * | `ensemble claimed`   | another migration controls the ensemble     | the exit message is left out                            |
+ * | `journal not opened` | the operation has changed nothing           | nothing                                                 |
+ * | `cutover unfinished` | there is a pause for this operation to end  | this process recovers, and adds the result to the error |
+ * | `other`              | there is no pause, or it is not ours to end | a background process waits for hosts that were down     |
  *
- * In the last two rows, the check may show that another run has continued the migration meanwhile. The error's advice is then out
- * of date, so the error is replaced with `run-overtaken`.
+ * The _exit message_ is the last output of a failed `pulumi up`, and says whether clients can write. In the last two rows,
+ * `observeAfterFailure` reads the servers and the journal once more for that message. The journal may show that another run has
+ * continued the migration meanwhile. The error's advice is then out of date, so the error is replaced with `run-overtaken`.
  *
  * The hosts may be unreachable now, so the kind of failure is read from the _known journal_: the copy of the journal that this
  * process keeps in memory.
@@ -33,7 +34,7 @@ import { handOverMissedHosts } from "./missed-hosts";
 import { recoverAfterFailure } from "./recover-after-failure";
 import { isCutoverUnfinished } from "./recovery-attempt";
 import { isAccessFailure } from "./retryable-failures";
-import { checkWritesForExitMessage, omitWritesFromExitMessage } from "./writes-after-failure";
+import { observeAfterFailure, omitWritesFromExitMessage, type OtherRun } from "./writes-after-failure";
 
 interface FailedOperation {
   readonly args: MigrationArgs;
@@ -107,12 +108,10 @@ async function concludeUnfinishedCutover(
   error: MigrationError,
 ): Promise<MigrationError> {
   const errorWithOutcome = await recoverAfterFailure(args, recoveryProcess, error);
-  const { otherRun } = await checkWritesForExitMessage(args, recoveryProcess.caller);
-
-  if (error instanceof LockLost && otherRun.hasWrittenToJournal) return createOvertakenError();
+  const { otherRun } = await observeAfterFailure(args, recoveryProcess.caller);
   // The lock was free between the failure and the recovery, so another run may have come between even if no lock was lost.
-  if (otherRun.hasMadeLatestPlan) return createOvertakenError();
-  return errorWithOutcome;
+  const wasOvertaken = wasLockTakenOver(error, otherRun) || otherRun.hasMadeLatestPlan;
+  return wasOvertaken ? createOvertakenError() : errorWithOutcome;
 }
 
 async function concludeOtherFailure(
@@ -121,10 +120,13 @@ async function concludeOtherFailure(
 ): Promise<MigrationError> {
   // A cutover may have ended before the failure, while a minority of the hosts was down. A background process waits for those hosts.
   await handOverMissedHosts(args, recoveryProcess);
-  const { otherRun } = await checkWritesForExitMessage(args, recoveryProcess.caller);
+  const { otherRun } = await observeAfterFailure(args, recoveryProcess.caller);
+  return wasLockTakenOver(error, otherRun) ? createOvertakenError() : error;
+}
 
-  if (error instanceof LockLost && otherRun.hasWrittenToJournal) return createOvertakenError();
-  return error;
+/** A lock can be lost to a mere network failure. Only entries of another run in the journal show that somebody has taken over. */
+function wasLockTakenOver(error: MigrationError, otherRun: OtherRun): boolean {
+  return error instanceof LockLost && otherRun.hasWrittenToJournal;
 }
 
 /** This error does not advise `pulumi up`, because this run's configuration may reverse what the other run has done. */

@@ -2,8 +2,8 @@
  * `pulumi-zookeeper status` for a migration: which side serves, and what is wrong with the servers, the forwarding and the
  * consumers. Changes nothing, and takes no lock. The parts of the status are observed and formatted in `status/`.
  *
- * `args.finalized` is what the stack asks for, and decides which hosts are contacted. `history.finalized` is what has happened, and
- * is what the status reports.
+ * The arguments come from Pulumi's state, which has `finalized: true` only once finalizing has succeeded. So that argument is taken
+ * as a fact, and the old hosts, which may be gone by then, are not contacted.
  */
 import { listHostNames } from "../../arguments/hosts";
 import { askEach, selectConfirmed } from "../../engine/ask";
@@ -35,7 +35,7 @@ import { observeKeptCopies } from "../ensemble/kept-copies";
 import { listContactedSides } from "./status-without-journal";
 import { observeConsumers } from "./status/consumers";
 import { findWorstLevel, type MigrationStatus } from "./status/result";
-import { observeOldHosts, observeRollback } from "./status/rollback";
+import { checkRollbackFully, checkRollbackReadOnly } from "./status/rollback";
 import { observeRunning } from "./status/running";
 import { observeFinalizedServers, observeServersStatus } from "./status/servers";
 
@@ -52,20 +52,25 @@ export function observeStatus(args: MigrationArgs, options: StatusOptions = {}):
       readContext(runtime, args),
       findLockHolder(journalHosts, options),
     ]);
-    // A standby holds the lock for days, and changes nothing that clients notice, so it does not count as a running
-    // operation. The exception is its rehearsal, which restarts a follower, and during which the journal shows a
-    // pending move.
-    if (lock && (lock.rank === "command" || context.history.pendingMove))
-      return observeRunning(context, lock, options);
+    if (lock && isChangingHosts(lock.rank, context.history)) return observeRunning(context, lock, options);
 
     await requireMovesJournaled(context);
     const status = await observeAtRest(context, options);
     if (status.level === "ok") return status;
-    // The findings may be the work of a run that has begun meanwhile.
+
+    // The findings may be the work of a command that has begun meanwhile. The journal was read before that, so only the lock can tell.
     const laterLock = await findLockHolder(journalHosts, options);
     if (laterLock?.rank !== "command") return status;
     return observeRunning(await readContext(runtime, args), laterLock, options);
   });
+}
+
+/**
+ * Whether the holder of the lock is changing the hosts. An operator's command always counts. A recovery or a standby counts only while
+ * a move is half done, because a standby holds the lock for days, and affects clients only while its rehearsal restarts a follower.
+ */
+function isChangingHosts(lockRank: string | undefined, history: History): boolean {
+  return lockRank === "command" || history.pendingMove !== undefined;
 }
 
 async function readContext(runtime: RuntimeContext, args: MigrationArgs): Promise<MigrationContext> {
@@ -75,7 +80,7 @@ async function readContext(runtime: RuntimeContext, args: MigrationArgs): Promis
   return { runtime, args, history };
 }
 
-/** Reads the journal from the target's hosts only, because the old hosts may be gone. */
+/** Reads the journal from the target's hosts only. The caller knows that the migration is finalized, whatever those copies say. */
 export async function readFinalizedHistory(runtime: RuntimeContext, args: MigrationArgs): Promise<History> {
   const entries = await readJournal(runtime, listHostNames(args.target.hosts));
   return { ...toHistory(entries, args), active: "target", finalized: true };
@@ -87,38 +92,34 @@ async function observeAtRest(
   { checksRollback }: StatusOptions,
 ): Promise<MigrationStatus> {
   const { args, history } = context;
-  // Without conflicts, `problems` has only the hosts on which the other migrations' journals could not be read.
-  const { conflicts, problems: unreadClaims } = await observeClaims(context);
-  if (conflicts.length > 0) return describeClaimConflicts(history, conflicts);
+  const claims = await observeClaims(context);
+  if (claims.conflicts.length > 0) return describeClaimConflicts(history, claims.conflicts);
+  // There is no conflict, so any problem is a host on which the other migrations' journals could not be read.
+  const claimFindings = claims.problems.map((problem) => toFinding("unknown", problem));
 
-  const [serversStatus, consumerFindings, keptCopies, oldHostsStatus, slowExpiry] = await Promise.all([
+  const [serversStatus, consumerFindings, keptCopies, readOnlyRollback, slowExpiry] = await Promise.all([
     args.finalized ? observeFinalizedServers(context) : observeServersStatus(context),
     observeConsumers(context),
     observeKeptCopies(listContactedServers(context)),
-    checksRollback ? { findings: [] } : observeOldHosts(context),
+    checksRollback ? undefined : checkRollbackReadOnly(context),
     listServersWithSlowExpiry(context),
   ]);
-  // The full checks of a rollback replace the quick look at the old hosts. They come last, because the other observations would
-  // mistake their trials for the state of the hosts.
-  const rollbackStatus = checksRollback ? await observeRollback(context) : oldHostsStatus;
+  // The full check runs alone, because the other observations would mistake its trials for the state of the hosts.
+  const { rollback, findings: rollbackFindings } = readOnlyRollback ?? (await checkRollbackFully(context));
+  const { findings: serverFindings, ...serverDetails } = serversStatus;
 
-  const findings = [
-    ...consumerFindings,
-    ...serversStatus.findings,
-    ...rollbackStatus.findings,
-    ...unreadClaims.map((problem) => toFinding("unknown", problem)),
-  ];
+  const findings = [...consumerFindings, ...serverFindings, ...rollbackFindings, ...claimFindings];
   return {
     level: findWorstLevel(findings),
     active: findServingSide(history),
     finalized: history.finalized,
     state: readRecordedState(context),
-    ...serversStatus, // Adds `serving`, `servers`, and the details of the forwarding, the standby and the target.
-    ...rollbackStatus, // Adds `rollback`, after the full checks.
+    ...serverDetails,
+    findings,
+    ...(rollback && { rollback }),
     keptCopies,
     ...(slowExpiry.length > 0 && { slowExpiry }),
     pauses: listLastPauses(history),
-    findings, // Replaces the findings of the two parts above, which it includes.
   };
 }
 

@@ -1,12 +1,22 @@
 /**
- * The errors with which a failed move ends, after `failed-move.ts` has undone it or has decided not to. Each error has three parts:
+ * The errors with which a failed move ends, after `failed-move.ts` has undone it or has decided not to. The last two are for the
+ * automatic rollback that follows a failed repointing. Each error has three parts:
  * - `facts` say what has failed, and which side has the data now.
  * - `advice` names the commands that lead out, and is printed after the facts.
- * - `cause` is the original failure. If the move has left writes paused, `runOperation` goes on to end that pause. The facts and the
- *   advice are then out of date, so only the cause is printed.
+ * - `cause` says only what has failed. If the move has left writes paused, `runOperation` goes on to end that pause. The facts and the
+ *   advice are then out of date, so the cause is printed alone. If two things have failed, the cause must therefore name both.
  *
- * In an `advise` template, a constant such as `UP` prints a command, and `OR` marks where an alternative begins, without printing
- * anything. Tests use these markers to carry out the advice. Every error here has a row in docs/internals/recovery-advice.md.
+ * An `advise` template is text with markers, which tests use to carry out the advice:
+ *
+ * | marker                       | prints                                        |
+ * | ---------------------------- | --------------------------------------------- |
+ * | `UP`, `SAME_COMMAND`         | that command                                  |
+ * | `activate(side)`             | the command that makes this side active       |
+ * | `setting(name, value)`       | `name: value`                                 |
+ * | `withWording(marker, words)` | the words, instead of the marker's usual text |
+ * | `OR`                         | nothing; an alternative begins here           |
+ *
+ * Every error here has a row in docs/internals/recovery-advice.md.
  */
 import { requiresDecision, RunFailedError } from "../../engine/advice";
 import { formatFailedUndo, MigrationError, type ErrorCode } from "../../engine/errors";
@@ -40,7 +50,7 @@ export interface UndoOutcome {
 /** What has become of the copy of the standby that the move has continued. `none` if the move began without a standby. */
 export type StandbyFate = "none" | "kept" | "discarded";
 
-/** A migration has failed, and was undone. The source keeps serving. */
+/** A move to the target has failed, and was undone. The source keeps serving. */
 export class MoveUndone extends RunFailedError {}
 
 /** A rollback has failed or was refused, and was undone. The target keeps serving. */
@@ -56,29 +66,35 @@ export class RollbackUndone extends RunFailedError {
 
 export function createMoveUndoneError({ cause, leftOvers, stillPaused, standby }: UndoOutcome): MoveUndone {
   const sentences = ["Nothing was moved: the source serves, with all its data."];
-  let advice = advise`Fix the cause and run ${UP} again.`;
-  if (stillPaused.length > 0) {
+  if (stillPaused.length > 0)
     sentences.push(`Still paused by a rollback that did not end: ${stillPaused.join(", ")}.`);
-    advice = advise`Retry: fix the cause and run ${UP} again. ${OR}Roll back: ${activate("source")} resumes them there.`;
-  }
   return new MoveUndone("move-undone", {
     facts: `${cause.message}\n${describeUndo(sentences, standby)}`,
-    advice: appendLeftOvers(advice, leftOvers),
+    advice: appendLeftOvers(adviseAfterUndoneMigration(stillPaused), leftOvers),
     cause,
   });
+}
+
+/** Paused consumers can write again once they are repointed: to the target by a retry, or to the source by activating it. */
+function adviseAfterUndoneMigration(pausedConsumers: readonly string[]): Advice {
+  if (pausedConsumers.length === 0) return advise`Fix the cause and run ${UP} again.`;
+  return advise`Retry: fix the cause and run ${UP} again. ${OR}Roll back: ${activate("source")} resumes them there.`;
 }
 
 export function createRollbackUndoneError(outcome: UndoOutcome): RollbackUndone {
   const { cause, leftOvers, stillPaused, hadPausedConsumers, standby } = outcome;
   const sentences = ["Nothing was moved: the target still serves, with all its data."];
-  let advice = advise`Fix the cause, and run ${SAME_COMMAND} again.`;
-  if (stillPaused.length > 0) {
-    const resume = advise`${UP} with ${setting("active", "target")} resumes them there.`;
-    advice = advise`Still paused since the move forward: ${stillPaused.join(", ")}; ${resume} ${OR}${advice}`;
-  }
   const facts = `${cause.message}\n${describeUndo(sentences, standby)}`;
-  const parts = { facts, advice: appendLeftOvers(advice, leftOvers), cause };
-  return new RollbackUndone("rollback-refused", parts, hadPausedConsumers);
+  const advice = appendLeftOvers(adviseAfterUndoneRollback(stillPaused), leftOvers);
+  return new RollbackUndone("rollback-refused", { facts, advice, cause }, hadPausedConsumers);
+}
+
+/** Paused consumers can write again once they are repointed: to the target by activating it, or to the source by a retry. */
+function adviseAfterUndoneRollback(pausedConsumers: readonly string[]): Advice {
+  const retry = advise`Fix the cause, and run ${SAME_COMMAND} again.`;
+  if (pausedConsumers.length === 0) return retry;
+  return advise`Still paused since the move forward: ${pausedConsumers.join(", ")};
+    ${UP} with ${setting("active", "target")} resumes them there. ${OR}${retry}`;
 }
 
 /** The error for a move that the operator has cancelled with Ctrl-C. */
@@ -106,22 +122,24 @@ export function createPastPointOfNoReturnError(cause: Error, to: ActiveSide): Ru
   });
 }
 
-/** The error for a failed move whose undo has failed too, or has found that the move is past its point of no return. */
+/** The error for a failed move whose undo has failed too. */
 export function createUndoFailedError(moveError: Error, undoError: Error, to: ActiveSide): RunFailedError {
-  if (undoError instanceof CannotUndo) {
-    const text = `${moveError.message}\n${undoError.message}`;
-    const bothFailures = new MigrationError(undoError.code, text, { cause: moveError });
-    return createPastPointOfNoReturnError(bothFailures, to);
-  }
+  if (undoError instanceof CannotUndo) return createTooLateToUndoError(moveError, undoError, to);
   const origin = getOppositeSide(to);
   const advice = advise`Fix that first. Then ${SAME_COMMAND} continues to the ${to}, and ${OR}${activate(origin)} stays on the ${origin}.`;
-  const bothFailuresText = formatFailedUndo(moveError, undoError.message);
+  const bothFailures = formatFailedUndo(moveError, undoError.message);
   return new RunFailedError("not-undone", {
-    facts: bothFailuresText,
+    facts: bothFailures,
     advice: unlessDecisionNeeded(undoError, advice),
-    // The cause may be printed alone (see the top of this file), so it names both failures too.
-    cause: replaceText(undoError, bothFailuresText),
+    cause: replaceText(undoError, bothFailures),
   });
+}
+
+/** The error for a failed move whose undo has found that the move is past its point of no return. */
+function createTooLateToUndoError(moveError: Error, undoError: CannotUndo, to: ActiveSide): RunFailedError {
+  const bothFailures = `${moveError.message}\n${undoError.message}`;
+  const cause = new MigrationError(undoError.code, bothFailures, { cause: moveError });
+  return createPastPointOfNoReturnError(cause, to);
 }
 
 /** The error for a rollback that has failed halfway, and was left as it is for the next command to continue. */
@@ -129,9 +147,10 @@ export function createRollbackStoppedHalfwayError(cause: Error, state: MoveState
   const sentences = ["The rollback has stopped halfway."];
   if (state === "consumers paused")
     sentences.push("The consumers stay paused, so they cannot write, but nothing is lost.");
-  const goOn = advise`Repeating ${withWording(SAME_COMMAND, "the command")} continues the rollback`;
-  const turnBack = advise`${UP} with ${setting("active", "target")} makes the target serve again, even if a host is gone for good`;
-  const advice = advise`${goOn}; ${OR}${turnBack}; then rolling back is planned without it.`;
+  // The last clause is about the host that is gone: once the target serves again, a new rollback is planned without that host.
+  const advice = advise`Repeating ${withWording(SAME_COMMAND, "the command")} continues the rollback;
+    ${OR}${UP} with ${setting("active", "target")} makes the target serve again, even if a host is gone for good;
+    then rolling back is planned without it.`;
   return new RunFailedError("rollback-stopped-fenced", {
     facts: `${cause.message}\n${sentences.join(" ")}`,
     advice: unlessDecisionNeeded(cause, advice),
@@ -152,15 +171,16 @@ export function createRolledBackError(cause: Error): RunFailedError {
 
 /** The error for a failed repointing whose automatic rollback has failed too. */
 export function createRollbackFailedError(repointError: Error, rollbackError: Error): RunFailedError {
-  const opening = `${getCauseMessage(repointError)}\nRolling back, as onFailure: rollBack asks for, failed too:`;
-  // The rollback's own advice is left out. It says to repeat the command, but the arguments still say `active: target`.
-  const reason = rollbackError instanceof RunFailedError ? rollbackError.facts : rollbackError.message;
-  // The cause may be printed alone (see the top of this file), so it names both failures too.
-  const bothFailuresText = `${opening} ${getCauseMessage(rollbackError)}`;
+  const describeBothFailures = (rollbackText: string) =>
+    `${getCauseMessage(repointError)}\nRolling back, as onFailure: rollBack asks for, failed too: ${rollbackText}`;
+  // Our facts quote the rollback's facts, and our cause quotes its cause. Its advice is left out: it says to repeat the command, but
+  // the arguments still say `active: target`.
+  const rollbackFacts = rollbackError instanceof RunFailedError ? rollbackError.facts : rollbackError.message;
+  const causeText = describeBothFailures(getCauseMessage(rollbackError));
   return new RunFailedError("not-rolled-back", {
-    facts: `${opening} ${reason}\nConsumers may still be paused, and unable to write.`,
+    facts: `${describeBothFailures(rollbackFacts)}\nConsumers may still be paused, and unable to write.`,
     advice: advise`Fix the cause. Then resume the rollback: ${activate("source")}. ${OR}Or try the target again: ${UP}.`,
-    cause: new MigrationError("automatic-rollback-failed", bothFailuresText, { cause: repointError }),
+    cause: new MigrationError("automatic-rollback-failed", causeText, { cause: repointError }),
   });
 }
 

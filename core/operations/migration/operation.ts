@@ -19,7 +19,12 @@ import { RecoveryProcess } from "../../migration/session/recovery-process";
 import { listPausedConsumers } from "../../migration/state/context";
 import { handleFailedOperation } from "./failed-operation";
 import { withKnownHistory } from "./known-journal";
-import { endDutyAfterFailure, endDutyAfterSuccess, inheritEarlierPause, noteFailure } from "./recovery-duty";
+import {
+  guardEarlierPause,
+  prepareToRecover,
+  settleDutyAfterFailure,
+  settleDutyAfterSuccess,
+} from "./recovery-duty";
 import { showPausedConsumers, trackPausesInStatusLine } from "./show-paused-consumers";
 
 /** Receives the operation's log lines and progress. */
@@ -64,9 +69,9 @@ export async function runOperation<Result>(
   try {
     result = await actUnderLock(args, recoveryProcess, operation);
   } catch (error) {
-    noteFailure(args, recoveryProcess, { error, began });
+    prepareToRecover(args, recoveryProcess, { error, began });
     const finalError = await handleFailedOperation({ args, recoveryProcess, error });
-    endDutyAfterFailure(recoveryProcess, error);
+    settleDutyAfterFailure(recoveryProcess, error);
     if (writesReports && finalError instanceof MigrationError) {
       await writeReport(reportOptions, { error: finalError.message, since: began });
       logFailure(args, finalError);
@@ -74,7 +79,7 @@ export async function runOperation<Result>(
     throw finalError;
   }
 
-  await endDutyAfterSuccess(args, recoveryProcess);
+  await settleDutyAfterSuccess(args, recoveryProcess);
   if (!writesReports || operation.skipsReport?.(result)) return { result };
   return { result, report: await writeReport(reportOptions) };
 }
@@ -93,7 +98,7 @@ function actUnderLock<Result>(
   // The session reports its progress through the recovery process, which thus learns when a write pause is near.
   return withMigrationSession(args, recoveryProcess.caller, async (session) => {
     const { isAnyPaused } = await refreshPausedConsumers(args);
-    if (isAnyPaused) await inheritEarlierPause(session, recoveryProcess, { destroys });
+    if (isAnyPaused) await guardEarlierPause(session, recoveryProcess, { destroys });
 
     const result = await act(session);
     await refreshPausedConsumers(args);

@@ -8,8 +8,8 @@
  * 5. Run the slow checks, which read the source's data.
  * 6. Describe the plan.
  *
- * The problems of steps 2 and 4, and those of the installation, are returned, and get a page instead of the plan's. Steps 1 and 5
- * throw theirs as a `Refusal`, without a page.
+ * A refusal takes one of two forms. The problems of steps 2 to 4 are returned, and are also written to a page, together with the route
+ * and the installation. The functions of steps 1 and 5 are shared with other commands and throw a `Refusal`, so there is no page then.
  */
 import { ask, assumeIfUnknown } from "../../engine/ask";
 import { mergeProblems, Refusal, type Problem } from "../../engine/errors";
@@ -53,7 +53,9 @@ interface CheckedMigration {
 }
 
 export async function previewNewMigration(context: PreviewContext, caller: Caller): Promise<Preview> {
+  // The caller has already checked whether the target can be installed, and passes the result as `installProblems`.
   const { runtime, args, installProblems = [] } = context;
+  // Steps 1 to 3.
   await tryHostPrerequisites(runtime);
   const prepared = await prepareMigration({ ...context, progress: caller }, "preview", context.reviewed);
   const install = isManaged(args.target) ? await reviewEnsemble(args.target, { isTarget: true }) : undefined;
@@ -61,26 +63,24 @@ export async function previewNewMigration(context: PreviewContext, caller: Calle
     const moveProblems = await listPreflightProblems(context, prepared);
     return describeRefusal(context, { migration: prepared, install, moveProblems }, caller);
   }
-
   const migration = { ...prepared, plan: prepared.plan };
-  const checkSteps = await runCheckSteps(context, migration.plan, {
+
+  // Steps 4 and 5. The slow checks run even if a check step has failed, so that one preview shows everything that must be fixed. If
+  // they throw, their refusal includes the check steps' problems. Otherwise those problems are returned below.
+  const { problems: moveProblems, leftToUp: checksLeftToUp } = await runCheckSteps(context, migration.plan, {
     isInstallPending: async () => hasInstallWork(install),
   });
-  // The slow checks run even if a check step has failed, so that one preview shows everything that must be fixed.
-  const inspection = await inspectOrRefuse(migration, checkSteps.problems);
-  if (checkSteps.problems.length > 0 || installProblems.length > 0)
-    return describeRefusal(context, { migration, install, moveProblems: checkSteps.problems }, caller);
+  const inspection = await runSlowChecksAndCollectFacts(migration, moveProblems);
+  if (moveProblems.length > 0 || installProblems.length > 0)
+    return describeRefusal(context, { migration, install, moveProblems }, caller);
 
-  return describePlan(
-    context,
-    { migration, install, inspection, checksLeftToUp: checkSteps.leftToUp },
-    caller,
-  );
+  // Step 6.
+  return describePlan(context, { migration, install, inspection, checksLeftToUp }, caller);
 }
 
 /**
- * Before the first move, the problems of the slow checks are added, so that the operator sees all problems at once. A later preview
- * may be needed urgently to end an outage, so it skips the slow checks.
+ * Lists the problems of step 2, which leave no plan. Before the first move, the slow checks of step 5 run all the same, so that the
+ * operator sees all problems at once. A later preview may be needed urgently to end an outage, so it skips them.
  */
 async function listPreflightProblems(
   context: PreviewContext,
@@ -99,10 +99,13 @@ function hasInstallWork(install: InstallReview): boolean {
 }
 
 /**
- * Runs the slow checks, and collects the facts that the description of the plan needs.
+ * `inspectMigration` calls {@link runSlowChecks}, and then collects the facts that the description of the plan needs.
  * @throws Refusal if a slow check fails, with its problems and `checkStepProblems`
  */
-async function inspectOrRefuse(migration: PlannedMigration, checkStepProblems: readonly Problem[]) {
+async function runSlowChecksAndCollectFacts(
+  migration: PlannedMigration,
+  checkStepProblems: readonly Problem[],
+) {
   try {
     return await inspectMigration(migration);
   } catch (error) {
@@ -124,36 +127,32 @@ async function describeRefusal(
 
 async function describePlan(
   context: PreviewContext,
-  { migration, install, inspection, checksLeftToUp }: CheckedMigration,
+  checked: CheckedMigration,
   caller: Caller,
 ): Promise<Preview> {
+  const { migration, install, inspection, checksLeftToUp } = checked;
   const { runtime, args } = context;
   const { route, forwarding, consumers, plan } = migration;
-  // `review` describes the move in full, and `brief` has what the terminal summary shows besides.
+  // `review` describes the move in full. `brief` has the short texts for the terminal, the expected pause, and the connected clients.
   const review = buildReview(migration, inspection);
   const brief = buildBrief(migration, inspection);
   // What the preview has decided for the arguments that are `auto`. `up` keeps these choices.
   const chosen = { strategy: isAutoStrategy(args) ? route.strategy : undefined, forwarding };
-  const linkSpeed = await measureLinkForPause(runtime, migration);
 
-  const pageAndSummary = await writePlanPage(
-    {
-      args,
-      chosen,
-      route,
-      install,
-      plan,
-      review,
-      brief,
-      consumers,
-      leftToUp: checksLeftToUp,
-      expectedPause: brief.pauseEstimate,
-      link: linkSpeed,
-      clients: brief,
-    },
-    caller,
-  );
-  const summary = [...pageAndSummary.summary, ...(await describeContinuedStandby(context))];
-  // A preview's `plan` holds the description with which `up` compares its own, and not the steps to run.
-  return { plan: review, chosen, ...pageAndSummary, summary };
+  const move = { args, chosen, route, install, plan, review, brief, consumers, leftToUp: checksLeftToUp };
+  // The page takes the measurements separately, because a rollback has them too, but has no `brief`.
+  const measurements = {
+    expectedPause: brief.pauseEstimate,
+    link: await measureLinkForPause(runtime, migration),
+    clients: brief,
+  };
+  const written = await writePlanPage({ ...move, ...measurements }, caller);
+  const standbyRows = await describeContinuedStandby(context);
+  return {
+    // A preview's `plan` holds the description with which `up` compares its own, and not the steps to run.
+    plan: review,
+    chosen,
+    summary: [...written.summary, ...standbyRows],
+    page: written.page,
+  };
 }

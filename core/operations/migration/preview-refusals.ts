@@ -1,8 +1,8 @@
 /**
  * The checks that a migration's preview makes before it describes any action. The first check that finds problems ends the preview.
  *
- * Most checks are those of `pulumi up` (`checks.ts`), and throw a `Refusal` as they do there. The two that only the preview makes, the
- * functions `list…Problems` below, return their problems.
+ * The checks from `checks.ts` are shared with `pulumi up`, and throw a `Refusal` as they do there. The two that only the preview makes,
+ * {@link listRetirementProblems} and {@link listSplitBrainProblems}, return their problems.
  */
 import type { Problem } from "../../engine/errors";
 import type { Plan } from "../../engine/step";
@@ -27,22 +27,33 @@ type Verdict =
 
 /** Also plans the deferred steps, because one of the checks depends on whether there are any. */
 export async function checkWork(context: PreviewContext, actions: readonly Action[]): Promise<Verdict> {
-  // 1. The arguments must agree with Pulumi's state, with other migrations on the same hosts, and with the journal.
-  // If Pulumi's state has the data on the source, declaring its hosts gone for good (retired) needs consent.
-  const retirementProblems = checkRetiringSourceWithData(context, context.storedOnSource);
+  // 1. Old hosts may be given up only if Pulumi's state has the data elsewhere.
+  const retirementProblems = listRetirementProblems(context);
   if (retirementProblems.length > 0) return { kind: "refused", problems: retirementProblems };
+
+  // 2. No other migration may have claimed the ensembles.
   await requireOwnEnsembles(context);
+
+  // 3. The arguments must agree with the journal.
   await checkMigration(context);
 
-  // 2. Only one ensemble may accept clients.
+  // 4. Only one ensemble may accept clients.
   const work = { actions, deferred: await planDeferred(context) };
   const splitBrainProblems = await listSplitBrainProblems(context, work);
   if (splitBrainProblems.length > 0) return { kind: "refused", problems: splitBrainProblems };
 
-  // 3. The hosts must be fit for the actions.
+  // 5. The hosts must be fit for the actions.
   await checkBeforeActions(context, actions);
   if (actions.some(({ kind }) => kind === "finalize")) await checkBeforeFinalize(context);
   return { kind: "passed", work };
+}
+
+/**
+ * The operator can _retire_ old hosts, that is, declare them gone for good. That needs consent if the last successful `pulumi up` has
+ * left the data on the source. `storedOnSource` is set in just that case, from Pulumi's state.
+ */
+function listRetirementProblems(context: PreviewContext): Problem[] {
+  return checkRetiringSourceWithData(context, context.storedOnSource);
 }
 
 /** Refuses if the ensemble that the last move has left behind accepts clients again. */

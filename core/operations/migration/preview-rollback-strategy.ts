@@ -2,8 +2,14 @@
  * Plans the rollback that a preview shows, and chooses its strategy.
  *
  * A live rollback relays every write through the machine that runs Pulumi. If that machine's link to the hosts is too slow for the
- * clients' rate of writes, the relay would never catch up. So the preview measures the link, and chooses a snapshot if need be. `up`
- * does not measure, and keeps the preview's choice.
+ * clients' rate of writes, the relay would never catch up, and the rollback has to copy a snapshot instead.
+ *
+ * This code runs twice for one rollback:
+ * 1. In the _full_ preview, which the operator reviews, it measures the link. If the link is too slow, it chooses a snapshot.
+ * 2. Just before `up`, it runs again without measuring, and gets the first run's choices as `reviewed`.
+ *
+ * Only a snapshot that the link has forced is binding. Otherwise no strategy is recorded as chosen, because a rollback may be urgent,
+ * and `up` must stay free to use whichever strategy works by then.
  */
 import { Refusal, type Problem } from "../../engine/errors";
 import { isAutoStrategy, type ReviewedChoices } from "../../migration/inputs/route";
@@ -24,9 +30,9 @@ export async function chooseRollback(context: PreviewContext): Promise<ChosenRol
   const planned = await planRollback(context, { reviewed });
   const linkProblems = await checkLinkIfNeeded(context, planned);
   if (linkProblems.length === 0) {
-    // A rollback may be urgent, so `up` stays free to use whichever strategy works by then. Only a snapshot that an earlier preview
-    // has chosen because of the link is passed on.
-    return { ...planned, chosen: { strategy: reviewed?.strategy, forwarding: planned.forwarding } };
+    // This is "snapshot" in the second run if the first run has found the link too slow, and otherwise undefined.
+    const strategyForcedEarlier = reviewed?.strategy;
+    return { ...planned, chosen: { strategy: strategyForcedEarlier, forwarding: planned.forwarding } };
   }
 
   if (!isAutoStrategy(args)) throw new Refusal(linkProblems);

@@ -8,7 +8,11 @@
  * | it has ended, but _missed_ hosts that were down, which may stay pinned or closed | runs their deferred steps, if they are back  |
  * | consumers are still _paused_                                                     | repoints them to the side that has the data  |
  *
- * An attempt does either the first or the second, and then the third.
+ * An attempt does either the first or the second, and then the third. It does as much as it can, but it has to achieve only its _goal_,
+ * which is that clients can write. So missed hosts may remain, if they are a minority and the caller does not await every host.
+ *
+ * If another process has planned a move or a repointing meanwhile, the paused consumers are left to that process, whose arguments may
+ * be newer. They are then not _resumable_ here, and resuming them is no part of the goal.
  */
 import type { Consent } from "../../engine/consent";
 import { MigrationError } from "../../engine/errors";
@@ -30,37 +34,36 @@ interface RecoveryGoal {
 
 /** The recovery of one cutover, which may take several attempts. */
 export class CutoverRecovery {
-  /** Whether any attempt so far has found work. */
-  hasFoundWork = false;
+  /** Whether any attempt so far has begun with the goal unmet. */
+  wasNeeded = false;
 
   constructor(private readonly goal: RecoveryGoal) {}
 
-  /** @throws MigrationError unless no work is left, and writes have resumed */
+  /** @throws MigrationError unless the goal is met, and writes have resumed */
   async attempt(session: MigrationSession): Promise<void> {
-    const hadWork = this.hasWork(await session.readContext());
-    if (hadWork) this.hasFoundWork = true;
+    const isNeeded = !this.isGoalMet(await session.readContext());
+    if (isNeeded) this.wasNeeded = true;
 
     const wasInterrupted = await settleInterruptedCutover(session, this.goal.rollbackConsent);
     if (!wasInterrupted) await completeOnMissedHosts(session);
     await resumePausedConsumers(session);
 
-    // The calls above throw if they cannot settle the cutover or repoint a consumer, but they skip hosts that are still
-    // down. So any work that is left now is on missed hosts.
+    // The calls above throw if they cannot settle the cutover or repoint a consumer, but they skip hosts that are still down. So only
+    // missed hosts can keep the goal unmet now.
     const context = await session.readContext();
-    if (this.hasWork(context)) throw createHostsMissedError(listMissedHosts(context));
+    if (!this.isGoalMet(context)) throw createHostsMissedError(listMissedHosts(context));
 
-    if (hadWork) {
-      // The attempt has changed servers or consumers, so a test write has to prove the result.
-      await requireWritesResumed(session, { sendsTestWrite: true });
-    } else if (listPausedConsumers(context).length > 0) {
-      // Consumers that are left to another process are no work for this recovery. But it must not report success while they are paused.
-      await requireWritesResumed(session, { sendsTestWrite: false });
-    }
+    // If the attempt had to restore writes, a test write has to prove the result.
+    if (isNeeded) return requireWritesResumed(session, { sendsTestWrite: true });
+    // Otherwise the recovery still must not report success while consumers are paused.
+    const areConsumersLeftToOtherProcess = listPausedConsumers(context).length > 0;
+    if (areConsumersLeftToOtherProcess) await requireWritesResumed(session, { sendsTestWrite: false });
   }
 
-  hasWork(context: MigrationContext): boolean {
-    if (isCutoverUnfinished(context)) return true;
-    return this.goal.awaitsEveryHost && listMissedHosts(context).length > 0;
+  /** Judges by the journal alone. */
+  isGoalMet(context: MigrationContext): boolean {
+    if (isCutoverUnfinished(context)) return false;
+    return !this.goal.awaitsEveryHost || listMissedHosts(context).length === 0;
   }
 }
 

@@ -1,12 +1,21 @@
 /**
- * Decides for how long the _recovery process_ stays on duty. That is a detached process which ends a write pause if this process dies.
+ * Decides for how long the _recovery process_ stays on duty. That is a detached process which waits, and ends a write pause if this
+ * process dies.
  *
  * A pause can outlast an operation. One `pulumi up` runs several operations in this process: first the move, which pauses the
  * consumers, and then one repointing for each consumer, which resumes it. Pulumi may be killed between any two of them. So the
  * recovery process keeps waiting from one operation to the next, until no repointing is due.
  *
- * `runOperation` calls these functions at the beginning and at the end of each operation. They ask the _known journal_, which is the
- * in-memory copy of the journal that the operations of this process share.
+ * `runOperation` calls these functions in each operation:
+ *
+ * | when                                          | function                 | effect                                           |
+ * | --------------------------------------------- | ------------------------ | ------------------------------------------------ |
+ * | at the start, if consumers are paused         | `guardEarlierPause`      | the recovery process goes on duty at once        |
+ * | after a success                               | `settleDutyAfterSuccess` | it is stopped, unless a repointing is due        |
+ * | after a failure, before this process recovers | `prepareToRecover`       | this operation may become liable for the pause   |
+ * | after a failure, once it has recovered        | `settleDutyAfterFailure` | it is stopped, unless another repointing follows |
+ *
+ * They ask the _known journal_, which is the in-memory copy of the journal that the operations of this process share.
  */
 import { adjustPoolTimeout } from "../../host/ssh/connection-pool";
 import type { MigrationArgs } from "../../migration/inputs/args";
@@ -20,8 +29,8 @@ import { handOverMissedHosts } from "./missed-hosts";
 import { listResumableConsumers } from "./resume-consumers";
 import { isAccessFailure } from "./retryable-failures";
 
-/** For an operation that finds consumers already paused: puts its recovery process on duty from the start. */
-export async function inheritEarlierPause(
+/** An earlier operation has paused consumers. If this process dies, its recovery process now resumes them. */
+export async function guardEarlierPause(
   session: MigrationSession,
   recoveryProcess: RecoveryProcess,
   { destroys }: { readonly destroys?: boolean },
@@ -33,7 +42,7 @@ export async function inheritEarlierPause(
 }
 
 /** Stops the recovery process, unless paused consumers still await their repointing. */
-export async function endDutyAfterSuccess(
+export async function settleDutyAfterSuccess(
   args: MigrationArgs,
   recoveryProcess: RecoveryProcess,
 ): Promise<void> {
@@ -46,16 +55,17 @@ export async function endDutyAfterSuccess(
   const mustStayOnDuty = isRepointingDue && !hasRepointingFailed;
   if (mustStayOnDuty) return;
 
-  // Hosts that were down during the cutover still need its last steps. A separate background process waits for those hosts.
+  // Hosts that were down during the cutover still need its last steps. This starts a new background process to wait for those
+  // hosts, which the `stop` below does not affect.
   await handOverMissedHosts(args, recoveryProcess);
   recoveryProcess.stop();
 }
 
 /**
- * Records what a failure means for the pause. Call this before deciding whether the failed operation has to recover.
+ * Updates the facts by which `failed-operation.ts` and the later operations decide who ends the pause.
  * @param failure.began when the operation began, in ISO 8601
  */
-export function noteFailure(
+export function prepareToRecover(
   args: MigrationArgs,
   recoveryProcess: RecoveryProcess,
   { error, began }: { readonly error: unknown; readonly began: string },
@@ -63,21 +73,25 @@ export function noteFailure(
   keepConnectionsForRepointing({ isRepointingDue: false });
   const journal = getKnownJournal(args);
   if (!journal) return;
+  if (hasRepointingFailedForGood(error)) journal.hasFailedRepointing = true;
 
-  // A repointing that an unreachable host or a lost lock has interrupted is worth repeating, and so does not count as failed.
-  // `endDutyAfterSuccess` reads this flag in the later operations.
-  if (error instanceof RepointFailed && !isAccessFailure(error)) journal.hasFailedRepointing = true;
-
-  // Suppose that an earlier command has left consumers paused, and its recovery process was still trying to resume them. That process
-  // gave up when it saw this operation's plan in the journal. So this operation now has to end that pause, although it did not cause it.
+  // An operation that fails normally has to end only a pause that it has caused itself. But suppose that an earlier command has left
+  // consumers paused, and its recovery process was still trying to resume them. That process gives up when it sees a new plan in the
+  // journal. So once this operation has planned a move, it has to end the earlier pause too.
   if (hasPlannedMoveSince(journal, began)) recoveryProcess.takeOverInheritedPause();
 }
 
+/** A repointing that an unreachable host or a lost lock has merely interrupted is worth repeating, and so does not count. */
+function hasRepointingFailedForGood(error: unknown): boolean {
+  return error instanceof RepointFailed && !isAccessFailure(error);
+}
+
 /** Stops the recovery process, unless another consumer's repointing still needs it. That repointing then stops it. */
-export function endDutyAfterFailure(recoveryProcess: RecoveryProcess, error: unknown): void {
-  const isOtherSessionRunningOrQueued = getProcessState().sessions.isBusy;
-  const mustStayOnDuty = error instanceof RepointFailed && isOtherSessionRunningOrQueued;
-  if (!mustStayOnDuty) recoveryProcess.stop();
+export function settleDutyAfterFailure(recoveryProcess: RecoveryProcess, error: unknown): void {
+  // Pulumi starts the consumers' repointings together, and their sessions take turns in one queue. So if a repointing has failed and
+  // that queue is still busy, another repointing is running or waiting.
+  const isOtherRepointingPending = error instanceof RepointFailed && getProcessState().sessions.isBusy;
+  if (!isOtherRepointingPending) recoveryProcess.stop();
 }
 
 /** While a repointing is due, idle SSH connections are kept longer, so that the pause does not include logging in again. */

@@ -1,19 +1,18 @@
 /**
- * Finishes or undoes a move whose cutover was interrupted, for `pulumi-zookeeper recover` and the unattended recovery. How far the
- * move had got gives one of three decisions:
+ * Finishes or undoes a move whose cutover was interrupted, for `pulumi-zookeeper recover` and the unattended recovery.
  *
- * - `finish`: its commit has begun, so the run is resumed.
- * - `undo`: its commit has not begun, so the run is undone.
- * - `finish or undo`: it is a _lossy rollback_, which gives up a broken target and restarts the source on its older data. It is finished
- *   if the operator's tokens still accept that loss, and undone if the target can serve all its data again.
+ * 1. If the move's commit has begun, but the hosts show that resuming it is unsafe and that it has let no client in, the commit is
+ *    _withdrawn_: the journal records it as never begun.
+ * 2. The journal then gives one of three decisions:
+ *    - `finish`: the commit has begun, so the run is resumed.
+ *    - `undo`: the commit has not begun, so the run is undone.
+ *    - `finish or undo`: the move is a _lossy rollback_, which gives up a broken target and restarts the source on its older data. It
+ *      is finished if the operator's tokens still accept that loss, and undone if the target can serve all its data again.
+ * 3. Acting on the decision can reveal that the opposite is needed. That is recorded in the journal, and all steps are repeated:
+ *    - Finishing fails because the destination cannot be opened, and never was open. The commit is withdrawn, so that it can be undone.
+ *    - An undo finds that clients have already written to the destination. The move can then only be finished.
  *
- * Acting on a decision can reveal that the opposite is needed. The decision is then _reversed_, and made again from the journal:
- *
- * - Finishing fails because the destination cannot be opened, and never was open. The commit is _withdrawn_, that is, recorded as
- *   never begun, so that the move can be undone.
- * - An undo finds that clients have already written to the destination. The move can then only be finished.
- *
- * These two findings exclude each other, so a decision is not reversed back and forth.
+ * These two findings exclude each other, so the repetition comes to an end.
  */
 import { isCausedBy } from "../../engine/advice";
 import type { Consent } from "../../engine/consent";
@@ -25,20 +24,21 @@ import { chooseResumeOrUndo } from "../../migration/prepare/interrupted-restart"
 import { checkResume } from "../../migration/session/check-run";
 import type { MigrationSession } from "../../migration/session/open";
 import { requireHostNamesUnchanged } from "../../migration/session/renamed-hosts";
+import type { MigrationContext } from "../../migration/state/context";
 import type { History } from "../../migration/state/history";
-import { decideRecovery, type RecoveryAction } from "../../migration/state/next-recovery";
+import { decideRecovery } from "../../migration/state/next-recovery";
 import type { OperationRun } from "../../migration/state/operation-run";
 import { DestinationNotOpened } from "../../zookeeper/steps/cutover/open-destination";
 import { withUndoOnFailure } from "./failed-move";
 import { undoToleratingDestinationFailures } from "./undo";
 import { withdrawUnsafeCommit, withdrawUnsafeCommitForRecovery } from "./withdraw-commit";
 
-type Outcome = "nothing interrupted" | "settled" | "reversed";
+type Outcome = "nothing interrupted" | "settled" | "decide again";
 
 type MoveRun = OperationRun<Move>;
 
 /**
- * A recovery's session has no tokens, and so accepts no loss.
+ * @param session a recovery's session, whose arguments have no `acceptLoss`, so that it accepts no loss
  * @param rollbackConsent the one exception: tokens with which a lossy rollback may be finished
  * @returns false if the journal has no interrupted cutover
  */
@@ -46,71 +46,67 @@ export async function settleInterruptedCutover(
   session: MigrationSession,
   rollbackConsent?: Consent,
 ): Promise<boolean> {
-  const noConsent = session.runtime.consent;
-  let outcome = await attemptToSettle(session, rollbackConsent ?? noConsent);
-  // After a reversal, the decision is `finish` or `undo`, and neither needs tokens.
-  while (outcome === "reversed") outcome = await attemptToSettle(session, noConsent);
+  const sessionConsent = session.runtime.consent;
+  let outcome = await attemptToSettle(session, rollbackConsent ?? sessionConsent);
+  // A repeated decision is `finish` or `undo`, and neither needs tokens.
+  while (outcome === "decide again") outcome = await attemptToSettle(session, sessionConsent);
   return outcome === "settled";
 }
 
 async function attemptToSettle(session: MigrationSession, rollbackConsent: Consent): Promise<Outcome> {
-  const decision = await decide(session);
-  if (!decision) return "nothing interrupted";
-  const { kind, run } = decision;
-  switch (kind) {
-    case "finish":
-      return finishOrReverse(session, run);
-    case "undo": {
-      const { history } = await session.readContext();
-      return reverseIfClientsHaveWritten(session, undoMove(session, run, history));
-    }
-    case "finish or undo":
-      return reverseIfClientsHaveWritten(session, settleLossyRollback(session, run, rollbackConsent));
+  const context = await session.readContext();
+  const firstDecision = decideRecovery(context);
+  if (!firstDecision) return "nothing interrupted";
+
+  await prepareToSettle(session, context, firstDecision.run);
+  // A withdrawal turns `finish` into `undo`, so the journal is asked again. Should it call for nothing now, the first decision stands.
+  const { kind, run } = decideRecovery(await session.readContext()) ?? firstDecision;
+  if (kind === "finish") return finishMove(session, run);
+
+  try {
+    if (kind === "undo") await undoMove(session, run, (await session.readContext()).history);
+    else await settleLossyRollback(session, run, rollbackConsent);
+    return "settled";
+  } catch (error) {
+    // An undo that finds clients' writes on the destination marks the move as past its point of no return, and throws `CannotUndo`.
+    if (!(error instanceof CannotUndo)) throw error;
+    session.progress.log(error.message);
+    return "decide again";
   }
 }
 
-/** Decides from the journal. But if the hosts show that an interrupted commit is unsafe to resume, that commit is withdrawn first. */
-async function decide(session: MigrationSession): Promise<RecoveryAction | undefined> {
-  const context = await session.readContext();
-  const recordedDecision = decideRecovery(context);
-  if (!recordedDecision) return undefined;
-  requireHostNamesUnchanged(recordedDecision.run, session.args);
+/**
+ * Checks the arguments, and then does step 1.
+ * @throws Refusal if the hosts were renamed or a consumer's edited commands are not trusted, or if a commit can neither be
+ *   resumed nor withdrawn
+ */
+async function prepareToSettle(
+  session: MigrationSession,
+  context: MigrationContext,
+  run: MoveRun,
+): Promise<void> {
+  requireHostNamesUnchanged(run, session.args);
   await requireEditedCommandsTrusted(context);
 
   // The interrupted run may have left servers pinned, and those never resume by themselves. With this flag, a process that is told to
   // exit gives the session some time to end the pause. The flag lasts until a commit clears it, or until the session ends.
   session.runtime.state.isInPinWindow = true;
 
-  await withdrawUnsafeCommitForRecovery(session, recordedDecision.run);
-  // A withdrawal turns `finish` into `undo`. It does not end the move, so there is still something to decide.
-  return decideRecovery(await session.readContext()) ?? recordedDecision;
+  await withdrawUnsafeCommitForRecovery(session, run);
 }
 
-async function finishOrReverse(session: MigrationSession, run: MoveRun): Promise<Outcome> {
+async function finishMove(session: MigrationSession, run: MoveRun): Promise<Outcome> {
   checkResume(run, session.args);
   try {
+    // Past the commit, `withUndoOnFailure` undoes nothing. It only turns a failure into the error that explains this state.
     await withUndoOnFailure(session, run.plan.operation.to, () => session.resume(run));
     return "settled";
   } catch (error) {
     if (!isCausedBy(error, DestinationNotOpened)) throw error;
+    // Step 1 has let the commit stand. The failure to open the destination is a new reason to withdraw it.
     const isWithdrawn = await withdrawUnsafeCommit(session, { cannotOpen: true });
     if (!isWithdrawn) throw error;
-    return "reversed";
-  }
-}
-
-/** An undo that finds clients' writes on the destination marks the move as past its point of no return, and throws `CannotUndo`. */
-async function reverseIfClientsHaveWritten(
-  session: MigrationSession,
-  settling: Promise<void>,
-): Promise<Outcome> {
-  try {
-    await settling;
-    return "settled";
-  } catch (error) {
-    if (!(error instanceof CannotUndo)) throw error;
-    session.progress.log(error.message);
-    return "reversed";
+    return "decide again";
   }
 }
 

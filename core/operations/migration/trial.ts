@@ -1,16 +1,21 @@
 /**
- * The trial with which a standby proves that it is ready: it plans the cutover as `pulumi up` would, runs that plan up to the
- * write pause, and undoes it.
+ * The trial with which a standby proves that it is ready:
  *
- * The trial is journaled only in memory, so that neither a failure nor a kill affects the standby's run. All that a killed
- * trial can leave is found on the hosts themselves: a prepared forwarding, a consumer's test table, and unused fences.
+ * 1. Run the checks of a preview, and plan the cutover as `pulumi up` would.
+ * 2. Run that plan up to the write pause.
+ * 3. Check that the pause would keep its time limit. This arms the fences and releases them again, but freezes no server.
+ * 4. Undo the steps, whether or not they have succeeded.
+ *
+ * The trial is journaled only in memory, so that neither a failure nor a kill affects the standby's run. A killed trial can leave three
+ * things on the hosts. {@link planTrialCleanUp} removes a prepared forwarding. A consumer's test table and unused fences do no harm, and
+ * the next trial or cutover cleans them up when it makes its own.
  */
 import { MigrationError, Refusal, runAndUndo } from "../../engine/errors";
 import { execute } from "../../engine/execute";
 import { Journal, reconstructRuns, type Entry, type JournalStore } from "../../engine/journal";
 import { observeOnce } from "../../engine/observation";
 import { getOppositeSide } from "../../engine/operation";
-import { showProgress } from "../../engine/progress";
+import { showProgress, type Progress } from "../../engine/progress";
 import { advise, SAME_COMMAND } from "../../engine/remedy";
 import { BEST_EFFORT, type Plan } from "../../engine/step";
 import { undoRun } from "../../engine/undo";
@@ -73,25 +78,34 @@ export async function planTrialCleanUp(context: MigrationContext): Promise<Plan 
 }
 
 async function requirePreviewPasses({ args, progress }: MigrationSession): Promise<void> {
-  const preview = await previewMigration(args, { ...progress, urns: [] }, { runsCheckSteps: false });
+  // A standby runs outside Pulumi, so no resource, and hence no URN, is asking. The trial runs the plan's check steps itself.
+  const caller = { ...progress, urns: [] };
+  const preview = await previewMigration(args, caller, { runsCheckSteps: false });
   if ("problems" in preview) throw new Refusal(preview.problems);
 }
 
 async function runUpToPause(session: MigrationSession, relay: Relay): Promise<void> {
   const context = await session.readContext();
-  const { runtime, args, history } = context;
   const move = await observeOnce(() => planCutover(context));
-  const measurePause = () => {
-    session.progress.announce?.("check that the pause would keep its time limit");
-    return tryCutover(getRecordedEnsemble(runtime, history.runs, history.active), {
-      relay,
-      to: getRecordedEnsemble(runtime, history.runs, args.active),
-      forwards: move.route?.forwards === true,
-      limitMs: args.maxPauseSeconds * 1000,
-      log: (line) => showProgress(session.progress, line),
-    });
+  const plan = { ...move, stages: selectTrialStages(move) };
+
+  const entries: Entry[] = [];
+  const execution = {
+    journal: await beginJournalInMemory(session, plan, entries),
+    runtime: session.runtime,
+    handlers: getOperationHandlers(plan.operation),
+    progress: withoutPhaseAnnouncements(session.progress),
   };
-  await executeAndUndo(session, { ...move, stages: selectTrialStages(move) }, measurePause);
+  const runSteps = async () => {
+    await execute({ ...execution, plan });
+    await requirePauseWithinLimit(session, context, { relay, forwards: move.route?.forwards === true });
+  };
+  const undoSteps = async () => {
+    // The entries make up one run, which says which steps have begun. The describer supplies the steps' texts for the log.
+    const runs = reconstructRuns(entries, createStepDescriber(session.args));
+    for (const run of runs) await undoRun(run, execution);
+  };
+  await runAndUndo(runSteps, undoSteps);
 }
 
 async function planCutover(context: MigrationContext): Promise<Plan> {
@@ -101,37 +115,40 @@ async function planCutover(context: MigrationContext): Promise<Plan> {
   return plan;
 }
 
-/** Runs the plan with a journal in memory, calls `beforeUndo` if it has succeeded, and undoes the plan in any case. */
-async function executeAndUndo(
-  { args, runtime, progress, lost }: MigrationSession,
-  plan: Plan,
-  beforeUndo: () => Promise<void>,
-): Promise<void> {
-  const entries: Entry[] = [];
+/** Begins a journal that appends to `entries` instead of writing to the hosts. Like a real one, it fails once the lock is lost. */
+function beginJournalInMemory({ lost }: MigrationSession, plan: Plan, entries: Entry[]): Promise<Journal> {
   const store: JournalStore = {
     read: async () => entries,
     async append(added) {
       lost.throwIfAborted();
+      // This does nothing, except in tests that simulate a kill at each write to a journal.
       crashHereIfRequested();
       entries.push(...added);
     },
   };
-  const journal = await Journal.begin(
-    store,
-    { run: `trial-${new Date().getTime()}`, owner: "standby", plan },
-    () => new Date(),
-  );
-  // The phases of a move, and above all "undo", would alarm somebody who has asked for a standby.
-  const execution = {
-    journal,
-    runtime,
-    handlers: getOperationHandlers(plan.operation),
-    progress: { ...progress, begin: undefined },
-  };
-  await runAndUndo(
-    () => execute({ ...execution, plan }).then(beforeUndo),
-    async () => {
-      for (const run of reconstructRuns(entries, createStepDescriber(args))) await undoRun(run, execution);
-    },
-  );
+  const runId = `trial-${new Date().getTime()}`;
+  return Journal.begin(store, { run: runId, owner: "standby", plan }, () => new Date());
+}
+
+/** `begin` announces each phase of a run. The phases of a move, and above all "undo", would alarm somebody who has asked for a standby. */
+function withoutPhaseAnnouncements(progress: Progress): Progress {
+  return { ...progress, begin: undefined };
+}
+
+/** Step 3. */
+function requirePauseWithinLimit(
+  { progress }: MigrationSession,
+  { runtime, args, history }: MigrationContext,
+  { relay, forwards }: { readonly relay: Relay; readonly forwards: boolean },
+): Promise<void> {
+  progress.announce?.("check that the pause would keep its time limit");
+  const from = getRecordedEnsemble(runtime, history.runs, history.active);
+  const to = getRecordedEnsemble(runtime, history.runs, args.active);
+  return tryCutover(from, {
+    relay,
+    to,
+    forwards,
+    limitMs: args.maxPauseSeconds * 1000,
+    log: (line) => showProgress(progress, line),
+  });
 }

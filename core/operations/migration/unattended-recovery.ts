@@ -3,14 +3,16 @@
  * first in the process that has failed (`recover-after-failure.ts`), and then in a detached process.
  *
  * This file has the loop: make an attempt (`recovery-attempt.ts`), judge its failure, wait, and try again until the time is up. Each
- * attempt has new connections, so no failure of SSH is remembered.
+ * attempt has new connections, and does not dial a host again that it has found down. But clients may be waiting for just that host. So
+ * a `DownHostWatch` pings the hosts that are down. If one comes back, the watch fails the running attempt with an error that is worth
+ * retrying, or cuts the wait short, so that the next attempt can use the host.
  *
  * An attempt takes the lock with the rank `recovery`. So it takes the lock away from a standby, and loses it to an operator's command.
  * The recovery outlasts such a command, which may itself fail before it has ended the pause.
  */
 import { ask, assumeIfUnknown, isConfirmed } from "../../engine/ask";
 import type { Consent } from "../../engine/consent";
-import { formatHostList, MigrationError, Refusal } from "../../engine/errors";
+import { formatHostList, MigrationError, Refusal, type Problem } from "../../engine/errors";
 import { showProgress } from "../../engine/progress";
 import { Deadline } from "../../host/deadline";
 import { addressMovedProblem } from "../../host/taken-addresses";
@@ -60,7 +62,7 @@ export async function recoverUnattended(
     const downHosts = new DownHostWatch(args, (hosts) => showWaitingForHosts(caller, hosts, schedule));
     try {
       const outcome = await makeAttempt(args, caller, { recovery, downHosts });
-      if (outcome.kind === "ended") return recovery.hasFoundWork;
+      if (outcome.kind === "ended") return recovery.wasNeeded;
 
       // The time begins again while an operator's command has the lock. It does not for another recovery, because two
       // recoveries would then prolong each other for ever.
@@ -100,27 +102,35 @@ async function makeAttempt(
     );
     return { kind: "ended" };
   } catch (error) {
-    if (!(error instanceof MigrationError) || !isWorthRetrying(error)) throw error;
-    // Another run may have ended the cutover in the meantime.
-    const hasEnded = await ask(withCurrentHistory(args, (context) => !recovery.hasWork(context)));
-    if (isConfirmed(hasEnded)) return { kind: "ended" };
-    if (error instanceof LockHeld) return { kind: "retry", failure: await explainHeldLock(args, error) };
-    return { kind: "retry", failure: error };
+    return judgeFailure(args, recovery, error);
   }
 }
 
-/**
- * If one host's IP address has moved to another host since the run began, both hosts' SSH logins may reach the same machine. The
- * attempt then locks that machine twice, and is blocked by its own lock.
- * @returns an error that says so in that case, and otherwise `error`
- */
-async function explainHeldLock(args: MigrationArgs, error: LockHeld): Promise<MigrationError> {
-  // The arguments include what was discovered before the run, and so say which host had which address then.
-  const discoveredBeforeRun = args;
-  const movedAddresses = assumeIfUnknown(await ask(observeTakenAddresses(args, discoveredBeforeRun)), []);
-  const reachingOtherHost = movedAddresses.filter(({ takesLogin }) => takesLogin);
-  if (reachingOtherHost.length === 0) return error;
-  return new Refusal(reachingOtherHost.map(addressMovedProblem));
+async function judgeFailure(
+  args: MigrationArgs,
+  recovery: CutoverRecovery,
+  error: unknown,
+): Promise<AttemptOutcome> {
+  if (!(error instanceof MigrationError) || !isWorthRetrying(error)) throw error;
+
+  // Another run may have ended the cutover in the meantime.
+  const hasEnded = await ask(withCurrentHistory(args, (context) => recovery.isGoalMet(context)));
+  if (isConfirmed(hasEnded)) return { kind: "ended" };
+
+  if (error instanceof LockHeld) {
+    // If two hosts' logins reach the same machine, the attempt locks that machine twice, and is blocked by its own lock. No command
+    // holds the lock then, so the moved address is reported instead. The loop goes on, because the address may move back.
+    const problems = await checkLoginsReachOwnHosts(args);
+    if (problems.length > 0) return { kind: "retry", failure: new Refusal(problems) };
+  }
+  return { kind: "retry", failure: error };
+}
+
+/** Returns a problem for each host whose IP address has moved to another host, on which its SSH login now succeeds. */
+async function checkLoginsReachOwnHosts(args: MigrationArgs): Promise<Problem[]> {
+  // `args` serves twice: it names the hosts to ask, and includes the addresses that were discovered before the run.
+  const movedAddresses = assumeIfUnknown(await ask(observeTakenAddresses(args, args)), []);
+  return movedAddresses.filter(({ takesLogin }) => takesLogin).map(addressMovedProblem);
 }
 
 /**

@@ -19,7 +19,7 @@ import { observeWrites } from "../../migration/verification/observe-writes";
 import { getKnownJournal } from "./known-journal";
 
 /** What another process, such as another operator's command, has done since this process first read the journal. */
-interface OtherRun {
+export interface OtherRun {
   readonly hasWrittenToJournal: boolean;
   /** Whether the latest move or repointing was planned by that process. */
   readonly hasMadeLatestPlan: boolean;
@@ -30,7 +30,7 @@ interface OtherRun {
  * exit message. Takes no lock.
  * @returns what the journal has shown about other processes
  */
-export async function checkWritesForExitMessage(
+export async function observeAfterFailure(
   args: MigrationArgs,
   caller: Caller,
 ): Promise<{ readonly otherRun: OtherRun }> {

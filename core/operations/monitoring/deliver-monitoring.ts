@@ -3,6 +3,10 @@
  * delivers them to the Prometheus host if there is one. The files say what the alerts expect of each side (`monitoring-content.ts`),
  * so they are delivered after the move.
  *
+ * The migration's arguments appear in two forms: as the operator has _written_ them, and as _discovered_, that is, completed from the
+ * hosts. The _roles_, which say whether each side should be serving, always follow from the written form, as they do in the preview.
+ * The journal can be opened only with the discovered form, which the files' content also uses if it is available.
+ *
  * When the resource is renamed or replaced, Pulumi creates the new resource and then deletes the old one. That deletion must not
  * overwrite the new resource's files. So each delivery records its resource in the journal as the _owner_ of the files, and a
  * deletion does nothing if they have another owner.
@@ -29,13 +33,7 @@ import { buildMonitoringFiles, type MonitoringFile } from "../../monitoring/file
 import { isManaged } from "../../zookeeper/config/target";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { MonitoringArguments } from "./monitoring-args";
-import {
-  chooseRoles,
-  getRequestedStage,
-  toMonitoringContent,
-  type MigrationStage,
-  type Roles,
-} from "./monitoring-content";
+import { chooseRoles, getRequestedStage, toMonitoringContent, type Roles } from "./monitoring-content";
 
 interface Delivery {
   /** The files that have changed on the Prometheus host. */
@@ -60,16 +58,18 @@ export function reviewMonitoring(args: MonitoringArguments): {
 
 /** Creates or updates the resource: delivers the files, and records the calling resource as their owner. */
 export async function ensureMonitoring(args: MonitoringArguments, caller: Caller): Promise<Delivery> {
-  const migration = args.migration.finalized ? undefined : await tryDiscovering(args);
-  // Without the journal, the arguments alone decide, and no owner is recorded.
-  if (!migration)
-    return publishFiles(args, chooseRoles(args.migration, getRequestedStage(args.migration)), caller);
+  const written = args.migration;
+  const requestedStage = getRequestedStage(written);
+  // The old hosts of a finalized migration may be gone, so no discovery is tried.
+  const discovered = written.finalized ? undefined : await tryDiscovering(args);
+  // Without a discovery the journal cannot be opened. The written arguments alone then decide, and no owner is recorded.
+  if (!discovered) return publishFiles(args, chooseRoles(written, requestedStage), caller);
 
-  return withMigrationRuntime(migration, async (opened) => {
-    const isRolledBack = await hasRollbackStoppedTarget(opened, migration);
-    const stage: MigrationStage = isRolledBack ? "rolled back" : getRequestedStage(args.migration);
-    const delivery = await publishFiles({ ...args, migration }, chooseRoles(args.migration, stage), caller);
-    await tryRecordingOwner(opened, migration, caller);
+  return withMigrationRuntime(discovered, async (runtime) => {
+    const isRolledBack = await hasRollbackStoppedTarget(runtime, discovered);
+    const roles = chooseRoles(written, isRolledBack ? "rolled back" : requestedStage);
+    const delivery = await publishFiles({ ...args, migration: discovered }, roles, caller);
+    await tryRecordingOwner(runtime, discovered, caller);
     return delivery;
   });
 }
@@ -79,15 +79,15 @@ export async function ensureMonitoring(args: MonitoringArguments, caller: Caller
  * Prometheus' main configuration, which names them.
  */
 export async function resetMonitoringToSource(args: MonitoringArguments, caller: Caller): Promise<void> {
-  if (args.migration.finalized)
-    return caller.log("the migration is finalized: its monitoring stays as it is");
-  const migration = await tryDiscovering(args);
-  const entries = migration ? await tryReadingJournal(migration) : [];
+  const written = args.migration;
+  if (written.finalized) return caller.log("the migration is finalized: its monitoring stays as it is");
+  const discovered = await tryDiscovering(args);
+  const entries = discovered ? await tryReadingJournal(discovered) : [];
   const otherOwner = findOtherOwner(entries, "monitoring", caller);
   if (otherOwner !== undefined) return caller.log(formatPreviousOwnerMessage("monitoring", otherOwner));
 
-  const roles = chooseRoles(args.migration, "destroyed");
-  await publishFiles({ ...args, migration: migration ?? args.migration }, roles, caller);
+  const roles = chooseRoles(written, "destroyed");
+  await publishFiles({ ...args, migration: discovered ?? written }, roles, caller);
 }
 
 /** @returns undefined if the discovery fails, because monitoring must be deliverable while the ZooKeeper hosts are unreachable */
@@ -96,20 +96,24 @@ function tryDiscovering(args: MonitoringArguments): Promise<MigrationArgs | unde
 }
 
 /** False if the journal cannot be read, which keeps the target's availability alerts on. */
-async function hasRollbackStoppedTarget(opened: RuntimeContext, migration: MigrationArgs): Promise<boolean> {
+async function hasRollbackStoppedTarget(runtime: RuntimeContext, migration: MigrationArgs): Promise<boolean> {
   if (migration.active === "target") return false;
-  const history = await readMigrationHistory(opened, migration).catch(ignoreUserError);
+  const history = await readMigrationHistory(runtime, migration).catch(ignoreUserError);
   if (!history) return false;
   if (isManaged(migration.target)) return isAbandonedByRollback(migration.target, history);
-  // The source is active here. If an existing target still holds the data of a finished migration, that migration must have
-  // been rolled back. The target then stays stopped until `pulumi destroy` hands it back.
-  return holdsCopy(history);
+  // After a rollback, an existing target keeps the migrated data, and stays stopped until `pulumi destroy` hands it back to its owner.
+  const hasTargetMigratedData = holdsCopy(history);
+  return hasTargetMigratedData;
 }
 
 /** The files are delivered by now, so a failure to record their owner does not fail the update. */
-async function tryRecordingOwner(opened: RuntimeContext, args: MigrationArgs, caller: Caller): Promise<void> {
-  const recording = withSessionOnHosts({ opened, args, caller }, (session) => session.own("monitoring"));
-  await recording.catch(ignoreUserError);
+async function tryRecordingOwner(
+  runtime: RuntimeContext,
+  migration: MigrationArgs,
+  caller: Caller,
+): Promise<void> {
+  const options = { opened: runtime, args: migration, caller };
+  await withSessionOnHosts(options, (session) => session.own("monitoring")).catch(ignoreUserError);
 }
 
 /** @returns no entries if the journal cannot be read */
@@ -129,20 +133,24 @@ function ignoreUserError(error: unknown): undefined {
  */
 async function publishFiles(args: MonitoringArguments, roles: Roles, progress: Progress): Promise<Delivery> {
   const files = buildMonitoringFiles(toMonitoringContent(args, roles));
-  const localDirectory = args.files;
+  const { files: localDirectory } = args;
   await writeLocalFiles(localDirectory, files);
+  return deliverToPrometheus(args, files, progress);
+}
 
-  // The argument `host` is a map of hosts with a single entry.
-  const { host: hosts, directory, config, promtool, reload } = args;
-  const [hostName] = hosts ? listHostNames(hosts) : [];
-  if (!hosts || hostName === undefined) return { changed: [] };
-  return withRuntime({ migration: getMonitoringId(args), hosts: [hosts] }, async (runtime) => {
-    const delivery = await deliverMonitoring(runtime.host(hostName), files, {
-      directory,
-      config,
-      promtool,
-      reload,
-    });
+async function deliverToPrometheus(
+  args: MonitoringArguments,
+  files: readonly MonitoringFile[],
+  progress: Progress,
+): Promise<Delivery> {
+  // Like every argument that names hosts, `host` maps names to connections. It is absent, or has a single entry.
+  const { host: hostMap, directory, config, promtool, reload } = args;
+  const [hostName] = listHostNames(hostMap ?? {});
+  if (!hostMap || hostName === undefined) return { changed: [] };
+
+  const prometheus = { directory, config, promtool, reload };
+  return withRuntime({ migration: getMonitoringId(args), hosts: [hostMap] }, async (runtime) => {
+    const delivery = await deliverMonitoring(runtime.host(hostName), files, prometheus);
     progress.log(formatDelivery(hostName, delivery));
     return delivery;
   });

@@ -3,7 +3,7 @@
  * and with which steps. Changes nothing, and takes no lock.
  *
  * The journal says whether the consumer was repointed. If it was, its configuration files are checked for _drift_, such as a manual edit
- * that names the wrong ensemble again. That gives one of four cases, the members of {@link Need}.
+ * that names the wrong ensemble again. That gives one of five cases, the members of {@link Need}.
  */
 import { diffConfigFiles } from "../../consumers/config-files";
 import { describeSteps } from "../../engine/plan-text";
@@ -23,8 +23,10 @@ import { NO_DRIFT, readConsumerDrift, type Drift } from "./consumer-drift";
 import { decideAction, requireRootsReplaceable, toRepointRequest } from "./repoint";
 
 type Need =
-  /** The consumer works with the requested side, or will do so without a repointing once the move has run. */
+  /** Both the data and the consumer are on the requested side. */
   | "nothing"
+  /** The data has yet to move to the requested side, which the consumer is already set to use. */
+  | "only the move"
   /** The data has yet to move to the requested side, and the repointing follows that move. */
   | "repointing after the move"
   /** The data is on the requested side, and the consumer is not. */
@@ -35,8 +37,7 @@ type Need =
 interface Comparison {
   readonly history: History;
   readonly need: Need;
-  /** Whether the journal has both the data and the consumer on the requested side. Only then are the files checked for drift. */
-  readonly isSettled: boolean;
+  /** The files are checked for drift only if the journal has both the data and the consumer on the requested side. */
   readonly drift: Drift;
 }
 
@@ -64,8 +65,9 @@ export async function reviewRepoint(args: RepointArgs, reviewed?: ReviewedChoice
 export async function readRepointStatus(args: RepointArgs): Promise<RepointStatus> {
   const request = toRepointRequest(args);
   return withMigrationRuntime(request.migration, async (runtime) => {
-    const { need, isSettled, drift } = await compareWithRequest(runtime, request);
-    return { hasWork: !isSettled || need === "repair", drift };
+    const { need, drift } = await compareWithRequest(runtime, request);
+    // `only the move` counts as work too, because the consumer does not work with the requested side until the data is there.
+    return { hasWork: need !== "nothing", drift };
   });
 }
 
@@ -75,6 +77,7 @@ async function reviewRequest(runtime: RuntimeContext, request: RepointRequest): 
   // Planning also reads the files for the diffs, so it is done even if nothing is needed.
   const staleHosts = need === "repair" ? drift.hosts : undefined;
   const { plan, observed, route } = await planRepoint(runtime, { ...request, staleHosts }, history);
+  // A repointing may replace znodes on the target. That can be checked only once the data has moved.
   const runsNow = need === "repointing now" || need === "repair";
   if (runsNow) await requireRootsReplaceable({ runtime, args: migration, history }, plan);
 
@@ -82,6 +85,7 @@ async function reviewRequest(runtime: RuntimeContext, request: RepointRequest): 
   const diffs = consumer.after?.length ? {} : diffConfigFiles(observed.files, runtime.ensemble(to));
   switch (need) {
     case "nothing":
+    case "only the move":
       // The rows can only name files that could not be checked.
       return { steps: [], diffs, summary: formatDriftRows(drift) };
     case "repointing after the move":
@@ -89,7 +93,8 @@ async function reviewRequest(runtime: RuntimeContext, request: RepointRequest): 
       return { steps: listReviewedSteps(plan), diffs, summary: [] };
     case "repointing now":
     case "repair": {
-      const warnings = warnOfDownHosts(buildConsumerMove(migration, observed, route));
+      const consumerWithEnsembles = buildConsumerMove(migration, observed, route);
+      const warnings = warnOfDownHosts(consumerWithEnsembles);
       return { steps: listReviewedSteps(plan), diffs, summary: formatWholePreview(plan, drift, warnings) };
     }
   }
@@ -99,12 +104,16 @@ async function compareWithRequest(runtime: RuntimeContext, request: RepointReque
   const history = await readMigrationHistory(runtime, request.migration);
   const isRepointingDue = decideAction(request, history).kind !== "nothing";
   const hasDataMoved = history.isSettledOn(request.to);
-  const unsettled = { history, isSettled: false, drift: NO_DRIFT };
-  if (!hasDataMoved) return { ...unsettled, need: isRepointingDue ? "repointing after the move" : "nothing" };
-  if (isRepointingDue) return { ...unsettled, need: "repointing now" };
+  if (!hasDataMoved)
+    return {
+      history,
+      need: isRepointingDue ? "repointing after the move" : "only the move",
+      drift: NO_DRIFT,
+    };
+  if (isRepointingDue) return { history, need: "repointing now", drift: NO_DRIFT };
 
   const drift = await readConsumerDrift(runtime, request, history);
-  return { history, isSettled: true, drift, need: drift.changed.length > 0 ? "repair" : "nothing" };
+  return { history, need: drift.changed.length > 0 ? "repair" : "nothing", drift };
 }
 
 /**

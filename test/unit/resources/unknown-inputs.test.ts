@@ -6,7 +6,7 @@ import { JOURNAL_FORMAT, toStoredPlan } from "../../../core/engine/stored-plan";
 import { pingScript } from "../../../core/host/reachable";
 import { getMigrationDirectory } from "../../../core/journal/state-directory";
 import { getMigrationId } from "../../../core/migration/inputs/migration-id";
-import { waitForSshd } from "../../../core/operations/migration/known-hosts";
+import { waitForSshd } from "../../../core/operations/migration/pending-machines";
 import { readJournalsScript } from "../../../core/migration/ownership/found-migrations";
 import { createCaller, setProgressSink } from "../../../core/migration/session/progress";
 import { serveLifecycle } from "../../../providers/lifecycle/serve";

@@ -17,7 +17,7 @@ import { applyUndoConsent } from "../../../migration/prepare/undo-losses";
 import { checkResume } from "../../../migration/session/check-run";
 import type { MigrationSession } from "../../../migration/session/open";
 import { readHistory, type History } from "../../../migration/state/history";
-import { decideNextActions, type Action, type Goal } from "../../../migration/state/next";
+import { decideNextActions, type Action } from "../../../migration/state/next";
 import type { OperationRun } from "../../../migration/state/operation-run";
 import { checkBeforeActions } from "../checks";
 import { withUndoOnFailure } from "../failed-move";
@@ -34,7 +34,7 @@ export interface MoveResult {
   readonly active: ActiveSide;
   /** The timeline of the move that made this side active. Empty if nothing had to be moved. */
   readonly timeline: readonly PhaseSpan[];
-  /** A history that includes at least this move, for describing the rollback. */
+  /** For describing the rollback. It may be partial: after a move, it has only that move's run. */
   readonly history: History;
 }
 
@@ -43,40 +43,63 @@ export interface MoveOptions {
   readonly reviewed?: ReviewedChoices;
 }
 
-type ActivationOptions = MoveOptions & Pick<Goal, "destroys">;
+interface ActivationOptions extends MoveOptions {
+  /** Whether the migration is being deleted, so that a standby is undone too. @default false */
+  readonly destroys?: boolean;
+}
 
 /** Runs the actions that {@link decideNextActions} returns for the session's arguments. */
 export async function activateSide(
   session: MigrationSession,
   options: ActivationOptions,
 ): Promise<MoveResult> {
-  const { args } = session;
-  const { reviewed, ...goal } = options;
-  // Two things can turn an interrupted move into one that is undone: its commit is no longer safe, or the user has
-  // accepted the loss that an undo causes.
-  await withdrawUnsafeCommit(session);
-  const history = await applyUndoConsent(await session.readContext());
-  const actions = decideNextActions(history, { ...toGoal(args), ...goal });
+  const actions = await chooseActions(session, options);
   // Steps that an earlier run has deferred, because their hosts were down, come before any new action.
   if (actions.length > 0) await runPlanIfDue(session, planDeferred);
 
   let lastRun: Run | undefined;
   try {
-    for (const [position, action] of actions.entries()) {
-      const remainingActions = actions.slice(position);
-      await checkBeforeActions(await session.readContext(), remainingActions);
-      lastRun = await runAction(session, action, reviewed);
-    }
+    lastRun = await runActions(session, actions, options.reviewed);
   } catch (error) {
+    // The failed move may have been undone, so what this process has discovered about the hosts may no longer be true.
     dropCachedDiscovery(session.runtime.migration);
     if (!(error instanceof CannotUndo)) throw error;
-    // The undo was refused, and the journal now shows the move as past its point of no return. Decide again: the new
+    // An undo was refused, and the journal now shows the move as past its point of no return. Decide again: the new
     // actions finish that move and then copy the data back.
     session.progress.log(error.message);
     return activateSide(session, options);
   }
 
   return reportMove(session, lastRun);
+}
+
+async function chooseActions(
+  session: MigrationSession,
+  { destroys }: ActivationOptions,
+): Promise<readonly Action[]> {
+  // An interrupted move that would have to be finished can be undone after all in two cases. First, its commit is unsafe to resume and
+  // has let no client in. The journal then records the commit as never begun.
+  await withdrawUnsafeCommit(session);
+  // Second, the operator has accepted the loss that the undo causes. That is not journaled, and only alters this copy of the history.
+  const historyWithAcceptedUndo = await applyUndoConsent(await session.readContext());
+  return decideNextActions(historyWithAcceptedUndo, { ...toGoal(session.args), destroys });
+}
+
+/** @returns the run of the last action, as {@link runAction} does */
+async function runActions(
+  session: MigrationSession,
+  actions: readonly Action[],
+  reviewed: ReviewedChoices | undefined,
+): Promise<Run | undefined> {
+  let lastRun: Run | undefined;
+  for (const [position, action] of actions.entries()) {
+    // The later actions are checked too, so that nothing is undone for the sake of a move that is then refused. The check is repeated
+    // because each action changes the hosts.
+    const remainingActions = actions.slice(position);
+    await checkBeforeActions(await session.readContext(), remainingActions);
+    lastRun = await runAction(session, action, reviewed);
+  }
+  return lastRun;
 }
 
 /**
@@ -86,7 +109,7 @@ export async function activateSide(
 async function reportMove(session: MigrationSession, lastRun: Run | undefined): Promise<MoveResult> {
   const timeline = lastRun?.plan.operation.kind === "move" ? buildTimeline(lastRun) : [];
   if (timeline.length > 0) showProgress(session.progress, formatTimeline(timeline));
-  // Writes may be paused, so the whole journal is read only if nothing was moved.
+  // Writes may still be paused after a move, so the journal is not read again then. A history of that one run is enough.
   const runs = lastRun ? [lastRun] : await session.runs();
   return { active: session.args.active, timeline, history: readHistory(runs) };
 }

@@ -2,17 +2,21 @@
  * The action `undo`, for an unfinished move that goes in the wrong direction or no longer matches the arguments. Afterwards the
  * side that the move was leaving, its _origin_, serves again.
  *
+ * A rollback is _retried_ if it is undone although the arguments still ask for a rollback. For example, the operator has changed the
+ * strategy after an interruption. The old run is then undone only to make way for a new plan, which follows at once.
+ *
  * The origin may have lost data while the move had it stopped, for example because a disk has failed. The undo then refuses to go on,
  * unless the operator accepts the loss. The first case that applies decides:
  *
- * | case               | situation                                           | the undo                                                |
- * | ------------------ | --------------------------------------------------- | ------------------------------------------------------- |
- * | `older data`       | the loss is accepted, and an older copy survives    | first gives that copy to all the origin's servers       |
- * | `no loss`          | no loss is accepted                                 | succeeds only if the origin has all its data            |
- * | `provisional loss` | the move is a rollback, and is planned again next   | goes on, and leaves it to that plan which data survives |
- * | `final loss`       | the origin stays in use                             | lets the origin serve what it has, even an empty tree   |
+ * | case               | situation                                  | the undo                                            |
+ * | ------------------ | ------------------------------------------ | --------------------------------------------------- |
+ * | `older data`       | loss accepted, and an older copy survives  | first gives that copy to all the origin's servers   |
+ * | `no consent`       | no loss accepted, which is the usual case  | succeeds only if the origin has all its data        |
+ * | `provisional loss` | loss accepted, in a retried rollback       | starts no emptied server, and keeps the move's copy |
+ * | `final loss`       | loss accepted, and the origin stays in use | starts even emptied servers, and gives up the copy  |
  *
- * Giving the servers the older copy is called the _exchange_. An interrupted exchange is finished even without a new consent.
+ * A provisional loss gives up nothing, so that the new plan can still choose which data survives. Giving the servers the older copy is
+ * called the _exchange_. An interrupted exchange is finished even without a new consent.
  */
 import { getOppositeSide, type ActiveSide, type Move } from "../../../engine/operation";
 import type { Plan } from "../../../engine/step";
@@ -43,7 +47,7 @@ interface DataExchange {
 
 type UndoCase =
   | { readonly kind: "older data"; readonly exchange: DataExchange }
-  | { readonly kind: "no loss" | "provisional loss" | "final loss" };
+  | { readonly kind: "no consent" | "provisional loss" | "final loss" };
 
 /** @throws UndoFailed if a host of the origin fails, unless a rollback follows that can do without it */
 export async function undoPendingMove(session: MigrationSession, run: MoveRun): Promise<void> {
@@ -52,9 +56,9 @@ export async function undoPendingMove(session: MigrationSession, run: MoveRun): 
     await undoAccordingToCase(session, run, undoCase);
   } catch (error) {
     // The undo of a rollback has to restart the target, which fails if the target is broken. That does not matter if the rollback is
-    // planned again next, because the new plan can work from the target's files.
+    // retried, because the new plan can work from the target's files.
     if (!(error instanceof UndoFailed)) throw error;
-    if (!(await isTargetDownDuringRollback(session, run))) throw error;
+    if (!(await isTargetDownInRetriedRollback(session, run))) throw error;
     session.progress.log(
       `${error.text}; the target cannot serve any more, the rollback is planned from what is left`,
     );
@@ -65,19 +69,22 @@ async function chooseCase(context: MigrationContext, run: MoveRun): Promise<Undo
   const isLossAccepted = await isOriginLossAccepted(context, run);
   const exchange = await planDataExchange(context, run, isLossAccepted);
   if (exchange) return { kind: "older data", exchange };
-  if (!isLossAccepted) return { kind: "no loss" };
+  if (!isLossAccepted) return { kind: "no consent" };
   return { kind: isRollbackRetried(context) ? "provisional loss" : "final loss" };
 }
 
-function undoAccordingToCase(session: MigrationSession, run: MoveRun, undoCase: UndoCase): Promise<void> {
+async function undoAccordingToCase(
+  session: MigrationSession,
+  run: MoveRun,
+  undoCase: UndoCase,
+): Promise<void> {
   switch (undoCase.kind) {
     case "older data":
       return undoOnOlderData(session, run, undoCase.exchange);
-    case "no loss":
-      return undoSteps(session, run);
+    case "no consent":
+      return undoWithoutLoss(session, run);
     case "provisional loss":
-      // This lets the undo proceed. An emptied server is still not started, and the move's copy is not given up.
-      return undoSteps(session, run, { side: getOrigin(run), acceptedLoss: "provisional" });
+      return undoWithProvisionalLoss(session, run);
     case "final loss":
       return undoWithFinalLoss(session, run);
   }
@@ -90,33 +97,38 @@ async function undoOnOlderData(
 ): Promise<void> {
   await session.run(exchange.plan);
   session.progress.log(formatFacts(exchange.rows));
-  // The exchange raises the copy's epoch above every zxid that clients have seen, because a server would otherwise refuse them. The
-  // steps detect a loss by a zxid that has gone back, so they need no accepted loss, and can still notice a further one.
-  await undoSteps(session, run);
+  // To the undo, the origin now looks intact: its steps detect a loss by a zxid that has gone back, and the exchange has given the
+  // older copy a new, higher epoch. So no loss has to be accepted here, and a further loss is still noticed.
+  await undoWithoutLoss(session, run);
   // Steps that were skipped on unreachable hosts can run now, if those hosts are back.
   await runPlanIfDue(session, planDeferred);
 }
 
+async function undoWithoutLoss(session: MigrationSession, run: MoveRun): Promise<void> {
+  const destinationFailures = await undoSteps(session, run);
+  if (destinationFailures.length > 0) await logTokensForFurtherLosses(session);
+}
+
+async function undoWithProvisionalLoss(session: MigrationSession, run: MoveRun): Promise<void> {
+  const destinationFailures = await undoSteps(session, run, {
+    side: getOrigin(run),
+    acceptedLoss: "provisional",
+  });
+  if (destinationFailures.length > 0) await logTokensForFurtherLosses(session);
+}
+
 async function undoWithFinalLoss(session: MigrationSession, run: MoveRun): Promise<void> {
   const origin = getOrigin(run);
-  // A final loss also lets emptied servers start, and gives up the move's copy on the destination.
-  const accepted: AcceptedLoss = { side: origin, acceptedLoss: "final" };
-  const leftOverFailures = await undoToleratingDestinationFailures(session, run, {
-    to: run.plan.operation.to,
-    accepted,
-  });
+  const destinationFailures = await undoSteps(session, run, { side: origin, acceptedLoss: "final" });
   // Later checks require the origin to have reached a recorded zxid, its _baseline_. So that they do not report the same loss again,
   // the origin's present zxid becomes the baseline.
   await recordBaseline(session, origin, await session.runtime.ensemble(origin).status({ quick: true }));
-  if (leftOverFailures.length > 0) await logTokensForFurtherLosses(session);
+  if (destinationFailures.length > 0) await logTokensForFurtherLosses(session);
 }
 
-async function undoSteps(session: MigrationSession, run: MoveRun, accepted?: AcceptedLoss): Promise<void> {
-  const leftOverFailures = await undoToleratingDestinationFailures(session, run, {
-    to: run.plan.operation.to,
-    accepted,
-  });
-  if (leftOverFailures.length > 0) await logTokensForFurtherLosses(session);
+/** @returns the failures on the destination's hosts, which do not keep the origin from serving */
+function undoSteps(session: MigrationSession, run: MoveRun, accepted?: AcceptedLoss) {
+  return undoToleratingDestinationFailures(session, run, { to: run.plan.operation.to, accepted });
 }
 
 /**
@@ -128,12 +140,14 @@ async function logTokensForFurtherLosses(session: MigrationSession): Promise<voi
   for (const { fix } of adviceForEachLoss) session.progress.log(fix);
 }
 
-/** Whether the move is a rollback, the arguments still ask for one, and the target has no quorum that serves. */
-async function isTargetDownDuringRollback(
+/** Whether the move is a retried rollback, and the target has no quorum that serves. */
+async function isTargetDownInRetriedRollback(
   { runtime, args }: MigrationSession,
   run: MoveRun,
 ): Promise<boolean> {
-  if (run.plan.operation.to !== "source" || args.active !== "source") return false;
+  // This is what `isRollbackRetried` asks, but from the run, so that the journal need not be read again.
+  const isRetriedRollback = run.plan.operation.to === "source" && args.active === "source";
+  if (!isRetriedRollback) return false;
   const outages = checkQuorumServes(await observeEnsemble(runtime.ensemble("target")));
   return outages.length > 0;
 }

@@ -1,9 +1,8 @@
 /**
- * Tells `status` whether a rollback would be accepted now. This file has no checks of its own: it calls those of the
- * rollback.
+ * Tells `status` whether a rollback would be accepted now. This file has no checks of its own: it calls those of the rollback.
  *
- * Some of those listen on the old servers' ports and add trial firewall rules. A `status` that monitoring runs every
- * minute must not do that, so by default it runs only the part that reads the old hosts.
+ * Some of those checks listen on the old servers' ports and add trial firewall rules. A `status` that monitoring runs every minute must
+ * not do that. So a plain `status` calls {@link checkRollbackReadOnly}, and only `status --rollback` calls {@link checkRollbackFully}.
  */
 import { MigrationError, Refusal, type Problem } from "../../../engine/errors";
 import { observeOnce } from "../../../engine/observation";
@@ -37,41 +36,46 @@ interface RollbackObservation {
   readonly findings: readonly Finding[];
 }
 
-/** Runs the rollback's checks of the old hosts' Java, disks and commands, and of Python, which only read. */
-export async function observeOldHosts(context: MigrationContext): Promise<RollbackObservation> {
+/** Checks whether the old servers could be started again. Only reads the hosts. */
+export async function checkRollbackReadOnly(context: MigrationContext): Promise<RollbackObservation> {
   const { runtime, args, history } = context;
   if (findInapplicableState(context)) return { findings: [] };
-  // The old servers need these checks only if a rollback has to start them. A partial move has never stopped them, and
-  // a standby has started them already.
-  if (!hasStoppedSource(history) || history.standby) return { findings: [] };
-  const [source, target, commandProblems] = await Promise.all([
+  // A partial move has never stopped the old servers, and a standby has started them already.
+  const mustStartOldServers = hasStoppedSource(history) && !history.standby;
+  if (!mustStartOldServers) return { findings: [] };
+
+  const argsWithOnlyServerCommands = { ...args, consumers: [], verify: {} };
+  const [sourceFacts, targetFacts, commandProblems] = await Promise.all([
     observeEnsemble(runtime.ensemble("source"), { findsSupervisors: false }),
     observeEnsemble(runtime.ensemble("target"), { findsSupervisors: false }),
-    checkUserCommands(runtime, { ...args, consumers: [], verify: {} }),
+    checkUserCommands(runtime, argsWithOnlyServerCommands),
   ]);
-  const ensemble = getRecordedEnsemble(runtime, history.runs, "source").withHosts(runtime);
-  const { usable, problems, warnings } = await chooseSourceServers(context, ensemble, { source, target });
-  const pythonProblems = await checkRollbackPython(context, usable, target);
-  return { findings: toFindings(context, [...problems, ...pythonProblems, ...commandProblems], warnings) };
+
+  // A rollback checks each old host's Java and disks while it chooses the servers that it can use.
+  const source = getRecordedEnsemble(runtime, history.runs, "source").withHosts(runtime);
+  const choice = await chooseSourceServers(context, source, { source: sourceFacts, target: targetFacts });
+  const pythonProblems = await checkRollbackPython(context, choice.usable, targetFacts);
+
+  const problems = [...choice.problems, ...pythonProblems, ...commandProblems];
+  return { findings: toFindings(context, problems, choice.warnings) };
 }
 
 /** Runs every check of the rollback's preview, and leaves the hosts as it found them. */
-export async function observeRollback(current: MigrationContext): Promise<RollbackObservation> {
-  const state = findInapplicableState(current);
+export async function checkRollbackFully(context: MigrationContext): Promise<RollbackObservation> {
+  const state = findInapplicableState(context);
   if (state) return { rollback: { state }, findings: [] };
   try {
-    const context = { ...current, args: { ...current.args, active: "source" as const } };
-    const { route, warnings } = await observeOnce(() => checkRollback(context));
+    const { route, warnings } = await observeOnce(() => planAndCheckRollback(withSourceRequested(context)));
     const { strategy, forwards } = route;
     return {
       rollback: { state: "possible", strategy, forwards },
-      findings: toFindings(current, [], warnings),
+      findings: toFindings(context, [], warnings),
     };
   } catch (error) {
     if (error instanceof Refusal)
-      return { rollback: { state: "refused" }, findings: toFindings(current, error.problems, []) };
+      return { rollback: { state: "refused" }, findings: toFindings(context, error.problems, []) };
     if (!(error instanceof MigrationError)) throw error;
-    const text = concealSecrets(error.message, collectMigrationSecrets(current.args));
+    const text = concealSecrets(error.message, collectMigrationSecrets(context.args));
     return { rollback: { state: "unknown" }, findings: [{ level: "unknown", text }] };
   }
 }
@@ -99,8 +103,13 @@ function findInapplicableState({ history }: MigrationContext) {
   return history.active === "source" ? "source active" : undefined;
 }
 
+/** Returns the context as it would be if the operator had asked for the rollback. */
+function withSourceRequested(context: MigrationContext): MigrationContext {
+  return { ...context, args: { ...context.args, active: "source" } };
+}
+
 /** @throws Refusal */
-async function checkRollback(context: MigrationContext) {
+async function planAndCheckRollback(context: MigrationContext) {
   await checkMigration(context);
   await checkBeforeActions(context, [{ kind: "move", to: "source" }]);
   const planned = await planRollback(context);
@@ -108,8 +117,11 @@ async function checkRollback(context: MigrationContext) {
   if (problems.length > 0) throw new Refusal(problems);
   // Also try to merge the target's snapshot and logs. A rollback's preview omits that, because the rollback may be
   // urgent, and its copy begins with the same work.
-  const copy = seed.findParams(planned.plan);
-  if (copy) await tryMerge(context.runtime.ensemble("target").server(copy.donor), copy);
+  const seedParams = seed.findParams(planned.plan);
+  if (seedParams) {
+    const donor = context.runtime.ensemble("target").server(seedParams.donor);
+    await tryMerge(donor, seedParams);
+  }
   return planned;
 }
 

@@ -1,6 +1,10 @@
 /**
- * The servers' part of a migration's status: which side serves, who still uses the forwarded addresses, and the state of the
- * standby. `status` and the preview of a migration with nothing to do both show it.
+ * The servers' part of a migration's status. `status` and the preview of a migration with nothing to do both show it. It covers:
+ * - which side serves, and what is wrong with its servers
+ * - which clients still use the forwarded addresses
+ * - the standby
+ * - the former members of a managed target
+ * - host names that now resolve to other addresses, or so badly that the next move or restart would be refused
  */
 import { listForwardedClients } from "../../../migration/preflight/forwarding/forwarded-clients";
 import { describeBlockingNames, listMovedNames } from "../../../migration/preflight/network/moved-names";
@@ -16,34 +20,45 @@ import { isQuorumPinned, observeWritePause } from "./write-pause";
 
 export async function observeServersStatus(context: MigrationContext): Promise<ServersStatus> {
   const { runtime, args } = context;
-  const [verification, forwarded, standbyStatus, formerMemberFindings, nameFindings] = await Promise.all([
-    verifyMigration(context),
-    listForwardedClients(context),
-    observeStandby(context),
-    isManaged(args.target) ? describeFormerMembers(runtime.ensemble("target"), args.target) : [],
-    describeBlockingNames(context),
-  ]);
-  const serverFindings = await omitFindingsOfFrozenQuorum(context, verification);
+  const [verification, forwarding, standbyStatus, formerMemberFindings, hostNameFindings] = await Promise.all(
+    [
+      verifyMigration(context),
+      observeForwarding(context),
+      observeStandby(context),
+      isManaged(args.target) ? describeFormerMembers(runtime.ensemble("target"), args.target) : [],
+      describeBlockingNames(context),
+    ],
+  );
+  const serverFindings = await omitFindingsOfPinnedQuorum(context, verification);
   const movedNames = listMovedNames(args);
 
-  const forwardingFindings = (forwarded?.unobserved ?? []).map((problem) => toFinding("warning", problem));
-  const hasCurrentClient = forwarded?.clients.some(({ isCurrent }) => isCurrent) ?? false;
-  // A list without a current client is shown as "nobody", which must not be claimed if a host was not observed.
-  const areClientsUnknown = forwardingFindings.length > 0 && !hasCurrentClient;
   return {
     serving: verification.serving,
     servers: verification.servers,
-    forwarded: areClientsUnknown ? undefined : forwarded?.clients,
+    forwarded: forwarding.clients,
     ...(movedNames.length > 0 && { movedNames }),
-    ...standbyStatus,
+    ...(standbyStatus.standby && { standby: standbyStatus.standby }),
     findings: [
       ...serverFindings,
       ...standbyStatus.findings,
       ...formerMemberFindings,
-      ...nameFindings,
-      ...forwardingFindings,
+      ...hostNameFindings,
+      ...forwarding.findings,
     ],
   };
+}
+
+/** @returns no `clients` if nothing is forwarded, or if it is unknown whether anybody uses the forwarding */
+async function observeForwarding(
+  context: MigrationContext,
+): Promise<{ readonly clients?: ServersStatus["forwarded"]; readonly findings: readonly Finding[] }> {
+  const forwarded = await listForwardedClients(context);
+  if (!forwarded) return { findings: [] };
+  const { clients, unobserved } = forwarded;
+  const findings = unobserved.map((problem) => toFinding("warning", problem));
+  // A list without a current client is shown as "nobody", which must not be claimed if a host was not observed.
+  const areClientsUnknown = unobserved.length > 0 && !clients.some(({ isCurrent }) => isCurrent);
+  return areClientsUnknown ? { findings } : { clients, findings };
 }
 
 /** After finalizing, a target that this package has installed is also reported in detail, like an ensemble that stands alone. */
@@ -54,19 +69,22 @@ export async function observeFinalizedServers(context: MigrationContext): Promis
     observeServersStatus(context),
     observeEnsembleStatus(target),
   ]);
-  // After a later migration away from the target, it is no finding of this migration that the target is stopped.
-  const findings = targetStatus.mustStayStopped
-    ? targetStatus.findings
-    : [...migrationStatus.findings, ...targetStatus.findings];
+  // If a later migration has stopped this target on purpose, this migration's checks report an outage, so their findings are dropped.
+  const migrationFindings = targetStatus.mustStayStopped ? [] : migrationStatus.findings;
+  const findings = withoutDuplicates([...migrationFindings, ...targetStatus.findings]);
+  return { ...migrationStatus, ensemble: targetStatus.ensemble, findings };
+}
+
+function withoutDuplicates(findings: readonly Finding[]): Finding[] {
   const findingsByText = new Map(findings.map((finding) => [finding.text, finding]));
-  return { ...migrationStatus, ensemble: targetStatus.ensemble, findings: [...findingsByText.values()] };
+  return [...findingsByText.values()];
 }
 
 /**
- * Returns the findings, without those about the quorum if an unfinished cutover has blocked the servers on purpose.
- * They would advise starting those servers.
+ * If an unfinished cutover has pinned the servers, the findings about the missing quorum would wrongly advise starting them, and are
+ * left out. Those with the level `unknown` stay, because they only say what could not be observed.
  */
-async function omitFindingsOfFrozenQuorum(
+async function omitFindingsOfPinnedQuorum(
   context: MigrationContext,
   { serving, findings, quorumFindings }: Verification,
 ): Promise<readonly Finding[]> {

@@ -1,7 +1,9 @@
 /**
- * Checks for a program that also creates machines. Its preview cannot plan a migration, because the addresses of those machines
- * are still unknown. So the providers check the _known_ hosts, which exist already, and later wait for the new ones to boot.
- * Changes nothing.
+ * Supports a Pulumi program that creates machines and installs ZooKeeper on them in the same update. Changes nothing on any host.
+ *
+ * 1. During the preview, the addresses of the new machines are still unknown, so no migration can be planned. The providers check what
+ *    they can on the _known_ hosts, which are those that exist already (`checkKnown…`).
+ * 2. During `up`, the new machines exist, but may still be booting. The ensemble's provider waits for them ({@link waitForSshd}).
  */
 import { listHostNames } from "../../arguments/hosts";
 import { ask, assumeIfUnknown, RETHROW_FAILED, type Answer } from "../../engine/ask";
@@ -12,12 +14,18 @@ import type { Host, Hosts } from "../../host/contract";
 import { Deadline } from "../../host/deadline";
 import { pingScript } from "../../host/reachable";
 import { discoverEnsemble } from "../../migration/discovery/discover-ensemble";
+import { NO_MIGRATION_ID } from "../../migration/discovery/ensemble-hosts";
 import { findMigrationsOnHosts, type FoundMigration } from "../../migration/ownership/found-migrations";
 import { tryHostPrerequisites } from "../../migration/preflight/hosts/try-hosts";
 import type { Caller } from "../../migration/session/progress";
 import { withRuntime } from "../../migration/session/runtime";
 import { shortenConnectTimeouts } from "../../migration/session/short-timeouts";
-import { getVersion, type WrittenEnsemble, type WrittenExisting } from "../../zookeeper/config/args";
+import {
+  getVersion,
+  type EnsembleArgs,
+  type WrittenEnsemble,
+  type WrittenExisting,
+} from "../../zookeeper/config/args";
 import { completeExistingSource } from "../../zookeeper/discovery/complete";
 import { buildReadOnlyEnsemble, discoverExistingEnsemble } from "../../zookeeper/observation/discover";
 import { checkQuorumServes } from "../../zookeeper/observation/donor";
@@ -45,33 +53,41 @@ export function checkKnownHosts(hosts: Hosts): Promise<Problem[]> {
   );
 }
 
-/** Checks the release, and that it can be installed on these members, of which there may be none. */
+/**
+ * Checks the release, and that it can be installed on the known members, of which there may be none.
+ * @param written the ensemble's arguments as the operator has written them, with only the known hosts
+ */
 export function checkKnownMembers(written: WrittenEnsemble): Promise<Problem[]> {
   return collectRefusalProblems(async () => {
-    if (listHostNames(written.hosts).length === 0)
-      return checkLocalArchive({ ...written, version: getVersion(written) });
-    const args = await discoverEnsemble(written);
-    return withEnsembleRuntime(args, async (runtime) => {
-      const facts = await inspectHosts(runtime, args);
-      const withoutRelease = facts
-        .filter(({ seen }) => seen?.unpacked === false)
-        .map(({ name }) => runtime.host(name));
-      return [...(await checkRelease(args, withoutRelease)), ...checkPreflight(args, facts)];
-    });
+    const isAnyMemberKnown = listHostNames(written.hosts).length > 0;
+    if (!isAnyMemberKnown) return checkLocalArchive({ ...written, version: getVersion(written) });
+    const discovered = await discoverEnsemble(written);
+    return withEnsembleRuntime(discovered, (runtime) => checkInstallation(runtime, discovered));
   });
 }
 
+async function checkInstallation(runtime: RuntimeContext, args: EnsembleArgs): Promise<Problem[]> {
+  const facts = await inspectHosts(runtime, args);
+  // `seen` is absent for a host that could not be inspected, which `checkPreflight` reports.
+  const withoutRelease = facts.filter(({ seen }) => seen?.unpacked === false);
+  const hostsNeedingRelease = withoutRelease.map(({ name }) => runtime.host(name));
+  const releaseProblems = await checkRelease(args, hostsNeedingRelease);
+  return [...releaseProblems, ...checkPreflight(args, facts)];
+}
+
 /** Checks that the source serves, and that its directories and commands are given or can be discovered. */
-export function checkKnownSource(source: WrittenExisting): Promise<Problem[]> {
+export function checkKnownSource(written: WrittenExisting): Promise<Problem[]> {
   return collectRefusalProblems(() =>
-    withHosts(source.hosts, async (runtime, opened) => {
-      const args = completeExistingSource(source, await discoverExistingEnsemble(opened, source));
-      return checkQuorumServes(await observeEnsemble(buildReadOnlyEnsemble(source, args).withHosts(runtime)));
+    withHosts(written.hosts, async (runtime, opened) => {
+      const discovery = await discoverExistingEnsemble(opened, written);
+      const completed = completeExistingSource(written, discovery);
+      const source = buildReadOnlyEnsemble(written, completed).withHosts(runtime);
+      return checkQuorumServes(await observeEnsemble(source));
     }),
   );
 }
 
-/** Reads the journals on those hosts that answer quickly. */
+/** Reads the journals on the known hosts that answer quickly. From these, a preview without a plan tells whether `up` may roll back. */
 export function findMigrationsOnKnownHosts(hosts: Hosts): Promise<Answer<FoundMigration[]>> {
   return ask(
     withHosts(shortenConnectTimeouts(hosts), (runtime) => findMigrationsOnHosts(runtime, runtime.hostNames)),
@@ -79,20 +95,17 @@ export function findMigrationsOnKnownHosts(hosts: Hosts): Promise<Answer<FoundMi
 }
 
 /**
- * Waits until the machines of an installation answer on their SSH port, and names those that do not. Whatever is still wrong
- * then is left to the usual checks.
+ * Waits until the machines of an installation answer on their SSH port, and meanwhile shows which of them do not. When the time is up,
+ * it simply returns, because the installation's checks then report the hosts that are still unreachable.
  * @param options.areCreated whether other resources of the program create or prepare the machines
  */
 export async function waitForSshd(hosts: Hosts, caller: Caller, { areCreated = false } = {}): Promise<void> {
-  // A host with `dialErrorLimit` is not awaited unless it is being created, because with that setting the user has
-  // already said how long to wait for it.
-  const awaited = Object.entries(hosts).filter(
-    ([, { connection }]) => areCreated || connection.dialErrorLimit === undefined,
-  );
+  const awaitedHosts = areCreated ? hosts : omitHostsWithDialLimit(hosts);
   const deadline = new Deadline(areCreated ? CREATED_BOOT_TIMEOUT_MS : BOOT_TIMEOUT_MS);
-  const observe = async () => {
+  const poll = async () => {
+    // A host that has not answered is normally not dialled again, which would defeat the waiting.
     forgetSilentHosts();
-    const silentHosts = await listHostsWithoutSshd(Object.fromEntries(awaited));
+    const silentHosts = await listHostsWithoutSshd(awaitedHosts);
     const names = silentHosts.join(", ");
     if (silentHosts.length > 0) {
       const secondsLeft = Math.ceil(deadline.remaining() / 1000);
@@ -100,14 +113,21 @@ export async function waitForSshd(hosts: Hosts, caller: Caller, { areCreated = f
     }
     return { done: silentHosts.length === 0, found: names };
   };
-  await waitFor(observe, { timeoutMs: deadline.ms, everyMs: BOOT_POLL_MS });
+  await waitFor(poll, { timeoutMs: deadline.ms, everyMs: BOOT_POLL_MS });
 }
 
+/** With `dialErrorLimit`, the operator has already said how long to wait for a host. */
+function omitHostsWithDialLimit(hosts: Hosts): Hosts {
+  const entries = Object.entries(hosts).filter(([, host]) => host.connection.dialErrorLimit === undefined);
+  return Object.fromEntries(entries);
+}
+
+/** Connects to the hosts, outside any migration. */
 function withHosts<T>(
   hosts: Hosts,
   act: (runtime: RuntimeContext, opened: Host[]) => Promise<T>,
 ): Promise<T> {
-  return withRuntime({ migration: "", hosts: [hosts] }, (runtime) =>
+  return withRuntime({ migration: NO_MIGRATION_ID, hosts: [hosts] }, (runtime) =>
     act(
       runtime,
       listHostNames(hosts).map((name) => runtime.host(name)),
