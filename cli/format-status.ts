@@ -1,6 +1,13 @@
 /**
- * Words the result of `pulumi-zookeeper status` for a terminal or a monitoring system: a verdict in the first line, and
- * then the details.
+ * Words the result of `pulumi-zookeeper status` for a terminal or a monitoring system. The first line is the verdict: a
+ * level, such as WARNING, and a headline. The details follow.
+ *
+ * | situation                                              | example of a headline                         |
+ * | ------------------------------------------------------ | --------------------------------------------- |
+ * | a run is in progress, and the servers were not queried | the source has the data; writes are paused    |
+ * | the stack has only an ensemble                         | the ensemble serves                           |
+ * | the migration is finalized                             | the target serves; the migration is finalized |
+ * | any other migration                                    | the source serves                             |
  */
 import type { ActiveSide } from "../core/engine/operation";
 import type { MigrationStatus } from "../core/operations/migration/status/result";
@@ -10,16 +17,28 @@ import type { Row } from "../core/report/model";
 import { formatFacts } from "../core/report/plan-text";
 import { wrapLines } from "../providers/process/wrap";
 
-/** What `status` has found, as `--json` prints it. `active` and `finalized` are absent without a migration's journal. */
-export type StatusResult = Omit<MigrationStatus, "active" | "finalized"> &
-  Partial<MigrationStatus> & {
-    /** The value of `active` in this checkout's stack file. Absent if a user's own program has no such key. */
-    readonly configured?: ActiveSide;
-    /** Whether Pulumi's state has the migration. Absent if no migration is known. */
-    readonly isRecorded?: boolean;
-    /** Set if the stack has only an ensemble, which `serving` calls the target. */
-    readonly standsAlone?: true;
-  };
+/** What `status` has found, as `--json` prints it. */
+export interface StatusResult extends Omit<MigrationStatus, "active" | "finalized"> {
+  /** The side that has the data, according to the journal. Absent without a migration's journal. */
+  readonly active?: MigrationStatus["active"];
+  /** Absent without a migration's journal. */
+  readonly finalized?: MigrationStatus["finalized"];
+  /** The value of `active` in this checkout's stack file. Absent if a user's own program has no such key. */
+  readonly configured?: ActiveSide;
+  /** Whether Pulumi's state has the migration. Absent if no migration is known. */
+  readonly isRecorded?: boolean;
+  /** Set if the stack has only an ensemble, which `serving` calls the target. */
+  readonly standsAlone?: true;
+}
+
+/** The headlines of an unfinalized migration, by which ensemble serves. */
+const MIGRATION_HEADLINES = {
+  source: "the source serves",
+  target: "the target serves",
+  both: "BOTH ensembles serve",
+  neither: "NEITHER ensemble serves the data",
+  unknown: "it is unknown which ensemble serves",
+};
 
 const UNRECORDED_NOTE: Row = [
   "Note",
@@ -48,60 +67,64 @@ function formatDetails(status: StatusResult): Row[] {
 }
 
 function formatHeadline(status: StatusResult): string {
-  const { running } = status;
-  const holder = nameDataHolder(status);
-  // The servers are not queried while a run may stop them. The headline then says who has the data, if that is known.
-  if (running && !running.serving && holder !== undefined) {
-    const state = running.writesPausedSeconds === undefined ? "it is being changed" : "writes are paused";
-    return `${holder} has the data; ${state}`;
+  const { running, serving } = status;
+  // While a run may be stopping servers, they are not queried. The headline then says who has the data, if that is known.
+  const wereServersSkipped = running !== undefined && running.serving === undefined;
+  const dataHolder = nameDataHolder(status);
+  if (wereServersSkipped && dataHolder !== undefined) {
+    const activity = running.writesPausedSeconds === undefined ? "it is being changed" : "writes are paused";
+    return `${dataHolder} has the data; ${activity}`;
   }
-  return formatServingHeadline(status);
+
+  if (status.finalized)
+    return `${formatOneEnsemble(nameTarget(status), serving)}; the migration is finalized`;
+  if (status.standsAlone) return formatOneEnsemble(nameTarget(status), serving);
+  return MIGRATION_HEADLINES[serving];
 }
 
 /** @returns undefined if there are two ensembles, and no journal says which is active */
 function nameDataHolder(status: StatusResult): string | undefined {
-  if (hasOnlyTarget(status)) return nameTarget(status);
+  if (status.standsAlone || status.finalized) return nameTarget(status);
   return status.active ? `the ${status.active}` : undefined;
-}
-
-function hasOnlyTarget({ standsAlone, finalized }: StatusResult): boolean {
-  return standsAlone === true || finalized === true;
 }
 
 function nameTarget({ standsAlone }: StatusResult): string {
   return standsAlone ? "the ensemble" : "the target";
 }
 
-function formatServingHeadline(status: StatusResult): string {
-  const targetName = nameTarget(status);
-  const hasOneEnsemble = hasOnlyTarget(status);
-  const headlines = {
-    source: "the source serves",
-    target: `${targetName} serves`,
-    both: "BOTH ensembles serve",
-    neither: hasOneEnsemble ? `${targetName} does not serve` : "NEITHER ensemble serves the data",
-    unknown: hasOneEnsemble
-      ? `it is unknown whether ${targetName} serves`
-      : "it is unknown which ensemble serves",
-  };
-  const headline = headlines[status.serving];
-  return status.finalized ? `${headline}; the migration is finalized` : headline;
+/** Words the headline if only one ensemble is meant to serve from now on. */
+function formatOneEnsemble(name: string, serving: MigrationStatus["serving"]): string {
+  if (serving === "target") return `${name} serves`;
+  if (serving === "neither") return `${name} does not serve`;
+  if (serving === "unknown") return `it is unknown whether ${name} serves`;
+  return MIGRATION_HEADLINES[serving];
 }
 
-/** Warns if the stack file names the inactive side. The exit code is unaffected, because the hosts may be healthy. */
+/**
+ * If the stack file names the inactive side, says what `pulumi up` would do. Before the first migration that is just the
+ * next step. Later it is a caution, because the checkout may be outdated. Neither affects the exit code.
+ */
 function formatStackFileMismatch(status: StatusResult): Row[] {
-  const { active, configured, state } = status;
+  const { active, configured } = status;
   if (!active || !configured || status.finalized || active === configured) return [];
-  // The findings say what to do about a move that has begun.
-  const hasMoveBegun = state?.move?.to === configured && state.move.state !== "standby";
-  if (hasMoveBegun) return [];
-  // `pauses` are those of the last finished move, so they are absent before the first.
-  const isNotMigratedYet = active === "source" && !status.pauses;
-  if (isNotMigratedYet) return formatNotMigratedYet(status);
+  // The rows from `formatStatusRows` already say what to do about an unfinished move.
+  if (hasMoveBegunTo(configured, status)) return [];
+  if (hasNeverMoved(status)) return formatNotMigratedYet(status);
   const move = configured === "target" ? "migrate" : "roll back";
   return [
     ["Caution", `your stack file means active: ${configured}, so pulumi up would ${move}. Is it up to date?`],
   ];
+}
+
+/** A standby does not count, because it only prepares a move. */
+function hasMoveBegunTo(side: ActiveSide, { state }: StatusResult): boolean {
+  const unfinishedMove = state?.move;
+  return unfinishedMove?.to === side && unfinishedMove.state !== "standby";
+}
+
+/** Every finished move leaves its write pauses in the status, so their absence shows that there has been no move. */
+function hasNeverMoved({ active, pauses }: StatusResult): boolean {
+  return active === "source" && !pauses;
 }
 
 function formatNotMigratedYet({ serving, isRecorded }: StatusResult): Row[] {

@@ -50,14 +50,18 @@ export class ConsumerRepoint extends OwnResource {
   constructor(name: string, args: ConsumerRepointArgs, options?: pulumi.CustomResourceOptions) {
     const { migration } = args;
     throwIfProblems(checkReplaceWith(name, options));
-    if (migration.args.finalized !== true) throwIfProblems(checkIgnoredChanges(name, options?.ignoreChanges));
+    // This resource has a copy of the migration's arguments, and `ignoreChanges` would let the two disagree. That is
+    // harmless only after finalizing, when this resource no longer touches a host.
+    const isFinalized = migration.args.finalized === true;
+    if (!isFinalized) throwIfProblems(checkIgnoredChanges(name, options?.ignoreChanges));
 
     const declared = findConsumer(name, migration.args.consumers as Consumers, args.consumer);
     const { repointings, unknownUntilPrepared } = migration.wiring;
-    // A promise, because the program may construct the other repointings after this one.
-    const dependsOn = repointings.collected.then((siblings) => [
+    // Every `ConsumerRepoint` of the migration, including this one, adds itself to `repointings` at the end of its
+    // constructor. `collected` resolves when the program has constructed them all.
+    const dependsOn = repointings.collected.then((allRepointings) => [
       migration,
-      ...listPredecessors(siblings, declared.name),
+      ...listPredecessors(allRepointings, declared.name),
     ]);
 
     super(
@@ -67,6 +71,8 @@ export class ConsumerRepoint extends OwnResource {
         lifecycle: "repoint",
         schema: repointSchema,
         args: { consumer: declared.consumer, migration: migration.args },
+        // While other resources have yet to prepare the target's hosts, a preview does not know this input's value. The
+        // provider then only validates the arguments, instead of contacting hosts that are not ready.
         internalInputs: { [PREPARED_BY_PROPERTY]: unknownUntilPrepared },
         outputNames: ["plan", "report", "rollbackPlan", "timeline", "writePauseSeconds"],
       },
@@ -87,6 +93,7 @@ function listPredecessors(
 ): pulumi.Resource[] {
   const sorted = sortForRepointing(repointings.filter(hasKnownName));
   const position = sorted.findIndex(({ name }) => name === consumerName);
+  if (position === -1) return [];
   const after = sorted[position]?.after ?? [];
   return sorted
     .slice(0, position)

@@ -1,6 +1,9 @@
 /**
  * The methods that Pulumi calls for a `ConsumerRepoint`, which points one consumer at its migration's active side.
  * `core/operations/repoint/repoint.ts` does the work on the consumer's hosts.
+ *
+ * `parsedArgs` are the user's arguments after validation, and `discoveredArgs` are those completed from the hosts. `check`
+ * adds the input `plan`: fingerprints of the planned steps and edits, which `pulumi up --plan` compares with the preview's.
  */
 import type { z } from "zod";
 import { hasUnknownValue } from "../core/arguments/unknown-values";
@@ -42,32 +45,16 @@ import { commonStateSchema, parseState, repointStateSchema } from "./lifecycle/s
 import { validateKnownInputs } from "./lifecycle/unknown-inputs";
 
 export const repointLifecycle: Lifecycle = {
-  async check(olds, news) {
-    // The migration has the same unknown inputs, and reports them.
-    if (hasUnknownValue(news)) return validateKnownInputs(repointSchema, news);
-    const parsed = parseArgsForCheck(repointSchema, news);
-    if ("answer" in parsed) return parsed.answer;
-    const { args } = parsed;
-    const problems = [...checkConsumerNames(args.migration), ...checkConsumerDeclared(args)];
-    if (problems.length > 0) return refuseInputs(news, problems);
-    const old = readRepoint(olds);
-    try {
-      if (args.migration.finalized) return await checkAfterFinalize(args, old, news);
-      if (await isStoredPlanCurrent(old, args)) return acceptInputs(news, { plan: old.plan });
-      return await reviewInputs(args, news);
-    } catch (error) {
-      if (error instanceof Refusal) return refuseInputs(news, error.problems);
-      throw error;
-    }
-  },
+  check: checkRepoint,
 
   async diff(_id, olds, news) {
     const old = readRepoint(olds);
-    if (old.incomplete || !areArgumentsEqual(old.written, extractArguments(news))) return { changes: true };
-    const args = parseResourceArgs(repointSchema, news);
-    if (args.migration.finalized) return { changes: false };
+    const oldRawArgs = old.written;
+    if (old.incomplete || !areArgumentsEqual(oldRawArgs, extractArguments(news))) return { changes: true };
+    const parsedArgs = parseResourceArgs(repointSchema, news);
+    if (parsedArgs.migration.finalized) return { changes: false };
     // Ask the hosts, because Pulumi's state is stale after a manual edit or a killed repointing in the other direction.
-    const { hasWork, drift } = await readRepointStatus(await discoverRepointArgs(args));
+    const { hasWork, drift } = await readRepointStatus(await discoverRepointArgs(parsedArgs));
     for (const line of drift.unchecked) createCaller(getSelfUrn(news)).log(line);
     return { changes: hasWork };
   },
@@ -83,10 +70,10 @@ export const repointLifecycle: Lifecycle = {
   },
 
   async read(id, props) {
-    const args = parseResourceArgs(repointSchema, props);
-    if (args.migration.finalized) return { id, props };
+    const parsedArgs = parseResourceArgs(repointSchema, props);
+    if (parsedArgs.migration.finalized) return { id, props };
     try {
-      const status = await readRepointStatus(await discoverRepointArgs(args));
+      const status = await readRepointStatus(await discoverRepointArgs(parsedArgs));
       const drift = [...status.drift.changed, ...status.drift.unchecked];
       logDrift(props, drift);
       return { id, props: toResourceOutputs(props, { drift }) };
@@ -104,37 +91,70 @@ export const repointLifecycle: Lifecycle = {
   async delete() {},
 };
 
-/** The arguments before they are completed from the hosts. */
-type WrittenRepoint = z.output<typeof repointSchema>;
-type Repoint = Resource<z.output<typeof repointStateSchema>, WrittenRepoint>;
+type ParsedArgs = z.output<typeof repointSchema>;
+type Repoint = Resource<z.output<typeof repointStateSchema>, ParsedArgs>;
 
 function readRepoint(properties: Properties): Repoint {
   return readResource({ state: repointStateSchema, args: repointSchema }, properties);
 }
 
+/**
+ * Validates the inputs, and chooses the input `plan`:
+ *
+ * | case                                                 | `plan`                        |
+ * | ---------------------------------------------------- | ----------------------------- |
+ * | a preview does not know some inputs yet              | none is made                  |
+ * | the migration is finalized                           | the stored one, or else empty |
+ * | the arguments and the consumer's files are unchanged | the stored one                |
+ * | anything else                                        | a new one                     |
+ */
+async function checkRepoint(olds: Properties, news: Properties): Promise<CheckResult> {
+  // The migration has the same unknown inputs, and reports them.
+  if (hasUnknownValue(news)) return validateKnownInputs(repointSchema, news);
+  const parsed = parseArgsForCheck(repointSchema, news);
+  // If the arguments cannot be parsed, the result has the answer for Pulumi instead.
+  if ("answer" in parsed) return parsed.answer;
+  const parsedArgs = parsed.args;
+  const problems = [...checkConsumerNames(parsedArgs.migration), ...checkConsumerDeclared(parsedArgs)];
+  if (problems.length > 0) return refuseInputs(news, problems);
+
+  const old = readRepoint(olds);
+  try {
+    if (parsedArgs.migration.finalized) return await checkAfterFinalize(parsedArgs, old, news);
+    if (await isStoredPlanCurrent(old, parsedArgs)) return acceptInputs(news, { plan: old.plan });
+    return await acceptWithNewPlan(parsedArgs, news);
+  } catch (error) {
+    if (error instanceof Refusal) return refuseInputs(news, error.problems);
+    throw error;
+  }
+}
+
 /** Plans the repointing, shows it in a preview, and adds the plan's fingerprints to the inputs. */
-async function reviewInputs(written: WrittenRepoint, news: Properties): Promise<CheckResult> {
-  const { reviewing, selfUrn } = parseState(commonStateSchema, news);
-  const args = await discoverRepointArgs(written);
-  const { summary, steps, diffs } = await reviewRepoint(args, await readReviewedChoices(args.migration));
-  if (reviewing && summary.length > 0) createCaller(selfUrn).log(formatFacts(summary));
+async function acceptWithNewPlan(parsedArgs: ParsedArgs, news: Properties): Promise<CheckResult> {
+  const { reviewing: isPreview, selfUrn } = parseState(commonStateSchema, news);
+  const discoveredArgs = await discoverRepointArgs(parsedArgs);
+  const choices = await readReviewedChoices(discoveredArgs.migration);
+  const { summary, steps, diffs } = await reviewRepoint(discoveredArgs, choices);
+  if (isPreview && summary.length > 0) createCaller(selfUrn).log(formatFacts(summary));
   return acceptInputs(news, { plan: fingerprintPlanParts({ steps, ...diffs }) });
 }
 
-async function discoverRepointArgs(written: WrittenRepoint): Promise<RepointArgs> {
-  return { ...written, migration: await discoverMigration(written.migration) };
+async function discoverRepointArgs(parsedArgs: ParsedArgs): Promise<RepointArgs> {
+  return { ...parsedArgs, migration: await discoverMigration(parsedArgs.migration) };
 }
 
 /** Whether the resource has a plan, and neither the arguments nor the consumer's files have changed since it was made. */
-async function isStoredPlanCurrent(old: Repoint, args: WrittenRepoint): Promise<boolean> {
-  if (old.plan === undefined || old.args === undefined || !areArgumentsEqual(old.args, args)) return false;
-  const { drift } = await readRepointStatus(await discoverRepointArgs(args));
+async function isStoredPlanCurrent(old: Repoint, parsedArgs: ParsedArgs): Promise<boolean> {
+  const { plan: storedPlan, args: oldParsedArgs } = old;
+  if (storedPlan === undefined || oldParsedArgs === undefined) return false;
+  if (!areArgumentsEqual(oldParsedArgs, parsedArgs)) return false;
+  const { drift } = await readRepointStatus(await discoverRepointArgs(parsedArgs));
   return drift.changed.length === 0;
 }
 
 /** The migration refuses `finalized` until every consumer is repointed, so only a consumer that is new here is checked. */
 async function checkAfterFinalize(
-  { migration, consumer }: WrittenRepoint,
+  { migration, consumer }: ParsedArgs,
   old: Repoint,
   news: Properties,
 ): Promise<CheckResult> {
@@ -147,15 +167,11 @@ async function checkAfterFinalize(
 /** Repoints the consumer, and returns the resource's outputs. Once the migration is finalized, it only keeps the old outputs. */
 async function applyRepoint(id: string, inputs: Properties, olds: Properties = {}): Promise<Properties> {
   try {
-    const written = parseResourceArgs(repointSchema, inputs);
-    if (written.migration.finalized) {
-      const { timeline = [], writePauseSeconds, report } = parseState(repointStateSchema, olds);
-      const rollbackPlan = "finalized: destroy touches no host";
-      return toResourceOutputs(inputs, { timeline, writePauseSeconds, drift: [], report, rollbackPlan });
-    }
-    const args = await discoverRepointArgs(written);
+    const parsedArgs = parseResourceArgs(repointSchema, inputs);
+    if (parsedArgs.migration.finalized) return keepFinalizedOutputs(inputs, olds);
+    const discoveredArgs = await discoverRepointArgs(parsedArgs);
     const caller = { ...createCaller(getSelfUrn(inputs)), writesReports: true };
-    const { timeline, writePauseSeconds, report } = await repointOrRollBack(args, caller);
+    const { timeline, writePauseSeconds, report } = await repointOrRollBack(discoveredArgs, caller);
     return toResourceOutputs(inputs, {
       timeline,
       writePauseSeconds,
@@ -167,4 +183,10 @@ async function applyRepoint(id: string, inputs: Properties, olds: Properties = {
     // The consumer may be partly changed, so record the resource as incomplete, which lets destroy undo the changes.
     throw toPartialFailure(appendWritePauseStatus(error), id, inputs);
   }
+}
+
+function keepFinalizedOutputs(inputs: Properties, olds: Properties): Properties {
+  const { timeline = [], writePauseSeconds, report } = parseState(repointStateSchema, olds);
+  const rollbackPlan = "finalized: destroy touches no host";
+  return toResourceOutputs(inputs, { timeline, writePauseSeconds, drift: [], report, rollbackPlan });
 }

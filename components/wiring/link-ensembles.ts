@@ -7,6 +7,9 @@
  * - The source is told whether the migration wants the data back.
  *
  * Each ensemble turns what it is told into its own inputs (`migration-inputs.ts`).
+ *
+ * Readiness matters in a preview, when other resources may have yet to prepare the target's hosts. The migration's input
+ * `unknownUntilPrepared` then has an unknown value, and its provider makes no plan instead of failing on those hosts.
  */
 import { deriveStartsWithData } from "../../core/migration/inputs/route";
 import type { ExistingEnsemble, ExistingTarget, Migration } from "../arguments";
@@ -49,12 +52,14 @@ function linkToTarget(name: string, args: LinkedArgs, dependsOn: DependsOn): Tar
     migrations.incoming.add(name, describeForTarget(args, target));
     return { unknownUntilPrepared, installProblems };
   }
-  // The hosts of an existing target can be prepared only by the resources in the migration's own `dependsOn`. The ids of
-  // those resources serve as the signal, because an id is unknown until its resource exists.
+  // An existing target has no resource, so its hosts can be prepared only by the migration's own `dependsOn`.
   if (!dependsOn) return {};
-  return { unknownUntilPrepared: buildPreparedBy(target.hosts, dependsOn) };
+  // A preview does not know the id of a resource that is yet to be created.
+  const idsOfPreparingResources = buildPreparedBy(target.hosts, dependsOn);
+  return { unknownUntilPrepared: idsOfPreparingResources };
 }
 
+/** Any argument may be an output. `mapInput` converts a plain value at once, and an output when its value is known. */
 function describeForTarget(args: LinkedArgs, target: ZooKeeperEnsemble): IncomingMigration {
   const source = toEnsembleArguments(args.source);
   return {
@@ -64,22 +69,27 @@ function describeForTarget(args: LinkedArgs, target: ZooKeeperEnsemble): Incomin
     startsWithData: mapInput<unknown, true | undefined>(args.strategy, deriveStartsWithData),
     // The target adopts the source's settings.
     inheritFrom: source && { hosts: source.hosts, clientPort: source.clientPort },
-    // The target uses this to choose among several migrations, without waiting for an output. So only a plain `true`
-    // counts.
-    isOpen: args.finalized !== true,
+    // If the program has several migrations to this target, the target follows the unfinalized ("open") migration.
+    isOpen: !isLiterallyFinalized(args),
   };
 }
 
+/** For decisions that a constructor must make at once. It cannot wait for an output, so only a plain `true` counts. */
+function isLiterallyFinalized({ finalized }: LinkedArgs): boolean {
+  return finalized === true;
+}
+
 /**
- * Decides who looks after the consumers, which is called the _handover_:
+ * Decides the _handover_: how much of the care for the consumers passes from the migration to the target.
  *
- * | situation                            | mode              | what the target does with the consumers      |
- * | ------------------------------------ | ----------------- | -------------------------------------------- |
- * | the migration is finalized           | `finalize`        | repoints them whenever its members change    |
- * | the target may restart on older data | `check-consumers` | only checks them before such a restart       |
- * | otherwise                            | `none`            | nothing; they are the migration's own matter |
+ * | situation                            | mode               | what the target does with the consumers   |
+ * | ------------------------------------ | ------------------ | ----------------------------------------- |
+ * | the migration is finalized           | `owns-consumers`   | repoints them whenever its members change |
+ * | the target may restart on older data | `checks-consumers` | only checks them before such a restart    |
+ * | otherwise                            | `none`             | nothing                                   |
  *
- * The result is a promise, because in an output all the consumers would become secret as soon as one has a password.
+ * This decision can wait, so `finalized` may be an output here. The result is a promise and not an output, because Pulumi
+ * makes a whole output secret if any part is: one consumer's password would hide all consumers from the preview.
  */
 async function decideHandover(args: LinkedArgs, target: ZooKeeperEnsemble): Promise<Handover> {
   const { consumers: declaredConsumers = {} } = args;
@@ -91,8 +101,8 @@ async function decideHandover(args: LinkedArgs, target: ZooKeeperEnsemble): Prom
   // A restart on older data needs the operator's consent in the target's `acceptLoss`.
   const mayRestartOnOlderData = acceptLoss !== undefined;
 
-  if (finalized === true) return { mode: "finalize", consumers };
-  if (mayRestartOnOlderData) return { mode: "check-consumers", consumers };
+  if (finalized === true) return { mode: "owns-consumers", consumers };
+  if (mayRestartOnOlderData) return { mode: "checks-consumers", consumers };
   return { mode: "none" };
 }
 
@@ -101,8 +111,9 @@ async function decideHandover(args: LinkedArgs, target: ZooKeeperEnsemble): Prom
  * before the migration, and would stop there if the repair of that server failed. So the source is told of
  * `active: source`, and then postpones such a repair.
  */
-function linkToSource(name: string, { source, finalized, active }: LinkedArgs): void {
-  if (!(source instanceof ZooKeeperEnsemble) || finalized === true) return;
+function linkToSource(name: string, args: LinkedArgs): void {
+  const { source, active } = args;
+  if (!(source instanceof ZooKeeperEnsemble) || isLiterallyFinalized(args)) return;
   const wantsDataHere = readOutput(pulumi.output(active)).then((side) => side === "source");
   source.wiring.migrations.outgoing.add(name, { wantsDataHere });
 }

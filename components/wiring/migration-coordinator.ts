@@ -47,7 +47,7 @@ export class MigrationCoordinator {
    * Step 2.
    * @throws RunError if a preview has found that the target cannot be installed, or would leave out a repointing
    */
-  async finish(
+  async waitUntilFinished(
     migration: pulumi.CustomResource,
     installProblems: InstallProblems | undefined,
   ): Promise<void> {

@@ -2,15 +2,15 @@
  * Builds the inputs that tell the provider of a `ZooKeeperEnsemble` about the migrations of its program. The program
  * constructs those migrations after the ensemble, so every input is a promise (`migration-links.ts`).
  *
- * Most inputs follow from the _handover_, which says how much the migration to this ensemble leaves to the ensemble.
- * Their names are stored in Pulumi's state, and cannot change.
+ * Most inputs follow from the _handover_: how much of the care for the consumers has passed from the migration to its
+ * target, which is this ensemble. The handover has three modes:
  *
- * | input            | meaning for the ensemble                          | `none` | `check-consumers` | `finalize` |
- * | ---------------- | ------------------------------------------------- | ------ | ----------------- | ---------- |
- * | `inheritFrom`    | adopt the settings of this source                 | set    | set               |            |
- * | `consumers`      | these are the migration's consumers               |        | set               | set        |
- * | `keepsConsumers` | only check them, as the migration keeps them      |        | true              |            |
- * | `finalizes`      | the migration is finalized, or is to be finalized |        |                   | true       |
+ * - `none`: the migration looks after the consumers, or there is no migration.
+ * - `checks-consumers`: the migration still looks after them. But the ensemble has `acceptLoss`, and so may restart on
+ *   older data. That affects the consumers, so it checks them first.
+ * - `owns-consumers`: the migration is finalized, and the ensemble repoints the consumers whenever its members change.
+ *
+ * The names of the inputs are stored in Pulumi's state, and cannot change.
  */
 import { managedEnsembleSchema } from "../../core/migration/inputs/args";
 import { FROM_MIGRATION_PROPERTY } from "../../providers/lifecycle/from-migration";
@@ -22,6 +22,9 @@ import {
 } from "./migration-links";
 import type * as pulumi from "./sdk";
 import { markSecrets } from "./secrets";
+
+/** The input that tells the ensemble to check the consumers, but to leave their repointing to the migration. */
+const ONLY_CHECKS_CONSUMERS = "keepsConsumers";
 
 interface EnsembleSettings {
   /** The ensemble's own `inheritFrom`, or else its migration's. */
@@ -35,14 +38,19 @@ export function buildInputsFromMigrations(links: MigrationLinks, settings: Ensem
   // These inputs change when a migration is finalized, although the servers do not. They go into one property that Pulumi
   // hides from `--diff`, so that finalizing does not look like a change of the ensemble.
   const hiddenInputs = {
-    inheritFrom: dropOnceFinalized(settings.inheritFrom, handover),
+    // The source whose settings the ensemble adopts. After finalizing, that source may be switched off, so it is never
+    // asked again, not even if all hosts of this ensemble are rebuilt.
+    inheritFrom: handover.then((resolved) => (isFinalized(resolved) ? undefined : settings.inheritFrom)),
     ...buildConsumerInputs(handover, settings),
-    finalizes: setFlagInMode("finalize", handover),
-    // This makes the provider postpone a repair that would fail, and would thereby block a rollback to this ensemble.
+    // The migration to this ensemble is finalized, or is to be finalized by this update.
+    finalizes: handover.then(isFinalized).then(toFlag),
+    // A migration away from this ensemble has `active: source`. If a server of this ensemble is broken beyond repair, the
+    // provider then postpones the repair instead of failing, which would block the rollback.
     isActiveSource: doesOutgoingMigrationWantDataHere(links).then(toFlag),
   };
   return {
     [FROM_MIGRATION_PROPERTY]: markSecrets(managedEnsembleSchema, hiddenInputs),
+    // The argument `active` of the migration to this ensemble. Finalizing does not change it, so it need not be hidden.
     activeSide: readFromIncomingMigration(links, "activeSide"),
   };
 }
@@ -51,29 +59,17 @@ async function readHandover(links: MigrationLinks): Promise<Handover> {
   return (await readFromIncomingMigration(links, "handover")) ?? { mode: "none" };
 }
 
-/**
- * After finalizing, the source may be switched off. So it is never asked for its settings again, not even if all hosts of
- * this ensemble are rebuilt.
- */
-async function dropOnceFinalized(inheritFrom: unknown, handover: Promise<Handover>): Promise<unknown> {
-  const { mode } = await handover;
-  return mode === "finalize" ? undefined : inheritFrom;
+function isFinalized({ mode }: Handover): boolean {
+  return mode === "owns-consumers";
 }
 
 function buildConsumerInputs(handover: Promise<Handover>, { hasOwnConsumers }: EnsembleSettings): object {
   if (hasOwnConsumers) return {};
   return {
+    // The migration's consumers. There are none in the mode `none`.
     consumers: handover.then(({ consumers }) => consumers),
-    keepsConsumers: setFlagInMode("check-consumers", handover),
+    [ONLY_CHECKS_CONSUMERS]: handover.then(({ mode }) => toFlag(mode === "checks-consumers")),
   };
-}
-
-async function setFlagInMode(
-  wantedMode: Handover["mode"],
-  handover: Promise<Handover>,
-): Promise<true | undefined> {
-  const { mode } = await handover;
-  return toFlag(mode === wantedMode);
 }
 
 /** In Pulumi's state, a flag that is not set is absent instead of false. */

@@ -32,10 +32,10 @@ export interface IncomingMigration {
 export interface Handover {
   /**
    * - `none`: the migration's `ConsumerRepoint` resources look after the consumers.
-   * - `check-consumers`: they still do, but the ensemble checks the consumers before it restarts on older data.
-   * - `finalize`: the migration ends, and the ensemble repoints the consumers whenever its members change.
+   * - `checks-consumers`: they still do, but the ensemble checks the consumers before it restarts on older data.
+   * - `owns-consumers`: the migration ends, and the ensemble repoints the consumers whenever its members change.
    */
-  readonly mode: "none" | "check-consumers" | "finalize";
+  readonly mode: "none" | "checks-consumers" | "owns-consumers";
   /** Absent in the mode `none`, or if the migration has no consumers. */
   readonly consumers?: object;
 }

@@ -1,18 +1,19 @@
 /**
  * Decides to which migrations the keys of the stack's configuration apply. A program may declare several migrations, but
- * its stack has only one set of keys.
+ * its stack has only one set of keys. A key _steers_ a migration if it supplies an argument that the program has left out.
+ * For example, the key `options.acceptLoss` supplies the argument named `acceptLoss`.
  *
- * A key _steers_ a migration if it supplies an argument that the program has left out. For example, the key
- * `options.acceptLoss` supplies the argument `acceptLoss`. A migration is _open_ unless the program itself passes
- * `finalized: true`.
+ * Suppose that a program has last year's migration, with `finalized: true`, and a new one. The key `active: source` must
+ * then roll back the new migration, and leave the old one alone. Hence the rules:
  *
- * | migration                | steered by the keys                                     |
- * | ------------------------ | ------------------------------------------------------- |
- * | open                     | yes, but a key that would steer several ones is refused |
- * | finalized by the program | only if the program has no open migration               |
+ * - The keys steer an unfinalized migration. A key that would steer several of them is refused.
+ * - The keys steer a migration to which the program passes `finalized: true` only if it has no unfinalized one.
  *
- * Each migration's constructor calls `completeFromStackConfig`, which records the migration. The records are therefore
- * complete only in the event loop's next turn, when the program has constructed all of its migrations.
+ * Both rules depend on all migrations of the program, so this file keeps a registry, which is used in two phases:
+ *
+ * 1. Each migration's constructor calls `completeFromStackConfig`, which registers the migration.
+ * 2. In the event loop's next turn, the registry is complete. A finalized migration then gets its values, and each migration
+ *    calls `checkStackConfiguration` before it is sent to Pulumi.
  */
 import {
   checkOptionsKey,
@@ -28,11 +29,11 @@ interface ProgramArgs {
   readonly finalized?: unknown;
 }
 
-/** The keys that steer each open migration, by the migration's name. */
-type OpenMigrations = Map<string, readonly string[]>;
+/** The keys that steer each unfinalized migration, by the migration's name. */
+type Registry = Map<string, readonly string[]>;
 
-/** The Automation API runs the programs of several stacks in one process, so each stack has its own records. */
-const openMigrationsByStack = new WeakMap<object, OpenMigrations>();
+/** The Automation API runs the programs of several stacks in one process, so each stack has its own registry. */
+const registryByStack = new WeakMap<object, Registry>();
 /** Stands for the stack of the resources that are constructed outside any stack. */
 const NO_STACK = {};
 
@@ -40,11 +41,13 @@ const NO_STACK = {};
 export function completeFromStackConfig<Args extends ProgramArgs>(name: string, programArgs: Args): Args {
   const configured = listMigrationKeys(readProjectConfig());
   recordMigration(name, programArgs, configured);
-  return addSteeredArguments(programArgs, configured);
+  if (isUnfinalized(programArgs)) return addConfiguredArguments(programArgs, configured);
+  return addConfiguredArguments(programArgs, deferUntilRegistryIsComplete(configured));
 }
 
 /**
- * Records whether a migration is open, and which keys steer it. This replaces any earlier record under the same name.
+ * Registers an unfinalized migration with the keys that steer it. The registry has no entry for a finalized migration.
+ * Exported for tests.
  * @param configured the arguments that the stack's configuration sets
  */
 export function recordMigration(
@@ -52,43 +55,39 @@ export function recordMigration(
   programArgs: ProgramArgs,
   configured: readonly ConfiguredArgument[],
 ): void {
-  if (!isOpen(programArgs)) {
-    getOpenMigrations().delete(name);
+  if (!isUnfinalized(programArgs)) {
+    getRegistry().delete(name);
     return;
   }
   const leftOut = configured.filter((argument) => Reflect.get(programArgs, argument.name) === undefined);
   const steeringKeys = leftOut.map(({ key }) => key);
-  getOpenMigrations().set(name, steeringKeys);
+  getRegistry().set(name, steeringKeys);
 }
 
 /**
- * Fills in the arguments that the program has left out. For a finalized migration the added values are promises, because
- * the program may still construct an open migration. If it does, they resolve to undefined.
+ * For a finalized migration, whose constructor cannot know yet whether an unfinalized one will follow. Replaces each value
+ * with a promise, which resolves to that value if none follows, and to undefined otherwise.
  */
-function addSteeredArguments<Args extends ProgramArgs>(
-  programArgs: Args,
-  configured: readonly ConfiguredArgument[],
-): Args {
-  if (isOpen(programArgs)) return addConfiguredArguments(programArgs, configured);
-  const willBeSteered = new Promise<boolean>((resolve) =>
-    setImmediate(() => resolve(isSteeredSoFar(programArgs))),
-  );
-  const promised = configured.map((argument) => ({
+function deferUntilRegistryIsComplete(configured: readonly ConfiguredArgument[]): ConfiguredArgument[] {
+  const areAllFinalized = new Promise<boolean>((resolve) => {
+    setImmediate(() => resolve(getRegistry().size === 0));
+  });
+  return configured.map((argument) => ({
     ...argument,
-    value: willBeSteered.then((isSteered) => (isSteered ? argument.value : undefined)),
+    value: areAllFinalized.then((doKeysApply) => (doKeysApply ? argument.value : undefined)),
   }));
-  return addConfiguredArguments(programArgs, promised);
 }
 
 /**
  * Reports invalid keys, keys that would steer several migrations, and arguments of this migration that contradict their
- * keys. It takes into account only the migrations that have been constructed so far.
+ * keys. The plugin for other languages also calls this before it constructs a migration, and then sees only the earlier ones.
  */
 export async function checkStackConfiguration(name: string, programArgs: object): Promise<Problem[]> {
   const config = readProjectConfig();
   const invalidOptions = checkOptionsKey(config);
   if (invalidOptions.length > 0) return invalidOptions;
-  if (!isSteeredSoFar(programArgs)) return [];
+  const doKeysApply = isUnfinalized(programArgs) || getRegistry().size === 0;
+  if (!doKeysApply) return [];
   const configured = listMigrationKeys(config);
   return [
     ...configured.flatMap(checkKeySteersOneMigration),
@@ -97,24 +96,19 @@ export async function checkStackConfiguration(name: string, programArgs: object)
 }
 
 function checkKeySteersOneMigration(argument: ConfiguredArgument): Problem[] {
-  const steered = [...getOpenMigrations()].filter(([, keys]) => keys.includes(argument.key));
+  const steered = [...getRegistry()].filter(([, keys]) => keys.includes(argument.key));
   const names = steered.map(([name]) => name);
   return names.length > 1 ? [severalSteeredProblem(argument, names)] : [];
 }
 
-function isOpen({ finalized }: ProgramArgs): boolean {
+function isUnfinalized({ finalized }: ProgramArgs): boolean {
   return finalized !== true;
 }
 
-/** Applies the table above to the migrations that have been constructed so far. */
-function isSteeredSoFar(programArgs: ProgramArgs): boolean {
-  return isOpen(programArgs) || getOpenMigrations().size === 0;
-}
-
-function getOpenMigrations(): OpenMigrations {
+function getRegistry(): Registry {
   const stack = pulumi.getStackResource() ?? NO_STACK;
-  const migrations = openMigrationsByStack.get(stack) ?? new Map<string, readonly string[]>();
-  openMigrationsByStack.set(stack, migrations);
+  const migrations = registryByStack.get(stack) ?? new Map<string, readonly string[]>();
+  registryByStack.set(stack, migrations);
   return migrations;
 }
 

@@ -17,46 +17,48 @@ export function getChangeOptions(change: Change): ChangeOptions {
   const { old, desired } = change;
   // `desired.args` lacks the consumers, so the properties are parsed with the schema that has them.
   const { hosts, consumers } = parseResourceArgs(managedEnsembleSchema, desired.properties);
+  // The input's stored name is from the migration's point of view: the migration keeps the task of repointing them.
+  const migrationRepointsConsumers = desired.keepsConsumers === true;
   return {
-    ...describeLastUpdate(old),
+    ...readInstallationFromState(old),
     isTarget: isMigrationTarget(desired),
+    // The operation repoints these consumers when the members change, unless a migration does. It then only checks them.
     consumers,
-    // The input `keepsConsumers` means that a migration keeps the task of repointing them.
-    onlyChecksConsumers: desired.keepsConsumers === true,
-    keepsLogDir: reliesOnDefaultLogDir(change),
+    onlyChecksConsumers: migrationRepointsConsumers,
+    // Makes the operation refuse a change that would move the servers' log files to another directory.
+    keepsLogDir: hasNeverSetLogDir(change),
     previousHosts: getPreviousHosts(change, hosts),
   };
 }
 
 /** Returns the options for `pulumi refresh`, which has only Pulumi's state to go by. */
 export function getKnownInstallation(stored: EnsembleResource): KnownInstallation {
-  return { ...describeLastUpdate(stored), isTarget: isMigrationTarget(stored) };
+  return { ...readInstallationFromState(stored), isTarget: isMigrationTarget(stored) };
 }
 
-/**
- * If all hosts were rebuilt, they are empty and have no journal. Only these values then tell an ensemble that has lost its
- * data from an ensemble that is being installed for the first time.
- */
-function describeLastUpdate(stored: EnsembleResource): KnownInstallation {
+/** Returns what Pulumi remembers of the installation. Unlike the journal, that survives if all hosts are rebuilt. */
+function readInstallationFromState(stored: EnsembleResource): KnownInstallation {
   const hasLastUpdateSucceeded = !stored.incomplete && !stored.neverRan;
   const restoredBackup = hasLastUpdateSucceeded ? stored.args?.restoreFrom : undefined;
   return {
+    // The backup in `restoreFrom` that has been restored already, as opposed to a new request for a restore.
     restoredBackupId: restoredBackup && getRestoreId(restoredBackup),
+    // Tells empty hosts that have lost their data from hosts that are being installed for the first time.
     wasInstalled: wasInstalled(stored),
     // While the source is active, the data has yet to come to this ensemble.
     awaitsMigration: stored.activeSide === "source",
-    // If the hosts are rebuilt twice, both losses look the same, and the first consent would accept the second loss too.
-    // So the token for a new loss also hashes the tokens that were accepted before.
+    // Suppose that the operator has accepted the loss of all data, and has left the token in `acceptLoss`. If the hosts are
+    // rebuilt again, that token must not accept the second loss. So the next token is derived from the previous ones.
     previousLossTokens: stored.written.acceptLoss,
   };
 }
 
 /**
- * `logDir` has the servers' own log files, and not the transaction logs. If the user has never set it, the servers must go
- * on logging where they do, so a change is refused if today's default is another directory. A user who removes `logDir`
- * from the arguments, by contrast, asks for the default.
+ * `logDir` has the servers' own log files, and not the transaction logs. Servers may have been installed with another
+ * directory than the present default, such as by an earlier release of this package. A user who has never set `logDir` has
+ * not asked to move the logs, whereas a user who removes it from the arguments asks for the default.
  */
-function reliesOnDefaultLogDir({ old, desired }: Change): boolean {
+function hasNeverSetLogDir({ old, desired }: Change): boolean {
   return desired.written.logDir === undefined && old.written.logDir === undefined;
 }
 

@@ -60,12 +60,11 @@ export async function decideWork(change: Change, log: Log = () => undefined): Pr
     case "edit-after-failed-installation":
       return reviewCorrectedInstallation(change, log);
     case "edit-after-failed-update":
-      // Suppose that an update from the arguments A to B has failed, and the user goes back to A. Pulumi has stored B
-      // as the outputs, so this is an edit. But it has kept A as the inputs, so `check` has seen no difference and
-      // reviewed nothing.
-      return reviewEdit(change, await discoverArgs(change.desired), log);
+      // `check` cannot be relied on here. Suppose that an update from the arguments A to B has failed, and the user goes
+      // back to A. Pulumi has stored B as the outputs, but has kept A as the inputs, so `check` has seen no difference.
+      return reviewWork(change, await discoverArgs(change.desired), { log, printsPlan: false });
     case "repair":
-      return reviewRepair(change, log);
+      return reviewWork(change, await discoverArgs(change.desired), { log, printsPlan: true });
   }
 }
 
@@ -73,42 +72,37 @@ export async function decideWork(change: Change, log: Log = () => undefined): Pr
 function findCause(change: Change): Cause | undefined {
   const { old, desired } = change;
   const isEdited = differsOnHosts(change);
-  const hasCheckFoundInterruption = desired.unsettled;
-  // This is true also after a failed first installation.
-  const isLastUpdateUnfinished = old.incomplete;
-  const hasFirstInstallationFailed = old.neverRan;
+  // `check` sets the input `unsettled` if the journal has an interrupted change.
+  if (desired.unsettled) return "interrupted-change";
+  // `incomplete` marks an update that has failed or was postponed. A failed first installation also has `neverRan`.
+  if (isEdited && old.incomplete && old.neverRan) return "edit-after-failed-installation";
+  if (isEdited && old.incomplete) return "edit-after-failed-update";
+  if (isEdited) return "edit";
   const hasDrift = Boolean(old.drift?.length);
-
-  if (hasCheckFoundInterruption) return "interrupted-change";
-  if (!isEdited) return isLastUpdateUnfinished || hasDrift ? "repair" : undefined;
-  if (!isLastUpdateUnfinished) return "edit";
-  return hasFirstInstallationFailed ? "edit-after-failed-installation" : "edit-after-failed-update";
+  if (old.incomplete || hasDrift) return "repair";
+  return undefined;
 }
 
 /**
- * `check` has reviewed a corrected first installation, which is normally enough. But if the hosts have a migration to roll
- * back, the ensemble is more than the remains of a failed installation, whatever Pulumi's state says. It is then reviewed
- * like any other ensemble whose update has failed.
+ * `check` has reviewed a corrected first installation, which is normally enough. But Pulumi's state can be behind the hosts.
+ * If they have a migration that could be rolled back, the ensemble has been in use, whatever the state says. It is then
+ * reviewed like any other ensemble whose update has failed.
  */
 async function reviewCorrectedInstallation(change: Change, log: Log): Promise<Work> {
   const args = await discoverArgs(change.desired);
-  const mayHaveMigrationToRollBack = await canRollBackWithoutRepair(args);
-  if (mayHaveMigrationToRollBack) return reviewEdit(change, args, log);
+  if (await canRollBackWithoutRepair(args)) return reviewWork(change, args, { log, printsPlan: false });
   return "now";
 }
 
-/** Does not print the plan, because showing the plan of edited arguments is the task of `check`. */
-async function reviewEdit(change: Change, args: EnsembleArgs, log: Log): Promise<Work> {
-  const { plan, problems } = await reviewEnsemble(args, getChangeOptions(change));
-  if (!plan) return postponeOrRefuse(change, problems, log);
-  return "now";
-}
-
-async function reviewRepair(change: Change, log: Log): Promise<Work> {
-  const args = await discoverArgs(change.desired);
+/** @param printsPlan false after an edit, whose plan `check` normally prints, so that it is not shown twice */
+async function reviewWork(
+  change: Change,
+  args: EnsembleArgs,
+  { log, printsPlan }: { readonly log: Log; readonly printsPlan: boolean },
+): Promise<Work> {
   const review = await reviewEnsemble(args, getChangeOptions(change));
   if (!review.plan) return postponeOrRefuse(change, review.problems, log);
-  log(formatFacts(formatInstallRows(args, review.plan, review)));
+  if (printsPlan) log(formatFacts(formatInstallRows(args, review.plan, review)));
   return "now";
 }
 

@@ -7,14 +7,15 @@
  * output of the resource. The token is the better proof, because a resource that is created anew has the same URN. But
  * Pulumi gives `check` no outputs, and so no token.
  *
- * | asked by                        | hosts asked   | recognizes its own installation               |
- * | ------------------------------- | ------------- | --------------------------------------------- |
- * | `diff`, `create` and `update`   | all           | by the token                                  |
- * | `check` of an existing resource | joining hosts | by the URN                                    |
- * | `check` of a new resource       | joining hosts | not at all, as it has not finished installing |
+ * A _joining_ host is one on which this resource has not installed the ensemble yet.
  *
- * A _joining_ host is one on which this resource has not installed the ensemble yet. The search fails if its commands fail
- * on a joining host. It passes over a failure on any other host, and over every host that is unreachable.
+ * | asked by                        | hosts asked   | a finished installation is its own | if a command fails on a joining host |
+ * | ------------------------------- | ------------- | ---------------------------------- | ------------------------------------ |
+ * | `diff`, `create` and `update`   | all           | if it has the token                | the error is thrown                  |
+ * | `check` of an existing resource | joining hosts | if it has the URN                  | nothing is reported                  |
+ * | `check` of a new resource       | joining hosts | never                              | nothing is reported                  |
+ *
+ * A failure on any other host is passed over, and so is every host that is unreachable.
  */
 import { listHostNames } from "../../core/arguments/hosts";
 import { readArguments } from "../../core/arguments/read";
@@ -49,8 +50,8 @@ interface Reservation {
 
 interface Search {
   readonly hostsToAsk: Hosts;
-  /** Whether an installation with this resource's URN counts as its own, without comparing the tokens. */
-  readonly treatsSameUrnAsOwn: boolean;
+  /** What proves that an installation is this resource's own. A new resource has no token, so no token can match. */
+  readonly proofOfOwnership: "token" | "token or urn";
 }
 
 /** @throws Refusal if the ensemble conflicts with another stack's on any of its hosts */
@@ -60,12 +61,12 @@ export async function requireNoOtherStack(olds: Properties, news: Properties): P
   // Installed members get a short timeout, because a rollback must not wait for a member that is down. Joining hosts keep
   // their full timeout.
   const hostsToAsk = { ...shortenConnectTimeouts(reservation.args.hosts), ...reservation.joiningHosts };
-  const problems = await findConflicts(reservation, { hostsToAsk, treatsSameUrnAsOwn: false });
+  const problems = await findConflicts(reservation, { hostsToAsk, proofOfOwnership: "token" });
   if (problems.length > 0) throw new Refusal(problems);
 }
 
 /** Reports the conflicts on the joining hosts. The other hosts are left to `diff`, which also runs in a preview. */
-export async function checkJoiningHostsUnclaimed(olds: Properties, news: Properties): Promise<Problem[]> {
+export async function checkJoiningHostsForConflicts(olds: Properties, news: Properties): Promise<Problem[]> {
   // If the search fails, nothing is reported. The rest of `check` explains the failure better, and `create` and `diff`
   // search again.
   const answer = await ask(findConflictsOnJoiningHosts(olds, news));
@@ -75,12 +76,11 @@ export async function checkJoiningHostsUnclaimed(olds: Properties, news: Propert
 async function findConflictsOnJoiningHosts(olds: Properties, news: Properties): Promise<Problem[]> {
   const reservation = readReservation(olds, news);
   if (!reservation) return [];
+  const hostsToAsk = reservation.joiningHosts;
+  const isNewResource = Object.keys(olds).length === 0;
   // For a new resource, a finished installation with the same URN is that of an earlier resource of the same name.
-  const isExistingResource = Object.keys(olds).length > 0;
-  return findConflicts(reservation, {
-    hostsToAsk: reservation.joiningHosts,
-    treatsSameUrnAsOwn: isExistingResource,
-  });
+  if (isNewResource) return findConflicts(reservation, { hostsToAsk, proofOfOwnership: "token" });
+  return findConflicts(reservation, { hostsToAsk, proofOfOwnership: "token or urn" });
 }
 
 /** @returns undefined if nothing can be compared: the arguments are not known, or no URN tells this stack from others */
@@ -120,17 +120,18 @@ async function findConflicts(reservation: Reservation, search: Search): Promise<
   requireNoFailedJoiningHost(reservation, failures);
 
   const wasRead = (name: string) => Object.hasOwn(search.hostsToAsk, name) && !failures.has(name);
-  if (listHostNames(args.hosts).every(wasRead))
-    return checkOtherInstallations(args, installations, installedNames);
-
+  const wereAllHostsRead = listHostNames(args.hosts).every(wasRead);
   // An installation without a known owner may be this resource's own, if the record of that is on a host that was not
-  // asked or has not answered. The check under the lock decides about such an installation.
-  const ownedInstallations = installations.filter(({ owner }) => owner !== UNKNOWN_OWNER);
-  return checkOtherInstallations(args, ownedInstallations, installedNames);
+  // read. In that case the check under the lock decides about it.
+  const withKnownOwner = installations.filter(({ owner }) => owner !== UNKNOWN_OWNER);
+  const candidates = wereAllHostsRead ? installations : withKnownOwner;
+  // On the hosts in `installedNames`, a port or directory that is already shared is tolerated, so as not to block a repair.
+  return checkOtherInstallations(args, candidates, installedNames);
 }
 
 /** Returns the installations that are not this resource's own, and by name the hosts that could not be read. */
-function readOtherInstallations({ args, caller }: Reservation, { hostsToAsk, treatsSameUrnAsOwn }: Search) {
+function readOtherInstallations({ args, caller }: Reservation, { hostsToAsk, proofOfOwnership }: Search) {
+  const treatsSameUrnAsOwn = proofOfOwnership === "token or urn";
   return withRuntime({ migration: getEnsembleId(args), hosts: [hostsToAsk] }, (runtime) => {
     const hosts = runtime.hostNames.map((name) => runtime.host(name));
     return findOtherInstallations(hosts, { args, caller, treatsSameUrnAsOwn });

@@ -1,11 +1,18 @@
 /**
- * Writes what the preview says that ClickHouse's clients will notice during a move. Pure. The text has two parts:
+ * Writes what the preview says that ClickHouse's clients will notice during a move. Pure.
  *
- * 1. How the servers are repointed, which `switch-order.ts` decides. For example, "restarted one replica of each shard at a time"
- *    and "a replica answers no query while it restarts".
- * 2. Which statements are retried, and which can fail (`describe-statements.ts`).
+ * The text depends on the _treatment_, which is the state of the servers until they are repointed:
  *
- * The preview prints the lines after the consumer's name, so they need no subject.
+ * | treatment   | the servers                               | what the text says                                    |
+ * | ----------- | ----------------------------------------- | ----------------------------------------------------- |
+ * | `stopped`   | do not run                                | only that inserts and SELECTs fail                    |
+ * | `read-only` | have no ZooKeeper, and switch all at once | what restarts cost, and which statements can fail     |
+ * | `serving`   | keep working through forwarded addresses  | the same, after the order in which the servers switch |
+ *
+ * The preview prints the lines after the consumer's name, so they need no subject. For a serving cluster they may begin:
+ *
+ *     restarted one replica of each shard at a time
+ *     a replica answers no query while it restarts
  */
 import { formatHostList } from "../../engine/errors";
 import { describeStatements, type Description } from "./describe-statements";
@@ -18,9 +25,11 @@ import { canRetryInserts } from "./version";
 import { listLastReplicas } from "./waves";
 
 export function describeImpact(move: Move): Description {
-  if (chooseTreatment(move) === "stopped")
+  const treatment = chooseTreatment(move);
+  if (treatment === "stopped")
     return { brief: ["inserts and SELECTs fail while writes are paused"], details: [] };
   const servers = listServerFacts(move);
+  const restarted = servers.filter((server) => !isRepointedByReload(move, server));
   const order = describeOrder(move, servers);
   const statements = describeStatements(collectImpacts(servers), {
     hasPauseCommands: move.consumer.writers.pause.length > 0,
@@ -29,27 +38,36 @@ export function describeImpact(move: Move): Description {
     brief: [
       ...order.brief,
       ...describeVersionsWithoutRetries(servers),
-      ...describeRestartOutage(move, servers),
+      ...attributeLine(RESTART_OUTAGES[treatment], restarted, servers),
       ...statements.brief,
     ],
     details: [...order.details, ...statements.details],
   };
 }
 
+/** What clients notice of the servers that cannot reload their configuration, by treatment. */
+const RESTART_OUTAGES = {
+  serving: "a replica answers no query while it restarts",
+  "read-only": "SELECTs fail while the replicas restart, all at the same time",
+};
+
+/** The wording of each order in which a serving cluster can switch. `switch-order.ts` chooses the order. */
 const ORDER_PHRASES: Readonly<Record<Exclude<SwitchOrder, "at once, from an outage">, string>> = {
   "in waves": "one replica of each shard at a time",
   "repair in waves": "one replica of each shard at a time",
   "reload at once": "all at once",
-  // Unlike a wave, the second group does not wait for the other replicas of its shards.
+  // The second group restarts without checking that the other replicas of its shards still work.
   "restart in two groups":
     "one replica of each shard first, then all others, even if a replica dies meanwhile",
 };
 
 function describeOrder(move: Move, servers: readonly ServerFacts[]): Description {
   const order = chooseSwitchOrder(move);
-  // The order makes no difference to clients whose servers are out of service anyway.
+  // This is the order of a `read-only` cluster, whose clients cannot insert anyway. All other orders imply `serving`.
   if (order === "at once, from an outage") return { brief: [], details: [] };
-  const verb = servers.some((server) => isRepointedByReload(move, server)) ? "repointed" : "restarted";
+  // "Repointed" covers both reloads and restarts. The more specific word is used if it is true of every server.
+  const doAllRestart = servers.every((server) => !isRepointedByReload(move, server));
+  const verb = doAllRestart ? "restarted" : "repointed";
   return {
     brief: [`${verb} ${ORDER_PHRASES[order]}`],
     details: [`reconnects through the old addresses until it is ${verb}`],
@@ -69,15 +87,6 @@ function describeVersionsWithoutRetries(servers: readonly ServerFacts[]): string
   const affected = servers.filter(({ version }) => version !== undefined && !canRetryInserts(version));
   const line = "inserts fail during the pause, since ClickHouse retries them only from 23.8 on";
   return attributeLine(line, affected, servers);
-}
-
-function describeRestartOutage(move: Move, servers: readonly ServerFacts[]): string[] {
-  const restarted = servers.filter((server) => !isRepointedByReload(move, server));
-  const line =
-    chooseTreatment(move) === "serving"
-      ? "a replica answers no query while it restarts"
-      : "SELECTs fail while the replicas restart, all at the same time";
-  return attributeLine(line, restarted, servers);
 }
 
 /** Drops a line that affects no server, and puts the names before a line that affects only some. */

@@ -1,15 +1,18 @@
 /**
- * Plans the part of a repointing in which each ClickHouse server switches to the destination, in the order that
- * `chooseSwitchOrder` in `switch-order.ts` has chosen. A *wave* is one replica of every shard, and a server's *peers* are the other
- * replicas of its shard. Each function returns one list of concurrent steps for each stage. Pure.
+ * Plans the part of a repointing in which each ClickHouse server switches to the destination: its files are edited, and it
+ * then reloads them or restarts. Each function returns one list of concurrent steps for each stage. Pure.
  *
- * | step                 | what it does on one server                                                                  |
- * | -------------------- | ------------------------------------------------------------------------------------------- |
- * | `awaitWritableStep`  | before the switch, waits until the tables of the server and of the given peers are writable |
- * | `editConfigStep`     | writes the destination into its files and, with `mayReload`, tries a reload right away      |
- * | `observeResumedStep` | only measures for how long its tables are read-only after that reload                       |
- * | `reconnectStep`      | reloads again until it is connected to the destination or, without `mayReload`, restarts it |
- * | `verifyWritableStep` | after the switch, fails unless its tables become writable                                   |
+ * A *wave* is one replica of every shard, and a server's *peers* are the other replicas of its shard. There are five orders:
+ *
+ * | order                     | when                                      | stages                                             |
+ * | ------------------------- | ----------------------------------------- | -------------------------------------------------- |
+ * | `at once, from an outage` | the servers are read-only or stopped      | switch all                                         |
+ * | `reload at once`          | writers are paused, and all can reload    | await own tables, switch all                       |
+ * | `restart in two groups`   | writers are paused, and some must restart | await own tables, switch one wave, switch the rest |
+ * | `in waves`                | writers are running                       | for each wave: await peers, switch, verify         |
+ * | `repair in waves`         | only some hosts have stale files          | for each wave of those hosts: switch, verify       |
+ *
+ * Only a repair leaves servers out. In every order, the caller verifies all servers afterwards.
  */
 import type { Step } from "../../engine/step";
 import type { Move } from "./facts";
@@ -44,12 +47,12 @@ export function planSwitch(move: Move, servers: Servers): Step[][] {
 
 function planSwitchTogether(move: Move, servers: Servers): Step[][] {
   return [
-    servers.map((server) => editConfigStep(move, server, chooseReload(move, server))),
-    servers.map((server) => reconnectStep(move, server, chooseReload(move, server))),
+    servers.map((server) => editConfigStep(move, server, toReloadOption(move, server))),
+    servers.map((server) => reconnectStep(move, server, toReloadOption(move, server))),
   ];
 }
 
-function chooseReload(move: Move, server: ServerFacts): { readonly mayReload: boolean } {
+function toReloadOption(move: Move, server: ServerFacts): { readonly mayReload: boolean } {
   return { mayReload: isRepointedByReload(move, server) };
 }
 
@@ -62,7 +65,10 @@ function planOwnTablesWait(move: Move, servers: Servers): Step[] {
   return servers.map((server) => awaitWritableStep(move, server, noPeers));
 }
 
-/** The second group answers SELECTs while the first restarts, and the other way round. */
+/**
+ * The second group answers SELECTs while the first restarts, and the other way round. So the first group is verified before
+ * the second restarts. Servers that are down join the first group, because they answer nothing anyway.
+ */
 function planTwoGroups(move: Move, servers: Servers): Step[][] {
   const firstGroup = [...servers.filter(isDown), ...chooseOneRunningReplicaPerShard(servers)];
   const secondGroup = servers.filter((server) => !firstGroup.includes(server));
@@ -73,19 +79,24 @@ function planTwoGroups(move: Move, servers: Servers): Step[][] {
   ];
 }
 
+/** A wave is exactly one replica of each shard, so this returns the first wave of the running servers. */
 function chooseOneRunningReplicaPerShard(servers: Servers): Servers {
   const running = servers.filter((server) => !isDown(server));
-  // A server whose tables are unknown may share a shard with any other, so it gets a wave to itself. That wave would be a poor
-  // first group, because it covers at most one shard. Such servers are therefore candidates only if there are no others.
-  const withKnownTables = running.filter(({ tablePaths }) => tablePaths !== undefined);
-  const candidates = withKnownTables.length > 0 ? withKnownTables : running;
-  const [firstWave = []] = groupIntoWaves({ toRepoint: candidates, cluster: running });
+  const [firstWave = []] = groupIntoWaves({ toRepoint: preferKnownShards(running), cluster: running });
   return firstWave.map(({ server }) => server);
 }
 
-/** A server counts as down if it could not be asked for the configuration that it has loaded. */
+/** A server whose tables are unknown gets a wave to itself. As the first group, it would cover only one shard. */
+function preferKnownShards(servers: Servers): Servers {
+  const withKnownTables = servers.filter(({ tablePaths }) => tablePaths !== undefined);
+  return withKnownTables.length > 0 ? withKnownTables : servers;
+}
+
+/** A server counts as down if it has not answered the query for the configuration that it has loaded. */
 function isDown({ configuration }: ServerFacts): boolean {
-  return configuration !== undefined && configuration.loadedConfig.state !== "known";
+  // An offline plan has asked no server, and assumes that all are up.
+  if (configuration === undefined) return false;
+  return configuration.loadedConfig.state !== "known";
 }
 
 /** A server that is down goes first, so that working servers do not wait for it. */
@@ -95,18 +106,21 @@ function listWaves(move: Move, cluster: Servers): WaveMember[][] {
   return groupIntoWaves({ toRepoint, cluster });
 }
 
-/** The peers must serve while a server switches. A restart may come late, so `reconnectStep` checks them again before it. */
+/** Switches the servers of one wave, while their peers serve in their place. */
 function planWave(move: Move, wave: readonly WaveMember[]): Step[][] {
   const servers = wave.map(({ server }) => server);
   const reloaded = servers.filter((server) => isRepointedByReload(move, server));
-  return [
-    wave.map(({ server, peers }) => awaitWritableStep(move, server, peers)),
-    servers.map((server) => editConfigStep(move, server, chooseReload(move, server))),
-    // The pause is measured now, because it may be over long before the next step has verified the reconnection.
-    reloaded.map((server) => observeResumedStep(move, server, RELOAD_RESUME_TIMEOUT_MS)),
-    wave.map(({ server, peers }) => reconnectStep(move, server, { peers, ...chooseReload(move, server) })),
-    servers.map((server) => verifyWritableStep(move, server)),
-  ];
+
+  const awaitPeers = wave.map(({ server, peers }) => awaitWritableStep(move, server, peers));
+  const editAndReload = servers.map((server) => editConfigStep(move, server, toReloadOption(move, server)));
+  // A reload makes the tables read-only for a moment, which may be over long before the next stage ends.
+  const measurePause = reloaded.map((server) => observeResumedStep(move, server, RELOAD_RESUME_TIMEOUT_MS));
+  // A peer may have failed since the first stage, so this step checks the peers again before it restarts a server.
+  const reconnect = wave.map(({ server, peers }) =>
+    reconnectStep(move, server, { peers, ...toReloadOption(move, server) }),
+  );
+  const verify = servers.map((server) => verifyWritableStep(move, server));
+  return [awaitPeers, editAndReload, measurePause, reconnect, verify];
 }
 
 /** Does not wait for the peers, because their own stale files may be what makes them unhealthy. */

@@ -50,7 +50,7 @@ function planRollingChange(move: ProgramMove, steps: StepFactories): Stage[] {
     oldSessions: listSessionsToCloseAtRestart(move),
     // If all hosts restart together, there is no other host to wait for.
     awaitsPeers: hasSeveralBatches(consumer),
-    omittedHosts: move.deferral?.downHosts,
+    hostsDownAtPlanning: move.deferral?.downHosts,
     stepsDown: canHandOverActiveRole(consumer),
   };
   const healthChecks = listHostNames(consumer.hosts).map((host) => steps.checkStillHealthy(host));
@@ -95,7 +95,7 @@ function planRepair(move: ProgramMove, steps: StepFactories): Stage[] {
     mayReload: mayBeRunning(move),
     // The other hosts may be unhealthy because of their own stale files, so waiting for them could block the repair.
     awaitsPeers: false,
-    omittedHosts: move.deferral?.downHosts,
+    hostsDownAtPlanning: move.deferral?.downHosts,
     stepsDown: canHandOverActiveRole(consumer),
   };
   const hosts = sortHostsForRestart(consumer).filter((host) => staleHosts.includes(host));

@@ -6,8 +6,18 @@
  * 2. Shell: the argument `shell`, which runs Pegasus's command-line shell, reaches them.
  * 3. Health: a meta leads, and every partition is fully healthy.
  *
- * Not every move runs every check, because a move that _rescues_ a cluster, such as a rollback, must work even if the
- * cluster is ill or has lost a meta. Pure.
+ * A move such as a rollback must work even if the cluster is ill or has lost a meta. The caller then says that health does
+ * not matter, and fewer checks run. The first row that applies decides:
+ *
+ * | situation                                            | checks             |
+ * | ---------------------------------------------------- | ------------------ |
+ * | the metadata is to be rebuilt while no meta runs     | declaration, shell |
+ * | health matters, as before a migration                | all three          |
+ * | a meta leads that `metas` does not list              | all three          |
+ * | the move is about to stop all metas                  | shell              |
+ * | the metas are stopped already, or restart one by one | none               |
+ *
+ * Pure.
  */
 import { defineProblem, type Problem } from "../../engine/errors";
 import { checkMetasMatch, checkOneMetaOnHost, checkShellListsMetas } from "./check-declaration";
@@ -46,29 +56,34 @@ export function checkCluster(move: PegasusMove, options: CheckOptions): Problem[
 }
 
 function chooseChecks(move: PegasusMove, { healthMatters }: CheckOptions): ClusterCheck[] {
-  const { facts } = move;
-  const isRescue = !healthMatters;
-
-  // `method: recover` can rebuild the metadata while no meta runs, so there is no health to check. But a meta that `metas`
-  // omits could afterwards lead a second cluster. A repair only corrects outdated files, and rebuilds nothing.
-  const rebuildsWithoutMetas = recoversWithoutMetas(facts) && !isRepair(move);
-  if (rebuildsWithoutMetas) return [checkDeclaration, checkShell];
-
-  // An undeclared leader would not be stopped or repointed, and would lead a second cluster. Even a rescue is refused then.
-  if (!isRescue || hasUndeclaredLeader(facts)) return [checkDeclaration, checkShell, checkHealth];
-
-  // What remains is a rescue. It checks the shell only if it is about to stop all metas.
-  const willStopMetas = !restartsOneAtATime(move) && !wereMetasStoppedEarlier(facts);
-  return willStopMetas ? [checkShell] : [];
+  const allChecks = [checkDeclaration, checkShell, checkHealth];
+  // There is no health to check. But a meta that `metas` omits could lead a second cluster after the rebuild.
+  if (rebuildsWhileNoMetaRuns(move)) return [checkDeclaration, checkShell];
+  if (healthMatters) return allChecks;
+  // An undeclared leader would not be stopped or repointed, and would lead a second cluster. Even a rollback is refused then.
+  if (hasUndeclaredLeader(move.facts)) return allChecks;
+  if (isAboutToStopAllMetas(move)) return [checkShell];
+  return [];
 }
 
-/** Whether Pegasus names a leading meta server that matches none of the declared ones. */
+/** `method: recover` rebuilds the metadata from the replica servers, except in a repair, which only corrects files. */
+function rebuildsWhileNoMetaRuns(move: PegasusMove): boolean {
+  return recoversWithoutMetas(move.facts) && !isRepair(move);
+}
+
 function hasUndeclaredLeader({ cluster }: PegasusFacts): boolean {
-  return cluster?.info.primaryMetaServer !== undefined && cluster.primary === undefined;
+  const reportedLeaderAddress = cluster?.info.primaryMetaServer;
+  const matchingDeclaredMeta = cluster?.primary;
+  return reportedLeaderAddress !== undefined && matchingDeclaredMeta === undefined;
+}
+
+function isAboutToStopAllMetas(move: PegasusMove): boolean {
+  return !restartsOneAtATime(move) && !wereMetasStoppedEarlier(move.facts);
 }
 
 function checkDeclaration({ consumer: { name }, facts }: PegasusMove): Problem[] {
   const { metas } = facts;
+  // The argument `metas` lists hosts, and so cannot describe two metas on one host.
   const sharedHostProblems = metas.flatMap((meta) => checkOneMetaOnHost(meta, listConfiguredMetas(meta)));
   if (sharedHostProblems.length > 0) return sharedHostProblems;
 
@@ -79,6 +94,7 @@ function checkDeclaration({ consumer: { name }, facts }: PegasusMove): Problem[]
   }
 
   const metaServers = listKnownMetas(facts);
+  // Neither a leader nor a file lists the metas, so there is nothing to compare the argument with.
   if (metaServers.length === 0) return [];
   const primaryMetaServer = facts.cluster?.info.primaryMetaServer;
   return checkMetasMatch(name, metas, { metaServers, primaryMetaServer });
@@ -94,6 +110,7 @@ function listConfiguredMetas({ config }: MetaFacts): string[] {
   return config ? readServerList(config) : [];
 }
 
+/** `facts.cluster` is the leader's answer. Without it, `shellFailure` tells a broken command from a cluster that is down. */
 function checkShell({ consumer, facts }: PegasusMove): Problem[] {
   if (!facts.cluster && facts.shellFailure !== undefined)
     return [shellFailedProblem(consumer.name, facts.shellFailure)];
@@ -101,6 +118,7 @@ function checkShell({ consumer, facts }: PegasusMove): Problem[] {
 }
 
 function checkHealth({ consumer: { name }, facts }: PegasusMove): Problem[] {
+  // An offline plan has asked nobody, so its facts lack the reason that all other facts without a leader have.
   if (facts.obtainedFrom === "offline") return [notAnsweringProblem(name, "no answer", facts)];
   if (facts.obtainedFrom !== "leader") return [notAnsweringProblem(name, facts.whyNoCluster, facts)];
   // The move must save the tables' settings ("envs"), so a leader that does not return them counts as not answering.

@@ -45,10 +45,11 @@ export function checkClusterRootMatches({ name, clusterRoot }: PegasusArgs, fact
  */
 export function checkNotDeclaredAfterMove(move: PegasusMove): Problem[] {
   const { consumer, facts, route } = move;
-  // The newest metadata is on the destination instead if the metas have never left that ensemble, as when the move that
-  // has missed the cluster was a rollback. Nothing is out of date then.
-  const haveMetasWorkedOnOldEnsemble = facts.originHasNewest;
-  if (!hasPartialMoveMissedCluster(move) || !haveMetasWorkedOnOldEnsemble) return [];
+  if (!followsPartialMoveThatMissedCluster(move)) return [];
+  // Suppose that the move which missed the cluster was a rollback, and that the metas had never left the source. They have
+  // then worked on the destination all along, and its metadata is current.
+  const isDestinationCurrent = !facts.originHasNewest;
+  if (isDestinationCurrent) return [];
   return [
     {
       code: "pegasus-declared-after-move",
@@ -63,11 +64,17 @@ export function checkNotDeclaredAfterMove(move: PegasusMove): Problem[] {
   ];
 }
 
-/** A partial move stops the metas of every declared cluster. If it has left them running, this cluster was not declared. */
-function hasPartialMoveMissedCluster({ facts, route }: PegasusMove): boolean {
-  const { unfencedMove: moveThatLeftMetasRunning } = facts;
-  if (moveThatLeftMetasRunning?.to !== route.to) return false;
-  return !movesWholeEnsemble(moveThatLeftMetasRunning);
+/**
+ * Whether this repointing follows a finished partial move that did not know of the cluster. A partial move stops the metas
+ * of every declared cluster, so the sign of that is that it has left them running.
+ */
+function followsPartialMoveThatMissedCluster({ facts, route: repointingRoute }: PegasusMove): boolean {
+  // The fact `unfencedMove` is the route of the last finished move, if that move has left the metas running.
+  const earlierMove = facts.unfencedMove;
+  if (!earlierMove) return false;
+  // A move in the other direction has not made the copy to which the metas are now to be repointed.
+  if (earlierMove.to !== repointingRoute.to) return false;
+  return !movesWholeEnsemble(earlierMove);
 }
 
 /**
@@ -77,8 +84,12 @@ function hasPartialMoveMissedCluster({ facts, route }: PegasusMove): boolean {
  */
 export function checkNoStrayMetas(move: PegasusMove): Problem[] {
   const { consumer, facts, route } = move;
-  const isAbandonedSideStopped = movesWholeEnsemble(route);
-  if (!isRepair(move) || isAbandonedSideStopped || consumer.allowIncompleteMetadata) return [];
+  // Until the first repointing, the metas are expected on the old ensemble.
+  if (!isRepair(move)) return [];
+  // A move of the whole ensemble has stopped the abandoned side, so no meta can work there.
+  if (movesWholeEnsemble(route)) return [];
+  // The user has accepted the loss.
+  if (consumer.allowIncompleteMetadata) return [];
   return (facts.strayMetas ?? []).map((name) => ({
     code: "pegasus-meta-on-abandoned-ensemble",
     where: name,

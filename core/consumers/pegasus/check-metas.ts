@@ -1,6 +1,10 @@
 /**
  * The preflight checks of a single Pegasus meta server ("meta"): its config.ini must be editable, and the meta must be
  * able to take over the running cluster when it is restarted with that file. `check.ts` calls them. Pure.
+ *
+ * Two settings can prevent that: another `cluster_root`, and the *recovery flag* `recover_from_replica_server`. The flag
+ * makes a meta rebuild its metadata in an empty root. If the root has tables, the meta aborts as soon as it becomes the
+ * leader (Pegasus: `server_state::initialize_data_structure`).
  */
 import { defineProblem, type Problem } from "../../engine/errors";
 import type { PegasusArgs } from "./args";
@@ -43,20 +47,18 @@ export function checkSafeToRestart(move: PegasusMove, { name, config }: MetaFact
   if (!config || !facts.cluster) return [];
 
   const where = `${name}:${consumer.configPath}`;
-  const problems: Problem[] = [];
-  if (restartsOneAtATime(move))
-    problems.push(...checkRootUnchanged(config, where, facts.cluster.info.zookeeperRoot));
-  if (!toleratesRecoveryFlag(move)) problems.push(...checkRecoveryFlagOff(config, where));
-  return problems;
-}
+  if (restartsOneAtATime(move)) {
+    const rootProblems = checkRootUnchanged(config, where, facts.cluster.info.zookeeperRoot);
+    // With this method, the edit that precedes each restart also switches the recovery flag off.
+    const willEditSwitchFlagOff = consumer.method === "recover";
+    if (willEditSwitchFlagOff) return rootProblems;
+    return [...rootProblems, ...checkRecoveryFlagOff(config, where)];
+  }
 
-/** Whether the file may have `recover_from_replica_server = true`, with which a restarted meta would abort. */
-function toleratesRecoveryFlag(move: PegasusMove): boolean {
-  // A cluster with `method: recover` is restarted one meta at a time if its data is on the destination already, as in a
-  // repair. With that method, the edit before each restart switches the flag off.
-  if (restartsOneAtATime(move)) return move.consumer.method === "recover";
-  // An earlier move that has stopped all metas may have left the files half edited, which is not the user's fault.
-  return wereMetasStoppedEarlier(move.facts);
+  // The move stops all metas. If an interrupted move has done so before, that move may have switched the flag on itself, for
+  // a recovery. A refusal would then block the run that finishes the recovery, and switches the flag off.
+  if (wereMetasStoppedEarlier(facts)) return [];
+  return checkRecoveryFlagOff(config, where);
 }
 
 /** In a rolling restart, a meta with another root could lead a second, empty cluster beside the running one. */
@@ -67,10 +69,6 @@ function checkRootUnchanged(config: Buffer, where: string, loadedRoot: string): 
   return [unsafeToRestartProblem(where, `cluster_root = ${root}`, loadedRoot)];
 }
 
-/**
- * The *recovery flag*, `recover_from_replica_server`, makes a meta rebuild its metadata in an empty root. If the root has
- * tables, the meta aborts as soon as it becomes the leader (Pegasus: `server_state::initialize_data_structure`).
- */
 function checkRecoveryFlagOff(config: Buffer, where: string): Problem[] {
   if (!isRecoveryEnabled(readZooKeeperSettings(config))) return [];
   return [unsafeToRestartProblem(where, "recover_from_replica_server = true", "false")];

@@ -42,17 +42,18 @@ export async function computeEditedConfig(edit: ConfigEdit, current: Buffer): Pr
 async function chooseHostsList(edit: ConfigEdit, currentHostsList: string): Promise<string> {
   const { isRollback, destinationServers } = edit.repointing;
   if (isRollback) {
-    const fileBeforeMigration = await findFileBeforeMigration(edit);
-    if (fileBeforeMigration) return readZooKeeperSettings(fileBeforeMigration).hostsList;
+    const userConfig = await findUserConfig(edit);
+    if (userConfig) return readZooKeeperSettings(userConfig).hostsList;
   }
   return replaceHostsListServers(destinationServers, currentHostsList);
 }
 
 /**
- * For a rollback: returns the original or, if none was saved because no migration has edited the file, the current file.
- * @returns undefined if the `hosts_list` in that file does not lead to the source alone
+ * For a rollback: returns config.ini as the user wrote it. A migration saves the original before it edits a file, so a file
+ * without an original is still the user's own.
+ * @returns undefined if the `hosts_list` in the user's file does not lead to the source alone
  */
-function findFileBeforeMigration({ file, repointing }: ConfigEdit): Promise<Buffer | undefined> {
+function findUserConfig({ file, repointing }: ConfigEdit): Promise<Buffer | undefined> {
   // A rollback leaves the target, and its destination is the source.
   const { originServers: targetServers, destinationServers: sourceServers } = repointing;
   return findConfigNamingSource(file, { sourceServers, targetServers });
@@ -75,8 +76,8 @@ export async function mustSaveAsOriginal(edit: ConfigEdit, current: Buffer): Pro
   if (isRecoveryEnabled(settings)) return false;
 
   // A rollback normally finds a file that the migration has edited, which must not be saved. But if the migration
-  // failed before it reached this host, a rollback that switches the recovery flag on is the first to change the file.
-  if (repointing.isRollback) return isUnchangedByMigration(edit, current);
+  // failed before it reached this host, the file is still the user's, and the rollback may be the first to change it.
+  if (repointing.isRollback) return isStillUserConfig(edit, current);
 
   // A migration saves a file that names only the source, and never one that names only the target. A file that names
   // both ensembles, or neither, is saved unless there is an original already.
@@ -84,12 +85,8 @@ export async function mustSaveAsOriginal(edit: ConfigEdit, current: Buffer): Pro
   return shouldSaveOriginal(file, namedEnsembles);
 }
 
-/**
- * True if the current file names only the source, and either equals the original or has no original. A file that the
- * migration has edited names the target, and so is never taken for unchanged.
- */
-async function isUnchangedByMigration(edit: ConfigEdit, current: Buffer): Promise<boolean> {
-  const fileBeforeMigration = await findFileBeforeMigration(edit);
-  if (!fileBeforeMigration) return false;
-  return fileBeforeMigration.equals(current);
+/** This is also true if an identical original exists already. Saving the same content again does no harm. */
+async function isStillUserConfig(edit: ConfigEdit, current: Buffer): Promise<boolean> {
+  const userConfig = await findUserConfig(edit);
+  return userConfig !== undefined && userConfig.equals(current);
 }

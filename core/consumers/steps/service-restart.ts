@@ -10,6 +10,9 @@
  *
  * A connection on the host may belong to another program. So even if the connections already look right, a restart that
  * has never been attempted is not skipped: the connections only confirm its effect afterwards.
+ *
+ * `observeServiceConnections` says whether the program is connected to the old ensemble (`isFrom`) and to the destination
+ * (`isTo`). Its observation is `done` if the program is connected to the destination only.
  */
 import { z } from "zod";
 import { CommandFailed, MigrationError } from "../../engine/errors";
@@ -37,10 +40,10 @@ export interface RestartOptions {
    * session open, so each step closes those of its own host (see `old-sessions.ts`). @default none
    */
   readonly oldSessions?: readonly ConsumerSession[];
-  /** Whether a working host is restarted only if all other hosts are healthy. @default false */
+  /** Whether the restart first waits for the consumer's other hosts to be healthy. @default false */
   readonly awaitsPeers?: boolean;
   /** The hosts that were down at planning time. The preview has warned of the outage that this causes. @default none */
-  readonly omittedHosts?: readonly string[];
+  readonly hostsDownAtPlanning?: readonly string[];
   /** Whether an active host first hands over its role. @default false */
   readonly stepsDown?: boolean;
 }
@@ -50,6 +53,7 @@ const restartParamsSchema = z.object({
   mayReload: z.boolean(),
   oldSessions: oldSessionsParam.optional(),
   awaitsPeers: z.literal(true).optional(),
+  /** The stored name of `hostsDownAtPlanning`. */
   omittedHosts: z.array(nameParam).readonly().optional(),
   stepsDown: z.literal(true).optional(),
 });
@@ -58,7 +62,7 @@ type RestartParams = z.output<typeof restartParamsSchema>;
 type RestartContext = ConsumerStepContext<ServiceArgs, RestartParams>;
 
 export function toRestartParams(consumer: string, host: string, options: RestartOptions): RestartParams {
-  const { mayReload = false, oldSessions = [], awaitsPeers, omittedHosts = [], stepsDown } = options;
+  const { mayReload = false, oldSessions = [], awaitsPeers, hostsDownAtPlanning = [], stepsDown } = options;
   const hostSessions = oldSessions
     .filter((old) => old.host === host && old.consumer === consumer)
     .map(({ session, pid }) => ({ session, pid }));
@@ -66,7 +70,7 @@ export function toRestartParams(consumer: string, host: string, options: Restart
   const params: RestartParams = { mayReload };
   if (hostSessions.length > 0) params.oldSessions = hostSessions;
   if (awaitsPeers) params.awaitsPeers = true;
-  if (omittedHosts.length > 0) params.omittedHosts = omittedHosts;
+  if (hostsDownAtPlanning.length > 0) params.omittedHosts = hostsDownAtPlanning;
   if (stepsDown) params.stepsDown = true;
   return params;
 }
@@ -87,7 +91,6 @@ export function defineRestartStep<Args extends ServiceArgs>(
     },
     async observe(context) {
       if (isAboutToApply(context)) return NOT_APPLIED_YET;
-      // The observation is done if the program is connected to `to` only.
       // Right after the restart (`applied`), allow time to reconnect, because a program may close its first session and
       // open another, as Kafka does to create its chroot. A resumed run looks only once.
       return waitFor(() => observeServiceConnections(context), {
@@ -95,16 +98,30 @@ export function defineRestartStep<Args extends ServiceArgs>(
       });
     },
     async apply(context) {
-      const { awaitsPeers, omittedHosts: hostsDownAtPlanning, stepsDown } = context.params;
-      if (awaitsPeers) await awaitHealthyPeers(context, health);
-      // The *stand-ins* are the hosts that serve while this host restarts. If they are down, the restart is refused,
-      // unless the preview has warned of that outage and no write can be lost.
-      const reliesOnStandIns = awaitsPeers === true || hostsDownAtPlanning !== undefined;
-      if (reliesOnStandIns) await requireStandIns(context, health, hostsDownAtPlanning ?? []);
-      if (stepsDown) await handOverActiveRole(context);
+      await ensureOthersCanServe(context, health);
+      if (context.params.stepsDown) await handOverActiveRole(context);
       await reloadOrRestart(context);
     },
   });
+}
+
+/**
+ * Makes two checks of the consumer's other hosts. Both pass at once if this host has no ZooKeeper connection, because it then
+ * serves nothing that would have to be taken over.
+ */
+async function ensureOthersCanServe<Args extends ServiceArgs>(
+  context: ConsumerStepContext<Args, RestartParams>,
+  health: HealthCheck<Args>,
+): Promise<void> {
+  const { awaitsPeers, omittedHosts: hostsDownAtPlanning } = context.params;
+  // The first check waits for the hosts that are up to become healthy. It passes over the hosts that are down.
+  if (awaitsPeers) await awaitHealthyPeers(context, health);
+
+  // The second check refuses the restart if too many hosts are down, unless the preview has warned of that outage and no
+  // write can be lost. It also runs without the first check if some hosts are already known to be down.
+  const wereHostsDownAtPlanning = hostsDownAtPlanning !== undefined;
+  if (awaitsPeers || wereHostsDownAtPlanning)
+    await requireStandIns(context, health, hostsDownAtPlanning ?? []);
 }
 
 /** Repeats `stepDown` while the host is active. A host without a ZooKeeper connection has no role to hand over. */

@@ -4,6 +4,9 @@
  *
  * ClickHouse says nothing about a detached table's znodes. So the tables are first listed in a *record*, a file on the server's host
  * (`held-tables.ts`). An interrupted attempt, or another run, may have left such a record already.
+ *
+ * Only a sole holder may undo the hold, and the record names that run in `undoableBy`. Once a second run holds the tables,
+ * neither run may undo, because neither knows whether the other has restarted ZooKeeper.
  */
 import { createMigrationDirectory } from "../../../journal/state-directory";
 import { hasServingQuorum } from "../../../zookeeper/server/quorum";
@@ -28,6 +31,7 @@ export const detachTables = defineClickHouseStep({
   role: "fence",
   describe: () => ({ action: "detach the replicated tables", undo: "attach them" }),
   async observe(context) {
+    // The step is applied even if another run holds the tables already, because the record must learn of this run.
     if (isAboutToApply(context)) return NOT_APPLIED_YET;
     const attached = await listTablesToDetach(context);
     const record = await readHeldTables(toClickHouseServer(context));
@@ -51,7 +55,10 @@ export async function holdTables(context: Context): Promise<void> {
   await createMigrationDirectory(host, runtime.migration);
   // If this process dies while it detaches the tables, only the record will tell the next attempt which tables there were.
   if (attached.length > 0) await writeHeldTables(server, record);
-  await abortConnectionAttemptsDuring(server, detachTablesPermanently(server, attached), log);
+  // Each read-only table keeps trying to reach the dead ZooKeeper hosts, and a DETACH waits about 8 s for such an attempt.
+  // Aborting ClickHouse's attempts to connect to those hosts saves hours if there are hundreds of tables.
+  const detaching = detachTablesPermanently(server, attached);
+  await abortConnectionAttemptsDuring(server, detaching, log);
   await writeHeldTables(server, { ...record, isDetached: true });
 }
 
@@ -69,7 +76,9 @@ function extendRecord(earlier: HeldTables | undefined, attached: readonly Table[
   const tables = [...tablesByName.values()];
 
   const isHeldByAnotherRun = earlier !== undefined && earlier.undoableBy !== run;
-  return isHeldByAnotherRun ? { tables } : { tables, undoableBy: run };
+  // Without `undoableBy`, neither this run nor the earlier one can undo the hold.
+  if (isHeldByAnotherRun) return { tables };
+  return { tables, undoableBy: run };
 }
 
 /** Attaches the tables again, unless ZooKeeper may already be on the older data. They are then left to a later rebuild. */
@@ -78,8 +87,9 @@ async function releaseTablesIfSafe(context: Context): Promise<void> {
   const record = await readHeldTables(server);
   // Another run that holds the tables too may have restarted ZooKeeper.
   if (record?.undoableBy !== context.run) return;
-  // An ensemble that is serving may have started on the older data.
-  if (await hasServingQuorum(context.runtime.ensemble(context.to.side))) return;
+  // The undo is safe only while the ensemble is still down. If it serves, it may have started on the older data.
+  const ensembleToRestart = context.runtime.ensemble(context.to.side);
+  if (await hasServingQuorum(ensembleToRestart)) return;
 
   // If this process dies while it attaches the tables, the record must not claim that all are detached.
   await writeHeldTables(server, { ...record, isDetached: undefined });

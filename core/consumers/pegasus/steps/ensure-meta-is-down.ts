@@ -1,13 +1,15 @@
 /**
  * The first step of repointing a Pegasus cluster whose meta servers ("metas") a move has stopped: ensures that one meta
- * is still stopped. If the meta has been started since, the step adds the ensemble that it has used to a list of
- * _unexpected starts_ on the host, so that `copy-again.ts` can copy its writes. The step then stops the meta again.
+ * is still stopped. A meta that has been started since may have written metadata that the move's copy lacks.
  *
- * Such a start has two usual causes. The host may have rebooted. Or the host has *auto-restarted* the meta, which it does
- * for the primary of a copy if this program falls silent (`../meta-service.ts`). Either way the meta has loaded the
- * config.ini of that moment, which names the destination if an interrupted repointing had already edited it. An
- * auto-restart leaves a copy of that file behind, its _trace_, until the meta is next stopped or started by this
- * program.
+ * Such a start has two usual causes. The host may have rebooted. Or the host has _auto-restarted_ the meta, which it does
+ * for the primary if this program falls silent (`../meta-service.ts`). An auto-restart leaves a copy of config.ini behind,
+ * its _trace_. The meta may have used either ensemble, because an interrupted repointing may have edited that file.
+ *
+ * 1. `observe` detects a start: the meta runs, or there is a trace.
+ * 2. `apply` adds the ensembles that the meta may have used to the list of _unexpected starts_, a file on the host.
+ * 3. `apply` stops the meta, which also erases the trace.
+ * 4. The step's result is that list, from which `copy-again.ts` learns whose writes it has to copy.
  */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
@@ -91,8 +93,13 @@ export const ensureMetaIsDown = definePegasusStep({
   },
 });
 
-/** Returns the `hosts_list` of each start that may have happened. One start may be listed twice, and is recorded once. */
+/** Returns the `hosts_list` of each ensemble that the meta may have used. A duplicate is recorded only once. */
 async function findUsedHostsLists(context: DownContext): Promise<string[]> {
+  const hostsLists = await findLoadedHostsLists(context);
+  return Promise.all(hostsLists.map((hostsList) => normalizeHostsList(context, hostsList)));
+}
+
+async function findLoadedHostsLists(context: DownContext): Promise<string[]> {
   const meta = getStepMetaServer(context);
   const repointing = toRepointing(context);
   const [runningProcess, hostsListInTrace] = await Promise.all([
@@ -100,19 +107,22 @@ async function findUsedHostsLists(context: DownContext): Promise<string[]> {
     readAutoRestartHostsList(meta),
   ]);
 
-  const hostsLists: string[] = [];
-  // The last start.
-  if (runningProcess) hostsLists.push(runningProcess.hostsList);
-  else hostsLists.push(hostsListInTrace ?? (await readHostsListFromFile(context)));
-  // An auto-restart, which may have been followed by another start, as after a reboot.
-  if (hostsListInTrace !== undefined) hostsLists.push(hostsListInTrace);
-  // If the process has no connection, and its file was edited after its start, it may have loaded the old ensemble.
-  if (runningProcess && !runningProcess.isCertain) hostsLists.push(repointing.originServers);
+  // The latest start shows in the process or, if that has exited, in the trace. Without either there has still been a start,
+  // because `apply` runs only after `observe` has found one. The current file is then the best evidence.
+  const ofLatestStart =
+    runningProcess?.hostsList ?? hostsListInTrace ?? (await readHostsListFromFile(context));
+  const hostsLists = [ofLatestStart];
 
-  return Promise.all(hostsLists.map((hostsList) => normalizeHostsList(context, hostsList)));
+  // An auto-restart need not be the latest start, since a reboot may have followed it.
+  if (hostsListInTrace !== undefined) hostsLists.push(hostsListInTrace);
+
+  // If the process is connected to neither ensemble, and its file was edited after its start, then nothing shows which list
+  // it has loaded. It may have been the old ensemble's.
+  const mayHaveLoadedOldList = runningProcess !== undefined && !runningProcess.isCertain;
+  if (mayHaveLoadedOldList) hostsLists.push(repointing.originServers);
+  return hostsLists;
 }
 
-/** Reads `hosts_list` from config.ini, as the last resort for a meta that has exited without leaving a trace. */
 async function readHostsListFromFile({ host, consumer }: DownContext): Promise<string> {
   const config = await host.readFile(consumer.configPath);
   return config ? readZooKeeperSettings(config).hostsList : "unknown";

@@ -13,6 +13,14 @@
  * | `no answer`         | a meta runs, but no leader answers          | refuse                  | reuse      |
  * | `undeclared leader` | the answer names no declared meta as leader | refuse                  | reuse      |
  * | `declared leader`   | a declared meta leads                       | new record              | new record |
+ *
+ * The record to reuse is the first of these that exists:
+ *
+ * 1. The one in the file, if this very run has written it, and has then been interrupted and started over.
+ * 2. The one in the plan, if a recovery has made it from the user's arguments.
+ * 3. The one in the file, if all metas are stopped.
+ * 4. The one in the plan, which was the last in the journal. Its move may be _unfinished_: it has stopped the metas, and
+ *    they have not been repointed since.
  */
 import { z } from "zod";
 import { MigrationError } from "../../../engine/errors";
@@ -49,7 +57,7 @@ const BEACON_TIMEOUT_MS = 30_000;
 
 /** The keys are stored in plans, and cannot be renamed. {@link readParams} gives them clearer names. */
 const params = clusterParams.extend({
-  // These include `since`, the id of an earlier move that has stopped the metas and is still unfinished.
+  // `copiesOver` switches `refuseOverwriting` on. `since` is the id of the unfinished move, if there is one.
   ...overwritingParams.shape,
   /** Whether the cluster has to be healthy and fully readable. */
   strict: z.boolean(),
@@ -115,19 +123,12 @@ async function recordOrReuse(context: RecordContext): Promise<ClusterRecord> {
   await refuseOverwriting(context, listDeclaredMetas(context));
 
   const situation = await observeSituation(context);
-  switch (situation.kind) {
-    case "all stopped":
-      return reuseWhileAllStopped(context, earlierRecords);
-    case "no answer":
-      if (mustBeHealthy) throw noMetaLeadsError(situation.reason);
-      return reuseWithoutLeader(context, earlierRecords, situation.reason);
-    case "undeclared leader":
-      // `makeNewRecord` begins by checking the cluster, and so refuses with exactly what is wrong.
-      if (mustBeHealthy) return makeNewRecord(context, situation.cluster, earlierRecords);
-      return reuseWithoutLeader(context, earlierRecords, "no meta server leads");
-    case "declared leader":
-      return makeNewRecord(context, situation.cluster, earlierRecords);
-  }
+  if (situation.kind === "declared leader") return makeNewRecord(context, situation.cluster, earlierRecords);
+  if (mustBeHealthy && situation.kind === "no answer") throw noMetaLeadsError(situation.reason);
+  // Recording begins by checking the cluster against the arguments, and refuses with exactly what is wrong.
+  if (mustBeHealthy && situation.kind === "undeclared leader")
+    return makeNewRecord(context, situation.cluster, earlierRecords);
+  return reuseEarlierRecord(context, situation, earlierRecords);
 }
 
 /** An earlier record may be in the plan, or in the file on a meta's host. */
@@ -183,35 +184,27 @@ async function makeNewRecord(
   return record;
 }
 
-async function reuseWhileAllStopped(
+async function reuseEarlierRecord(
   context: Context,
+  situation: Situation,
   earlierRecords: EarlierRecords,
 ): Promise<ClusterRecord> {
-  const record = chooseRecordToReuse(earlierRecords, "all stopped");
-  if (!record) throw noMetaRunsError();
-  return reuseRecord(context, record, earlierRecords);
-}
+  const metas = situation.kind === "all stopped" ? "all stopped" : "running without a leader";
+  const record = chooseRecordToReuse(earlierRecords, metas);
+  if (!record) throw explainMissingRecord(situation);
 
-/** @param reason why no new record can be made, for the error if there is none to reuse */
-async function reuseWithoutLeader(
-  context: Context,
-  earlierRecords: EarlierRecords,
-  reason: string,
-): Promise<ClusterRecord> {
-  const record = chooseRecordToReuse(earlierRecords, "running without a leader");
-  if (!record) throw noMetaLeadsError(reason);
-  return reuseRecord(context, record, earlierRecords);
-}
-
-async function reuseRecord(
-  context: Context,
-  record: ClusterRecord,
-  earlierRecords: EarlierRecords,
-): Promise<ClusterRecord> {
-  // The tables' settings are saved on the hosts with each new record, so they are current only if this run has made one.
+  // The tables' settings are saved on the hosts with each new record. If this run has made none, the saved settings are
+  // marked as outdated. The exception is an unfinished recovery, whose saved settings are the only correct copy.
   if (!findRecordOfThisRun(earlierRecords))
     await markSavedSettingsOutdated(context, findRecordOfUnfinishedMove(earlierRecords));
+  // Some fields of a record describe the move, such as since when clients have been paused. These are updated.
   return adaptRecordToMove(record, earlierRecords, context);
+}
+
+function explainMissingRecord(situation: Situation): MigrationError {
+  if (situation.kind === "all stopped") return noMetaRunsError();
+  if (situation.kind === "no answer") return noMetaLeadsError(situation.reason);
+  return noMetaLeadsError("no meta server leads");
 }
 
 function noMetaRunsError(): MigrationError {

@@ -1,16 +1,20 @@
 /**
  * The step that stops a Pegasus meta server ("meta"). Its param `which` tells three uses apart:
  *
- * | `which`     | when                                                           | undone | result                     |
- * | ----------- | -------------------------------------------------------------- | ------ | -------------------------- |
- * | `backup`    | a move stops the backups first, to keep the metadata unchanged | yes    | `stoppedAt`                |
- * | `primary`   | the move then stops the primary                                | yes    | `stoppedAt`, `servesUntil` |
- * | `recovered` | this meta has rebuilt the metadata, in a _recovery_            | never  | `stoppedAt`                |
+ * | `which`     | when                                                           | undone                         |
+ * | ----------- | -------------------------------------------------------------- | ------------------------------ |
+ * | `backup`    | a move stops the backups first, to keep the metadata unchanged | unless the metadata is damaged |
+ * | `primary`   | the move then stops the primary                                | unless the metadata is damaged |
+ * | `recovered` | this meta has rebuilt the metadata, in a _recovery_            | never                          |
  *
- * The engine undoes a step only if the plan has a text for its undo. `undo-stop.ts` has the code of the undo.
+ * The undo starts the meta again (`undo-stop.ts`). The engine runs it only if the planned step has a text in `undo`.
  *
- * The primary may be set to _auto-restart_: its host then starts it again unless this program keeps signalling that it is
- * alive (`../meta-service.ts`).
+ * The step has two safeguards:
+ *
+ * - The _overwriting check_. A reboot may have started the meta on the destination. A copy of the metadata would overwrite
+ *   what the meta has written there, so the step refuses to go on. The param `copiesOver` says whether such a copy follows.
+ * - The primary may be set to _auto-restart_: its host then starts it again unless this program keeps signalling that it is
+ *   alive (`../meta-service.ts`).
  */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
@@ -44,9 +48,10 @@ export function stopPrimaryStep(
   const step = stopMeta.step(pegasus, {
     id: getStopStepId(pegasus.consumer.name, meta.name),
     host: meta.name,
+    // `toMetaParams` is `toClusterParams` plus the auto-restart, which only the primary has.
     params: { ...toMetaParams(pegasus, { autoRestarts }), ...toOverwritingParams(pegasus), which: "primary" },
     lasting: true,
-    // This is the engine's name for an auto-restart.
+    // The param tells the step's own code about the auto-restart. The engine reads no params, so this flag tells it too.
     ...(autoRestarts && { restartsByItself: true }),
   });
   return dropUndoIfMetadataDamaged(pegasus, step);
@@ -102,13 +107,11 @@ export const stopMeta = definePegasusStep({
       undo: `start: ${start}`,
     };
   },
-  // Besides observing, this begins to send the signals that hold off an auto-restart. `apply` relies on that, because the
-  // engine observes every step right after applying it.
+  // The engine calls `observe` both before and after `apply`. After `apply`, `observe` also begins to send the
+  // signals that hold off its auto-restart.
   observe: (context) => observeStoppedAndBlockRestart(getStepMetaServer(context)),
   async apply(context) {
     const meta = getStepMetaServer(context);
-    // A reboot may have started the meta on the destination since the cluster was recorded. The copy that follows this
-    // stop would overwrite what the meta has written there, so the move is refused in that case.
     await refuseOverwriting(context, [{ name: meta.host.name, port: meta.args.port }]);
     const stoppedAt = new Date().toISOString();
     await stopService(meta);
