@@ -1,6 +1,6 @@
 /** Implements `pulumi-zookeeper status`, which checks the ensembles and consumers after a move, or a managed ensemble. */
 import { getErrorText, MigrationError } from "../core/engine/errors";
-import { rememberSilentHosts } from "../core/engine/observation";
+import { runUncached } from "../core/engine/observation";
 import { readUpdateMark } from "../core/migration/report/report-files";
 import { closeConnectionPool } from "../core/migration/session/close-connections";
 import { observeEnsembleStatus } from "../core/operations/ensemble/ensemble-status";
@@ -32,7 +32,7 @@ export interface StatusFlags extends StackSelection {
 
 /** @returns the exit code */
 export async function printStatus({ json, ...flags }: StatusFlags): Promise<number> {
-  const status = await rememberSilentHosts(() => queryStatus(flags));
+  const status = await runUncached(() => queryStatus(flags));
   console.log(json ? JSON.stringify(status, undefined, 2) : formatStatus(status));
   return EXIT_CODES[status.level];
 }

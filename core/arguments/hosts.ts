@@ -59,7 +59,7 @@ const baseConnectionSchema = z.strictObject({
     .meta({ examples: ["ssh-ed25519 AAAA…"] }),
   insecureIgnoreHostKey: z.boolean().optional().describe("whether any host key is accepted"),
   sudoPassword: secretText.optional().describe("the password that sudo asks the user for"),
-  // See `Connection.systemSsh` in core/host/contract.ts.
+  // See `Connection.systemSsh` in core/host/connection-args.ts.
   systemSsh: z
     .custom<() => { destination: string; configuredHost: string; configText: string; isRequired: boolean }>(
       (value) => typeof value === "function",

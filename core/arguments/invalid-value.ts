@@ -54,3 +54,10 @@ function suggestFix({ value, where }: ArgumentLocation, expectedSchema: unknown)
     return "Write the whole path: ~ is not expanded on the hosts.";
   return `Correct ${where || "them"}.`;
 }
+
+/** Zod lists the allowed values as `options` for a discriminated union, and as `values` for an enum or a literal. */
+export function listAllowedValues(issue: object): string[] {
+  const { options, values } = issue as { options?: unknown; values?: unknown };
+  const words = options ?? values;
+  return Array.isArray(words) ? words.map(String) : [];
+}

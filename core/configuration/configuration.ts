@@ -102,7 +102,7 @@ const ENSEMBLE_ONLY_KEYS = ["active", "finalized", "target", "consumers", "repor
 
 /**
  * Returns the arguments without the logins that OpenSSH has supplied on this machine, so that they are the same for
- * every operator. See `portable-connections.ts`.
+ * every operator. See `connection-forms.ts`.
  */
 export function toPortableArguments({ args, connections, sharedLogin }: StackConfiguration): PlainObject {
   return mapHosts(args, (hostPath, host) => {

@@ -1,26 +1,20 @@
 /**
  * Completes the connection of a host from the settings that all hosts share, and from OpenSSH's configuration on this
- * machine. So if `ssh zk1` works for the user, `host: zk1` is enough. A jump host is a connection too, under `proxy`, and is
- * completed in the same way.
+ * machine. So if `ssh zk1` works for the user, `host: zk1` is enough. There are four steps:
  *
- * The address is OpenSSH's, because the written name may be an alias. Any other setting comes from the first of these that
- * has it:
- *
- * | setting                          | first      | then    | then                               |
- * | -------------------------------- | ---------- | ------- | ---------------------------------- |
- * | any, except the two below        | as written | shared  | OpenSSH                            |
- * | the `proxy` of a jump host       | as written | OpenSSH |                                    |
- * | the `user` of a ProxyJump's host | ProxyJump  | OpenSSH | shared, or else the operator's own |
- *
- * The built-in client, ssh2, normally makes the connection. If the `ssh` program could make it too, the connection also gets
- * the field `systemSsh`, which marks `ssh` as either a fallback or a requirement.
+ * 1. The settings that the user has written for this host override the shared settings.
+ * 2. OpenSSH supplies what is still missing. It always supplies the address, because the written name may be an alias.
+ * 3. The SSH client is chosen: the built-in library ssh2, or the `ssh` program (`client-choice.ts`).
+ * 4. A jump host is a connection too, under `proxy`, and goes through the same steps. It is named either by `proxy` in the
+ *    arguments, or else by ProxyJump in OpenSSH's configuration.
  */
 import { userInfo } from "node:os";
 import { isMap } from "../arguments/schema-lookup";
 import { defineProblem, type Problem } from "../engine/errors";
 import type { SystemSsh } from "../host/contract";
+import { chooseClient, type OpenSshHost } from "./client-choice";
 import type { SshConfigLookup, SshEntry } from "./openssh";
-import { addSshEntry, isPlainWord, lookUpSshEntry, toProxyChain } from "./ssh-entry";
+import { addSshEntry, lookUpSshEntry, toProxyChain } from "./ssh-entry";
 
 export type PlainObject = Readonly<Record<string, unknown>>;
 
@@ -41,12 +35,6 @@ interface Scope {
   readonly fallbackUser?: unknown;
   /** 0 for the host itself, 1 for its jump host, and so on. */
   readonly jumpDepth: number;
-}
-
-/** A host's name as it was written, and what OpenSSH knows about that name. */
-interface SshHost {
-  readonly destination: string;
-  readonly entry: SshEntry;
 }
 
 /** A connection whose own settings are complete, and the jump host that is yet to be completed for it. */
@@ -100,40 +88,47 @@ export class ConnectionResolver {
     const keyProblems = checkHostKeyNotRevoked(connection, entry, scope.where);
     // A jump host in the arguments takes precedence over OpenSSH's route to the host.
     if (jumpHost) return { connection, problems: keyProblems, jumpHost };
-    const hop = this.followOpenSshRoute(connection, { entry, destination: String(settings["host"]) }, scope);
+
+    const destination = String(settings["host"]);
+    const proxyChain = scope.jumpDepth < MAX_JUMP_HOSTS ? toProxyChain(entry, destination) : undefined;
+    const isJumpHost = scope.jumpDepth > 0;
+    const hop = this.followOpenSshRoute(
+      { connection, destination, entry, proxyChain, isJumpHost },
+      scope.where,
+    );
     return { ...hop, problems: [...keyProblems, ...hop.problems] };
   }
 
-  /** Chooses between ssh2 and the `ssh` program for a host that is reached as OpenSSH's configuration says. */
-  private followOpenSshRoute(connection: PlainObject, sshHost: SshHost, { where, jumpDepth }: Scope): Hop {
-    const { entry, destination } = sshHost;
-    const proxyChain = jumpDepth < MAX_JUMP_HOSTS ? toProxyChain(entry, destination) : undefined;
-    // `ssh` makes either the whole connection or none of it, so only the host itself can require it, and no jump host.
-    const isRequired = jumpDepth === 0 && this.needsSshProgram(entry, proxyChain);
-    const sshProgram = findSshProgramSettings(connection, sshHost);
-
-    // Only `ssh` can connect. It follows the jump hosts by itself.
-    if (sshProgram && isRequired)
-      return { connection: addSystemSsh(connection, { ...sshProgram, isRequired }), problems: [] };
-
-    // ssh2 connects, with `ssh` as a fallback if that is possible. ssh2 can follow a ProxyJump, but no ProxyCommand.
-    return {
-      connection: sshProgram ? addSystemSsh(connection, { ...sshProgram, isRequired }) : connection,
-      problems: entry.hasProxyCommand ? [proxyCommandProblem(where)] : [],
-      jumpHost: proxyChain && { written: proxyChain, namedBy: "ProxyJump" },
-    };
+  /** Prepares the connection for the client that will make it. */
+  private followOpenSshRoute(host: OpenSshHost, where: string): Hop {
+    const choice = chooseClient(this.askOpenSsh, host);
+    switch (choice.client) {
+      case "ssh only":
+        // `ssh` follows the jump hosts by itself, so there is none to complete.
+        return {
+          connection: addSystemSsh(host.connection, { ...choice.sshProgram, isRequired: true }),
+          problems: [],
+        };
+      case "ssh2, with ssh as a fallback": {
+        const connection = addSystemSsh(host.connection, { ...choice.sshProgram, isRequired: false });
+        return toSsh2Hop({ ...host, connection }, where);
+      }
+      case "ssh2 only":
+        return toSsh2Hop(host, where);
+    }
   }
+}
 
-  /** Whether the host or one of its jump hosts needs a feature that ssh2 lacks. */
-  private needsSshProgram(entry: SshEntry, proxyChain: unknown): boolean {
-    if (entry.hasProxyCommand || entry.hasOpenSshLogin) return true;
-    if (!isMap(proxyChain)) return false;
-    const jumpEntry = lookUpSshEntry(this.askOpenSsh, proxyChain);
-    if (!jumpEntry) return false;
-    // `ssh` can trust a jump host by its certificate. That does not help the host itself, whose key must always be pinned.
-    const hasOnlyCertificate = jumpEntry.hasHostAuthority === true && jumpEntry.hostKey === undefined;
-    return hasOnlyCertificate || this.needsSshProgram(jumpEntry, proxyChain["proxy"]);
-  }
+/** ssh2 can go through the hosts of a ProxyJump once they are completed, but it cannot run a ProxyCommand. */
+function toSsh2Hop({ connection, entry, proxyChain }: OpenSshHost, where: string): Hop {
+  const problems = entry.hasProxyCommand ? [proxyCommandProblem(where)] : [];
+  if (proxyChain === undefined) return { connection, problems };
+  return { connection, problems, jumpHost: { written: proxyChain, namedBy: "ProxyJump" } };
+}
+
+/** Tells the transport how to run `ssh`. The field is a function, so that no value from a stack's configuration or state can pose as it. */
+function addSystemSsh(connection: PlainObject, systemSsh: SystemSsh): PlainObject {
+  return { ...connection, systemSsh: () => systemSsh };
 }
 
 /** Lets the written settings override the shared settings, and takes the jump host out of them. */
@@ -148,13 +143,21 @@ function mergeSettings(
   return { settings, jumpHost: { written: proxy, namedBy: "arguments" } };
 }
 
-/** Returns the scope of the jump host of the connection in `scope`. It implements the last two rows of the table above. */
+/**
+ * Returns what a jump host inherits from the connection in `scope`. It inherits the shared settings, with two exceptions:
+ *
+ * - It never inherits the shared `proxy`, which would make it its own jump host.
+ * - If ProxyJump has named it, the shared `user` is only a fallback. Say that the stack has `user: root` for its servers, and
+ *   ~/.ssh/config has `User alice` for the bastion. `ssh` logs in to the bastion as alice, and so must we. If nothing names a
+ *   user, the operator's own name is used, again as `ssh` does.
+ */
 function toJumpScope(scope: Scope, { namedBy }: JumpHost): Scope {
   const place = { where: `${scope.where}.proxy`, jumpDepth: scope.jumpDepth + 1 };
-  // With the shared `proxy`, a jump host would become its own jump host.
   const { proxy: _sharedProxy, ...shared } = scope.shared;
   if (namedBy === "arguments") return { ...place, shared, fallbackUser: scope.fallbackUser };
-  const { user: fallbackUser = userInfo().username, ...sharedWithoutUser } = shared;
+
+  const { user: sharedUser, ...sharedWithoutUser } = shared;
+  const fallbackUser = sharedUser === undefined ? userInfo().username : sharedUser;
   return { ...place, shared: sharedWithoutUser, fallbackUser };
 }
 
@@ -165,27 +168,6 @@ function checkHostKeyNotRevoked(
 ): Problem[] {
   const isRevoked = revokedKeys.some((key) => String(connection["hostKey"]).includes(key));
   return isRevoked ? [hostKeyRevokedProblem(where)] : [];
-}
-
-/** The secrets that `ssh` could get only through a file or a prompt. */
-const SSH2_ONLY_KEYS = ["privateKey", "privateKeyPassword", "password"];
-
-/** Returns what the `ssh` program needs for this connection, or undefined if that program must not be used. */
-function findSshProgramSettings(
-  connection: PlainObject,
-  { destination, entry }: SshHost,
-): Omit<SystemSsh, "isRequired"> | undefined {
-  // Without this text, `ssh` cannot be made to read the same configuration as the lookup.
-  if (entry.configText === undefined) return undefined;
-  if (SSH2_ONLY_KEYS.some((key) => connection[key] !== undefined)) return undefined;
-  // `ssh` may paste the user's name into a local shell command.
-  if (!isPlainWord(connection["user"] ?? "root")) return undefined;
-  return { destination, configuredHost: entry.host, configText: entry.configText };
-}
-
-/** The field is a function, so that no value from a stack's configuration or state can pose as it. */
-function addSystemSsh(connection: PlainObject, systemSsh: SystemSsh): PlainObject {
-  return { ...connection, systemSsh: () => systemSsh };
 }
 
 export const hostKeyRevokedProblem = defineProblem("host-key-revoked", (where: string) => ({

@@ -4,13 +4,13 @@
  * It runs `ssh -G`, so that Include, Match, patterns and jump hosts work exactly as with `ssh`.
  * If OpenSSH is not installed, nothing is known.
  */
-import { spawnSync } from "node:child_process";
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir, userInfo } from "node:os";
-import { join } from "node:path";
+import { existsSync } from "node:fs";
+import { userInfo } from "node:os";
 import { MigrationError } from "../engine/errors";
 import { resolveLocalPath } from "../host/local-path";
+import { buildHostKeyOnlyConfig } from "./host-key-config";
 import { DEFAULT_SSH_PORT, lookUpKnownHost, type KnownHost } from "./known-hosts";
+import { readSshSettings, type SshQuery, type SshSettings } from "./ssh-settings";
 
 export interface SshEntry extends KnownHost {
   /** The address to connect to: HostName, or the host as it was written. */
@@ -26,16 +26,13 @@ export interface SshEntry extends KnownHost {
   readonly jumps: readonly string[];
   /** Whether a program makes the connection. The command itself is left to `ssh`, and is never copied or shown. */
   readonly hasProxyCommand?: boolean;
-  /** Whether the login uses a certificate, or one particular key of an agent, neither of which ssh2 can do. */
-  readonly hasOpenSshLogin?: boolean;
-  /** A configuration with which `ssh -F` reads the same files as this lookup. */
+  /** Whether the login uses a certificate, or one particular key of an agent, which our built-in client, ssh2, cannot do. */
+  readonly needsOpenSshLogin?: boolean;
+  /**
+   * The configuration file to pass to `ssh -F` if that program later makes the connection. It includes the same files as this
+   * lookup, after some lines that make the check of the host key stricter.
+   */
   readonly configText?: string;
-}
-
-export interface SshQuery {
-  readonly host: string;
-  readonly user?: string;
-  readonly port?: number;
 }
 
 /** Asks OpenSSH; undefined when it is not installed. */
@@ -63,48 +60,51 @@ function listConfigFiles(configFile: string | undefined): string[] {
 }
 
 /**
- * A sentinel user, appended to the configuration to detect that no file names a user. Without the sentinel, `ssh -G`
- * would print the current user.
+ * If no file names a user, `ssh -G` prints the current user, as if a file had named that one. To tell the two cases apart, the
+ * lookup appends this made-up user to the configuration. `ssh` uses the first value that it finds, so any real setting wins.
  */
 const NO_USER = "nobody-is-named";
 
+/** @param includes the `Include` lines for the operator's configuration files */
 function resolveSshEntry(query: SshQuery, includes: string): SshEntry | undefined {
-  // ssh uses the first value that it finds, so the sentinel applies only if no file sets a user.
   const settings = readSshSettings(query, `${includes}Host *\n  User ${NO_USER}\n`);
   if (!settings) return undefined;
-  const endpoint = {
-    host: settings.get("hostname") ?? query.host,
-    port: Number(settings.get("port") ?? DEFAULT_SSH_PORT),
-  };
+
+  const host = settings.get("hostname") ?? query.host;
+  const port = Number(settings.get("port") ?? DEFAULT_SSH_PORT);
   const user = settings.get("user") ?? NO_USER;
-  // The letters are those of the section TOKENS in ssh_config(5).
-  const tokens = {
-    d: "~",
-    h: endpoint.host,
-    n: query.host,
-    p: String(endpoint.port),
-    r: user,
-    u: userInfo().username,
-  };
-  const keyFiles = settings.getAll("identityfile").map((file) => expandSshTokens(file, tokens));
   const agent = settings.get("identityagent");
-  const knownHostsFiles = [
-    ...settings.getAll("userknownhostsfile"),
-    ...settings.getAll("globalknownhostsfile"),
-  ].flatMap((paths) => paths.split(" "));
+  const keyFiles = listKeyFiles(settings, { writtenHost: query.host, host, port, user });
   return {
-    ...endpoint,
+    host,
+    port,
     user: user === NO_USER ? undefined : user,
     keyFiles,
-    hasOpenSshLogin: needsOpenSshLogin(settings, keyFiles),
-    configText: `${disableOtherHostChecks(query.host)}${includes}`,
+    needsOpenSshLogin: needsOpenSshLogin(settings, keyFiles),
+    configText: `${buildHostKeyOnlyConfig(query.host)}${includes}`,
     agent: agent === "SSH_AUTH_SOCK" ? undefined : agent,
     ...parseJumpHosts(settings.get("proxyjump"), settings.get("proxycommand")),
-    ...lookUpKnownHost({ ...endpoint, alias: settings.get("hostkeyalias") }, knownHostsFiles),
+    ...lookUpKnownHost({ host, port, alias: settings.get("hostkeyalias") }, listKnownHostsFiles(settings)),
   };
 }
 
-/** See {@link SshEntry.hasOpenSshLogin}. */
+interface Login {
+  readonly writtenHost: string;
+  readonly host: string;
+  readonly port: number;
+  readonly user: string;
+}
+
+/** `ssh -G` prints a path such as `~/.ssh/%h.key` with its tokens. They are listed under TOKENS in ssh_config(5). */
+function listKeyFiles(settings: SshSettings, { writtenHost, host, port, user }: Login): string[] {
+  const tokens = { d: "~", h: host, n: writtenHost, p: String(port), r: user, u: userInfo().username };
+  return settings.getAll("identityfile").map((file) => expandSshTokens(file, tokens));
+}
+
+function expandSshTokens(path: string, tokens: Readonly<Record<string, string>>): string {
+  return path.replace(/%(.)/g, (match, token: string) => (token === "%" ? "%" : (tokens[token] ?? match)));
+}
+
 function needsOpenSshLogin(settings: SshSettings, keyFiles: readonly string[]): boolean {
   const hasCertificate =
     settings.get("certificatefile") !== undefined ||
@@ -112,69 +112,6 @@ function needsOpenSshLogin(settings: SshSettings, keyFiles: readonly string[]): 
   const selectsAgentKey =
     settings.get("identitiesonly") === "yes" && keyFiles.some((file) => file.endsWith(".pub"));
   return hasCertificate || selectsAgentKey;
-}
-
-/**
- * Returns ssh_config lines that turn off the settings with which `ssh` would accept a host that lacks the pinned key.
- * They apply to this host only, and not to its jump hosts. Each keyword is probed first, because some builds of OpenSSH
- * reject it.
- *
- * The lines are added even if `ssh -G` has shown neither setting, because a `Match` block may apply only to the actual
- * login.
- */
-function disableOtherHostChecks(host: string): string {
-  supportedOverrides ??= HOST_CHECK_OVERRIDES.filter(
-    (option) => spawnSync("ssh", ["-G", "-F", "/dev/null", "-o", option, "localhost"]).status === 0,
-  );
-  const lines = supportedOverrides.map((option) => `  ${option}\n`);
-  return lines.length === 0 ? "" : `Match originalhost ${host}\n${lines.join("")}Match all\n`;
-}
-
-const HOST_CHECK_OVERRIDES = ["KnownHostsCommand=none", "GSSAPIKeyExchange=no"];
-/** Those of {@link HOST_CHECK_OVERRIDES} that the installed `ssh` accepts. Probed once, on first use. */
-let supportedOverrides: readonly string[] | undefined;
-
-/** The effective configuration for one host, as `ssh -G` prints it. Keywords are in lower case. */
-interface SshSettings {
-  getAll(keyword: string): string[];
-  /** Returns the first value other than `none`. */
-  get(keyword: string): string | undefined;
-}
-
-/** @returns undefined if `ssh` cannot be run */
-function readSshSettings({ host, user, port }: SshQuery, config: string): SshSettings | undefined {
-  const directory = mkdtempSync(join(tmpdir(), "ssh-config-"));
-  try {
-    const file = join(directory, "config");
-    writeFileSync(file, config);
-    const login: string[] = [];
-    if (user !== undefined) login.push("-l", user);
-    if (port !== undefined) login.push("-p", String(port));
-    const { error, status, stdout, stderr } = spawnSync("ssh", ["-G", "-F", file, ...login, "--", host], {
-      encoding: "utf8",
-    });
-    if (error) return undefined;
-    if (status !== 0)
-      throw new MigrationError(
-        "ssh-config-invalid",
-        `ssh cannot read its own configuration: ${stderr.trim()}. Correct it. In a project from init, you can also set ssh.configFile: none.`,
-      );
-    return parseSshSettings(stdout);
-  } finally {
-    rmSync(directory, { recursive: true });
-  }
-}
-
-function parseSshSettings(output: string): SshSettings {
-  const lines = output.split("\n");
-  const getAll = (keyword: string) =>
-    lines.filter((line) => line.startsWith(`${keyword} `)).map((line) => line.slice(keyword.length + 1));
-  return { getAll, get: (keyword) => getAll(keyword).find((value) => value !== "none") };
-}
-
-/** Replaces the tokens of ssh_config in the path of a key. */
-function expandSshTokens(path: string, tokens: Readonly<Record<string, string>>): string {
-  return path.replace(/%(.)/g, (match, token: string) => (token === "%" ? "%" : (tokens[token] ?? match)));
 }
 
 /** The old way to name a jump host, before there was ProxyJump: `ssh -W %h:%p bastion` or `ssh bastion -W %h:%p`, each with an optional `-q`. */
@@ -189,4 +126,10 @@ function parseJumpHosts(
   const [, hostAfterFlag, hostBeforeFlag] = JUMP_COMMAND_PATTERN.exec(command ?? "") ?? [];
   const host = hostAfterFlag ?? hostBeforeFlag;
   return host === undefined ? { jumps: [], hasProxyCommand: command !== undefined } : { jumps: [host] };
+}
+
+/** Each of the two settings may have several paths, separated by spaces. */
+function listKnownHostsFiles(settings: SshSettings): string[] {
+  const values = [...settings.getAll("userknownhostsfile"), ...settings.getAll("globalknownhostsfile")];
+  return values.flatMap((paths) => paths.split(" "));
 }

@@ -1,172 +1,62 @@
 /**
- * Keeps the operator's OpenSSH logins out of Pulumi's state and saved plans.
+ * Turns a connection as the user has written it into the _portable_ form, which Pulumi stores (`connection-forms.ts`):
  *
- * `pulumi up --plan` refuses inputs that differ from those of the preview, so the inputs must be the same for everyone
- * who has the same stack file. A connection therefore has three forms:
+ *     { host: zk1 }  →  { host: 192.0.2.11, hostKey: …, openssh: { destination: zk1, shared: {…} } }
  *
- *     written    { host: zk1 }
- *     portable   { host: 192.0.2.11, hostKey: …, openssh: { destination: zk1, shared: {…} } }
- *     usable     { host: 192.0.2.11, hostKey: …, user: alice, privateKeyFile: …, proxy: {…} }
- *
- * Pulumi stores the portable form. That form *pins* the address, the port and the host key, so that a different
- * ~/.ssh/config cannot redirect a later command to another machine.
- *
- * | from     | to       | function                       | called by                                        |
- * | -------- | -------- | ------------------------------ | ------------------------------------------------ |
- * | written  | portable | {@link toPortableConnection}   | the packaged Pulumi program                      |
- * | written  | portable | {@link createConnectionPinner} | the provider's `check`, for a user's own program |
- * | portable | usable   | {@link createLoginCompleter}   | the provider, on the machine where it runs       |
+ * The address, the port and the host key are _pinned_: they are taken from the operator's OpenSSH configuration once, and written
+ * into the connection. The login is left out, because it differs between operators. `openssh` says how to look it up later.
  */
 import { isDeepStrictEqual } from "node:util";
-import { isMap } from "../arguments/schema-lookup";
-import { hasUnknownValue } from "../arguments/unknown-values";
-import { MigrationError, Refusal } from "../engine/errors";
-import { mapValues, omitUndefined } from "../engine/json";
+import { Refusal } from "../engine/errors";
+import { omitUndefined } from "../engine/json";
+import { mapConnections, type PortableConnection, type WrittenConnection } from "./connection-forms";
 import { ConnectionResolver, hostKeyRevokedProblem, type PlainObject } from "./connections";
 import type { CompletedConnection } from "./logins";
-import { createSshConfigLookup, type SshConfigLookup } from "./openssh";
-import { isPlainWord } from "./ssh-entry";
+import { SshLookups } from "./ssh-lookups";
 
-/** Stored under `openssh` in a portable connection. */
-interface StoredOpenSshLogin {
-  /** The host as the stack file names it, which may be an alias in ~/.ssh/config. */
-  readonly destination: string;
-  /** The settings for all connections, from the stack's `ssh` and its secrets. */
-  readonly shared: PlainObject;
-}
-
-/** @param shared see {@link StoredOpenSshLogin.shared} */
+/**
+ * For the packaged Pulumi program, which has already completed the connection from OpenSSH's configuration.
+ * @param shared the settings for all connections, from the stack's `ssh` and its secrets
+ */
 export function toPortableConnection(
-  { written, connection }: Omit<CompletedConnection, "where">,
+  { written, connection: completed }: Omit<CompletedConnection, "where">,
   shared: PlainObject,
-): PlainObject {
-  const openssh: StoredOpenSshLogin = { destination: String(written["host"]), shared };
-  return { ...pinEndpoint(written, connection), openssh };
+): PortableConnection {
+  const openssh = { destination: String(written["host"]), shared };
+  return { ...pinEndpoint(written, completed), openssh };
 }
 
-function pinEndpoint(written: PlainObject, completed: unknown): PlainObject {
+/** Copies the address, the port and the host key from the completed connection, and nothing of its login. */
+function pinEndpoint(written: WrittenConnection, completed: unknown): PlainObject {
   const { host, port, hostKey } = completed as PlainObject;
   return { ...written, host, ...omitUndefined({ port, hostKey }) };
 }
 
 /**
- * Returns a function that makes every connection in a resource's properties portable. That function throws a Refusal for a
- * host key that known_hosts marks as revoked.
+ * For the provider's `check`, which also gets written connections from a user's own program. Returns a function that makes every
+ * connection in a resource's properties portable. That function throws a Refusal for a host key that known_hosts marks as revoked.
  */
 export function createConnectionPinner(): (properties: PlainObject) => PlainObject {
   const lookups = new SshLookups();
-  return (properties) => mapConnections(properties, (connection) => pinConnection(connection, lookups));
+  const ensurePortable = (connection: PlainObject) => {
+    const isAlreadyPortable = "openssh" in connection;
+    return isAlreadyPortable ? connection : pinConnection(connection, lookups);
+  };
+  return (properties) => mapConnections(properties, ensurePortable);
 }
 
-function pinConnection(written: PlainObject, lookups: SshLookups): PlainObject {
-  const isAlreadyPortable = "openssh" in written;
-  if (isAlreadyPortable) return written;
+/**
+ * Leaves the connection exactly as it was written if OpenSSH has nothing to pin. That matters for a host that the same stack creates:
+ * 1. In the preview, the host's address is unknown. Its connection is skipped, and goes into the saved plan as written.
+ * 2. In `pulumi up --plan`, the address is known. If the connection gained the field `openssh` now, Pulumi would refuse the plan.
+ */
+function pinConnection(written: WrittenConnection, lookups: SshLookups): PortableConnection {
   const resolver = new ConnectionResolver(lookups.get(), {});
-  const { connection, problems } = resolver.complete(String(written["host"]), written);
+  const { connection: completed, problems } = resolver.complete(String(written["host"]), written);
   const revocations = problems.filter(hostKeyRevokedProblem.matches);
   if (revocations.length > 0) throw new Refusal(revocations);
 
-  // A plan may have been saved while the host's address was still unknown, and Pulumi would refuse that plan if the
-  // connection gained a property. So a connection is changed only if OpenSSH has something to pin.
-  const hasNothingToPin = isDeepStrictEqual(pinEndpoint(written, connection), written);
-  return hasNothingToPin ? written : toPortableConnection({ written, connection }, {});
-}
-
-/**
- * Returns a function that makes every connection in a resource's `properties` usable, with the current operator's login.
- *
- * The `properties` may come from Pulumi's state, so `ssh.configFile` is taken only from `programInputs`, the program's
- * present inputs. That file can name local commands, and whoever can edit the state must not be able to choose it.
- */
-export function createLoginCompleter(): (properties: PlainObject, programInputs: PlainObject) => PlainObject {
-  const lookups = new SshLookups();
-  return (properties, programInputs) => {
-    const configFile = findConfigFile(programInputs);
-    return mapConnections(properties, (connection) => toUsableConnection(connection, lookups, configFile));
-  };
-}
-
-/** All portable connections of a stack name the same file. */
-function findConfigFile(value: unknown): string | undefined {
-  if (!isMap(value)) return undefined;
-  const storedLogin = value["openssh"];
-  if (isMap(storedLogin) && isMap(storedLogin["shared"]))
-    return storedLogin["shared"]["configFile"] as string | undefined;
-  return Object.values(value).map(findConfigFile).find(Boolean);
-}
-
-function toUsableConnection(
-  portable: PlainObject,
-  lookups: SshLookups,
-  configFile: string | undefined,
-): PlainObject {
-  // `ssh` may paste the address into a local shell command, so a suspicious address must never reach it.
-  if (!isPlainWord(portable["host"])) return addLogin(portable, WITHOUT_OPENSSH);
-  try {
-    return addLogin(portable, lookups.get(configFile));
-  } catch (error) {
-    // An unusable configuration file is reported when the stack's configuration is read.
-    if (error instanceof MigrationError) return addLogin(portable, WITHOUT_OPENSSH);
-    throw error;
-  }
-}
-
-const WITHOUT_OPENSSH: SshConfigLookup = () => undefined;
-
-/** Looks the login up by the name that the user wrote, because ~/.ssh/config may know the host only by that name. */
-function addLogin(portable: PlainObject, lookUp: SshConfigLookup): PlainObject {
-  const { openssh, ...pinned } = portable;
-  // A connection that had nothing to pin has no `openssh`.
-  const { destination, shared } = (openssh ?? {
-    destination: pinned["host"],
-    shared: {},
-  }) as StoredOpenSshLogin;
-  const { configFile: _untrustedConfigFile, ...sharedLogin } = shared;
-  // The resolver's problems are ignored, because they are reported where a connection is made portable.
-  const { connection } = new ConnectionResolver(lookUp, sharedLogin).complete("", {
-    ...pinned,
-    host: destination,
-  });
-  return restorePinnedEndpoint(connection as PlainObject, pinned);
-}
-
-/** Replaces the address and the port that OpenSSH has just supplied. A pinned connection without a port uses the default port. */
-function restorePinnedEndpoint(completed: PlainObject, pinned: PlainObject): PlainObject {
-  const connection: Record<string, unknown> = { ...completed, host: pinned["host"] };
-  delete connection["port"];
-  if ("port" in pinned) connection["port"] = pinned["port"];
-  return connection;
-}
-
-/**
- * Keeps one lookup for each configuration file. A lookup caches its answers, because asking OpenSSH blocks the
- * process, possibly while writes are paused.
- */
-class SshLookups {
-  private readonly byConfigFile = new Map<string | undefined, SshConfigLookup>();
-
-  /** @param configFile @default OpenSSH's own files */
-  get(configFile?: string): SshConfigLookup {
-    const lookUp = this.byConfigFile.get(configFile) ?? createSshConfigLookup(configFile);
-    this.byConfigFile.set(configFile, lookUp);
-    return lookUp;
-  }
-}
-
-/**
- * Applies `change` to every connection, at any depth. Skips a connection that is malformed or not known yet, which the
- * resource reports.
- */
-function mapConnections(
-  properties: PlainObject,
-  change: (connection: PlainObject) => PlainObject,
-): PlainObject {
-  const mapValue = (value: unknown, key?: string): unknown => {
-    if (Array.isArray(value)) return value.map((element) => mapValue(element));
-    if (!isMap(value)) return value;
-    const isConnection = key === "connection" && typeof value["host"] === "string";
-    if (!isConnection) return mapConnections(value, change);
-    return hasUnknownValue(value) ? value : change(value);
-  };
-  return mapValues(properties, mapValue);
+  const hasNothingToPin = isDeepStrictEqual(pinEndpoint(written, completed), written);
+  if (hasNothingToPin) return written;
+  return toPortableConnection({ written, connection: completed }, {});
 }

@@ -2,24 +2,41 @@
  * Consent to the loss of acknowledged writes. A check describes its loss as data, and the refusal prints the hash of that
  * data as a token. The check passes once the arguments have the token, which matches no other loss, so nothing about a
  * consent has to be stored or to expire.
+ *
+ * For example, the operator asks for a rollback while the whole target is gone. The check describes the loss like this:
+ *
+ *     { kind: "whole-target", continues: "source", run: <id of the migration's move>, hosts: ["new1", "new2", "new3"],
+ *       zxid: <the last zxid before the cutover>, outcome: "on its own files, …" }
+ *
+ * Its refusal then ends with:
+ *
+ *     The source would continue on its own files, …. To accept this:
+ *     pulumi config set --path options.acceptLoss a73f9c2e && pulumi up
  */
 import { computeFingerprint } from "./fingerprint";
 import type { ActiveSide } from "./operation";
-import { advise, setting, UP, type Advice } from "./remedy";
+import { advise, applySetting, type Advice } from "./remedy";
 
 /**
  * One particular loss of writes. Every field but `outcome` is hashed into the token. Those fields must not change while the
  * situation stays the same, or the token that the operator has copied would no longer match.
  */
 export interface Loss {
+  /** Names the check that has found the loss, such as `whole-target` or `retired-source`. */
   readonly kind: string;
   /** The side whose data is served afterwards. */
   readonly continues: ActiveSide;
-  /** The id of the last finished move or installation, or of the unfinished move that the loss settles. */
+  /**
+   * The id of a run, which keeps the token from also accepting a similar loss after a later run. It is normally the last finished
+   * move or installation. If the loss is the price of ending an unfinished move, it is that move.
+   */
   readonly run: string | undefined;
   /** The hosts whose data is given up. */
   readonly hosts: readonly string[];
-  /** The zxid of the last lost transaction if the lost writes can be read, and otherwise of the last one that is kept. */
+  /**
+   * A zxid that changes if the loss grows, so that the old token no longer matches. If the hosts with the lost writes can be read,
+   * it is their last zxid. Otherwise it is the last zxid that survives.
+   */
   readonly zxid: bigint | undefined;
   /** Further JSON that tells this loss from a later one. */
   readonly evidence?: unknown;
@@ -49,23 +66,33 @@ export class Consent {
     return true;
   }
 
-  /** Accepts no loss from now on, for the part of an operation that the user has not asked for. */
+  /**
+   * Accepts no loss from now on. If a repointing fails and the operation rolls back by itself, for example, the tokens that were
+   * meant for the repointing must not apply to that rollback.
+   */
   revoke(): void {
     this.tokens = [];
   }
 
   /**
-   * Describes the loss, and how to accept it. The command keeps the tokens that this operation has needed so far.
+   * Describes the loss, and how to accept it.
    * @param active the side that the command must also ask for. By default, it leaves that setting alone
    */
   offer(loss: Loss, active?: ActiveSide): Advice {
-    const token = this.computeToken(loss);
-    const tokens = [...new Set([...this.accepted.keys(), token])];
-    const activation = active ? `pulumi config set active ${active} && ` : "";
-    const fix = `${activation}pulumi config set --path ${this.key} ${tokens.join()} && pulumi up`;
-    // The operator reads `fix`. The template only supplies the same actions as data, for the tests (`remedy.ts`).
-    const command = { ...advise`${setting(this.key, token)}${UP}`, fix };
+    const command = this.buildAcceptCommand(this.computeToken(loss), active);
     return advise`${describeLoss(loss)} To accept this: ${command}`;
+  }
+
+  private buildAcceptCommand(token: string, active: ActiveSide | undefined): Advice {
+    // The command overwrites the setting, so it repeats the tokens that this operation has needed so far.
+    const tokens = [...new Set([...this.accepted.keys(), token])];
+    const commands = [`pulumi config set --path ${this.key} ${tokens.join()}`, "pulumi up"];
+    if (active) commands.unshift(`pulumi config set active ${active}`);
+    return {
+      fix: commands.join(" && "),
+      // The tests follow an error's advice from this data. It records only the new token, and the `pulumi up`.
+      remedies: applySetting(this.key, token).remedies,
+    };
   }
 
   /** Describes the losses for which {@link accepts} has returned true. */

@@ -1,19 +1,27 @@
 /**
  * Lets dozens of checks share what they read from the hosts, so that they do not repeat the same SSH requests. Two things can be
- * shared: the results of reads (`read-cache.ts`), and the list of hosts that do not answer (`silent-hosts.ts`).
+ * shared: the results of reads (`read-cache.ts`), and the list of _silent_ hosts, which have not answered and are not dialled again
+ * for a while (`silent-hosts.ts`).
  *
  * What a piece of code shares depends on its _scope_, which is kept in an `AsyncLocalStorage` so that nobody has to pass it on:
  *
- * | scope         | opened by                   | shares reads | shares silent hosts |
- * | ------------- | --------------------------- | ------------ | ------------------- |
- * | `observation` | {@link observeOnce}         | yes          | yes                 |
- * | `uncached`    | {@link rememberSilentHosts} | no           | yes                 |
- * | `trial`       | {@link runTrial}            | no           | yes                 |
- * | `none`        | all other code              | no           | no                  |
+ * | scope         | opened by           | used for                                                               |
+ * | ------------- | ------------------- | ---------------------------------------------------------------------- |
+ * | `observation` | {@link observeOnce} | checks that change nothing                                             |
+ * | `trial`       | {@link runTrial}    | one check of an observation that changes a host, and then restores it  |
+ * | `uncached`    | {@link runUncached} | a command such as `status`                                             |
+ * | `none`        |                     | all other code                                                         |
  *
- * Changing any host discards all cached reads ({@link runChange}). Taking the lock and writing to the journal also end the
- * observation ({@link endObservation}). Every step is journaled before it begins, so no step can see a read from before it.
- * `host/shared-reads.ts` applies these rules to every call of a host.
+ * `host/shared-reads.ts` reports every call of a host to this file, with these effects:
+ *
+ * | event                             | `observation`      | `trial`                | `uncached`         | `none`             |
+ * | --------------------------------- | ------------------ | ---------------------- | ------------------ | ------------------ |
+ * | a read                            | is cached          | goes to the host       | goes to the host   | goes to the host   |
+ * | a dial to a silent host           | fails at once      | fails at once          | fails at once      | is tried           |
+ * | a change to a host                | empties all caches | keeps the caches       | empties all caches | empties all caches |
+ * | taking the lock, a journal write* | becomes `none`     | loses its silent hosts | becomes `none`     | stays `none`       |
+ *
+ * (*) These also empty all caches, in any scope. Every step is journaled before it begins, so no step can see an earlier read.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { ReadCache } from "./read-cache";
@@ -27,15 +35,18 @@ export interface ObservationMemory {
 
 type Scope =
   | { readonly kind: "observation"; readonly reads: ReadCache; readonly silentHosts: SilentHosts }
+  /** A trial has the silent hosts of its observation, until {@link endObservation} takes them away. */
+  | { readonly kind: "trial"; readonly silentHosts: SilentHosts | undefined }
   | { readonly kind: "uncached"; readonly silentHosts: SilentHosts }
-  | { readonly kind: "trial"; readonly silentHosts?: SilentHosts }
-  | { readonly kind: "none"; readonly silentHosts?: undefined };
+  | { readonly kind: "none"; readonly silentHosts: undefined };
 
-const NO_SCOPE: Scope = { kind: "none" };
+const NO_SCOPE: Scope = { kind: "none", silentHosts: undefined };
 
 /** The scope is stored in a mutable holder, so that ending it also affects work that it has started and left running. */
 const storage = new AsyncLocalStorage<{ scope: Scope }>();
 let openScopeCount = 0;
+
+// --- Opening a scope
 
 /**
  * Runs checks that change nothing, and lets them share their reads. Inside another observation, they join that observation.
@@ -54,21 +65,25 @@ export function createObservationMemory(): ObservationMemory {
 }
 
 /** Runs a command such as `status`, which caches no reads, but waits only once for a host that does not answer. */
-export function rememberSilentHosts<T>(read: () => Promise<T>): Promise<T> {
+export function runUncached<T>(read: () => Promise<T>): Promise<T> {
   return runInScope({ kind: "uncached", silentHosts: new SilentHosts() }, read);
 }
 
 /**
- * Runs a _trial_: a check that changes a host and restores it, for example with a temporary listener. The host is the same
- * afterwards, so the reads from before the trial stay valid, although a change usually discards them.
+ * Runs a check that changes a host and restores it, for example by starting a temporary listener.
+ *
+ * The host is the same afterwards, so the observation keeps its reads from before the trial. The reads that other checks make
+ * during the trial are dropped when it ends, because they may have seen the temporary state. Outside an observation there is no
+ * cache to preserve, so the check simply runs, and no scope is opened.
  */
 export async function runTrial<T>(tryOut: () => Promise<T>): Promise<T> {
   const scope = getScope();
   if (scope.kind !== "observation") return tryOut();
   const trial: Scope = { kind: "trial", silentHosts: scope.silentHosts };
-  // Other checks run at the same time, and may read the trial's temporary state.
   return scope.reads.discardReadsDuring(() => runInScope(trial, tryOut));
 }
+
+// --- Reading and dialling
 
 /** Inside an observation, reads through its cache: see {@link ReadCache.read}. Anywhere else, simply reads. */
 export function readOnce<T>(key: string, connection: object, read: () => Promise<T>): Promise<T> {
@@ -95,6 +110,8 @@ export function forgetSilentHosts(): void {
   getScope().silentHosts?.clear();
 }
 
+// --- Discarding what is shared
+
 /** Runs something that may change a host. Discards the cached reads before it, and afterwards those that were made meanwhile. */
 export function runChange<T>(change: () => Promise<T>): Promise<T> {
   discardCachedReads();
@@ -106,14 +123,18 @@ export function discardCachedReads(): void {
   if (getScope().kind !== "trial") ReadCache.outdateAll();
 }
 
-/** Discards all cached reads, and makes the rest of the current scope share nothing. */
+/** Discards all cached reads, and makes the rest of the current scope share nothing. Called for the lock and the journal. */
 export function endObservation(): void {
   ReadCache.outdateAll();
   const holder = storage.getStore();
   if (!holder) return;
-  // A trial remains a trial until it returns, and only loses its silent hosts.
-  holder.scope = holder.scope.kind === "trial" ? { kind: "trial" } : NO_SCOPE;
+  // A trial must remain a trial until it has restored its host. Otherwise `observeOnce` could open an observation inside it,
+  // and cache the temporary state.
+  if (holder.scope.kind === "trial") holder.scope = { kind: "trial", silentHosts: undefined };
+  else holder.scope = NO_SCOPE;
 }
+
+// --- Keeping track of the scope
 
 function getScope(): Scope {
   return storage.getStore()?.scope ?? NO_SCOPE;

@@ -5,6 +5,9 @@
  * A failed step fails the run, unless the stage can do without its host (`stage-failure.ts`). The step is then journaled as
  * _deferred_: this run goes on without it, and a later run completes it. In later stages that can do without the host, its
  * steps are deferred without being tried, so that they never run before the step that has failed.
+ *
+ * The last "done" entry of a stage is written together with the intents of the next stage. Nothing happens between the two,
+ * and combining them saves a write to every journal host.
  */
 import { CommandFailed, getFailureReason, MigrationError } from "./errors";
 import { createHandlerContext, getHandler, getSecondsSince, toError, type PlanPass } from "./execution";

@@ -2,9 +2,11 @@
  * Decides whether the failed steps of a stage fail the run. By default any failure does, but two kinds of stage can do without
  * some hosts, whose steps `run-stage.ts` then defers:
  *
- * - A stage with `maxDownHosts` tolerates only hosts that are down.
- * - A stage with a `quorum` tolerates hosts that are _unreachable_, _broken_ (reachable, but the step fails there) or _skipped_
- *   (not tried, because an earlier step on them was deferred). Enough hosts must succeed, and not too many may be broken.
+ * - A stage with `maxDownHosts` tolerates that many hosts that are down, and no other failure.
+ * - A stage with a `quorum` tolerates any failure of a step, within two limits. At least `needs` of the quorum's hosts must
+ *   succeed, and at most `maxBroken` hosts may be _broken_, which means that the host is reachable, but the step fails there.
+ *
+ * Once a host's step has been deferred, later stages of these kinds _skip_ that host without trying it.
  */
 import { filterConcurrently } from "./concurrently";
 import { HostUnreachable, MigrationError } from "./errors";
@@ -15,66 +17,37 @@ import { StepFailed } from "./step-errors";
 type PassHistory = Pick<PlanPass<unknown>, "deferredHosts" | "toleratedFailures" | "isHostDown">;
 
 /**
- * @param failures the errors of the stage's steps. Those that are no {@link StepFailed} are never tolerated.
+ * @param errors what the stage's steps have thrown. An error that is no {@link StepFailed} is never tolerated.
  * @returns the error that ends the run, or undefined if the run can go on
  */
 export async function findFatalFailure(
   pass: PassHistory,
   stage: Stage,
-  failures: readonly Error[],
+  errors: readonly Error[],
 ): Promise<Error | undefined> {
   const { quorum, maxDownHosts } = stage;
-  if (quorum) return checkQuorumStage(pass, { ...stage, quorum }, failures);
-  if (maxDownHosts !== undefined) return checkDownHostLimit(pass, maxDownHosts, failures);
-  return failures[0];
+  if (quorum) return checkQuorumStage(pass, { ...stage, quorum }, errors);
+  if (maxDownHosts !== undefined) return checkDownHostLimit(pass, maxDownHosts, errors);
+  return errors[0];
 }
 
 function checkQuorumStage(
   { deferredHosts, toleratedFailures }: PassHistory,
   { steps, quorum }: Stage & { readonly quorum: StageQuorum },
-  failures: readonly Error[],
+  errors: readonly Error[],
 ): Error | undefined {
-  const unexpectedError = failures.find((error) => !(error instanceof StepFailed));
+  const unexpectedError = errors.find((error) => !(error instanceof StepFailed));
   if (unexpectedError) return unexpectedError;
 
+  const failures = errors.filter((error) => error instanceof StepFailed);
   const skippedHosts = steps.map(({ host }) => host).filter((host) => deferredHosts.has(host));
-  const shortfall: Shortfall = {
-    failures: failures.filter((error) => error instanceof StepFailed),
-    skippedHosts,
-    reasonsForSkipping: toleratedFailures.filter(({ failed }) => skippedHosts.includes(failed.host)),
-  };
-  return checkBrokenHostLimit(quorum, shortfall) ?? checkEnoughSucceeded(quorum, shortfall);
-}
-
-/** The hosts that have not done a stage's work. */
-interface Shortfall {
-  /** The failures in this stage, on unreachable and on broken hosts. */
-  readonly failures: readonly StepFailed[];
-  readonly skippedHosts: readonly string[];
-  /** The earlier failures of the skipped hosts. A resumed run lacks those from before its interruption. */
-  readonly reasonsForSkipping: readonly StepFailed[];
-}
-
-/**
- * Once any host is known to be broken, the broken and the skipped hosts together may be at most `maxBroken`. Every skipped host
- * counts, because a resumed run no longer knows whether it was skipped as broken or as unreachable. With `maxBroken: 1`:
- *
- * | zk1                    | zk2         | the limit is |
- * | ---------------------- | ----------- | ------------ |
- * | unreachable            | broken      | kept         |
- * | skipped as unreachable | broken      | exceeded     |
- * | skipped as unreachable | unreachable | not applied  |
- *
- * @returns the failure of the first broken host, if the limit is exceeded
- */
-function checkBrokenHostLimit(
-  { maxBroken }: StageQuorum,
-  { failures, skippedHosts, reasonsForSkipping }: Shortfall,
-): StepFailed | undefined {
-  const brokenHostFailures = [...failures, ...reasonsForSkipping].filter(isHostBroken);
-  if (brokenHostFailures.length === 0) return undefined;
-  const brokenOrSkipped = new Set([...listFailedHosts(brokenHostFailures), ...skippedHosts]);
-  return brokenOrSkipped.size > (maxBroken ?? Infinity) ? brokenHostFailures[0] : undefined;
+  // A skipped host has failed in an earlier stage. If it was broken then, it still counts as broken.
+  const earlierFailures = toleratedFailures.filter(({ failed }) => skippedHosts.includes(failed.host));
+  const failuresOfBrokenHosts = [...failures, ...earlierFailures].filter(isHostBroken);
+  return (
+    checkBrokenHostLimit(quorum, failuresOfBrokenHosts, skippedHosts) ??
+    checkEnoughSucceeded(quorum, failures, skippedHosts)
+  );
 }
 
 function isHostBroken({ cause, failed }: StepFailed): boolean {
@@ -83,10 +56,27 @@ function isHostBroken({ cause, failed }: StepFailed): boolean {
   return !isOwnHostUnreachable;
 }
 
+/** @returns the failure of the first broken host, if more than `maxBroken` hosts may be broken */
+function checkBrokenHostLimit(
+  { maxBroken }: StageQuorum,
+  failuresOfBrokenHosts: readonly StepFailed[],
+  skippedHosts: readonly string[],
+): StepFailed | undefined {
+  // As long as no host is known to be broken, the limit does not apply, however many hosts are unreachable or skipped.
+  const [firstFailure] = failuresOfBrokenHosts;
+  if (!firstFailure) return undefined;
+
+  // Otherwise every skipped host counts as possibly broken. `toleratedFailures` lacks the failures from before an interruption,
+  // so a resumed run cannot tell whether a host was skipped as broken or as unreachable.
+  const possiblyBrokenHosts = new Set([...listFailedHosts(failuresOfBrokenHosts), ...skippedHosts]);
+  return possiblyBrokenHosts.size > (maxBroken ?? Infinity) ? firstFailure : undefined;
+}
+
 /** @returns an error if fewer than `needs` of the quorum's hosts have succeeded */
 function checkEnoughSucceeded(
   { hosts, needs }: StageQuorum,
-  { failures, skippedHosts }: Shortfall,
+  failures: readonly StepFailed[],
+  skippedHosts: readonly string[],
 ): MigrationError | undefined {
   const failedOrSkipped = new Set([...listFailedHosts(failures), ...skippedHosts]);
   const missingHosts = hosts.filter((host) => failedOrSkipped.has(host));
@@ -101,18 +91,21 @@ function checkEnoughSucceeded(
   return new MigrationError("stage-quorum-missed", text, { cause, step: cause?.step });
 }
 
-/** Probes the hosts of the failed steps. `maxDownHosts` is a limit for the whole run, so earlier stages count too. */
+/**
+ * Probes the hosts of the failed steps, to see whether they are down. `maxDownHosts` is a limit for the whole run, so every host
+ * that an earlier stage has deferred counts as down too, without a probe.
+ */
 async function checkDownHostLimit(
   { deferredHosts, isHostDown }: PassHistory,
   maxDownHosts: number,
-  failures: readonly Error[],
+  errors: readonly Error[],
 ): Promise<Error | undefined> {
-  const failedHosts = listFailedHosts(failures.filter((error) => error instanceof StepFailed));
+  const failedHosts = listFailedHosts(errors.filter((error) => error instanceof StepFailed));
   const newlyDown = isHostDown ? await filterConcurrently(failedHosts, isHostDown) : [];
   const downHosts = new Set([...deferredHosts, ...newlyDown]);
-  if (downHosts.size > maxDownHosts) return failures[0];
+  if (downHosts.size > maxDownHosts) return errors[0];
   const isOnDownHost = (error: Error) => error instanceof StepFailed && downHosts.has(error.failed.host);
-  return failures.find((error) => !isOnDownHost(error));
+  return errors.find((error) => !isOnDownHost(error));
 }
 
 function listFailedHosts(failures: readonly StepFailed[]): string[] {

@@ -1,10 +1,17 @@
 /**
- * Drops the journal entries that a later writer of the same run has superseded. A writer is a process that works on the run.
+ * Drops the journal entries that a later writer of the same run has superseded. A _writer_ is a process that works on the run.
  *
- * A killed writer's last entries may have reached only one host, which is down when the run is resumed or undone. The
- * writer never acted on them, because it waits for a majority first. The next writer does not see them, and reuses their
- * sequence numbers. When the host returns, the old entries must not count. If one of them is the intent of the move's
- * commit, a move that has since been undone would otherwise appear to be past its point of no return.
+ * Suppose that writer A is killed when its entry 5 has reached only one host. A has not acted on that entry, because it waits for
+ * a majority of the hosts first. That host is down when writer B resumes the run, so B does not see the entry, and reuses its number:
+ *
+ *     A writes   0 1 2 3 4 5
+ *     B writes             5 6 7
+ *     valid      A A A A A B B B
+ *
+ * When the host returns, A's entry 5 must not count. If it is the intent of the move's commit, a move that B has since undone would
+ * otherwise appear to be past its point of no return.
+ *
+ * Each writer names the writer that it has resumed from, so the writers form a chain. Only the writers in that chain count.
  */
 
 /** A writer that has resumed a run. The entries of the writer that began the run have none. */
@@ -21,45 +28,70 @@ interface WrittenEntry {
   readonly writer?: Writer;
 }
 
+/** A writer that has resumed from another writer, with the entries that it has written. */
+interface Successor<Entry> {
+  readonly id: string;
+  readonly entries: readonly Entry[];
+}
+
+/** @param entries the entries of one run, in sequence order */
+export function dropSupersededEntries<Entry extends WrittenEntry>(entries: readonly Entry[]): Entry[] {
+  let validEntries = entries.filter(({ writer }) => !writer);
+  for (const successor of listSuccessorChain(entries)) {
+    const firstSeq = Math.min(...successor.entries.map(({ seq }) => seq));
+    const entriesBefore = validEntries.filter(({ seq }) => seq < firstSeq);
+    validEntries = [...entriesBefore, ...successor.entries];
+  }
+  return validEntries;
+}
+
 /** Stands for the writer that began the run, which has no id. */
 const FIRST_WRITER = "";
 
-/**
- * Follows the chain of writers from the first. Each one's entries replace those of its predecessors from its first sequence
- * number on, and the entries of writers outside the chain are dropped.
- * @param entries the entries of one run, in sequence order
- */
-export function dropSupersededEntries<Entry extends WrittenEntry>(entries: readonly Entry[]): Entry[] {
-  let validEntries = entries.filter(({ writer }) => !writer);
+/** Lists the first writer's successor, then the successor of that writer, and so on. */
+function listSuccessorChain<Entry extends WrittenEntry>(runEntries: readonly Entry[]): Successor<Entry>[] {
+  const chain: Successor<Entry>[] = [];
   // A forged journal could make the chain a cycle.
   const visitedIds = new Set<string>();
   let writerId = FIRST_WRITER;
   while (!visitedIds.has(writerId)) {
     visitedIds.add(writerId);
-    const candidates = entries.filter(({ writer }) => writer && (writer.after ?? FIRST_WRITER) === writerId);
-    const successorId = chooseSuccessor(candidates, entries);
-    if (successorId === undefined) break;
-    const successorEntries = candidates.filter(({ writer }) => writer?.id === successorId);
-    const firstSeq = Math.min(...successorEntries.map(({ seq }) => seq));
-    validEntries = [...validEntries.filter(({ seq }) => seq < firstSeq), ...successorEntries];
-    writerId = successorId;
+    const successor = findSuccessor(writerId, runEntries);
+    if (!successor) break;
+    chain.push(successor);
+    writerId = successor.id;
   }
-  return validEntries;
+  return chain;
 }
 
 /**
- * Several writers may have resumed from the same one. Returns the id of the latest that has reached a quorum of the hosts, or
- * else of the latest.
- * @param candidates the entries of those writers
+ * A writer can have several rival successors. If B is killed before its entries reach a majority, then C may not see them, and
+ * resumes from A as well. The winner is the rival that has most recently written to a majority. If the entries prove that for no
+ * rival, it is the rival with the most recent entry.
  */
-function chooseSuccessor(
-  candidates: readonly WrittenEntry[],
-  runEntries: readonly WrittenEntry[],
-): string | undefined {
-  const continuedIds = new Set(runEntries.map(({ writer }) => writer?.after));
-  // A writer has reached a quorum if it went on to finish a step, or if another writer has continued from it.
-  const provesQuorum = ({ event, writer }: WrittenEntry) =>
-    event === "done" || event === "undone" || continuedIds.has(writer?.id);
-  const oldestFirst = candidates.toSorted((a, b) => a.at.localeCompare(b.at));
-  return (oldestFirst.findLast(provesQuorum) ?? oldestFirst.at(-1))?.writer?.id;
+function findSuccessor<Entry extends WrittenEntry>(
+  predecessorId: string,
+  runEntries: readonly Entry[],
+): Successor<Entry> | undefined {
+  const entriesOfRivals = runEntries.filter(
+    ({ writer }) => writer && (writer.after ?? FIRST_WRITER) === predecessorId,
+  );
+  const resumedFromIds = new Set(runEntries.map(({ writer }) => writer?.after));
+
+  const oldestFirst = entriesOfRivals.toSorted((a, b) => a.at.localeCompare(b.at));
+  const latestProof = oldestFirst.findLast((entry) => provesMajority(entry, resumedFromIds));
+  const winner = (latestProof ?? oldestFirst.at(-1))?.writer;
+  if (!winner) return undefined;
+  return { id: winner.id, entries: entriesOfRivals.filter(({ writer }) => writer?.id === winner.id) };
+}
+
+/**
+ * Whether this entry shows that its writer has reached a majority of the hosts. A writer that has finished a step must have done
+ * so, because it journals the step before it acts. A writer also counts as having done so if a later writer has resumed from it.
+ */
+function provesMajority(
+  { event, writer }: WrittenEntry,
+  resumedFromIds: ReadonlySet<string | undefined>,
+): boolean {
+  return event === "done" || event === "undone" || resumedFromIds.has(writer?.id);
 }

@@ -4,8 +4,13 @@
  *
  * The `subject` of each function names what was to be checked, as a noun phrase such as `its firewall rules`.
  *
- * Despite its name, {@link HostUnreachable} is the error of every request that got no complete answer. That includes a host
- * that answers but refuses the login.
+ * A request fails with one of these errors, each of which carries its advice in another place:
+ *
+ * | error                                | what has happened                                     | advice                   |
+ * | ------------------------------------ | ----------------------------------------------------- | ------------------------ |
+ * | `LoginFailed`, `Refusal`             | the cause is known, such as a wrong host key          | complete `problems`      |
+ * | any other {@link HostUnreachable}    | no complete answer came, from the host or its server  | the sentence `fix`       |
+ * | `CommandFailed` and others           | the host has run the command, and that has failed     | sometimes, in `advice`   |
  */
 import { askEach, listEvidence, type Answers, type FailedRequest } from "./ask";
 import { HostUnreachable, type FailureCause, type MigrationError, type Problem } from "./errors";
@@ -56,19 +61,40 @@ function chooseFix(error: MigrationError): string {
 /** Returns a warning for each host whose answer is unknown. */
 export function warnOfUnknown(answers: Answers<Named, unknown>, subject: string): string[] {
   return listFailures(answers).map(({ name, failure }) => {
-    const warning = `${name}: ${subject} could not be checked, because ${formatCause(failure)}.`;
-    return hasStableReason(failure) ? `${warning} ${failure.error.fix}` : warning;
+    const { clause, fix } = explainInWarning(failure);
+    const warning = `${name}: ${subject} could not be checked, because ${clause}.`;
+    return fix === undefined ? warning : `${warning} ${fix}`;
   });
 }
 
-/**
- * Formats why a request has failed, as a clause for a warning. `pulumi up` compares its warnings with those of the preview, so
- * the clause must be the same in both. A reason that may differ between two attempts is therefore replaced with a general one.
- */
+/** Formats why a request has failed, as a clause for a warning. */
 export function formatCause(failure: FailedRequest): string {
-  if (hasStableReason(failure)) return failure.reason;
-  return GENERAL_REASONS[failure.cause];
+  return explainInWarning(failure).clause;
 }
+
+/**
+ * `pulumi up` compares its warnings with those of the preview, so a warning must have the same text in both. An error's own reason
+ * and fix are therefore quoted only if they do not vary. A network error, a timeout or a command's output may differ between two
+ * attempts, and is replaced with a general reason.
+ */
+function explainInWarning({ cause, reason, error }: FailedRequest): {
+  readonly clause: string;
+  readonly fix?: string;
+} {
+  const hasFixedWording = error instanceof HostUnreachable && CAUSES_WITH_FIXED_WORDING.includes(cause);
+  if (hasFixedWording) return { clause: reason, fix: error.fix };
+  return { clause: GENERAL_REASONS[cause] };
+}
+
+/** With these causes, the host itself was reached, and a {@link HostUnreachable} says the same in every attempt. */
+const CAUSES_WITH_FIXED_WORDING: readonly FailureCause[] = [
+  // "zk1 refuses the login of root"
+  "login",
+  // The host cannot connect to the port of its own ZooKeeper server.
+  "server",
+  // "`cat` printed more than 64 MiB"
+  "failed",
+];
 
 const GENERAL_REASONS: Readonly<Record<FailureCause, string>> = {
   unreachable: "the host cannot be reached",
@@ -78,18 +104,6 @@ const GENERAL_REASONS: Readonly<Record<FailureCause, string>> = {
   server: "its server does not answer",
   failed: "a command fails",
 };
-
-/**
- * Whether the error's own reason will be the same in the next attempt. That holds for a {@link HostUnreachable} from a host
- * that has answered. A network error, a timeout and a command's output may differ each time.
- */
-function hasStableReason(
-  failure: FailedRequest,
-): failure is FailedRequest & { readonly error: HostUnreachable } {
-  const { cause, error } = failure;
-  const hasHostAnswered = cause === "login" || cause === "server" || cause === "failed";
-  return error instanceof HostUnreachable && hasHostAnswered;
-}
 
 /** Lists the hosts whose request has failed, in their order. */
 export function listFailures(answers: Answers<Named, unknown>): { name: string; failure: FailedRequest }[] {

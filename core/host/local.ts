@@ -12,7 +12,7 @@ export function runLocally(text: string, seconds: number, args: readonly string[
   // The command gets its own session, so that a timeout can stop all of its children.
   const child = spawn(program, shellArgs, { stdio: "pipe", detached: true });
   child.stdin.on("error", () => {});
-  child.stdin.end(renderUserCommand(text, { mark, seconds, args }));
+  child.stdin.end(renderUserCommand(text, { outputMark: mark, timeoutSeconds: seconds, args }));
   return new Promise((resolve, reject) => {
     let code: number | undefined;
     const stdout = new OutputCollector(child.stdout, mark, finishIfEnded);

@@ -1,11 +1,14 @@
 # shellcheck shell=sh
 # Chooses the host's Python 3 or 2.7. The choice is recorded, because logins and systemd's units have different PATHs.
 #
-# - `find_python` sets `python` to the recorded interpreter. If none is recorded, or root no longer controls it, it chooses the
-#   first that passes `try_python`, and fails with a message if there is none. A recorded interpreter is not started
-#   here, only its path is checked, so the call is cheap enough for a cutover. The preview has tested that interpreter
-#   separately.
+# - `find_python` sets $python to the recorded interpreter. It checks only that interpreter's path, and does not start it, so the
+#   call is cheap enough for a cutover. If there is no usable record, it searches for an interpreter, and fails with a message
+#   if none works.
 # - `record_python` also records the choice, so a preview must not call it.
+#
+# When an interpreter fails its test, two more variables say why. The preview's check-python.sh reports them to the operator:
+#   $python_failure   the error, in one line
+#   $python_risks     a line `risk=KIND PATH` for each of its files that a user other than root can change
 #
 # Run the interpreter with `-E -S`, so that it loads only the standard library. With `-c`, also `cd /` first, because
 # Python then imports from the working directory, which another user may control.
@@ -32,20 +35,11 @@ read_recorded_python() {
   [ -x "$python" ] && [ -z "$(print_path_risks root "$python")" ]
 }
 
-# Sets `python` to the first interpreter that passes `try_python`.
-# shellcheck disable=SC2120 # "$@" only collects the candidates
+# Sets $python to the first interpreter that works. If none does, it fails, and $python is the last that was tested, or empty.
 choose_python() {
-  python='' python_directories=$PATH:
-  while [ -n "$python_directories" ]; do
-    python_directory=${python_directories%%:*}
-    python_directories=${python_directories#*:}
-    # Relative entries of PATH are skipped.
-    case $python_directory in /*) set -- "$@" "$python_directory/python3" "$python_directory/python2.7" ;; esac
-  done
+  python=''
   # Red Hat 8 may have only platform-python, which is not on PATH.
-  for python_path in "$@" /usr/libexec/platform-python; do
-    if [ -x "$python_path" ] && try_python "$python_path"; then return 0; fi
-  done
+  if choose_python_on_path || choose_if_it_works /usr/libexec/platform-python; then return 0; fi
   if [ -n "$python" ]; then
     echo "$python does not work: $python_failure" >&2
   else
@@ -54,20 +48,46 @@ choose_python() {
   return 1
 }
 
-# try_python PATH
-# Imports the modules in the environment of a systemd unit. If that fails, it sets `python_failure`, and `python_risks` if root
-# may not run that interpreter.
-try_python() {
-  python=$1
-  python_failure="a user other than root can replace it"
-  python_risks=$(print_python_risks "$python")
-  if [ -n "$python_risks" ]; then return 1; fi
-
-  set -- PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin "$python" -E -S -c "import $python_modules"
-  if python_failure=$(cd / && /usr/bin/env -i "$@" 2>&1 </dev/null); then return 0; fi
-  # The last line of a traceback names the error.
-  python_failure=$(printf '%s\n' "${python_failure:-no output}" | tail -n 1)
+choose_python_on_path() {
+  # Each round takes the first directory off a list such as `/usr/bin:/bin:`.
+  python_directories=$PATH:
+  while [ -n "$python_directories" ]; do
+    python_directory=${python_directories%%:*}
+    python_directories=${python_directories#*:}
+    # Relative entries of PATH are skipped.
+    case $python_directory in /*) ;; *) continue ;; esac
+    if choose_if_it_works "$python_directory/python3"; then return 0; fi
+    if choose_if_it_works "$python_directory/python2.7"; then return 0; fi
+  done
   return 1
+}
+
+# choose_if_it_works PATH
+# If the program exists, sets $python to it and tests it.
+choose_if_it_works() {
+  [ -x "$1" ] || return 1
+  python=$1
+  try_python "$python"
+}
+
+# try_python PATH
+# Succeeds if root may run the interpreter, and it has our modules. Otherwise sets $python_failure and $python_risks.
+try_python() {
+  python_risks=$(print_python_risks "$1")
+  if [ -n "$python_risks" ]; then
+    python_failure="a user other than root can replace it"
+    return 1
+  fi
+  if python_output=$(import_python_modules "$1" 2>&1 </dev/null); then return 0; fi
+  # The last line of a traceback names the error.
+  python_failure=$(printf '%s\n' "${python_output:-no output}" | tail -n 1)
+  return 1
+}
+
+# import_python_modules PATH
+# Uses the bare environment of a systemd unit. It changes the directory, so call it in a subshell.
+import_python_modules() {
+  cd / && /usr/bin/env -i PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin "$1" -E -S -c "import $python_modules"
 }
 
 # print_python_risks PATH

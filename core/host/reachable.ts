@@ -1,11 +1,15 @@
-/** Finds out which hosts accept commands right now, and tells a host that is down from a request that has merely failed. */
+/**
+ * Finds out which hosts accept commands right now, and tells a host that is down from a request that has merely failed.
+ *
+ * `ask` and `askEach` turn the outcome of a request into an _answer_. It is either `known`, with the request's value, or `unknown`,
+ * with the error and its cause. The cause `failed` means that the host has run the command, and the command has failed. Other causes,
+ * such as `unreachable` or `timeout`, mean that no complete answer has come.
+ */
 import {
   ask,
   askEach,
-  listEvidence,
   mayBeDown,
   RETHROW_FAILED,
-  selectConfirmed,
   type Answer,
   type Answers,
   type FailedRequest,
@@ -15,6 +19,7 @@ import { listFailures, unobservedProblem } from "../engine/unknown-answers";
 import type { Host } from "./contract";
 import { defineScript } from "./script";
 
+/** Does nothing on the host. Its result only says that it has run. */
 export const pingScript = defineScript(__dirname, "scripts/ping.sh").returning(() => true);
 
 /**
@@ -25,8 +30,10 @@ export const pingHost = (host: Host) => host.query(pingScript, {}, { ownChannel:
 
 /** @returns the names of the hosts that ran a trivial command, in the given order */
 export async function findReachable(hosts: readonly Host[]): Promise<ReadonlySet<string>> {
+  // A host that does not answer is left out. But if a host runs the ping and the ping fails, that error is thrown.
   const answers = await askEach(hosts, pingHost, RETHROW_FAILED);
-  return new Set(selectConfirmed(answers).map(({ name }) => name));
+  const successes = answers.filter(([, answer]) => answer.state === "known");
+  return new Set(successes.map(([host]) => host.name));
 }
 
 /**
@@ -35,6 +42,7 @@ export async function findReachable(hosts: readonly Host[]): Promise<ReadonlySet
  */
 export async function requireLogins(hosts: readonly Host[]): Promise<void> {
   const failures = listFailures(await askEach(hosts, (host) => host.run(["true"])));
+  // `true` itself cannot fail, so the only error that brings `problems` with it is that of a failed login.
   const loginProblems = failures.flatMap(({ failure }) => failure.error.problems);
   if (loginProblems.length > 0) throw new Refusal(loginProblems);
 
@@ -71,7 +79,7 @@ export async function reportFailureUnlessDown(
 
 /** Whether the host accepts commands, although a request to it has failed. */
 export async function isHostUp(host: Host, { cause }: FailedRequest): Promise<boolean> {
-  // The cause `failed` means that the host has run the request, so it is up. Any other failure, such as a timeout or a dropped
+  // If the host has run the request, it is up. Any other failure, such as a timeout or a dropped
   // connection, proves nothing, so the host is pinged.
   return cause === "failed" || (await findReachable([host])).size > 0;
 }
@@ -102,7 +110,7 @@ export async function askUnlessDown<T>(host: Host, subject: string, request: Pro
  * @throws Refusal if no host has answered, although some host is up
  */
 export async function requireAnyAnswer(answers: Answers<Host, unknown>, subject: string): Promise<void> {
-  if (listEvidence(answers).length > 0) return;
+  if (answers.some(([, answer]) => answer.state === "known")) return;
   const checks = answers.map(([host, answer]) => reportFailureUnlessDown(host, subject, answer));
   const problems = (await Promise.all(checks)).flat();
   if (problems.length > 0) throw new Refusal(problems);

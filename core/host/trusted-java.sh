@@ -16,34 +16,44 @@ print_java_risks() (
 )
 
 # print_class_path_risks USER CLASS_PATH
-# The jars in a directory `lib` are reported together, so that one `chown -R` helps.
+# A class path has five kinds of entry:
+#
+#   entry                     what is checked
+#   `.`, or an empty entry    the working directory, which is what Java takes both for. Apache's zkEnv.sh adds an empty entry
+#   /opt/zk/conf              the whole directory
+#   /opt/zk/lib/netty.jar     the whole directory `lib`, once for a row of such jars, so that one `chown -R` helps
+#   /opt/zk/*                 every jar in that directory, as Java expands it
+#   /opt/zk/zookeeper.jar     that file
 print_class_path_risks() (
-  account=$1 entries=$2: inspected_lib=none
-  # "$@" collects the single files, which are inspected at the end.
+  account=$1
+  # Each round takes the first entry off a list such as `a.jar:b.jar:`.
+  entries=$2:
+  checked_lib_directory=''
+  # "$@" collects the files of the last two kinds, which are checked together at the end.
   set --
   while [ -n "$entries" ]; do
     entry=${entries%%:*}
     entries=${entries#*:}
-    if [ "${entry:-.}" = . ]; then
-      # The class path of Apache's zkEnv.sh ends with such an empty entry.
+    directory=${entry%/*}
+    entry_name=${entry##*/}
+    if [ -z "$entry" ] || [ "$entry" = . ]; then
       print_working_directory_risks "$account"
     elif [ -d "$entry" ]; then
       print_tree_risks "$account" "$entry"
+    elif is_lib_directory "$directory"; then
+      if [ "$directory" = "$checked_lib_directory" ]; then continue; fi
+      checked_lib_directory=$directory
+      print_tree_risks "$account" "$checked_lib_directory"
+    elif [ "$entry_name" = '*' ]; then
+      set -- "$@" "$directory"/*.jar
     else
-      directory=${entry%/*}
-      # The patterns match `DIRECTORY:FILE_NAME`.
-      case $directory:${entry##*/} in
-        # The tree of this directory was inspected for an earlier jar.
-        "$inspected_lib":*) ;;
-        */lib:*)
-          inspected_lib=$directory
-          print_tree_risks "$account" "$inspected_lib"
-          ;;
-        # Java expands the file name `*` to all jars in the directory.
-        *:\*) set -- "$@" "$directory"/*.jar ;;
-        *) set -- "$@" "$entry" ;;
-      esac
+      set -- "$@" "$entry"
     fi
   done
   print_path_risks "$account" "$@"
 )
+
+# is_lib_directory PATH
+is_lib_directory() {
+  case $1 in */lib) return 0 ;; *) return 1 ;; esac
+}

@@ -2,10 +2,17 @@
  * Brings the address record (`address-record.ts`) up to date with what the servers' names resolve to now. The record keeps the
  * IP addresses that each name had at first, so that a rollback finds the old machines. A name can change in two ways:
  *
- * - It has _moved_ if it now leads to another machine, or has been deleted. It keeps its recorded IP addresses, and is listed
- *   under `moved`.
+ * - It has _moved_ if it now leads to another machine, or has been deleted. It keeps its recorded IP addresses.
  * - It is _renumbered_ if its own machine has got a new IP address, as after a replacement under the same name. The new IP
  *   addresses then replace the recorded ones.
+ *
+ * If zk2 has moved to 10.0.0.22, and zk3 is renumbered to 10.0.0.33, the record changes like this:
+ *
+ * | field        | meaning                              | before                             | after                               |
+ * | ------------ | ------------------------------------ | ---------------------------------- | ----------------------------------- |
+ * | `tables.zk1` | what the host zk1 resolves names to  | zk2: [10.0.0.2], zk3: [10.0.0.3]   | zk2: [10.0.0.2], zk3: [10.0.0.33]   |
+ * | `ssh`        | the IP address that SSH dials        | zk2: 10.0.0.2, zk3: 10.0.0.3       | zk2: 10.0.0.2, zk3: 10.0.0.33       |
+ * | `moved`      | where the moved names lead now       |                                    | zk2: [10.0.0.22]                    |
  */
 import { isIP, isIPv4 } from "node:net";
 import { askEach, listEvidence } from "../engine/ask";
@@ -20,6 +27,7 @@ import {
 } from "./addresses";
 import type { AddressTable, Connection, Host } from "./contract";
 import { isDirectConnection, lookUpLocally } from "./local-lookup";
+import { updateHostTables } from "./update-host-tables";
 
 interface NamesToRecord {
   /**
@@ -60,13 +68,10 @@ export async function updateAddressRecord(
     .map(({ declaredAddress }) => declaredAddress);
 
   const { tables, movedOnHosts } = updateHostTables(earlier, { names, views, renumberedNames });
-  const { ssh, movedLocally } = updateSshAddresses(earlier.ssh, {
-    sshNames,
-    localIpsByName,
-    tables,
-    renumberedNames,
-  });
-  // The first observation of a host's /etc/hosts is the one that is kept.
+  const sshLookups = { sshNames, localIpsByName, tables, renumberedNames };
+  const ssh = { ...earlier.ssh, ...chooseNewSshAddresses(earlier.ssh, sshLookups) };
+  const movedLocally = findLocallyMovedNames(earlier.ssh, sshLookups);
+  // The record also has the names in each host's /etc/hosts. The first observation is the one that is kept.
   const hostsFiles = Object.fromEntries(views.map((view) => [view.declaredAddress, view.namesInHostsFile]));
   return {
     tables,
@@ -106,73 +111,24 @@ async function lookUpDirectConnections(connections: readonly Connection[]): Prom
 }
 
 /** Whether the host has lost the IP address that was recorded for its name, and the name now resolves to its new one. */
-function isRenumbered(host: HostView, views: readonly HostView[], earlier: AddressRecord): boolean {
-  const name = host.declaredAddress;
+function isRenumbered(view: HostView, allViews: readonly HostView[], earlier: AddressRecord): boolean {
+  const name = view.declaredAddress;
   const recordedIps = listRecordedAddresses(earlier, name);
-  // IPv4 is dialled in preference to IPv6. So if the record has an IPv4 address, an unchanged IPv6 address does not help.
-  const hasRecordedIPv4 = recordedIps.some((ip) => isIPv4(ip));
-  const dialableIps = [...host.ownIps].filter((ip) => !isLoopback(ip) && (isIPv4(ip) || !hasRecordedIPv4));
-
-  const currentIps = views.flatMap(({ ipsByName }) => ipsByName[name] ?? []);
-  const recordStillLeadsToHost = recordedIps.some((ip) => dialableIps.includes(ip));
-  const nameNowLeadsToHost = currentIps.some((ip) => dialableIps.includes(ip));
+  const currentIps = allViews.flatMap(({ ipsByName }) => ipsByName[name] ?? []);
+  const ipsOfHost = listDialableIps(view, recordedIps);
+  const recordStillLeadsToHost = recordedIps.some((ip) => ipsOfHost.includes(ip));
+  const nameNowLeadsToHost = currentIps.some((ip) => ipsOfHost.includes(ip));
   return nameNowLeadsToHost && !recordStillLeadsToHost;
 }
 
-interface HostLookups {
-  readonly names: readonly string[];
-  readonly views: readonly HostView[];
-  readonly renumberedNames: readonly string[];
-}
-
-/** Puts each host's current answers into its table, except for a name that has moved. */
-function updateHostTables(earlier: AddressRecord, { names, views, renumberedNames }: HostLookups) {
-  const tables = { ...earlier.tables };
-  const movedOnHosts: AddressRecord["moved"] = {};
-  for (const name of names) {
-    const recordedOnAnyHost = listRecordedAddresses(earlier, name);
-    const isRenumberedName = renumberedNames.includes(name);
-    for (const { declaredAddress, ipsByName } of views) {
-      const recordedOnHost = earlier.tables[declaredAddress]?.[name];
-      const entry = decideEntry(ipsByName[name], { recordedOnHost, recordedOnAnyHost, isRenumberedName });
-      if (entry.state === "unknown") continue;
-      if (entry.state === "moved") movedOnHosts[name] ??= entry.movedTo;
-      tables[declaredAddress] = { ...tables[declaredAddress], [name]: entry.ips };
-    }
-  }
-  return { tables, movedOnHosts };
-}
-
-/** What one host's table gets for one name. */
-type TableEntry =
-  | { readonly state: "unknown" }
-  | { readonly state: "current"; readonly ips: readonly string[] }
-  | { readonly state: "moved"; readonly ips: readonly string[]; readonly movedTo: readonly string[] };
-
-interface NameHistory {
-  readonly recordedOnHost: readonly string[] | undefined;
-  readonly recordedOnAnyHost: readonly string[];
-  readonly isRenumberedName: boolean;
-}
-
-/** @param currentIps undefined if the host cannot resolve the name now */
-function decideEntry(
-  currentIps: readonly string[] | undefined,
-  { recordedOnHost, recordedOnAnyHost, isRenumberedName }: NameHistory,
-): TableEntry {
-  if (!currentIps) {
-    // If the host knew the name before, the name has been deleted, which counts as a move to no address.
-    if (recordedOnHost) return { state: "moved", ips: recordedOnHost, movedTo: [] };
-    return { state: "unknown" };
-  }
-  if (isRenumberedName || !leadsElsewhere(currentIps, recordedOnAnyHost))
-    return { state: "current", ips: currentIps };
-  return { state: "moved", ips: recordedOnHost ?? recordedOnAnyHost, movedTo: currentIps };
-}
-
-function leadsElsewhere(currentIps: readonly string[], recordedIps: readonly string[]): boolean {
-  const isNewName = recordedIps.length === 0;
-  return !isNewName && currentIps.some((ip) => !isLoopback(ip) && !recordedIps.includes(ip));
+/**
+ * Lists the host's own IP addresses at which we might dial it. If the record has an IPv4 address, we dial only IPv4. A host that has
+ * lost that address is then out of reach, even if it has kept its IPv6 address.
+ */
+function listDialableIps({ ownIps }: HostView, recordedIps: readonly string[]): string[] {
+  const remoteIps = [...ownIps].filter((ip) => !isLoopback(ip));
+  const dialsIPv4 = recordedIps.some((ip) => isIPv4(ip));
+  return dialsIPv4 ? remoteIps.filter((ip) => isIPv4(ip)) : remoteIps;
 }
 
 interface SshLookups {
@@ -185,27 +141,39 @@ interface SshLookups {
   readonly renumberedNames: readonly string[];
 }
 
-/** Chooses the IP address that SSH dials for each name that is new or renumbered, and checks the others for a move. */
-function updateSshAddresses(
+/** Chooses the IP address that SSH dials for each name that is new or renumbered. */
+function chooseNewSshAddresses(
   earlierSsh: AddressRecord["ssh"],
   { sshNames, localIpsByName, tables, renumberedNames }: SshLookups,
-) {
-  const ssh = { ...earlierSsh };
-  const movedLocally: AddressRecord["moved"] = {};
-  for (const name of sshNames) {
-    const recordedIp = earlierSsh[name];
-    const localIps = localIpsByName.get(name);
-    const ipsOnHosts = listRecordedAddresses({ tables }, name);
-    if (recordedIp === undefined || renumberedNames.includes(name)) {
-      // We cannot ask a jump host how it resolves a name, but it most likely agrees with the servers.
-      const chosenIp = selectPreferredAddress(localIps ?? ipsOnHosts);
-      if (chosenIp !== undefined) ssh[name] = chosenIp;
-      continue;
-    }
-    // Each operator's machine may resolve a name differently, so the hosts' answers decide whether a name has moved. This
-    // machine's answer counts only for a name that the hosts do not know.
-    if (ipsOnHosts.length > 0 || !localIps) continue;
-    if (!localIps.includes(recordedIp)) movedLocally[name] = localIps;
+): AddressRecord["ssh"] {
+  const chosen: AddressRecord["ssh"] = {};
+  const namesToChoose = sshNames.filter(
+    (name) => earlierSsh[name] === undefined || renumberedNames.includes(name),
+  );
+  for (const name of namesToChoose) {
+    // We cannot ask a jump host how it resolves a name, but it most likely agrees with the servers.
+    const ip = selectPreferredAddress(localIpsByName.get(name) ?? listRecordedAddresses({ tables }, name));
+    if (ip !== undefined) chosen[name] = ip;
   }
-  return { ssh, movedLocally };
+  return chosen;
+}
+
+/**
+ * Finds the moved names among those that only this machine knows. Each operator's machine may resolve a name differently, so for a
+ * name that the hosts know, their answers alone decide whether it has moved.
+ */
+function findLocallyMovedNames(
+  earlierSsh: AddressRecord["ssh"],
+  { sshNames, localIpsByName, tables, renumberedNames }: SshLookups,
+): AddressRecord["moved"] {
+  const moved: AddressRecord["moved"] = {};
+  for (const name of sshNames) {
+    const localIps = localIpsByName.get(name);
+    if (!localIps) continue;
+    const recordedIp = earlierSsh[name];
+    const leadsElsewhere = recordedIp !== undefined && !localIps.includes(recordedIp);
+    const isKnownToHosts = listRecordedAddresses({ tables }, name).length > 0;
+    if (leadsElsewhere && !isKnownToHosts && !renumberedNames.includes(name)) moved[name] = localIps;
+  }
+  return moved;
 }

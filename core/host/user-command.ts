@@ -4,10 +4,7 @@
  * The command is not among the arguments of any process. Otherwise a command such as `pkill -f QuorumPeerMain` would
  * also kill the shell that runs it.
  *
- * When the time is up, we stop the command and everything that it started, including what it started through sudo. A
- * server that has left the session, as daemons do, keeps running. The processes get three seconds to end after TERM.
- * Then we repeat KILL until none is left, for up to three more seconds: a process takes a moment to die, and it may
- * have started a child since we listed them. The error message reports any process that survives.
+ * `scripts/user-command.sh` runs it, and enforces its time limit by stopping the command and everything that it has started.
  */
 import { join } from "node:path";
 import { quote } from "./quote";
@@ -16,23 +13,29 @@ import { readShellText } from "./script";
 /** Starts the shell that reads {@link renderUserCommand} from its standard input. */
 export const STDIN_SHELL_ARGV = ["sh", "-c", 'eval "$(cat)"'] as const;
 
-/** How long it may take to stop a command after its time is over. */
+/**
+ * How much longer than the time limit the caller must wait for the shell. After the limit, the script gives the processes three
+ * seconds to end after TERM, and then repeats KILL for up to three more. The rest is slack.
+ */
 export const KILL_GRACE_SECONDS = 10;
 
 export interface UserCommandOptions {
-  /** Identifies the marks around its output. */
-  readonly mark: string;
-  readonly seconds: number;
+  /** A random word that is printed before and after the command's output, which tells that output from a login script's. */
+  readonly outputMark: string;
+  readonly timeoutSeconds: number;
   /** The command's positional parameters. */
   readonly args: readonly string[];
-  /** Shell text that runs first, for example to check the host lock. It may open descriptor 9. */
-  readonly enter?: string;
+  /**
+   * Shell text that runs first, for example to take the host lock. It may hold a lock on descriptor 9 while the command runs. The
+   * command does not inherit that descriptor, so that a daemon which it starts cannot hold the lock forever.
+   */
+  readonly prelude?: string;
 }
 
 export function renderUserCommand(
   text: string,
-  { mark, seconds, args, enter = "" }: UserCommandOptions,
+  { outputMark, timeoutSeconds, args, prelude = "" }: UserCommandOptions,
 ): string {
-  const words = [mark, String(seconds), enter, text, ...args].map(quote).join(" ");
+  const words = [outputMark, String(timeoutSeconds), prelude, text, ...args].map(quote).join(" ");
   return `set -- ${words}\n${readShellText(join(__dirname, "scripts/user-command.sh"))}`;
 }

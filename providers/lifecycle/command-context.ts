@@ -2,7 +2,8 @@
  * What all resources share within one provider process. Pulumi starts a process for one command, and another for the update
  * that follows its preview.
  */
-import { createConnectionPinner, createLoginCompleter } from "../../core/configuration/portable-connections";
+import { createConnectionPinner } from "../../core/configuration/portable-connections";
+import { createLoginCompleter } from "../../core/configuration/usable-connections";
 import { createObservationMemory, type ObservationMemory } from "../../core/engine/observation";
 import type { EngineCommand } from "../process/engine-command";
 import { findUpdateProcess } from "../process/engine-process";

@@ -11,7 +11,7 @@ import { createInterface } from "node:readline";
 import { text as readText } from "node:stream/consumers";
 import { CommandFailed } from "../../core/engine/errors";
 import type { ResidentRequest, ShellText } from "../../core/host/contract";
-import { ResidentPool, type ResidentProcess } from "../../core/host/resident";
+import { ResidentPool, type ResidentProcess } from "../../core/host/resident-pool";
 import { findAssets, LIBRARY_DIR } from "../lab/assets";
 import { FakeHost } from "../unit/fake-host";
 import { PYTHON_3, type Python } from "./pythons";
@@ -96,7 +96,7 @@ export async function startNamespaceHost(
   };
   const residents = new ResidentPool((loader, input) => connectToResident(name, () => start(loader), input));
   const sendToResident = async ({ request, ...rendered }: ShellText, onlyPrepares?: true) => {
-    const edited = { ...rendered, request: machine.editRequest(request!) };
+    const edited = { loader: rendered.text, request: machine.editRequest(request!) };
     const result = await residents[onlyPrepares ? "prepare" : "run"](edited, machine.hostLock);
     if (result.code !== 0) throw new CommandFailed(name, request!.name, { ...result, output: result.stdout });
     return result;

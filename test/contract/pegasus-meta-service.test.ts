@@ -63,7 +63,11 @@ function runShellScript(text: string, args: readonly string[]): Promise<RunResul
 }
 
 async function runAsUserCommand(text: string, args: readonly string[]): Promise<RunResult> {
-  const stdin = renderUserCommand(text, { mark: "MARK", seconds: 200, args: args.map(redirectStatePath) });
+  const stdin = renderUserCommand(text, {
+    outputMark: "MARK",
+    timeoutSeconds: 200,
+    args: args.map(redirectStatePath),
+  });
   const result = await runProgram(STDIN_SHELL_ARGV, stdin);
   return { ...result, stdout: result.stdout.replace(/.MARK./g, "") };
 }

@@ -1572,7 +1572,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a repointing defers most of its hosts",
     file: "core/engine/stage-failure.ts",
-    text: "if (downHosts.size > maxDownHosts) return failures[0];",
+    text: "if (downHosts.size > maxDownHosts) return errors[0];",
     instead: "",
     caughtBy: "test/unit/model/deferred-hosts.test.ts",
   },

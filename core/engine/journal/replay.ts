@@ -1,27 +1,37 @@
-/** Derives the state of one run by applying its journal entries in order. */
+/**
+ * Derives the state of one run by applying its journal entries in order.
+ *
+ * A run starts with a `begin` entry, which has its plan. Only a _standby_, the first part of a live move, can get a second `begin`
+ * entry. That one has the _continuation_: the rest of the move, which is appended to the plan.
+ */
 import { isStandbyOperation } from "../operation";
 import { listSteps, type JsonObject, type Plan, type Step } from "../step";
 import { fromStoredPlan, type StepDescriber } from "../stored-plan";
 import type { BeginEntry, Entry, Outcome } from "./entry";
 import type { Run } from "./run";
+import { numberContinuedMove } from "./run-order";
 
-/** The fields of a {@link Run} that its entries change, and an index of its steps. */
+/** What is known about the run after the entries so far. All maps and sets are by step id. */
 interface RunState {
   plan: Plan;
+  /** The run's place among the other runs (`run-order.ts`). */
   number?: number;
   outcome?: Outcome;
-  restarted: boolean;
+  /** The run has gone back to its first stage, or will have to if it is resumed. */
+  hasStartedOver: boolean;
   isUndoing: boolean;
-  /** An undo was cancelled because it would have lost data. */
-  kept: boolean;
+  /** The last undo was cancelled because it would have lost data. */
+  wasUndoCancelled: boolean;
   readonly stepsById: Map<string, Step>;
-  /** By id, in the order in which they began. */
+  /** In the order in which they began. */
   readonly begunSteps: Map<string, Step>;
-  /** The results that count now, by step id. */
+  /** The results that count now. */
   readonly results: Map<string, JsonObject>;
   /** Like `results`, but keeps a step's last result after it was undone or the run started over. */
-  readonly found: Map<string, JsonObject>;
+  readonly lastResults: Map<string, JsonObject>;
+  /** The steps that were left to a later run, because their hosts were down. */
   readonly deferred: Set<string>;
+  /** The steps whose undo was left to a later run. */
   readonly deferredUndo: Set<string>;
 }
 
@@ -34,19 +44,11 @@ export function replayRun(entries: readonly Entry[], describe?: StepDescriber): 
   if (first?.event !== "begin") return undefined;
   const state = createInitialState(fromStoredPlan(first.plan, describe), first.number);
   for (const entry of dropCancelledUndos(entries)) {
-    if (entry.event !== "begin") applyEntry(state, entry);
-    else if (entry.seq > first.seq && isStandbyOperation(state.plan.operation))
-      continueStandby(state, entry, describe);
+    const isLaterBegin = entry.event === "begin" && entry.seq > first.seq;
+    if (isLaterBegin && isStandbyOperation(state.plan.operation)) continueStandby(state, entry, describe);
+    else applyEntry(state, entry);
   }
-  const { stepsById: _stepsById, begunSteps, ...fields } = state;
-  return {
-    id: first.run,
-    owner: first.owner,
-    begun: first.at,
-    entries,
-    ...fields,
-    begunSteps: [...begunSteps.values()],
-  };
+  return toRun(first, entries, state);
 }
 
 function createInitialState(plan: Plan, number: number | undefined): RunState {
@@ -54,16 +56,32 @@ function createInitialState(plan: Plan, number: number | undefined): RunState {
     plan,
     number,
     outcome: undefined,
-    restarted: false,
+    hasStartedOver: false,
     isUndoing: false,
-    kept: false,
+    wasUndoCancelled: false,
     stepsById: new Map(listSteps(plan).map((step) => [step.id, step])),
     begunSteps: new Map(),
     results: new Map(),
-    found: new Map(),
+    lastResults: new Map(),
     deferred: new Set(),
     deferredUndo: new Set(),
   };
+}
+
+/**
+ * Drops the `undoing` entries of cancelled undos. An undo begins with its guards, the steps that check that no data
+ * would be lost. If a guard objects, a `kept` entry is written and nothing is undone, so the `undoing` entries directly
+ * before `kept` must not count.
+ */
+function dropCancelledUndos(entries: readonly Entry[]): Entry[] {
+  const remaining: Entry[] = [];
+  for (const entry of entries) {
+    if (entry.event === "kept") {
+      while (remaining.at(-1)?.event === "undoing") remaining.pop();
+    }
+    remaining.push(entry);
+  }
+  return remaining;
 }
 
 function applyEntry(state: RunState, entry: Entry): void {
@@ -73,7 +91,7 @@ function applyEntry(state: RunState, entry: Entry): void {
       break;
     case "done":
       state.results.set(entry.step, entry.result ?? {});
-      state.found.set(entry.step, entry.result ?? {});
+      state.lastResults.set(entry.step, entry.result ?? {});
       break;
     case "deferred":
       if (state.isUndoing) state.deferredUndo.add(entry.step);
@@ -84,8 +102,8 @@ function applyEntry(state: RunState, entry: Entry): void {
       break;
     case "undoing":
       state.isUndoing = true;
-      state.kept = false;
-      // A partly undone run counts as unfinished, and resuming it starts over.
+      state.wasUndoCancelled = false;
+      // The undo is about to remove the effects of the steps. So if the run is resumed instead, it has to start over.
       startOver(state);
       break;
     case "undone":
@@ -93,7 +111,8 @@ function applyEntry(state: RunState, entry: Entry): void {
       state.results.delete(entry.step);
       break;
     case "kept":
-      state.kept = true;
+      // There is nothing to reset here, because `dropCancelledUndos` has removed the `undoing` entries of this undo.
+      state.wasUndoCancelled = true;
       break;
     case "end":
       state.outcome = entry.outcome;
@@ -116,27 +135,22 @@ function beginStep(state: RunState, stepId: string): void {
 /** Makes the run begin again at its first stage. The begun steps stay, because an undo must still cover them. */
 function startOver(state: RunState): void {
   state.outcome = undefined;
-  state.restarted = true;
+  state.hasStartedOver = true;
   state.results.clear();
   state.deferred.clear();
 }
 
-/**
- * A standby is the first part of a live move, run in advance. A second `begin` entry appends the rest of the move, whose steps
- * count as not begun even if the standby has run them.
- */
+/** Appends the continuation to the plan. Its steps count as not begun, even if the standby has run them. */
 function continueStandby(state: RunState, begin: BeginEntry, describe?: StepDescriber): void {
   const continuation = fromStoredPlan(begin.plan, describe);
   state.plan = appendPlan(state.plan, continuation);
-  // Runs are ordered by number. The move must now come after the runs that took place during the standby, so it takes a new
-  // number. A `begin` entry's number counts the runs so far, and a continuation adds none, so the next run gets
-  // `begin.number` too. Subtracting a half puts the move before that run.
-  if (begin.number !== undefined) state.number = begin.number - 0.5;
+  // The move must now be sorted after the runs that have taken place while the standby waited.
+  if (begin.number !== undefined) state.number = numberContinuedMove(begin.number);
   for (const step of listSteps(continuation)) {
     state.stepsById.set(step.id, step);
     state.begunSteps.delete(step.id);
     state.results.delete(step.id);
-    state.found.delete(step.id);
+    state.lastResults.delete(step.id);
   }
 }
 
@@ -149,18 +163,22 @@ function appendPlan(standby: Plan, continuation: Plan): Plan {
   return { ...continuation, stages: [...earlier, ...continuation.stages] };
 }
 
-/**
- * Drops the `undoing` entries of cancelled undos. An undo begins with its guards, the steps that check that no data
- * would be lost. If a guard objects, a `kept` entry is written and nothing is undone, so the `undoing` entries directly
- * before `kept` must not count.
- */
-function dropCancelledUndos(entries: readonly Entry[]): Entry[] {
-  const remaining: Entry[] = [];
-  for (const entry of entries) {
-    if (entry.event === "kept") {
-      while (remaining.at(-1)?.event === "undoing") remaining.pop();
-    }
-    remaining.push(entry);
-  }
-  return remaining;
+function toRun(begin: BeginEntry, entries: readonly Entry[], state: RunState): Run {
+  return {
+    id: begin.run,
+    owner: begin.owner,
+    begun: begin.at,
+    entries,
+    plan: state.plan,
+    number: state.number,
+    outcome: state.outcome,
+    hasStartedOver: state.hasStartedOver,
+    isUndoing: state.isUndoing,
+    kept: state.wasUndoCancelled,
+    results: state.results,
+    found: state.lastResults,
+    deferred: state.deferred,
+    deferredUndo: state.deferredUndo,
+    begunSteps: [...state.begunSteps.values()],
+  };
 }

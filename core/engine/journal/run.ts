@@ -11,7 +11,7 @@ export interface Run {
   readonly owner: string;
   /** When the run began, in ISO 8601. */
   readonly begun: string;
-  /** Orders the runs. Not always an integer: see `reconstruct.ts`. */
+  /** Orders the runs. Not always an integer: see `run-order.ts`. */
   readonly number?: number;
   readonly entries: readonly Entry[];
   /** Absent while the run is unfinished. */
@@ -36,7 +36,7 @@ export interface Run {
    * The run has started over, that is, gone back to its first stage. A step may then appear done only because the earlier
    * attempt has left its files on the host.
    */
-  readonly restarted: boolean;
+  readonly hasStartedOver: boolean;
   /** An undo of the run has begun and has not finished. */
   readonly isUndoing: boolean;
   /** An undo was cancelled because it would have lost data. @default false */

@@ -1,81 +1,69 @@
 /**
  * Measures for how long each server of a consumer could not write during a rolling repointing, which reloads or restarts the
- * servers one after another. A server's pause starts with that reload or restart. Later steps then report on the server:
- *
- * | the last report | the pause lasts                                                                        |
- * | --------------- | -------------------------------------------------------------------------------------- |
- * | `writable`      | until that report                                                                      |
- * | `read-only`     | at least until that report                                                             |
- * | `step failed`   | at least until the last `read-only` report, or "at least 0 s" if there was none        |
+ * servers one after another. A server's pause starts with that reload or restart. Later steps then report on the server: they find
+ * it `read-only` any number of times, until they find it `writable` or a step fails.
  */
 import { groupBy } from "../group-by";
 import type { Entry, Run } from "../journal";
 import { listSteps, type Step } from "../step";
 import { measurePause, type UnnamedPause } from "./pause";
-import { configLoadedSchema, readWritable } from "./step-results";
+import { configLoadedSchema, readWritable, type Writable } from "./step-results";
+
+/** Returns one pause for each server. Empty if the consumer's driver does not observe whether its servers can write. */
+export function listRollingPauses(repointing: Run): UnnamedPause[] {
+  const entriesByServer = groupBy(listStepEntries(repointing), ({ step }) => step.host);
+  const reportsByServer = entriesByServer.map(listReports).filter(hasReports);
+  return reportsByServer.toSorted(compareServers).map(measureServerPause);
+}
+
+/** A journal entry about a step. */
+interface StepEntry {
+  readonly entry: Entry;
+  readonly step: Step;
+  /** Its index among the run's entries. */
+  readonly position: number;
+}
+
+function listStepEntries({ plan, entries }: Run): StepEntry[] {
+  const stepsById = new Map(listSteps(plan).map((step) => [step.id, step]));
+  return entries.flatMap((entry, position) => {
+    const step = "step" in entry ? stepsById.get(entry.step) : undefined;
+    return step ? [{ entry, step, position }] : [];
+  });
+}
 
 /** What one journal entry says about a server whose pause has started. */
-interface ServerReport {
+interface Report {
   readonly host: string;
+  readonly position: number;
   readonly finding: "writable" | "read-only" | "step failed";
-  /** The server's pause, as far as this entry alone shows it. */
-  readonly pause: UnnamedPause;
+  readonly pauseStartedAt: string;
+  readonly poll: Writable;
 }
 
-interface PauseStart {
-  readonly at: string;
-  /** The process that has reloaded or restarted the server. */
-  readonly writerId: string | undefined;
-}
+/** The reports on one server, in chronological order. */
+type ServerReports = [Report, ...Report[]];
 
-/**
- * Returns one pause for each server, beginning with the servers that were found read-only. Empty if the consumer's driver does
- * not observe whether its servers can write.
- */
-export function listRollingPauses(repointing: Run): UnnamedPause[] {
-  const reports = listServerReports(repointing);
-  const readOnlyReports = reports.filter(({ finding }) => finding === "read-only");
-  const finalReports = reports.filter(({ finding }) => finding !== "read-only");
-  return groupBy([...readOnlyReports, ...finalReports], ({ host }) => host).map(choosePause);
-}
-
-/** Applies the header's table to the reports on one server, which are in chronological order. */
-function choosePause(reports: readonly [ServerReport, ...ServerReport[]]): UnnamedPause {
-  const lastObservation = reports.findLast(({ finding }) => finding !== "step failed");
-  return (lastObservation ?? reports[0]).pause;
-}
-
-/**
- * Lists the reports in the journal's order. `writable` and `step failed` are final, and later entries about that server are
- * ignored. After a failure, the server may stay down until somebody repairs it, so a later observation says nothing about the
- * pause that the repointing has caused.
- */
-function listServerReports({ plan, entries }: Run): ServerReport[] {
-  const stepsById = new Map(listSteps(plan).map((step) => [step.id, step]));
-  const startsByHost = new Map<string, PauseStart | undefined>();
-  const finishedHosts = new Set<string>();
-  const reports: ServerReport[] = [];
-  for (const entry of entries) {
-    const step = "step" in entry ? stepsById.get(entry.step) : undefined;
-    if (!step || finishedHosts.has(step.host)) continue;
-    const { host } = step;
-    const start = updateStart(startsByHost.get(host), entry, step);
-    startsByHost.set(host, start);
-
+/** @param entries the entries about one server */
+function listReports(entries: readonly StepEntry[]): Report[] {
+  const reports: Report[] = [];
+  let start: PauseStart | undefined;
+  for (const { entry, step, position } of entries) {
+    start = updateStart(start, entry, step);
     const finding = readFinding(entry);
     if (!start || !finding) continue;
-    reports.push({ host, finding, pause: { host, ...measurePause(start.at, readWritable(entry)) } });
-    if (finding !== "read-only") finishedHosts.add(host);
+    reports.push({ host: step.host, position, finding, pauseStartedAt: start.at, poll: readWritable(entry) });
+    // `writable` ends the pause. After a failed step, the server may stay down until somebody repairs it, so later entries say
+    // nothing about the pause that the repointing has caused.
+    if (finding !== "read-only") break;
   }
   return reports;
 }
 
-function readFinding(entry: Entry): ServerReport["finding"] | undefined {
-  if (entry.event === "failed") return "step failed";
-  const { writableAt, blockedAt } = readWritable(entry);
-  if (writableAt) return "writable";
-  if (blockedAt) return "read-only";
-  return undefined;
+interface PauseStart {
+  readonly at: string;
+  /** The process of this program that has reloaded or restarted the server. Undefined for the process that began the run. */
+  readonly processId: string | undefined;
 }
 
 /**
@@ -84,14 +72,41 @@ function readFinding(entry: Entry): ServerReport["finding"] | undefined {
  * waits to be resumed, so measuring from that start would count the whole interruption as a pause.
  */
 function updateStart(previous: PauseStart | undefined, entry: Entry, step: Step): PauseStart | undefined {
-  const writerId = entry.writer?.id;
-  if (previous && previous.writerId === writerId) return previous;
+  const processId = entry.writer?.id;
+  if (previous && previous.processId === processId) return previous;
   const at = readReloadOrRestartTime(entry, step);
-  return at === undefined ? undefined : { at, writerId };
+  return at === undefined ? undefined : { at, processId };
 }
 
 function readReloadOrRestartTime(entry: Entry, { role }: Step): string | undefined {
   if (entry.event === "intent" && role === "restart") return entry.at;
   if (entry.event === "done") return configLoadedSchema.safeParse(entry.result).data?.loadedAt;
   return undefined;
+}
+
+function readFinding(entry: Entry): Report["finding"] | undefined {
+  if (entry.event === "failed") return "step failed";
+  const { writableAt, blockedAt } = readWritable(entry);
+  if (writableAt) return "writable";
+  if (blockedAt) return "read-only";
+  return undefined;
+}
+
+function hasReports(reports: Report[]): reports is ServerReports {
+  return reports.length > 0;
+}
+
+/** Lists the servers that were seen to be read-only first. Within each of the two groups, the earlier report comes first. */
+function compareServers([first]: ServerReports, [second]: ServerReports): number {
+  const rank = ({ finding }: Report) => (finding === "read-only" ? 0 : 1);
+  return rank(first) - rank(second) || first.position - second.position;
+}
+
+function measureServerPause(reports: ServerReports): UnnamedPause {
+  const [{ host, pauseStartedAt }] = reports;
+  const lastPolled = reports.findLast(({ finding }) => finding !== "step failed");
+  // A step has failed before any poll, so all that is known is "at least 0 s".
+  if (!lastPolled) return { host, ...measurePause(pauseStartedAt, {}) };
+  // The pause has lasted until a `writable` report, or at least until the last `read-only` report.
+  return { host, ...measurePause(lastPolled.pauseStartedAt, lastPolled.poll) };
 }

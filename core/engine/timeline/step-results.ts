@@ -1,12 +1,23 @@
 /**
  * The fields in which steps report when writes stopped or resumed. A step of any kind may put them into its result, so the
  * pauses can be measured without knowing the kinds. All times are ISO 8601.
+ *
+ * | schema                 | tells                                      | example of a step that returns it        |
+ * | ---------------------- | ------------------------------------------ | ---------------------------------------- |
+ * | `zooKeeperPauseSchema` | when ZooKeeper itself was unavailable      | the commit of a move                     |
+ * | `writableSchema`       | what a poll of a consumer has found        | waiting for a ClickHouse server to write |
+ * | `configLoadedSchema`   | when one server's pause has begun          | editing a file that ClickHouse reloads   |
+ * | `serviceLeaseSchema`   | when a consumer's pause is going to begin  | stopping Pegasus's primary meta          |
+ * | `observedPauseSchema`  | a consumer's pause, as its driver knows it | the health check after repointing Pegasus |
+ * | `pauseSummarySchema`   | an interruption that was no real pause     | the same health check                    |
  */
 import { z } from "zod";
 import type { Entry, Run } from "../journal";
 
-/** When ZooKeeper was unavailable during a move. The step that ends this pause returns it as `clientPause`. */
-export const clientPauseSchema = z.object({
+// --- ZooKeeper's pause
+
+/** When ZooKeeper was unavailable to all its clients. The commit returns this in the field `clientPause`. */
+export const zooKeeperPauseSchema = z.object({
   from: z.iso.datetime(),
   /** When the destination confirmed a write. */
   to: z.iso.datetime(),
@@ -17,18 +28,23 @@ export const clientPauseSchema = z.object({
 });
 
 /** Returns ZooKeeper's pause, or undefined if the run has not got that far. */
-export function findClientPause(run: Pick<Run, "found">): z.output<typeof clientPauseSchema> | undefined {
+export function findZooKeeperPause(
+  run: Pick<Run, "found">,
+): z.output<typeof zooKeeperPauseSchema> | undefined {
   for (const result of run.found.values()) {
-    const pause = clientPauseSchema.safeParse(result["clientPause"]).data;
+    const pause = zooKeeperPauseSchema.safeParse(result["clientPause"]).data;
     if (pause) return pause;
   }
   return undefined;
 }
 
-/** The result of a step that has observed whether a consumer can write. Its pause has ended between the two times. */
+// --- Polls of a consumer
+
+/** The result of a step that has polled whether a consumer can write. The consumer's pause has ended between the two times. */
 export const writableSchema = z.object({
   /** When the consumer was last found unable to write. */
   blockedAt: z.iso.datetime().optional(),
+  /** When it was found able to write. Absent if the step gave up before that. */
   writableAt: z.iso.datetime().optional(),
 });
 export type Writable = z.output<typeof writableSchema>;
@@ -40,38 +56,12 @@ export function readWritable(entry: Entry): Writable {
 }
 
 /** Combines the observations of several servers, by taking the latest of each time. */
-export function mergeObservations(results: readonly (Writable | undefined)[]): Writable {
+export function takeLatestTimes(results: readonly (Writable | undefined)[]): Writable {
   return {
     blockedAt: findLatestTime(results.map((result) => result?.blockedAt)),
     writableAt: findLatestTime(results.map((result) => result?.writableAt)),
   };
 }
-
-/** The result of a step that stops or starts a consumer's coordinator, without which the consumer serves only for a while. */
-export const serviceLeaseSchema = z.object({
-  /** The consumer's clients can write until then, although the step has stopped the coordinator. */
-  servesUntil: z.iso.datetime().optional(),
-  /** Set if the coordinator works again. The clients notice nothing if `servesUntil` has not passed yet. */
-  renewsLease: z.literal(true).optional(),
-});
-
-/** The result of an edit after which the server has loaded its files, and so given up its session, at `loadedAt`. */
-export const configLoadedSchema = z.object({ loadedAt: z.iso.datetime().optional() });
-
-/** The result of a repointing's step that knows when the consumer's clients were really without service. */
-export const observedPauseSchema = z.object({
-  /** Later than the fence if the consumer kept serving for a while, and earlier after a failed attempt. */
-  pausedAt: z.iso.datetime().optional(),
-  writableAt: z.iso.datetime(),
-});
-
-/** The result of a repointing's step that has measured an interruption which the consumer's clients need not notice. */
-export const pauseSummarySchema = z.object({
-  /** Such as `no meta server led for 2.3 s`. It is stated instead of a pause, unless the consumer's writers were paused. */
-  pauseSummary: z.string().optional(),
-});
-
-export type ObservedPause = z.output<typeof observedPauseSchema> & z.output<typeof pauseSummarySchema>;
 
 export function findLatestTime(times: readonly (string | undefined)[]): string | undefined {
   return times
@@ -79,3 +69,58 @@ export function findLatestTime(times: readonly (string | undefined)[]): string |
     .sort()
     .at(-1);
 }
+
+// --- What a consumer's driver knows about its pause
+
+/**
+ * The result of an edit of a file that the running server reloads, as ClickHouse does. The server gives up its ZooKeeper session
+ * when it loads the file, so its pause begins at `loadedAt`.
+ */
+export const configLoadedSchema = z.object({ loadedAt: z.iso.datetime().optional() });
+
+/**
+ * For a consumer that outlives the loss of ZooKeeper for a while. In Pegasus, only the meta uses ZooKeeper. The replica servers,
+ * which clients write to, hold a lease from the meta, and keep serving until that lease expires.
+ */
+export const serviceLeaseSchema = z.object({
+  /** Returned by the step that stops the meta: clients can still write until then. */
+  servesUntil: z.iso.datetime().optional(),
+  /** Returned by the step that starts the meta again. Clients notice nothing if `servesUntil` has not passed yet. */
+  renewsLease: z.literal(true).optional(),
+});
+
+/** The result of a repointing's step that knows better than the journal when the consumer's clients were without service. */
+export const observedPauseSchema = z.object({
+  /**
+   * When the clients lost their service. That is later than the step that stopped the consumer if a lease kept it serving. It is
+   * earlier than that step if an interrupted attempt had already stopped the consumer, and it has not served since.
+   */
+  pausedAt: z.iso.datetime().optional(),
+  /** When they had their service back. */
+  writableAt: z.iso.datetime(),
+});
+
+/** Returns when the consumer's clients really lost their service, if a step of the repointing has observed that. */
+export function findLostServiceTime({ results }: Run): string | undefined {
+  return [...results.values()]
+    .map((result) => observedPauseSchema.safeParse(result).data?.pausedAt)
+    .find((time) => time !== undefined);
+}
+
+/** The result of a repointing's step that has measured an interruption which the consumer's clients need not notice. */
+export const pauseSummarySchema = z.object({
+  /** Such as `no meta server led for 2.3 s`. It is stated instead of a pause, unless the consumer's writers were paused. */
+  pauseSummary: z.string().optional(),
+});
+
+/**
+ * Returns the text that a repointing states instead of a pause, such as `no meta server led for 2.3 s`. It describes an
+ * interruption that the consumer's clients need not notice.
+ */
+export function findPauseSummary({ results }: Run): string | undefined {
+  return [...results.values()]
+    .map((result) => pauseSummarySchema.safeParse(result).data?.pauseSummary)
+    .find((summary) => summary !== undefined);
+}
+
+export type ObservedPause = z.output<typeof observedPauseSchema> & z.output<typeof pauseSummarySchema>;

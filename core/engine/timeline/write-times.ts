@@ -1,37 +1,46 @@
 /**
  * Finds in the journal when a run stopped writes, and when they worked again.
  *
- * A move can stop writes in two ways. It may _fence_ a consumer, which stops that consumer's writers until its repointing
- * releases them. And a live or snapshot move freezes ZooKeeper itself. Its commit records from when to when ZooKeeper was
- * unavailable, as the _client pause_.
+ * A move can stop writes in two ways, in this order:
+ * 1. In the phase `fence`, it may stop the writers of some consumers. They stay stopped until their repointing releases them.
+ * 2. A live or snapshot move makes ZooKeeper itself unavailable. Its commit records from when to when, as _ZooKeeper's pause_.
  */
 import type { Run } from "../journal";
 import { blocksWrites, listPhaseSteps, listSteps, type Step } from "../step";
 import { buildTimeline } from "./phases";
-import { findClientPause, findLatestTime, mergeObservations, readWritable } from "./step-results";
+import {
+  findLatestTime,
+  findZooKeeperPause,
+  readWritable,
+  takeLatestTimes,
+  type Writable,
+} from "./step-results";
 
-/**
- * Returns when a move began to pause writes, or undefined if it has not got that far.
- * @param consumer asks for this consumer's writes, so that the fences of other consumers are ignored. That applies only to a
- * move that has recorded a client pause. @default anybody's writes
- */
-export function findWritesPausedTime(move: Run, consumer?: string): string | undefined {
-  const clientPause = findClientPause(move);
-  // The move has not committed yet, or its strategy has no commit.
-  if (!clientPause) return findFirstIntentTime(move, listWriteBlockingSteps(move));
-  // Consumers are fenced before ZooKeeper is frozen.
-  return findFirstIntentTime(move, listConsumerFences(move, consumer)) ?? clientPause.from;
+/** Returns when a move first stopped anybody's writes, or undefined if it has not got that far. */
+export function findWritesPausedTime(move: Run): string | undefined {
+  return findPauseStart(move, listConsumerStops(move));
 }
 
-function listWriteBlockingSteps({ plan }: Run): Step[] {
-  return listSteps({ stages: plan.stages.filter(blocksWrites) });
+/** Returns when a move stopped the writes of this consumer, or undefined if it has not got that far. */
+export function findConsumerPausedTime(move: Run, consumer: string): string | undefined {
+  const ownStops = listConsumerStops(move).filter(({ params }) => params["consumer"] === consumer);
+  return findPauseStart(move, ownStops);
 }
 
-/** Lists the steps that fence the given consumer, or any consumer if none is given. */
-function listConsumerFences({ plan }: Run, consumer: string | undefined): Step[] {
-  const fences = listPhaseSteps(plan, "fence").filter(({ params }) => params["consumer"] !== undefined);
-  if (consumer === undefined) return fences;
-  return fences.filter(({ params }) => params["consumer"] === consumer);
+/** Lists the steps of the phase `fence` that act on a consumer. */
+function listConsumerStops({ plan }: Run): Step[] {
+  return listPhaseSteps(plan, "fence").filter(({ params }) => params["consumer"] !== undefined);
+}
+
+/** Writes stop with the first of `consumerStops` or, if none of those steps has run, when ZooKeeper becomes unavailable. */
+function findPauseStart(move: Run, consumerStops: readonly Step[]): string | undefined {
+  const zooKeeperPause = findZooKeeperPause(move);
+  if (zooKeeperPause) return findFirstIntentTime(move, consumerStops) ?? zooKeeperPause.from;
+
+  // The move has not committed yet, or its strategy has no commit, so nothing records when ZooKeeper became unavailable. The
+  // cautious answer is then the same for everybody: the first step that may have blocked any writes.
+  const blockingSteps = listSteps({ stages: move.plan.stages.filter(blocksWrites) });
+  return findFirstIntentTime(move, blockingSteps);
 }
 
 /** Returns when the first of these steps began. */
@@ -48,15 +57,20 @@ export function findWritesResumedTime(run: Run): string | undefined {
     // A repointing has released the writers that were paused.
     phases.find(({ phase }) => phase === "release")?.to,
     // A move has committed, and ZooKeeper is available again.
-    findClientPause(run)?.to,
+    findZooKeeperPause(run)?.to,
     // Steps have polled the consumer's servers, and found the last of them writable.
-    mergeObservations(run.entries.map(readWritable)).writableAt,
+    findLastPolls(run).writableAt,
     // A repointing has restarted a consumer whose writes it cannot observe.
     findLastConsumerRestartTime(run),
     // The run's last step. This may overstate the pause, because it includes final checks such as the canary.
     findLatestTime(phases.map(({ to }) => to)),
   ];
   return evidenceBestFirst.find((time) => time !== undefined);
+}
+
+/** Returns when the run's steps last found a server of the consumer blocked, and when they last found one writable. */
+export function findLastPolls({ entries }: Run): Writable {
+  return takeLatestTimes(entries.map(readWritable));
 }
 
 function findLastConsumerRestartTime({ plan, entries }: Run): string | undefined {

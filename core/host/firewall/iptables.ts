@@ -1,8 +1,11 @@
 /**
  * Renders a ruleset for iptables, for older hosts that have no nftables. The output is one command per line, in the
- * format that `run_iptables` in `scripts/tools.sh` reads.
+ * format that `run_iptables` in `scripts/tools.sh` reads:
  *
- * iptables has no transactions. The last IPv4 command therefore serves as the marker that the whole ruleset is in place.
+ *     always iptables -I INPUT -p tcp --dport 2181 -j DROP -m comment --comment pulumi-zookeeper
+ *
+ * iptables has no transactions, and no name for a set of rules. So one of the rules serves as the _marker_: the ruleset counts as in
+ * place if that rule is. The marker is the last IPv4 rule to be added, and is the same for any list of further ports.
  */
 import { isIPv6 } from "node:net";
 import { PROXIED_MARK, type Rule, type Ruleset } from "./ruleset";
@@ -28,21 +31,30 @@ export function renderIptables(ruleset: Ruleset): string {
 
 /** Renders a command that succeeds if the ruleset is in place. */
 export function renderIptablesPresenceCheck(ruleset: Ruleset): string {
-  const markers = listCommands(ruleset)
-    .filter(({ tool }) => tool === "iptables")
-    .slice(-1);
-  return formatCommands(markers.map((marker) => ({ ...marker, action: "-C" })));
+  const marker = findMarkerCommand(ruleset);
+  return marker ? formatCommands([{ ...marker, action: "-C" }]) : "";
 }
 
-/** Commands that remove whatever exists of the ruleset. IPv4 comes last, because it holds the marker. */
+/**
+ * If the last IPv4 rule exists, so do all IPv4 rules. The IPv6 rules are added after it, and the marker says nothing about them. They
+ * cannot serve as the marker, because a host may have no IPv6.
+ * @returns undefined if the ruleset has only IPv6 rules
+ */
+function findMarkerCommand(ruleset: Ruleset): Command | undefined {
+  return listCommands(ruleset).findLast(({ tool }) => tool === "iptables");
+}
+
+/** Commands that remove whatever exists of the ruleset. IPv6 goes first, so that the marker stays until the IPv6 rules are gone. */
 export function renderIptablesRemoval(ruleset: Ruleset): string {
   const commands = listCommands(ruleset);
-  const buildInverseCommands = (tool: Tool): Command[] =>
-    commands
-      .filter((command) => command.tool === tool)
-      .map(({ args }) => ({ condition: "always", tool, action: "-D", args }));
-  const tools = ["ip6tables", "iptables"] as const;
-  return formatCommands(tools.flatMap(buildInverseCommands));
+  const ipv6Commands = commands.filter(({ tool }) => tool === "ip6tables");
+  const ipv4Commands = commands.filter(({ tool }) => tool === "iptables");
+  return formatCommands([...ipv6Commands, ...ipv4Commands].map(toDeletion));
+}
+
+/** A deletion needs no condition, because `run_iptables` skips it by itself if the tool or the rule does not exist. */
+function toDeletion({ tool, args }: Command): Command {
+  return { condition: "always", tool, action: "-D", args };
 }
 
 /** Commands that change nothing, and fail if the tools cannot be used. */
@@ -65,16 +77,18 @@ function listCommands({ rules }: Ruleset): Command[] {
   return commands;
 }
 
-/**
- * Returns one specification per port. The last command is the marker that the ruleset is in place, so the first port is
- * put last. The marker is then the same whichever further ports the rule has.
- */
+/** Returns one specification per port, or none if the rule is for an address of the other family. */
 function renderRule(rule: Rule, tool: Tool): string[] {
   const { ports, sourceAddress } = rule;
-  const isForOtherFamily = sourceAddress ? isIPv6(sourceAddress) !== (tool === "ip6tables") : false;
-  if (isForOtherFamily) return [];
-  const firstPortLast = [...ports.slice(1), ...ports.slice(0, 1)];
-  return firstPortLast.map((port) => renderSpecification(rule, tool, port));
+  if (sourceAddress && getToolFor(sourceAddress) !== tool) return [];
+  // The rule for the main port, which is the first, is added last and so becomes the marker. A ruleset that was applied for the
+  // ports 2181 and 2281 can then be found by a check that knows only of 2181.
+  const mainPortLast = [...ports.slice(1), ...ports.slice(0, 1)];
+  return mainPortLast.map((port) => renderSpecification(rule, tool, port));
+}
+
+function getToolFor(address: string): Tool {
+  return isIPv6(address) ? "ip6tables" : "iptables";
 }
 
 function renderSpecification(rule: Rule, tool: Tool, port: number): string {

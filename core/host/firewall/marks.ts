@@ -5,7 +5,7 @@
  * The functions are pure. They take a `listing`, which is the output of `scripts/list-rules.sh`.
  */
 import { formatHex, parseMarkUsage, type MarkComparison } from "./mark-usage";
-import { parseRules } from "./port-filter";
+import { parseListing } from "./rule-listing";
 import { PROXIED_MARK } from "./ruleset";
 
 /**
@@ -61,9 +61,9 @@ function findSensitiveRule(listing: string, mark: number): string | undefined {
 
 const PREROUTING_OR_POSTROUTING = /routing/i;
 
-/** `parseRules` already leaves out the chains for output and for forwarded packets. */
+/** `parseListing` already leaves out the chains for output and for forwarded packets. */
 function listInputRules(listing: string): string[] {
-  return parseRules(listing)
+  return parseListing(listing)
     .filter(({ chain }) => !PREROUTING_OR_POSTROUTING.test(chain))
     .map(({ text }) => text);
 }

@@ -5,6 +5,7 @@
 import { join } from "node:path";
 import type { Host } from "../contract";
 import { defineScript } from "../script";
+import { parseListing, type ListedLine } from "./rule-listing";
 
 const SCRIPTS = join(__dirname, "scripts");
 
@@ -19,38 +20,17 @@ export async function isPortFiltered(host: Host, port: number): Promise<boolean>
 
 /** @param listing the output of `nft list ruleset`, `iptables -S`, or both */
 export function restrictsPort(listing: string, port: number): boolean {
-  const rules = parseRules(listing);
-  const portRules = rules.filter(({ text }) => mentionsPort(text, port));
+  const lines = parseListing(listing);
+  const portRules = lines.filter(({ text }) => mentionsPort(text, port));
+
+  // A rule denies the port, to some clients at least.
   if (portRules.some(deniesPackets)) return true;
+  // A rule opens the port to everybody.
   if (portRules.some(admitsEveryClient)) return false;
-  return portRules.some(jumpsToAnotherChain) || rules.some(deniesByDefault);
-}
-
-/** One line of a listing. */
-interface ListedRule {
-  readonly chain: string;
-  readonly text: string;
-}
-
-/** Matches `table inet filter` of nftables, or the `-P`, `-N` or `-A` of iptables, which ends the table before it. */
-const TABLE_START = /^(?:table \w+ \S+|-[PNA] )/;
-/** Captures the chain in `chain input {`, `-P INPUT DROP` and `-A INPUT …`. */
-const CHAIN_NAME = /^(?:chain|-[PA]) (\S+)/;
-
-/** Leaves out this package's own rules, and the chains for traffic that the host sends or routes. */
-export function parseRules(listing: string): ListedRule[] {
-  const rules: ListedRule[] = [];
-  let table = "";
-  let chain = "";
-  for (const line of listing.split("\n")) {
-    const text = line.trim();
-    table = TABLE_START.exec(text)?.[0] ?? table;
-    chain = CHAIN_NAME.exec(text)?.[1] ?? chain;
-    const isOurs = /pulumi[_-]z/.test(table + chain + text);
-    const isOtherTraffic = /output|forward|docker/i.test(chain);
-    if (!isOurs && !isOtherTraffic && !text.startsWith("#")) rules.push({ chain, text });
-  }
-  return rules;
+  // The port has a chain of its own, which is not examined here. Such a chain usually lists the clients that are allowed.
+  if (portRules.some(jumpsToAnotherChain)) return true;
+  // The port has no rule, or only rules that accept some clients. All other clients get the firewall's default.
+  return lines.some(deniesByDefault);
 }
 
 /** Captures the ports in `dport 2181`, `dport { 22, 2181-2183 }` and `--dports 22,2181:2183`. */
@@ -64,7 +44,7 @@ function mentionsPort(text: string, port: number): boolean {
   );
 }
 
-function deniesPackets({ text }: ListedRule): boolean {
+function deniesPackets({ text }: ListedLine): boolean {
   return /\b(drop|reject)\b/i.test(text);
 }
 
@@ -72,15 +52,17 @@ function deniesPackets({ text }: ListedRule): boolean {
 const NFT_SELECTS_CLIENTS = /\bsaddr\b|\biif(name)? (?!"?lo\b)/;
 const IPTABLES_SELECTS_CLIENTS = /\s-s |\s-i (?!lo\b)|--match-set|--src-range/;
 /** firewalld sends clients to a zone's chains, such as `filter_IN_internal`, by their address or interface, and all others to `public`. */
-const ZONE_CHAIN = /(^|_)IN_(?!public)/;
+const NON_PUBLIC_ZONE_CHAIN = /(^|_)IN_(?!public)/;
 
-function admitsEveryClient({ chain, text }: ListedRule): boolean {
+function admitsEveryClient({ chain, text }: ListedLine): boolean {
   const selectsClients =
-    NFT_SELECTS_CLIENTS.test(text) || IPTABLES_SELECTS_CLIENTS.test(text) || ZONE_CHAIN.test(chain);
+    NFT_SELECTS_CLIENTS.test(text) ||
+    IPTABLES_SELECTS_CLIENTS.test(text) ||
+    NON_PUBLIC_ZONE_CHAIN.test(chain);
   return /\baccept\b/i.test(text) && !selectsClients;
 }
 
-function jumpsToAnotherChain({ text }: ListedRule): boolean {
+function jumpsToAnotherChain({ text }: ListedLine): boolean {
   return /\bjump\b|-j (?!ACCEPT|LOG)/.test(text);
 }
 
@@ -89,6 +71,6 @@ const DENYING_POLICY = /hook input .*policy drop|^-P INPUT DROP|^-A INPUT -j (DR
 /** Matches an nftables rule that denies without a condition, such as `counter packets 0 bytes 0 drop`. */
 const NFT_DENIES_ALL = /^(counter packets \d+ bytes \d+ )?(drop|reject)\b/;
 
-function deniesByDefault({ chain, text }: ListedRule): boolean {
+function deniesByDefault({ chain, text }: ListedLine): boolean {
   return DENYING_POLICY.test(text) || (/input$/i.test(chain) && NFT_DENIES_ALL.test(text));
 }

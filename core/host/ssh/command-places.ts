@@ -11,7 +11,7 @@
 import { CommandFailed } from "../../engine/errors";
 import type { CommandOptions, HeldProcess, RunOptions, RunResult, ShellText } from "../contract";
 import { quote } from "../quote";
-import { ResidentPool } from "../resident";
+import { ResidentPool, toResidentCall } from "../resident-pool";
 import { toArgv } from "../script";
 import { STDIN_SHELL_ARGV } from "../user-command";
 import type { ExecContext } from "./exec-context";
@@ -105,9 +105,10 @@ export class CommandPlaces {
   ): Promise<RunResult> {
     await hostLock?.acquire();
     reportRequest(this.hostName, [rendered.name]);
+    const call = toResidentCall(rendered);
     const result = options.onlyPrepares
-      ? await this.residents.prepare(rendered, hostLock?.args)
-      : await this.residents.run(rendered, hostLock?.args);
+      ? await this.residents.prepare(call, hostLock?.args)
+      : await this.residents.run(call, hostLock?.args);
     if (result.code === 0) return result;
     throw new CommandFailed(this.hostName, rendered.name, { code: result.code, output: result.stdout });
   }

@@ -84,7 +84,12 @@ export function frameUserCommand(
   const mark = createOutputMark();
   const lockCheck = hostLock ? renderHostLockCheck(hostLock) : undefined;
   const commandText = survivesDisconnect ? wrapWithOutputRelay(userText) : userText;
-  const frameText = renderUserCommand(commandText, { mark, seconds, args, enter: lockCheck });
+  const frameText = renderUserCommand(commandText, {
+    outputMark: mark,
+    timeoutSeconds: seconds,
+    args,
+    prelude: lockCheck,
+  });
   return {
     // `cat` would never end, because the channel's input stays open.
     argv: ["sh", "-c", `eval "$(head -c ${Buffer.byteLength(frameText)})"`],

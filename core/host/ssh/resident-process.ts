@@ -2,7 +2,7 @@
  * One process of a resident program, a Python program that keeps running on a host (`../resident.ts`). It runs on an SSH channel,
  * and answers each line with one line.
  */
-import type { ResidentProcess } from "../resident";
+import type { ResidentProcess } from "../resident-pool";
 import { Coprocess } from "./coprocess";
 
 const REQUEST_TIMEOUT_MS = 30_000;

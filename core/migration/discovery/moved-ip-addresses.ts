@@ -12,7 +12,8 @@
  *    is.
  */
 import type { Connections } from "../../host/contract";
-import { findTakenAddresses, type AddressedServer, type TakenAddress } from "../../host/taken-addresses";
+import type { AddressedServer } from "../../host/observed-server";
+import { findTakenAddresses, type TakenAddress } from "../../host/taken-addresses";
 import type { WrittenMigration } from "../inputs/args";
 import type { Discovery } from "../session/process-state";
 import { withRuntime } from "../session/runtime";

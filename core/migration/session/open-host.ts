@@ -9,7 +9,7 @@
  * - `tables` has an entry for each server's host that has been recorded, under the server's address. The entry says what the
  *   servers' names resolved to on that host.
  * - `taken` lists the IP addresses that have moved from one host, their `owner`, to another, their `holder`. If both machines have
- *   the same host key, a login to the owner succeeds on the holder, and the entry has `takesLogin`.
+ *   the same host key, a login to the owner succeeds on the holder, and the entry has `ownerLoginReachesHolder`.
  */
 import { isIP } from "node:net";
 import { mapValues } from "../../engine/json";
@@ -61,7 +61,9 @@ export async function openDeclaredHost(
  * @returns the name of that other host
  */
 function findHostThatTookLogin(name: string, record: AddressRecord | undefined): string | undefined {
-  const movedAddress = record?.taken?.find(({ owner, takesLogin }) => takesLogin && owner === name);
+  const movedAddress = record?.taken?.find(
+    ({ owner, ownerLoginReachesHolder }) => ownerLoginReachesHolder && owner === name,
+  );
   return movedAddress?.holder;
 }
 

@@ -10,8 +10,8 @@
  */
 import { askEach } from "../../engine/ask";
 import { warnOfUnknown } from "../../engine/unknown-answers";
-import type { ProxiedConnection } from "../../host/firewall/forwarding";
 import { findReachedLimits, type ReachedLimit } from "../../host/firewall/forwarding/limits";
+import type { ProxiedConnection } from "../../host/firewall/forwarding/proxy-clients";
 import type { EnsemblePair, Server } from "../../zookeeper/server/ensemble";
 import { getConnectionLimits } from "../../zookeeper/server/forwarding-pairs";
 import { readForwardedClients } from "../../zookeeper/server/forwarding-rules";

@@ -130,7 +130,9 @@ async function judgeFailure(
 async function checkLoginsReachOwnHosts(args: MigrationArgs): Promise<Problem[]> {
   // `args` serves twice: it names the hosts to ask, and includes the addresses that were discovered before the run.
   const movedAddresses = assumeIfUnknown(await ask(observeTakenAddresses(args, args)), []);
-  return movedAddresses.filter(({ takesLogin }) => takesLogin).map(addressMovedProblem);
+  return movedAddresses
+    .filter(({ ownerLoginReachesHolder }) => ownerLoginReachesHolder)
+    .map(addressMovedProblem);
 }
 
 /**

@@ -1,7 +1,7 @@
 /** The report as an HTML page: one screen with the outcome and the next step, and the details folded below it. */
 import type { Pause } from "../../engine/timeline";
+import { formatPauseLength, listLongestPauses } from "../format-pauses";
 import type { Report, ReportedStep, Row } from "../model";
-import { formatPauseLength, listLongestPauses } from "../pauses";
 import { renderDocument } from "./document";
 import {
   CollapsibleSection,

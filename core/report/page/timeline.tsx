@@ -6,8 +6,8 @@
 import type { Interval } from "../../engine/interval";
 import { formatPhaseName } from "../../engine/step";
 import type { Pause } from "../../engine/timeline";
+import { formatPauseLength } from "../format-pauses";
 import type { NamedInterval, Report } from "../model";
-import { formatPauseLength } from "../pauses";
 import { formatDuration } from "./parts";
 
 const TOP_MARGIN_PX = 26;

@@ -7,7 +7,7 @@ import { ask, askEach, assumeIfUnknown, RETHROW_FAILED } from "../../engine/ask"
 import type { Problem } from "../../engine/errors";
 import { groupBy } from "../../engine/group-by";
 import { isLoopback, readOwnAddresses, resolveNames } from "../../host/addresses";
-import { type ProxyClients } from "../../host/firewall/forwarding";
+import type { ProxyClients } from "../../host/firewall/forwarding/proxy-clients";
 import { askUnlessDown, reportFailureUnlessDown } from "../../host/reachable";
 import { listTcpConnections, type SocketAddress } from "../../host/sockets";
 import { listClientPorts, usesTls } from "../config/client-ports";

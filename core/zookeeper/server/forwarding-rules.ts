@@ -23,9 +23,9 @@ import {
   type DestinationParams,
   type ForwardingParams,
   type ForwardingState,
-  type ProxyClients,
 } from "../../host/firewall/forwarding";
 import { formatLimits, type ConnectionLimits } from "../../host/firewall/forwarding/limits";
+import type { ProxyClients } from "../../host/firewall/forwarding/proxy-clients";
 import { findPortListeners, readSockets } from "../../host/sockets";
 import { STATE_DIRECTORY } from "../../journal/state-directory";
 import { canBeZooKeeper } from "../discovery/process";

@@ -5,7 +5,7 @@ import { repointOrRollBack } from "../../../core/operations/migration/repoint-or
 import type { Pause } from "../../../core/engine/timeline";
 import { observeStatus } from "../../../core/operations/migration/migration-status";
 import { previewMigration } from "../../../core/operations/migration/preview";
-import { listLongestPauses } from "../../../core/report/pauses";
+import { listLongestPauses } from "../../../core/report/format-pauses";
 import { buildLabArguments } from "../../lab/arguments";
 import type { ClickHouseVersion } from "../../lab/clickhouse-config";
 import type { Inventory } from "../../lab/inventory";

@@ -1,7 +1,7 @@
 /** The tables that the bench prints: the phases of each direction, and what the writers saw. */
 import Table from "cli-table3";
 import type { Pause } from "../../../core/engine/timeline";
-import { formatPauseLength } from "../../../core/report/pauses";
+import { formatPauseLength } from "../../../core/report/format-pauses";
 import type { StatementCounts } from "../../lab/load/ledger";
 import type { ProbedPause } from "../../lab/read-only-probe";
 

@@ -148,7 +148,7 @@ describe("resuming after a kill", () => {
       await execute(prepareResumedExecution(runtime, store));
       expect([...runtime.values.keys()].sort()).toEqual(["a", "b1", "b2", "c"]);
       expect(runtime.listCalls("apply").filter((id) => done.has(id))).toEqual([]);
-      expect(store.runs[0]).toMatchObject({ outcome: "done", restarted: false });
+      expect(store.runs[0]).toMatchObject({ outcome: "done", hasStartedOver: false });
       expect([...store.runs[0]!.results.keys()].sort()).toEqual(["a", "b1", "b2", "c"]);
     },
   );
@@ -188,7 +188,7 @@ describe("resuming after a kill", () => {
     runtime.unreachable.add("zk2");
     await expect(execute(prepareResumedExecution(runtime, store))).rejects.toThrow("zk2: no route");
     expect(runtime.listCalls("apply")).toEqual([]);
-    expect(store.runs[0]?.restarted).toBe(false);
+    expect(store.runs[0]?.hasStartedOver).toBe(false);
   });
 
   test("when a lasting step was reverted, the run starts over and applies every step again", async () => {
@@ -198,7 +198,7 @@ describe("resuming after a kill", () => {
     await execute(execution);
     expect(execution.output[0]).toBe('zk1: "set stop" is no longer in effect: nothing; starting over');
     expect(runtime.listCalls("apply")).toEqual(["stop", "copy", "start"]);
-    expect(store.runs[0]).toMatchObject({ outcome: "done", restarted: true });
+    expect(store.runs[0]).toMatchObject({ outcome: "done", hasStartedOver: true });
   });
 
   test.each([
@@ -243,7 +243,7 @@ describe("resuming after a kill", () => {
       runtime.values.delete(gone);
       await execute(prepareResumedExecution(runtime, store));
       expect(runtime.listCalls("apply")).toEqual(applied);
-      expect(store.runs[0]).toMatchObject({ outcome: "done", restarted: false });
+      expect(store.runs[0]).toMatchObject({ outcome: "done", hasStartedOver: false });
     },
   );
 

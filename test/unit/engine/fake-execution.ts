@@ -125,7 +125,7 @@ export function buildFakeRun(overrides: Partial<Run> = {}): Run {
     deferred: new Set(),
     deferredUndo: new Set(),
     found: new Map(),
-    restarted: false,
+    hasStartedOver: false,
     isUndoing: false,
     ...overrides,
   };

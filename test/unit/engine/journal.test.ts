@@ -74,7 +74,7 @@ test("a run without an end is unfinished", () => {
   const [run] = reconstructRuns(
     toEntries("x", [begin, createIntentEvent("a"), createDoneEvent("a"), createIntentEvent("b")]),
   );
-  expect(run).toMatchObject({ outcome: undefined, restarted: false });
+  expect(run).toMatchObject({ outcome: undefined, hasStartedOver: false });
   expect(run?.begunSteps.map(({ id }) => id)).toEqual(["a", "b"]);
   expect([...run!.results.keys()]).toEqual(["a"]);
 });
@@ -91,7 +91,7 @@ test("a partly undone run is unfinished and has no results", () => {
   const [run] = reconstructRuns(
     toEntries("x", [...forward, createUndoingEvent("b"), createUndoneEvent("b"), createUndoingEvent("a")]),
   );
-  expect(run).toMatchObject({ outcome: undefined, restarted: true });
+  expect(run).toMatchObject({ outcome: undefined, hasStartedOver: true });
   expect(run?.begunSteps.map(({ id }) => id)).toEqual(["a"]);
   expect(run?.results.size).toBe(0);
 });
@@ -124,7 +124,7 @@ test("a step begun again counts from its latest beginning, without its old resul
   );
   expect(run?.begunSteps.map(({ id }) => id)).toEqual(["b", "a"]);
   expect([...run!.results.keys()]).toEqual(["a"]);
-  expect(run?.restarted).toBe(true);
+  expect(run?.hasStartedOver).toBe(true);
 });
 
 describe("writes that arrive during an append", () => {

@@ -66,7 +66,7 @@ test("a guard that detects data loss leaves the run unchanged and past its point
   await expect(undoGuardedRun()).rejects.toThrow("written");
 
   expect(runtime.listCalls("undo")).toEqual(["guard", "guard"]);
-  expect(store.runs[0]).toMatchObject({ outcome: "done", isUndoing: false, restarted: false, results });
+  expect(store.runs[0]).toMatchObject({ outcome: "done", isUndoing: false, hasStartedOver: false, results });
   expect(isPastPointOfNoReturn(store.runs[0]!)).toBe(true);
 });
 

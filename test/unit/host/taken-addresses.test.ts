@@ -19,7 +19,7 @@ function fakeServer(side: "source" | "target", address: string, ownAddresses: re
   return { host, side, clientPort: 2181, dataDir: `/${side}`, accept };
 }
 
-const TAKEN = { address: MOVABLE, owner: "source", holder: "target", takesLogin: false };
+const TAKEN = { address: MOVABLE, owner: "source", holder: "target", ownerLoginReachesHolder: false };
 
 test("an address that both hosts have is taken", async () => {
   const servers = [fakeServer("source", MOVABLE, [OLD, MOVABLE]), fakeServer("target", NEW, [NEW, MOVABLE])];
@@ -52,7 +52,7 @@ test.each([
       { ...fakeServer("target", NEW, [OLD, NEW]), identifyingFile: "/installed" },
     ];
     for (const { host } of servers) host.run = async () => ({ code, stdout: "", stderr: "" });
-    expect(await findTakenAddresses(servers)).toEqual([{ ...moved, holder, takesLogin: true }]);
+    expect(await findTakenAddresses(servers)).toEqual([{ ...moved, holder, ownerLoginReachesHolder: true }]);
   },
 );
 

@@ -6,7 +6,7 @@ import { readHistory } from "../../../core/migration/state/history";
 import { findWritePause } from "../../../core/operations/repoint/repoint-report";
 import { formatWriteStatus, WRITES_NOT_PAUSED } from "../../../core/migration/session/last-line";
 import { buildReport } from "../../../core/report/model";
-import { formatPauses } from "../../../core/report/pauses";
+import { formatPauses } from "../../../core/report/format-pauses";
 import { context, buildSampleRun } from "../report/sample";
 
 const LIVE: Route = { to: "target", strategy: "live", forwards: false };

@@ -6,7 +6,7 @@ import { createCommandContext } from "../../../providers/lifecycle/command-conte
 import { serveLifecycle } from "../../../providers/lifecycle/serve";
 import { readConfiguration, toPortableArguments } from "../../../core/configuration/configuration";
 import { createSshConfigLookup, type SshEntry } from "../../../core/configuration/openssh";
-import { createLoginCompleter } from "../../../core/configuration/portable-connections";
+import { createLoginCompleter } from "../../../core/configuration/usable-connections";
 
 jest.mock("../../../core/configuration/openssh");
 

@@ -11,7 +11,7 @@
  * without waiting for the peers.
  */
 import type { Step } from "../../../engine/step";
-import { mergeObservations, writableSchema } from "../../../engine/timeline";
+import { takeLatestTimes, writableSchema } from "../../../engine/timeline";
 import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import type { ServerFacts } from "../server-facts";
 import type { Peers } from "../waves";
@@ -46,7 +46,7 @@ export const awaitWritable = defineClickHouseStep({
     const ownHealth = await awaitOwnTables(context);
     if (ownHealth.state !== "writable") return {};
     const peerTimes = await awaitWritablePeers(context, context.params.peers);
-    return mergeObservations([ownHealth.times, ...peerTimes]);
+    return takeLatestTimes([ownHealth.times, ...peerTimes]);
   },
 });
 
@@ -63,5 +63,5 @@ async function awaitOwnTables(context: HealthContext): Promise<TableHealth> {
 
   const afterWait = await waitForTables(context, { stallMs: STALL_TIMEOUT_MS });
   // If the tables recover at once, only the observation before the wait has seen them blocked, so keep its time too.
-  return { ...afterWait, times: mergeObservations([beforeWait.times, afterWait.times]) };
+  return { ...afterWait, times: takeLatestTimes([beforeWait.times, afterWait.times]) };
 }

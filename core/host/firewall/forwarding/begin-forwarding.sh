@@ -1,44 +1,50 @@
 #!/bin/sh
 # Starts to forward new connections on $port to another server. Prints nothing. There are two callers:
-# - The commit of a cutover sets $keeps_destination. Writes are paused, so it uses the destination that
-#   prepare-forwarding.sh has recorded, without resolving its name again. Normally it only has to switch the rules on.
-# - A redirection leaves $keeps_destination empty. It records $to_address in place of any earlier destination.
+# - The commit of a cutover sets $keeps_destination. Writes are paused, so it uses the destination that prepare-forwarding.sh has
+#   recorded, without resolving its name again. Normally it only has to switch the rules on.
+# - A later step leaves $keeps_destination empty, in order to repair the forwarding or to point it at another server.
+#   $to_address then replaces the recorded destination.
 #
-# Whatever is missing is set up here. `DestinationParams` in index.ts describes the other parameters.
-# The files in $state are the settings, and two switches: `on` asks for new connections to be diverted, and `stopped`
-# forbids the proxy to run.
+# In both cases, whatever is missing is set up here. `DestinationParams` in index.ts describes the other parameters.
 . ./forwarding.sh
 : "${to_address?}" "${port_pairs?}" "${own_address?}" "${keeps_destination?}" "${limits?}" "${chosen_mark?}"
 
-begin() {
-  if [ -n "$keeps_destination" ] && is_prepared_and_idle && begin_quickly; then return 0; fi
-  set_up_and_begin
+begin_as_prepared() {
+  if is_prepared_and_idle && switch_on_quickly; then return 0; fi
+
+  # The preparation is incomplete, or its rules are gone.
+  write_mark_and_limits || return 1
+  # $to_address is used only if the recorded settings cannot be read.
+  read_settings || write_destination "$to_address" "$port_pairs" "$own_address" || return 1
+  switch_on_and_repair
 }
 
-# A destination is recorded, and the forwarding has been neither switched on nor stopped since.
+begin_with_new_destination() {
+  write_mark_and_limits || return 1
+  write_destination "$to_address" "$port_pairs" "$own_address" || return 1
+  switch_on_and_repair
+}
+
 is_prepared_and_idle() {
-  [ -e "$state/destination" ] && [ ! -e "$state/on" ] && [ ! -e "$state/stopped" ]
+  has_destination && ! is_switched_on && ! is_proxy_forbidden
 }
 
-# Clients are waiting, so `on` is not flushed to disk, and the rules are not checked for damage. The background process that
-# maintains the forwarding (keeper.sh) does both within a second.
-begin_quickly() {
+# The file `on` records that new connections are to be diverted. Clients are waiting, so it is not flushed to disk, and the rules
+# are not checked for damage. The background process that maintains the forwarding (keeper.sh) does both within a second.
+switch_on_quickly() {
   true >"$state/on" && firewall divert_quickly 2>/dev/null
 }
 
-set_up_and_begin() {
-  # An existing forwarding keeps its mark, because a new mark would stop its proxy.
-  if [ ! -e "$state/destination" ]; then write_mark "$chosen_mark" || return 1; fi
-  write_limits "$limits" || return 1
-  ensure_destination || return 1
-  if [ -e "$state/stopped" ]; then rm "$state/stopped" || return 1; fi
+write_mark_and_limits() {
+  # An existing forwarding keeps its firewall mark. A running proxy cannot change its mark, and would have to be replaced.
+  if ! has_destination; then write_mark "$chosen_mark" || return 1; fi
+  write_limits "$limits"
+}
+
+switch_on_and_repair() {
+  allow_proxy || return 1
   # `reconcile` starts the proxy and loads the rules if necessary, and makes them divert.
   true >"$state/on" && reconcile
 }
 
-ensure_destination() {
-  if [ -n "$keeps_destination" ] && read_settings; then return 0; fi
-  write_destination "$to_address" "$port_pairs" "$own_address"
-}
-
-with_lock begin
+if [ -n "$keeps_destination" ]; then with_lock begin_as_prepared; else with_lock begin_with_new_destination; fi

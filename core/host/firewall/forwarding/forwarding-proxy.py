@@ -3,7 +3,8 @@
 # file, because it is sent to the host as one text. Its commands are:
 #
 # - `serve ADDRESS MARK PAIRS...` prints `PID IPV4_PORT [IPV6_PORT]` once it listens, and continues in the background.
-#   SIGUSR1 makes it close all connections.
+#   ADDRESS is the destination. MARK is the firewall mark for the proxy's sockets, by which our rules that close the client port
+#   recognize the proxy's packets. SIGUSR1 makes the proxy close all connections.
 # - `clients` prints what the proxy in the working directory knows of its clients; see ClientHistory.describe_clients.
 # - `dial ADDRESS PORT` connects as the proxy would, and prints the error if that fails.
 #
@@ -33,6 +34,7 @@ from select import EPOLLIN, EPOLLOUT
 # Older versions of Python lack these constants.
 SO_MARK, IP_TRANSPARENT, IPV6_TRANSPARENT = 36, 19, 75
 
+# The TPROXY rules name this address too. It is a loopback address that no client or other service is configured with.
 LISTEN_ADDRESS = "127.80.90.76"
 CONTROL_SOCKET = "control"
 HEARTBEAT_FILE = "heartbeat"
@@ -42,12 +44,6 @@ READ_BYTES = 65536
 HISTORY_SECONDS = 7 * 86400
 MAX_HISTORY_ADDRESSES = 65536
 MAX_POSSIBLY_LOOPING = 512  # See Admission.
-# If a client has connected and the destination stays silent, the proxy probes it after two beats, and gives it up after
-# three.
-BEATS_UNTIL_PROBE, BEATS_UNTIL_UNREACHABLE = 2, 3
-# The results of a probe's `connect` that count as an answer. A refusal is one too: a client learns of it at once, so it
-# is not held up, and a server that refuses may open at any moment.
-ANSWERS_TO_PROBE = (0, errno.EISCONN, errno.ECONNREFUSED, errno.ECONNRESET, errno.EPIPE)
 WOULD_BLOCK = (errno.EAGAIN, errno.EINTR)
 # Tells real clients from monitoring. A ZooKeeper request begins with a zero byte, or with 22 in TLS, whereas a
 # four-letter word such as `srvr` begins with a letter.
@@ -142,7 +138,7 @@ class Proxy(object):
     def close_all(self):
         self.must_close_all = False
         for connection in self.list_connections():
-            self.close(connection.client_end, reset)
+            self.close_both(connection.client_end, reset)
 
     def list_connections(self):
         return [end.connection for end in self.ends.values() if end.is_client]
@@ -150,20 +146,17 @@ class Proxy(object):
     def beat(self):
         self.last_beat = int(self.now)
         self.beat_files.write_heartbeat(self.last_beat)
-        self.admission.limits = self.beat_files.read_limits() or self.admission.limits
+        limits = self.beat_files.read_limits()
+        if limits:
+            self.admission.address_limit, self.admission.total_limit = limits
         for server in self.servers.values():
-            server.count_silence()
-            server.poll_probe()
-            if server.is_unreachable():
-                self.reset_waiting_clients(server)
-            if server.needs_probe():
-                server.renew_probe()
+            server.beat(self.reset_waiting_clients)
 
     # Resets the connections on which this server has sent nothing yet.
     def reset_waiting_clients(self, server):
         for connection in self.list_connections():
             if connection.server is server and connection.upstream_end.last_read is None:
-                self.close(connection.upstream_end, reset)
+                self.close_both(connection.upstream_end, reset)
 
     # Accepting comes last, because a new socket may reuse a descriptor that has an event in this batch.
     def handle_events(self, ready):
@@ -194,7 +187,7 @@ class Proxy(object):
             server = self.choose_server(client_socket, client_endpoint[0])
             if not server:
                 return reset(client_socket)
-            server.is_awaited = True
+            server.note_client()
             connection = connect_upstream(client_socket, client_endpoint, server)
         except EnvironmentError:
             return reset(client_socket)
@@ -215,30 +208,24 @@ class Proxy(object):
         server = self.servers.get(dialled_port)
         if not server or not self.admission.admits(client_address):
             return None
-        server.poll_probe()
-        return None if server.is_unreachable() else server
+        return server if server.takes_clients() else None
 
     # Handles the epoll events of one socket: first sends what was waiting for it, and then relays what it has received.
     def transfer(self, end, ready_events):
         try:
             if end.unsent:
-                end.send(end.unsent)
-                self.watch_both(end)
-            wants_input = end.watched_events & EPOLLIN
-            is_only_writable = ready_events == EPOLLOUT
-            if not wants_input or is_only_writable:
+                self.flush_unsent(end)
+            if not end.should_read(ready_events):
                 return
             self.relay(end)
         except EnvironmentError:
-            return self.close(end, reset)
+            return self.close_both(end, reset)
+        self.update_after_read(end)
 
-        if end.has_ended and not end.is_client:
-            # ZooKeeper never closes only one direction, so the connection is over. The proxy does not wait for the client,
-            # because clients that never close their side could use up the descriptors.
-            self.close(end, close_normally)
-        elif end.has_ended or end.peer.unsent:
-            # Usually all data has been passed on, and epoll needs no update.
-            self.watch_both(end)
+    # Once `end` has taken its data, its peer may be read again, so the events of both may change.
+    def flush_unsent(self, end):
+        end.send(end.unsent)
+        self.watch_both(end)
 
     # Passes what `end` has received on to its peer.
     def relay(self, end):
@@ -262,7 +249,17 @@ class Proxy(object):
             connection.has_requests = data[:1] in FIRST_BYTES_OF_REQUEST
         else:
             self.admission.note_answer(connection)
-            connection.server.reset_silence()
+            connection.server.note_answer()
+
+    # There is nothing to do in the usual case, in which the peer has taken all the data.
+    def update_after_read(self, end):
+        if end.has_ended and not end.is_client:
+            # ZooKeeper never closes only one direction, so the connection is over. The proxy does not wait for the client,
+            # because clients that never close their side could use up the descriptors.
+            self.close_both(end, close_normally)
+        elif end.has_ended or end.peer.unsent:
+            # `end` must no longer be read: either for good, or until its peer has caught up.
+            self.watch_both(end)
 
     def watch_both(self, end):
         self.watch(end)
@@ -281,11 +278,11 @@ class Proxy(object):
             self.poller.register(end.socket.fileno(), wanted_events)
         end.watched_events = wanted_events
 
-    # Closes both Ends of a connection. `close_socket` is `reset` or `close_normally`.
-    def close(self, first_end, close_socket):
-        self.admission.remove(first_end.connection)
-        self.history.remember(first_end.connection)
-        for end in first_end, first_end.peer:
+    # Closes a whole connection, given either of its Ends. `close_socket` is `reset` or `close_normally`.
+    def close_both(self, either_end, close_socket):
+        self.admission.remove(either_end.connection)
+        self.history.remember(either_end.connection)
+        for end in either_end, either_end.peer:
             del self.ends[end.socket.fileno()]
             close_socket(end.socket)
 
@@ -359,6 +356,11 @@ class End(object):
         tcp_socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         tcp_socket.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
 
+    # Any event but EPOLLOUT calls for a read, because a read also reports an error or a hang-up.
+    def should_read(self, ready_events):
+        wants_input = self.watched_events & EPOLLIN
+        return wants_input and ready_events != EPOLLOUT
+
     # Returns the data that has arrived, b"" at the end of the input, or None if there is nothing yet.
     def receive(self):
         try:
@@ -390,8 +392,19 @@ class End(object):
 
 # One port of the destination. While it is unreachable, clients are reset, so that they try their next address at once.
 # A single slow connection proves nothing, because a server's listen queue overflows when thousands of clients reconnect.
-# So a silent server is first tested with a probe, which is a connection of our own.
+# So a silent server is first tested with a probe, which is a connection of our own:
+#
+#   a client connects   the server is awaited, and the silent beats are counted from now on
+#   2 silent beats      a probe is started, and again at every further beat
+#   3 silent beats      the server is unreachable: its waiting clients and all new clients are reset
+#   any answer          to a client or to a probe, ends all of this
 class Server(object):
+    BEATS_UNTIL_PROBE = 2
+    BEATS_UNTIL_UNREACHABLE = 3
+    # The results of a probe's `connect` that count as an answer. A refusal is one too: a client learns of it at once, so it
+    # is not held up, and a server that refuses may open at any moment.
+    ANSWERS_TO_PROBE = (0, errno.EISCONN, errno.ECONNREFUSED, errno.ECONNRESET, errno.EPIPE)
+
     def __init__(self, address, port):
         self.address = address
         self.endpoint = (address, port)
@@ -399,27 +412,37 @@ class Server(object):
         self.silent_beats = 0  # The beats for which the server has been awaited.
         self.probe = None
 
-    def count_silence(self):
-        if self.is_awaited:
-            self.silent_beats += 1
+    def takes_clients(self):
+        self.poll_probe()
+        return not self.is_unreachable()
 
-    def needs_probe(self):
-        return self.silent_beats >= BEATS_UNTIL_PROBE
+    def note_client(self):
+        self.is_awaited = True
 
-    def is_unreachable(self):
-        return self.silent_beats >= BEATS_UNTIL_UNREACHABLE
-
-    def reset_silence(self):
+    def note_answer(self):
         if self.probe:
             self.probe.close()
         self.is_awaited = False
         self.silent_beats = 0
         self.probe = None
 
+    # `reset_waiting_clients` is a function, which is called with this Server if it is unreachable.
+    def beat(self, reset_waiting_clients):
+        if self.is_awaited:
+            self.silent_beats += 1
+        self.poll_probe()
+        if self.is_unreachable():
+            reset_waiting_clients(self)
+        if self.silent_beats >= self.BEATS_UNTIL_PROBE:
+            self.renew_probe()
+
+    def is_unreachable(self):
+        return self.silent_beats >= self.BEATS_UNTIL_UNREACHABLE
+
     # On a socket that is already connecting, `connect_ex` returns the state of that attempt.
     def poll_probe(self):
-        if self.probe and self.probe.connect_ex(self.endpoint) in ANSWERS_TO_PROBE:
-            self.reset_silence()
+        if self.probe and self.probe.connect_ex(self.endpoint) in self.ANSWERS_TO_PROBE:
+            self.note_answer()
 
     # Each beat starts a new probe. On a single socket the kernel would retry at growing intervals, and so notice late that
     # the server is back.
@@ -429,8 +452,8 @@ class Server(object):
         try:
             self.probe = create_upstream_socket(self.address)
         except EnvironmentError:
-            # Without a probe, only clients can find out whether the server is back, so they are let through again.
-            return self.reset_silence()
+            # Without a probe, only clients can find out whether the server is back, so it counts as having answered.
+            return self.note_answer()
         self.probe.setblocking(False)
         self.probe.connect_ex(self.endpoint)
 
@@ -444,17 +467,18 @@ class Server(object):
 class Admission(object):
     def __init__(self, destination_address):
         self.destination_address = destination_address
-        self.limits = (0, 0)  # The most connections for each address, and in total. 0 means no limit.
+        self.address_limit = 0  # The most connections for each address. 0 means no limit.
+        self.total_limit = 0  # The most connections in total. 0 means no limit.
         self.counts_by_address = {}
         self.total_count = 0
         self.possibly_looping = set()  # The Connections that the third limit counts.
 
     def admits(self, address):
-        address_limit, total_limit = self.limits
         count = self.counts_by_address.get(address, 0)
-        if address_limit and count >= address_limit:
+        if self.address_limit and count >= self.address_limit:
             return False
-        if total_limit and count >= total_limit - self.total_count:
+        free_count = self.total_limit - self.total_count
+        if self.total_limit and count >= free_count:
             return False
         return address != self.destination_address or len(self.possibly_looping) < MAX_POSSIBLY_LOOPING
 
@@ -617,13 +641,21 @@ def drop_privileges():
         user, group = pwd.getpwnam("nobody")[2:4]
     except KeyError:
         user = group = 65534
-    # A user namespace may map no user but root, and there is then nobody to switch to. Its map has one range, of length 1.
-    with open("/proc/self/uid_map" if os.path.exists("/proc/self/uid_map") else os.devnull) as mapping:
-        if mapping.read().split()[2:] == ["1"]:
-            return
+    if is_root_the_only_user():
+        return
     os.setgroups([])
     os.setgid(group)
     os.setuid(user)
+
+
+# A user namespace may map no user but root, and there is then nobody to switch to. Each line of its map is a range of users,
+# `FIRST_INSIDE FIRST_OUTSIDE LENGTH`, so the map is then a single line such as `0 1000 1`.
+def is_root_the_only_user():
+    if not os.path.exists("/proc/self/uid_map"):
+        return False
+    with open("/proc/self/uid_map") as uid_map:
+        fields = uid_map.read().split()
+    return len(fields) == 3 and fields[2] == "1"
 
 
 def detach_from_caller():

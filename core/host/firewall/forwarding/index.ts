@@ -15,13 +15,23 @@
  * The proxy starts before the write pause, so that beginning to forward only adds a jump to the rules. A keeper process restores the
  * proxy and the rules within a second after a crash or a firewall reload and, with systemd, after a reboot. It also replaces
  * a proxy that hangs.
+ *
+ * The scripts are listed below in the order of a forwarding's life.
  */
 import { join } from "node:path";
-import { defineScript, readShellText, renderCommand, splitFirstWord, type ScriptOutput } from "../../script";
-import type { SocketAddress } from "../../sockets";
+import { defineScript, readShellText, renderCommand, splitFirstWord } from "../../script";
 import { PROXIED_MARK } from "../ruleset";
+import { parseProxyClients } from "./proxy-clients";
 
-export type ForwardingParams = ReturnType<typeof getProxyParams> & {
+/** The parameters that are the same for every forwarding. */
+type ProxyParams = {
+  /** The source text of forwarding-proxy.py. */
+  readonly proxyProgram: string;
+  /** The firewall mark for the proxy's packets, unless another is chosen for the host. */
+  readonly defaultMark: typeof PROXIED_MARK;
+};
+
+export type ForwardingParams = ProxyParams & {
   /** Identifies the forwarding on its host. */
   readonly port: number;
   /** The directory for the files that must survive a reboot. */
@@ -31,16 +41,60 @@ export type ForwardingParams = ReturnType<typeof getProxyParams> & {
 };
 
 export type DestinationParams = ForwardingParams & {
+  /** The name or IP address of the server to forward to. */
   readonly toAddress: string;
   /** The forwarded ports as `local:destination` pairs, such as `2181:2181 2281:2281`. */
   readonly portPairs: string;
-  /** The address that is forwarded, besides 127.0.0.1, if it is unknown where the server has listened. */
+  /** This host's declared address. If no `listeningOn` has been recorded, only this address and 127.0.0.1 are forwarded. */
   readonly ownAddress: string;
-  /** See `limits.ts`. A running proxy applies a change within two seconds. */
+  /** The most connections for each client and in total, such as `60 1000` (`limits.ts`). A running proxy applies a change within two seconds. */
   readonly limits: string;
   /** The firewall mark for a forwarding that is being set up. @default the recorded one, or {@link PROXIED_MARK} */
   readonly chosenMark?: string;
 };
+
+// --- Setting up and taking down
+
+/** Before a move, forwards a port on trial, and removes everything again. */
+export const tryForwardingScript = defineScript<DestinationParams>(__dirname, "try-forwarding.sh");
+
+/** Before the write pause, records the destination. Nothing is forwarded yet. */
+export const prepareForwardingScript = defineScript<
+  DestinationParams & {
+    /** The endpoints of the host's own server, such as `0.0.0.0/2181 ::/2181`. Empty if it does not listen. */
+    listeningOn: string;
+  }
+>(__dirname, "prepare-forwarding.sh");
+
+/** Starts the keeper, which starts the proxy and loads the rules. Expects {@link renderKeeper} on standard input. */
+export const startKeeperScript = defineScript<ForwardingParams>(__dirname, "start-keeper.sh");
+
+/** Forwards new connections from now on. */
+export const beginForwardingScript = defineScript<
+  DestinationParams & {
+    /** Uses the prepared destination, if there is one, instead of resolving `toAddress` again. For the write pause. */
+    keepsDestination?: boolean;
+  }
+>(__dirname, "begin-forwarding.sh");
+
+/** Closes the established connections, and goes on forwarding new ones. */
+export const closeForwardedConnectionsScript = defineScript<ForwardingParams>(
+  __dirname,
+  "close-forwarded-connections.sh",
+);
+
+/** Lets new connections reach the host's own server again, and kills the proxy. */
+export const stopForwardingScript = defineScript<
+  ForwardingParams & {
+    /** Leaves the proxy running if possible, so that its established connections survive. */
+    keepsConnections?: boolean;
+  }
+>(__dirname, "stop-forwarding.sh");
+
+/** Removes the proxy, the keeper, the rules and the files. */
+export const removeForwardingScript = defineScript<ForwardingParams>(__dirname, "remove-forwarding.sh");
+
+// --- Queries
 
 /**
  * How a port is forwarded. The keeper is the process that keeps the proxy and the rules in place.
@@ -51,54 +105,19 @@ export type DestinationParams = ForwardingParams & {
  */
 export type ForwardingState = "kept" | "unkept" | "left" | "none";
 
-export interface ProxiedConnection {
-  readonly client: SocketAddress;
-  readonly dialled: SocketAddress;
-  /** The proxy's end of its own connection, which the destination sees as the client. */
-  readonly upstream: SocketAddress;
-  /** The time since the last request. Absent if there was none; a four-letter word does not count. */
-  readonly secondsAgo?: number;
-}
-
-export interface ProxyClients {
-  readonly connections: readonly ProxiedConnection[];
-  /** The addresses that have sent a request in the last week, and since the proxy started. */
-  readonly addresses: readonly { readonly address: string; readonly secondsAgo: number }[];
-}
-
-/** `listeningOn` lists the server's endpoints, such as `0.0.0.0/2181 ::/2181`. */
-export const prepareForwardingScript = defineScript<DestinationParams & { listeningOn: string }>(
-  __dirname,
-  "prepare-forwarding.sh",
-);
-export const beginForwardingScript = defineScript<DestinationParams & { keepsDestination?: boolean }>(
-  __dirname,
-  "begin-forwarding.sh",
-);
-export const tryForwardingScript = defineScript<DestinationParams>(__dirname, "try-forwarding.sh");
-/** Expects {@link renderKeeper} on standard input. */
-export const startKeeperScript = defineScript<ForwardingParams>(__dirname, "start-keeper.sh");
-export const stopForwardingScript = defineScript<ForwardingParams & { keepsConnections?: boolean }>(
-  __dirname,
-  "stop-forwarding.sh",
-);
-export const closeForwardedConnectionsScript = defineScript<ForwardingParams>(
-  __dirname,
-  "close-forwarded-connections.sh",
-);
-export const removeForwardingScript = defineScript<ForwardingParams>(__dirname, "remove-forwarding.sh");
-
 export const readForwardingStateScript = defineScript<ForwardingParams>(
   __dirname,
   "read-forwarding-state.sh",
   { isShared: true },
 ).returning((output) => output.first("state") as ForwardingState);
 
+/** Asks the proxy for its connections and its recent clients. */
 export const listForwardedClientsScript = defineScript<ForwardingParams>(
   __dirname,
   "list-forwarded-clients.sh",
 ).returning(parseProxyClients);
 
+/** Finds the peers in `args` that cannot be forwarded, because they arrive through a filtered bridge and the host lacks nftables. */
 export const findBridgedPeersScript = defineScript<{ args: readonly string[] }>(
   __dirname,
   "find-bridged-peers.sh",
@@ -109,9 +128,12 @@ export const findBridgedPeersScript = defineScript<{ args: readonly string[] }>(
     .map(([peer, bridge]) => ({ peer, bridge })),
 );
 
+/** Without systemd, the keeper does not survive a reboot. */
 export const hasSystemdScript = defineScript(__dirname, "has-systemd.sh", { isShared: true }).returning(
   (output) => output.has("systemd"),
 );
+
+// --- The programs that stay on the host
 
 const keeperScript = defineScript<ForwardingParams>(__dirname, "keeper.sh");
 
@@ -120,7 +142,7 @@ export function renderKeeper(params: ForwardingParams): string {
   return `${renderCommand(keeperScript, params)}\n`;
 }
 
-export function getProxyParams() {
+export function getProxyParams(): ProxyParams {
   return { proxyProgram: readShellText(join(__dirname, "forwarding-proxy.py")), defaultMark: PROXIED_MARK };
 }
 
@@ -128,30 +150,4 @@ export function getProxyParams() {
 export function isProxyCommand(args: readonly string[]): boolean {
   // proxy.sh runs `PYTHON -E -S forwarding-proxy.py …`.
   return args[3] === "forwarding-proxy.py";
-}
-
-/** Parses the output of `describe_clients` in forwarding-proxy.py. */
-function parseProxyClients(output: ScriptOutput): ProxyClients {
-  return {
-    connections: output.all("connection").map(parseProxiedConnection),
-    addresses: output
-      .all("address")
-      .map(splitFirstWord)
-      .map(([seconds, address]) => ({ address, secondsAgo: Number(seconds) })),
-  };
-}
-
-function parseProxiedConnection(line: string): ProxiedConnection {
-  const [seconds, client, clientPort, dialled, dialledPort, upstream, upstreamPort] = line.split(" ");
-  return {
-    client: toSocketAddress(client, clientPort),
-    dialled: toSocketAddress(dialled, dialledPort),
-    upstream: toSocketAddress(upstream, upstreamPort),
-    secondsAgo: seconds === "-" ? undefined : Number(seconds),
-  };
-}
-
-function toSocketAddress(address: string | undefined, port: string | undefined): SocketAddress {
-  // Python appends the interface to a link-local address: `fe80::1%eth0`.
-  return { address: address?.split("%")[0] ?? "", port: Number(port) };
 }

@@ -5,10 +5,16 @@
 # The rules are one table with five chains. A client's packet takes one of the first two paths, and then the third:
 #
 #   prerouting ──jump──────────────────► to_proxy   hands the packet to the proxy's socket with TPROXY
-#   earliest   ──jump──► from_bridges ──► to_proxy   the same for a packet from a bridge: see `nft_load_rules`
+#   earliest   ──jump──► from_bridges ──► to_proxy   the same for a packet from a bridge: see below
 #   input                                            marks the packet, so that it passes our rules that close the port
 #
 # The two jumps are the switch. The table is loaded without them, and is then idle. With them, it is diverting.
+#
+# The second path is for hosts with br_netfilter, such as those that run Docker. There, a packet from a bridge goes this way:
+# 1. It passes PREROUTING while it is still in the bridge. We divert it, but the kernel forgets that when it leaves the bridge.
+# 2. It arrives at PREROUTING a second time. br_netfilter has a hook at the very start, which makes it skip all later hooks.
+# 3. So `earliest` must divert it before that hook. It has the same priority, the first that there is, and among equal priorities
+#    the newest hook runs first. That is ours, provided that the table is loaded after the bridge has appeared.
 #
 # Parameters:
 #   $port               identifies the forwarding
@@ -31,11 +37,6 @@ add_bridge_jump="add rule inet $table earliest jump from_bridges"
 # Replaces the table atomically. The first line creates the table if it is missing, so that the deletion cannot fail.
 #
 # Priority 200 puts the diversion after the host's own NAT, and -20 puts the mark just before our rules that close a port.
-#
-# On a host with br_netfilter, a packet from a bridge passes PREROUTING while it is still in the bridge, and the kernel then
-# forgets the diversion. The packet must be diverted again after it has left the bridge, but br_netfilter makes it skip that
-# second PREROUTING, with a hook that has the lowest possible priority. `earliest` has the same priority. Among equal
-# priorities the newest hook runs first, so `earliest` wins if the table is loaded after the bridge has appeared.
 #
 # No chain may be named like a keyword of any version of nft, such as `count` in 0.9.8.
 nft_load_rules() {
@@ -113,28 +114,47 @@ nft_is_intact() {
 
 # is_listing_intact LISTING
 is_listing_intact() {
-  has_diversion_and_mark "$1" ":$proxy_port" || has_diversion_and_mark "$1" "]:$proxy_port6" || return 1
+  diverts_to_running_proxy "$1" && has_mark_rule "$1" && covers_all_bridges "$1"
+}
+
+# diverts_to_running_proxy LISTING
+# One family is enough. The endpoints may all be of one family, and the table is always loaded as a whole.
+diverts_to_running_proxy() {
+  has_ipv4_diversion "$1" || has_ipv6_diversion "$1"
+}
+
+# has_ipv4_diversion LISTING
+# Looks for the end of a rule such as `… tproxy ip to 127.80.90.76:4100`. No digit may follow, or 41000 would pass for 4100.
+has_ipv4_diversion() {
+  case $1 in *":$proxy_port"[!0-9]*) return 0 ;; *) return 1 ;; esac
+}
+
+# has_ipv6_diversion LISTING
+# The same for `… tproxy ip6 to [::1]:4101`.
+has_ipv6_diversion() {
+  [ -n "$proxy_port6" ] || return 1
+  case $1 in *"]:$proxy_port6"[!0-9]*) return 0 ;; *) return 1 ;; esac
+}
+
+# has_mark_rule LISTING
+has_mark_rule() {
+  contains "$1" "socket transparent"
+}
+
+# covers_all_bridges LISTING
+# A bridge may have appeared since the table was loaded.
+covers_all_bridges() {
   for bridge in $(list_filtered_bridges iptables ip6tables); do
     contains "$1" "iifname \"$bridge\"" || return 1
   done
 }
 
-# has_diversion_and_mark LISTING END_OF_TARGET
-# Looks for a rule such as `… tproxy ip to 127.80.90.76:4100`, whose END_OF_TARGET is `:4100`, and for a mark rule after it.
-has_diversion_and_mark() {
-  # No digit may follow, or port 4100 would pass for port 41000.
-  case $1 in
-    *"$2"[!0-9]*"socket transparent"*) return 0 ;;
-    *) return 1 ;;
-  esac
-}
-
 # Prints our table, or nothing if there is none. Fails if nft does not work.
 list_table() {
   if nft -n list table inet "$table" 2>/dev/null; then return 0; fi
-  # The exit code does not tell a missing table from a failure of nft, so the list of all tables decides.
+  # The exit code does not tell a missing table from a failure of nft. It was a failure if the list of all tables has our table.
   tables=$(nft list tables) || return 1
-  ! echo "$tables" | grep -qx "table inet $table"
+  if echo "$tables" | grep -qx "table inet $table"; then return 1; fi
 }
 
 # contains TEXT PART

@@ -1,18 +1,29 @@
 #!/bin/sh
-# Prepares the forwarding of $port before the write pause, without forwarding anything yet. Records the destination, and the
-# endpoints on which the server listens ($listening_on), if it does. The keeper then starts the proxy and loads the rules.
-# Prints nothing. `DestinationParams` in index.ts describes the other parameters.
+# Prepares the forwarding of $port before the write pause, without forwarding anything yet. Prints nothing.
+#
+# The script only records the settings. The keeper, a background process that is started next (keeper.sh), then starts the proxy
+# and loads the firewall rules. $listening_on has the endpoints of the host's own server, which are those to forward, and is empty
+# if that server does not listen. `DestinationParams` in index.ts describes the other parameters.
 . ./forwarding.sh
 : "${to_address?}" "${port_pairs?}" "${own_address?}" "${listening_on?}" "${limits?}" "${chosen_mark?}"
 
 prepare() {
+  write_endpoints_mark_and_limits || return 1
+  # If an earlier forwarding of this port was stopped, its proxy is still forbidden to run.
+  allow_proxy &&
+    write_destination "$to_address" "$port_pairs" "$own_address" &&
+    update_leftover_rules
+}
+
+write_endpoints_mark_and_limits() {
   if [ -n "$listening_on" ]; then write_state endpoints "$listening_on" || return 1; fi
-  write_mark "$chosen_mark" || return 1
-  write_limits "$limits" || return 1
-  rm -f "$state/stopped" || return
-  write_destination "$to_address" "$port_pairs" "$own_address" || return
-  # The rules of a proxy that already runs get the new endpoints, unless they are in use.
-  if has_proxy && [ ! -e "$state/on" ]; then load_rules_with_any_tool; fi
+  write_mark "$chosen_mark" && write_limits "$limits"
+}
+
+# An earlier attempt at the move may have left a running proxy, with rules for the endpoints of that time. The keeper would not notice
+# that the endpoints have changed, so the rules are loaded anew. Rules that are diverting clients right now are left alone.
+update_leftover_rules() {
+  if has_proxy && ! is_switched_on; then load_rules_with_any_tool; fi
 }
 
 with_lock prepare

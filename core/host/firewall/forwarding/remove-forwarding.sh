@@ -3,4 +3,4 @@
 # the files. Prints nothing.
 . ./forwarding.sh
 
-remove_with_keeper
+remove_forwarding_and_keeper

@@ -10,9 +10,35 @@
 # The removal must also run if the connection is lost.
 trap '' HUP PIPE TERM
 
-begin() {
-  # An earlier trial leaves `stopped` behind if its removal fails.
-  rm -f "$state/stopped" &&
+main() {
+  run_trial
+  wait_until_caller_is_done
+  remove_trial
+}
+
+# Sets the forwarding up, dials the destination, and prints the first line of output.
+run_trial() {
+  # `read_settings` sets $address to the destination's IP address. The setup has resolved it, but in a subshell.
+  if ! setup_error=$(with_lock set_up_forwarding 2>&1) || ! read_settings; then
+    echo "${setup_error:-no reason given}"
+    return
+  fi
+
+  # A trial has only one pair, `DIALLED_PORT:DESTINATION_PORT`.
+  destination_port=${port_pairs#*:}
+  if ! dial_output=$(run_proxy_program dial "$address" "$destination_port" 2>&1); then
+    echo "${dial_output:-no reason given}"
+    return
+  fi
+
+  # The program has run. It prints nothing if it could connect, and otherwise the reason.
+  if [ -z "$dial_output" ]; then echo ready; else echo "blocked $dial_output"; fi
+}
+
+# Records the settings, and switches the forwarding on with the file `on`. `reconcile` then starts the proxy and loads the rules.
+set_up_forwarding() {
+  # If the removal of an earlier trial has failed, the proxy is still forbidden to run.
+  allow_proxy &&
     write_mark "$chosen_mark" &&
     write_limits "$limits" &&
     write_destination "$to_address" "$port_pairs" "$own_address" &&
@@ -20,27 +46,17 @@ begin() {
     reconcile
 }
 
-# Sets the forwarding up, dials the destination, and prints the first line of output.
-run_trial() {
-  if ! failure=$(with_lock begin 2>&1) || ! read_settings; then
-    echo "${failure:-no reason given}"
-  elif ! failure=$(run_proxy_program dial "$address" "${port_pairs#*:}" 2>&1); then
-    echo "${failure:-no reason given}"
-  elif [ -n "$failure" ]; then
-    # `dial` succeeds even if it cannot connect, and then prints why.
-    echo "blocked $failure"
-  else
-    echo ready
-  fi
+# The caller sends a heartbeat for as long as it needs the trial.
+wait_until_caller_is_done() {
+  while [ -n "$(timeout 30 head -c 1)" ]; do :; done
 }
 
-run_trial
-
-# The caller sends a heartbeat for as long as it needs the trial.
-while [ -n "$(timeout 30 head -c 1)" ]; do :; done
-
-if ! with_lock remove_forwarding; then
-  # A broken firewall tool fails the removal. Unless it is recorded as the tool in use, it has not loaded any rules either.
+remove_trial() {
+  if with_lock remove_forwarding; then return 0; fi
+  # The removal fails if a firewall tool is broken. A tool is chosen once it has loaded our rules, which may then still be there.
   if has_chosen_tool; then exit 1; fi
+  # No tool has ever loaded rules, so only our files are left.
   rm -rf "$state" "$run"
-fi
+}
+
+main

@@ -3,7 +3,13 @@
 # 1. Each of the host's own rules that mentions a packet mark, after `# mark: `. These come from all tables of both tools,
 #    and from `ip rule`.
 # 2. The whole nftables ruleset.
-# 3. The filter table of iptables.
+# 3. The filter table of iptables, if the host has iptables:
+#
+#    host                                        third section
+#    nftables is not available                   `iptables -S`, which must succeed
+#    nftables, and a table of legacy iptables    the same
+#    iptables keeps its table in nftables        `iptables -S`, which may fail, because the second section has that table too
+#    nftables, and no filter table at all        nothing, because asking legacy iptables would load a kernel module
 . ./tools.sh
 
 main() {
@@ -14,20 +20,19 @@ main() {
 
   print_mark_rules "$nft_rules" "$all_iptables_tables" "$routing_rules"
   printf '%s\n' "$nft_rules"
-  if has iptables; then print_iptables_filter_table; fi
+  if has iptables; then print_iptables_filter_table "$uses_nftables"; fi
 }
 
-# Sets $nft_rules, and sets $uses_nftables unless the host lacks nft or its kernel lacks nftables.
+# Sets $nft_rules to the ruleset, and $uses_nftables to `yes`. Both stay empty if the host lacks nft or its kernel lacks nftables.
 read_nft_rules() {
   nft_rules='' uses_nftables=''
   if ! has nft; then return 0; fi
   if nft_rules=$(nft -nn list ruleset 2>/dev/null); then
     uses_nftables=yes
-    return 0
+  elif ! is_nftables_unsupported; then
+    # The listing has really failed. It is repeated, this time with its error message.
+    nft_rules=$(nft -nn list ruleset) || exit
   fi
-  if is_nftables_unsupported; then return 0; fi
-  # The listing has failed for another reason. It is repeated, this time with its error message.
-  nft_rules=$(nft -nn list ruleset) || exit
 }
 
 is_nftables_unsupported() {
@@ -39,11 +44,13 @@ print_all_iptables_tables() {
 }
 
 # print_tables PROGRAM LEGACY_TABLE_LIST
-# The list names the tables of legacy iptables that are in use. If it is empty, a failure of the program hides no rules.
+# LEGACY_TABLE_LIST is the file in which the kernel names the tables of legacy iptables that are in use.
 print_tables() {
   program=$1 legacy_table_list=$2
   if ! has "$program"; then return 0; fi
-  "$program" || ! grep -qs . "$legacy_table_list"
+  if "$program"; then return 0; fi
+  # The program has failed. That hides rules only if a legacy table is in use.
+  if grep -qs . "$legacy_table_list"; then return 1; fi
 }
 
 # print_mark_rules NFT_RULES IPTABLES_TABLES ROUTING_RULES
@@ -60,12 +67,15 @@ drop_our_nft_tables() {
   awk '$1 == "table" { is_ours = $3 ~ /^pulumi_z/ } !is_ours { print }'
 }
 
-# Prints nothing on a host with nftables that has no filter table. Asking legacy iptables there would load a kernel module.
+# print_iptables_filter_table USES_NFTABLES
+# The branches are the rows of the table above.
 print_iptables_filter_table() {
-  if [ -z "$uses_nftables" ] || has_legacy_filter_table; then
+  if [ -z "$1" ]; then
+    iptables -w -S
+  elif has_legacy_filter_table; then
     iptables -w -S
   elif has_nft_filter_table; then
-    # iptables refuses to list a table that nft has written. That is no loss, because the second section has that table.
+    # iptables refuses to list a table that nft has written.
     iptables -w -S 2>/dev/null || true
   fi
 }

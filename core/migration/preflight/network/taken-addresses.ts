@@ -10,12 +10,8 @@
 import type { Problem } from "../../../engine/errors";
 import { advise, restoreAddresses } from "../../../engine/remedy";
 import type { Hosts } from "../../../host/contract";
-import {
-  addressMovedProblem,
-  findTakenAddresses,
-  type AddressedServer,
-  type TakenAddress,
-} from "../../../host/taken-addresses";
+import type { AddressedServer } from "../../../host/observed-server";
+import { addressMovedProblem, findTakenAddresses, type TakenAddress } from "../../../host/taken-addresses";
 import { listClientPorts } from "../../../zookeeper/config/client-ports";
 import { toFinding, type Finding } from "../../../zookeeper/observation/verify-serving";
 import type { Server } from "../../../zookeeper/server/ensemble";

@@ -2,8 +2,8 @@
 import { formatMegabytes } from "../../../engine/progress";
 import { formatMovedNameRows } from "../../../migration/preflight/network/moved-names";
 import { formatStateRows } from "../../../migration/state/recorded-state";
+import { formatPauses } from "../../../report/format-pauses";
 import type { Row } from "../../../report/model";
-import { formatPauses } from "../../../report/pauses";
 import {
   formatForwardedClients,
   type ForwardedClient,

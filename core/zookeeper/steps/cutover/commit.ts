@@ -20,7 +20,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { z } from "zod";
 import type { Run } from "../../../engine/journal";
 import type { Step } from "../../../engine/step";
-import { clientPauseSchema } from "../../../engine/timeline";
+import { zooKeeperPauseSchema } from "../../../engine/timeline";
 import type { EnsemblePair, Server } from "../../server/ensemble";
 import { finishDeferredWork } from "../../server/fence/agent";
 import { commitFence } from "../../server/fence/fence";
@@ -83,7 +83,7 @@ export const commit = defineMoveStep({
   result: z.object({
     /** The destination's last zxid before it was opened. Absent unless this step has ended sessions. */
     zxid: zxidParam.optional(),
-    clientPause: clientPauseSchema,
+    clientPause: zooKeeperPauseSchema,
     /** From the pin until `from` has dropped its clients, in milliseconds. Only in this window did the pause have no limit. */
     pinnedMs: z.number(),
   }),

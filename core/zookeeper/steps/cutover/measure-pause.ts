@@ -6,11 +6,11 @@
  * bound.
  */
 import type { z } from "zod";
-import type { clientPauseSchema } from "../../../engine/timeline";
+import type { zooKeeperPauseSchema } from "../../../engine/timeline";
 import { formatMs } from "../../../host/deadline";
 
 /** As the journal stores it: `from` and `to` are the times at which the pause began and ended. */
-type ClientPause = z.output<typeof clientPauseSchema>;
+type ClientPause = z.output<typeof zooKeeperPauseSchema>;
 
 interface Handover {
   /** When the destination confirmed a test write. Undefined if it did not. */

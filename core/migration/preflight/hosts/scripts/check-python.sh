@@ -8,9 +8,9 @@
 #
 # python.sh provides $python_record, which is the path of that file, and these functions:
 #   read_recorded_python   sets $python to the recorded interpreter, and fails if there is no usable record
-#   try_python PATH        sets $python to PATH, and tests it. On failure it also sets $python_failure to the error, and
+#   try_python PATH        tests an interpreter. On failure it sets $python_failure to the error, and
 #                          $python_risks to complete `risk=KIND PATH` lines, if there are any
-#   choose_python          calls try_python for each interpreter on the host until one works. If the host has none, it
+#   choose_python          sets $python to each interpreter on the host, until try_python succeeds. If there is none, it
 #                          leaves $python empty
 . ../../../../host/python.sh
 

@@ -1,0 +1,16 @@
+import { createSshConfigLookup, type SshConfigLookup } from "./openssh";
+
+/**
+ * Keeps one lookup of OpenSSH's settings for each configuration file. A lookup caches its answers, because asking OpenSSH blocks the
+ * process, possibly while writes are paused.
+ */
+export class SshLookups {
+  private readonly byConfigFile = new Map<string | undefined, SshConfigLookup>();
+
+  /** Without `configFile`, the lookup reads OpenSSH's usual files. */
+  get(configFile?: string): SshConfigLookup {
+    const lookUp = this.byConfigFile.get(configFile) ?? createSshConfigLookup(configFile);
+    this.byConfigFile.set(configFile, lookUp);
+    return lookUp;
+  }
+}

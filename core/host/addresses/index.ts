@@ -1,0 +1,4 @@
+/** The IP addresses of servers and hosts. */
+export * from "./loopback";
+export * from "./own-addresses";
+export * from "./resolve-names";

@@ -1,0 +1,38 @@
+/** Picks the lines that concern incoming traffic from a listing of a host's firewall: `nft list ruleset`, `iptables -S`, or both. */
+
+/** One line of a listing. Besides rules, there are lines such as `chain input {`, `-P INPUT DROP` and `}`. */
+export interface ListedLine {
+  /** The name of the chain that the line is in. */
+  readonly chain: string;
+  readonly text: string;
+}
+
+/** `table inet filter`. The lines that follow belong to that nftables table. */
+const NFT_TABLE_START = /^table \w+ \S+/;
+/** Every line of iptables begins with `-P`, `-N` or `-A`. */
+const IPTABLES_LINE = /^-[PNA] /;
+/** Captures the chain in `chain input {`, `-P INPUT DROP` and `-A INPUT …`. */
+const CHAIN_NAME = /^(?:chain|-[PA]) (\S+)/;
+/** This package's own tables, chains and comments all have `pulumi_z` or `pulumi-z` in their names. */
+const OUR_NAME = /pulumi[_-]z/;
+/** The chains for traffic that the host sends or routes. */
+const CHAIN_FOR_OTHER_TRAFFIC = /output|forward|docker/i;
+
+/** Leaves out this package's own rules, the chains for traffic that the host sends or routes, and comments. */
+export function parseListing(listing: string): ListedLine[] {
+  const lines: ListedLine[] = [];
+  let isInOurNftTable = false;
+  let chain = "";
+  for (const line of listing.split("\n")) {
+    const text = line.trim();
+    const tableStart = NFT_TABLE_START.exec(text)?.[0];
+    if (tableStart) isInOurNftTable = OUR_NAME.test(tableStart);
+    else if (IPTABLES_LINE.test(text)) isInOurNftTable = false;
+    chain = CHAIN_NAME.exec(text)?.[1] ?? chain;
+
+    const isOurs = isInOurNftTable || OUR_NAME.test(chain) || OUR_NAME.test(text);
+    if (isOurs || CHAIN_FOR_OTHER_TRAFFIC.test(chain) || text.startsWith("#")) continue;
+    lines.push({ chain, text });
+  }
+  return lines;
+}

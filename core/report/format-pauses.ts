@@ -1,0 +1,38 @@
+/** Formats the write pauses that `pauses.ts` has measured. A _party_ is who could not write: ZooKeeper, or one consumer. */
+import { groupBy } from "../engine/group-by";
+import { findLongestPause, type Pause } from "../engine/timeline";
+
+/** Formats the longest pause of each party, the longest first: `3.3 s in clickhouse, 0.1 s in ZooKeeper`. */
+export function formatPauses(pauses: readonly Pause[]): string {
+  return listLongestPauses(pauses).map(formatPause).join(", ");
+}
+
+function formatPause(pause: Pause): string {
+  const text = `${formatPauseLength(pause)} in ${pause.name}`;
+  const attempts = (pause.abortedSeconds ?? []).map((seconds) => `aborted attempt: ${seconds.toFixed(1)} s`);
+  return attempts.length > 0 ? `${text} (${attempts.join(", ")})` : text;
+}
+
+/** Returns the longest pause of each party, the longest first. */
+export function listLongestPauses(pauses: readonly Pause[]): Pause[] {
+  return groupBy(pauses, ({ name }) => name)
+    .map(reduceToLongestPause)
+    .filter((pause) => pause !== undefined)
+    .sort((first, second) => second.seconds - first.seconds);
+}
+
+function reduceToLongestPause(pauses: readonly Pause[]): Pause | undefined {
+  const hasUnobservedEnd = pauses.some(({ bound }) => bound === "at least");
+  if (!hasUnobservedEnd) return findLongestPause(pauses);
+
+  // The pause whose end was not observed may be the longest, so the result can only be a lower bound. A pause of "at most 9 s"
+  // may have been much shorter, and so cannot supply that bound.
+  const longest = findLongestPause(pauses.filter(({ bound }) => bound !== "at most"));
+  return longest ? { ...longest, bound: "at least" } : undefined;
+}
+
+/** Formats as `3.3 s` or `at most 3.3 s`. */
+export function formatPauseLength({ bound, seconds }: Pause): string {
+  const length = `${seconds.toFixed(1)} s`;
+  return bound ? `${bound} ${length}` : length;
+}
