@@ -251,7 +251,7 @@ describe("with a cluster definition that comes from a znode", () => {
     await reloadConfigs();
   });
 
-  test("a move by snapshot restarts the replicas, and resumes after a host has failed while it was repointed", async () => {
+  test("a move by snapshot restarts the replicas, and defers a host that fails while it is repointed", async () => {
     const args = buildClickHouseMigrationArgs();
     expect(await previewMigrationAsText(args)).toContain("SELECTs fail while the replicas restart");
     const host = scene.lab.host(ck2.name);
@@ -262,7 +262,10 @@ describe("with a cluster definition that comes from a znode", () => {
       () => host.kill(),
     );
 
-    expect(failed).toMatch(/ck2.*\[consumer-stays-fenced\]/s);
+    expect(failed).toBe("");
+    expect(formatStatusRows(await observeStatus(args)).join("\n")).toContain(
+      "ck2: deferred while it was down",
+    );
     await host.start();
     expect((await scene.up(args)).failed).toBe("");
     await expectClickHouseReplicates(scene.lab.clickhouse);

@@ -119,7 +119,7 @@ test("up warns of the floating address and the limit, and forwards every address
   await withZooKeeperSession(`${getFloatingAddress()}:${ZK_CLIENT_PORT}`, async () => {
     const { summary } = await runPreview(buildForwardingArgs());
     expect(summary).toContain(getFloatingAddress());
-    expect(summary).toContain("target.zooCfg.maxClientCnxns");
+    expect(summary).toContain('add to target: zooCfg: { maxClientCnxns: "60" }');
     await discoverAndUp(buildForwardingArgs());
   });
   const { findings, servers } = await readStatus();
