@@ -12,7 +12,7 @@ import { recommendConnectionLimit } from "../../core/migration/preflight/forward
 import { compareSettings } from "../../core/migration/preflight/settings/compare-settings";
 import { ensembleSchema, type EnsembleArgs } from "../../core/zookeeper/config/args";
 import { getConfiguredSettings } from "../../core/zookeeper/config/config-files";
-import { findBoundClientKey } from "../../core/zookeeper/config/open-ports";
+import { findKeyThatHidesClientPort } from "../../core/zookeeper/config/hidden-client-port";
 import { readInteger } from "../../core/zookeeper/config/setting-values";
 import { selectInheritedSettings } from "../../core/zookeeper/config/settings";
 import { completeEnsembleArgs } from "../../core/zookeeper/discovery/complete-managed";
@@ -115,7 +115,7 @@ export function chooseBindings(defaults: EnsembleArgs): TargetChoice {
 /** A live move connects to the new servers at the reserved address, where a port that is bound elsewhere does not answer. */
 function noteBoundClientPort(defaults: EnsembleArgs): TargetChoice {
   // The key in zoo.cfg that binds the port, such as `clientPortAddress`.
-  const zooCfgKey = findBoundClientKey(getConfiguredSettings(defaults));
+  const zooCfgKey = findKeyThatHidesClientPort(getConfiguredSettings(defaults));
   if (zooCfgKey === undefined) return NO_CHOICE;
   return {
     settings: {},

@@ -8,3 +8,8 @@ export function groupBy<Item>(items: readonly Item[], getKey: (item: Item) => un
   }
   return [...groups.values()];
 }
+
+/** Keeps the first item of each key. */
+export function uniqueBy<Item>(items: readonly Item[], getKey: (item: Item) => unknown): Item[] {
+  return groupBy(items, getKey).map(([first]) => first);
+}

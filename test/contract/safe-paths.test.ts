@@ -22,6 +22,7 @@ import { loadConfigFiles, type ConfigFile } from "../../core/consumers/config-fi
 import { STATE_DIRECTORY } from "../../core/journal/state-directory";
 import { saveOriginal, readEditedFile, rewriteFile } from "../../core/journal/originals";
 import { checkReplaceable } from "../../core/journal/replaceable";
+import { resolveProcessPath } from "../../core/zookeeper/discovery/read-config-files";
 import { cleanSourceStep, cleanSource } from "../../core/zookeeper/steps/finalize/clean-source";
 import { deliverMonitoring } from "../../core/monitoring/deliver";
 import type { Host } from "../../core/host/contract";
@@ -36,7 +37,6 @@ import {
 import { NO_LOG, NO_LOG_DIR } from "../../core/zookeeper/protocol/files/file-name";
 import { configure } from "../../core/zookeeper/steps/install/configure";
 import { savePreviousFile } from "../../core/zookeeper/steps/install/previous-files";
-import { resolveProcessPath } from "../../core/zookeeper/discovery/running-config";
 import { backUpVersionDirs } from "../../core/zookeeper/server/data/backup";
 import { startOfflineScript } from "../../core/zookeeper/steps/verify/offline-start";
 import { writeToServers } from "../../core/zookeeper/server/data/write-to-servers";

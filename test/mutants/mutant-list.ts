@@ -277,7 +277,7 @@ const LINK_TESTS = "test/contract/safe-paths.test.ts";
 const TRUST_MUTANTS: readonly Mutant[] = [
   {
     name: "a new server listens on all addresses, although the old ones bind one",
-    file: "core/zookeeper/config/open-ports.ts",
+    file: "core/zookeeper/config/inherited-bindings.ts",
     text: 'if (old.binding === "own") return OWN_ADDRESS;',
     instead: 'if (old.binding === "own") return undefined;',
     caughtBy: "test/unit/zookeeper/config/open-ports.test.ts",
@@ -709,7 +709,7 @@ const EQUAL_DATA_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "equal data: a skipped last transaction goes unnoticed",
-    file: "core/zookeeper/relay/log-comparison.ts",
+    file: "core/zookeeper/relay/txn-pairing.ts",
     text: "if (missing) throw",
     instead: "if (missing && extra) throw",
     caughtBy: EQUAL_DATA_TESTS,
@@ -725,7 +725,7 @@ const EQUAL_DATA_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "equal data: an altered transaction goes unnoticed",
-    file: "core/zookeeper/relay/log-comparison.ts",
+    file: "core/zookeeper/relay/txn-pairing.ts",
     text: 'if (comparison === "different") throw',
     instead: 'if (comparison === "different" && count < 0) throw',
     caughtBy: EQUAL_DATA_TESTS,
@@ -1461,7 +1461,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "the merge keeps a znode that the logs have deleted",
     file: "core/zookeeper/protocol/files/znode-merger.ts",
-    text: "if (isDeleted || isCreated(changes)) return;",
+    text: "if (changes === DELETED || isCreated(changes)) return;",
     instead: "if (isCreated(changes)) return;",
     caughtBy: "test/unit/zookeeper/protocol/files/merge-snapshot.test.ts",
   },

@@ -8,9 +8,9 @@ import {
   type Socket,
   type SocketTable,
 } from "../../core/host/sockets";
+import { inspectProcessScript, type ProcessView } from "../../core/zookeeper/discovery/inspect-process";
 import { findAllServersScript, findServerProcessesScript } from "../../core/zookeeper/discovery/process";
 import { inspectRootProgramsScript } from "../../core/zookeeper/discovery/root-programs";
-import { inspectProcessScript, type ProcessView } from "../../core/zookeeper/discovery/running-config";
 import { findSupervisorScript } from "../../core/zookeeper/discovery/supervisor";
 import { listStoredFilesScript } from "../../core/zookeeper/observation/observe";
 import type { FakeHost } from "./fake-host";

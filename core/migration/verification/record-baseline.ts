@@ -7,7 +7,8 @@
  */
 import { formatFinding } from "../../engine/errors";
 import type { ActiveSide } from "../../engine/operation";
-import { areWritesMissing, checkDataIntact } from "../../zookeeper/observation/data-intact";
+import { checkDataIntact } from "../../zookeeper/observation/data-intact";
+import { areWritesMissing } from "../../zookeeper/observation/missing-writes";
 import { findHighestZxid } from "../../zookeeper/protocol/srvr";
 import type { ServerStatus } from "../../zookeeper/server/ensemble";
 import { getRecordedEnsemble } from "../inputs/sides";

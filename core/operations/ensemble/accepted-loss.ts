@@ -6,7 +6,7 @@
 import type { Loss } from "../../engine/consent";
 import type { Session } from "../../migration/session/session";
 import { recordBaseline } from "../../migration/verification/record-baseline";
-import { areWritesMissing } from "../../zookeeper/observation/data-intact";
+import { areWritesMissing } from "../../zookeeper/observation/missing-writes";
 import type { ServerStatus } from "../../zookeeper/server/ensemble";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { checkMigratedData } from "./migrated-data";

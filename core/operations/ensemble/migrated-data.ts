@@ -14,7 +14,8 @@ import type { FoundMigration } from "../../migration/ownership/found-migrations"
 import { findDataBaseline } from "../../migration/preflight/data/data-baseline";
 import { readJournal } from "../../migration/session/unlocked-journal";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
-import { checkDataIntact, describeMissingWrites } from "../../zookeeper/observation/data-intact";
+import { checkDataIntact } from "../../zookeeper/observation/data-intact";
+import { describeMissingWrites } from "../../zookeeper/observation/missing-writes";
 import type { ServerStatus } from "../../zookeeper/server/ensemble";
 import type { DataBaseline } from "../../zookeeper/server/lineage";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";

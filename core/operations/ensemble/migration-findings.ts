@@ -14,7 +14,7 @@ import type { FoundMigration } from "../../migration/ownership/found-migrations"
 import { isOpeningDeferred } from "../../migration/preflight/split-brain/lifted-pin";
 import { findServingSide } from "../../migration/state/history";
 import { findWritePauseInJournal } from "../../migration/state/write-pause";
-import { areWritesMissing } from "../../zookeeper/observation/data-intact";
+import { areWritesMissing } from "../../zookeeper/observation/missing-writes";
 import { createFinding, toFinding, type Finding } from "../../zookeeper/observation/verify-serving";
 import type { ServerStatus } from "../../zookeeper/server/ensemble";
 import { isCommitUnconfirmed } from "../../zookeeper/steps/cutover/commit";

@@ -24,8 +24,8 @@ import {
   observeClients,
   type Clients,
 } from "../../zookeeper/observation/clients";
-import { listProxiedClients } from "../../zookeeper/observation/forwarded-clients";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
+import { listProxiedClients } from "../../zookeeper/observation/proxy-connections";
 import { discardClosedState, isRecordedAsClosed } from "../../zookeeper/server/closed";
 import { listServerNames, type Ensemble, type Server } from "../../zookeeper/server/ensemble";
 import { removeForwarding } from "../../zookeeper/server/forwarding-rules";

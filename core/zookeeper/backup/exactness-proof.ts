@@ -12,10 +12,10 @@
  * which is one of a server without logs, the last two checks are skipped.
  */
 import { formatZxid } from "../protocol/files/file-name";
-import { CannotMergeError } from "../protocol/files/log-changes";
 import type { RewriteResult } from "../protocol/files/snapshot-rewriter";
 import type { TreeSummary } from "../protocol/files/tree-summary";
 import type { ZnodeView } from "../protocol/files/znode";
+import { CannotMergeError } from "../protocol/files/znode-changes";
 import { getZxidCounter } from "../protocol/files/zxid-order";
 import type { Replay } from "./read-replay";
 

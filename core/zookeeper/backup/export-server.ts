@@ -1,21 +1,29 @@
 /**
- * Builds one server's tree as of exactly one transaction, from a snapshot and the logs after it. The server may be
- * serving or stopped, and nothing on its host changes.
+ * Builds one server's tree as of exactly one transaction, the *requested point*, from a snapshot and the logs after it. The
+ * server may be serving or stopped, and nothing on its host changes.
  *
- * The snapshot on which the logs are replayed is called the *base*. The newest snapshot before that transaction is
- * tried first. If it is damaged, or was still being written when the transaction committed, the next older one is used.
- * For each attempt, `read-replay.ts` reads the logs, and `write-merged-tree.ts` applies them.
+ * The snapshot on which the logs are replayed is called the *base*. The bases are tried from the newest to the oldest. In each
+ * attempt, `read-replay.ts` reads the logs, and `write-merged-tree.ts` applies them. An attempt ends in one of four ways:
+ *
+ * | outcome        | meaning                                                               | what follows                             |
+ * | -------------- | --------------------------------------------------------------------- | ---------------------------------------- |
+ * | exported       | the backup is written                                                 | done                                     |
+ * | base too new   | the snapshot may have been taken after the requested time             | the next older base                      |
+ * | base unusable  | it is damaged, or was still being written at the requested point      | the next older base                      |
+ * | logs end early | transactions are missing between the snapshot and the requested point | a refusal: an older base needs them too  |
  */
 import { defineProblem, Refusal } from "../../engine/errors";
 import { BrokenFileError } from "../protocol/files/broken-file";
+import type { ChildCounter } from "../protocol/files/child-counter";
 import { formatZxid } from "../protocol/files/file-name";
-import { CannotMergeError, LogChanges } from "../protocol/files/log-changes";
+import { LogChanges } from "../protocol/files/log-changes";
+import { CannotMergeError } from "../protocol/files/znode-changes";
 import { readChildCounter } from "../server/donor-files";
 import type { Server } from "../server/ensemble";
 import { requireEpochsComplete } from "../server/epoch-ends";
 import { describeCoveredRanges } from "./covered-ranges";
 import { readReplay, type Until } from "./read-replay";
-import { listBases, readHistory, type ServerHistory } from "./server-history";
+import { listBases, readHistory, type Base, type ServerHistory } from "./server-history";
 import { writeMergedTree, type ExportedTree, type WriteOptions } from "./write-merged-tree";
 
 export type { ExportedTree, Until };
@@ -33,41 +41,78 @@ export async function exportServerTree(
   server: Server,
   request: ExportRequest & { readonly isServing: boolean },
 ): Promise<ExportedTree> {
-  const { until, log } = request;
+  const { until } = request;
   const history = await readHistory(server, request);
+  // Releases differ in what a znode's `cversion` does when it overflows, and applying the logs must imitate this server.
   const childCounter = await readChildCounter(server);
   const bases = listBases(history);
   const { committedZxid } = history;
   if (committedZxid !== undefined && until?.zxid !== undefined && until.zxid > committedZxid)
     throw await createNotCoveredRefusal(history, `transactions up to ${formatZxid(committedZxid)}`);
+  if (bases.length === 0) throw await createNotCoveredRefusal(history, "no complete snapshot");
 
-  // What the server has instead of the requested point. It completes the refusal if no base works.
-  let obstacle = bases.length > 0 ? "files that begin after the requested point" : "no complete snapshot";
-  const usableBases = bases.filter(({ zxid }) => until?.zxid === undefined || zxid <= until.zxid);
-  for (const base of usableBases.toReversed()) {
-    const name = base.snapshot?.name ?? "an empty tree";
-    const changes = new LogChanges(base.zxid, { childCounter });
-    try {
-      const replay = await readReplay(history, { base, changes, until });
-      // A snapshot does not record when it was taken. It is known to precede the requested time only if a transaction
-      // after it does too. If there is no such transaction, try an older snapshot.
-      if (until?.timeMs !== undefined && replay.timeMs === undefined) continue;
-      // The logs do not reach the requested point. Give up, because an older snapshot would need the same missing
-      // transactions.
-      if (replay.gap !== undefined) throw await createNotCoveredRefusal(history, replay.gap);
-      await requireEpochsComplete(server, replay.epochEnds);
-      log(`${server.name}: applying the logs up to ${formatZxid(changes.lastZxid)} to ${name}`);
-      return await writeMergedTree({ history, base, replay }, request);
-    } catch (error) {
-      if (!(error instanceof CannotMergeError || error instanceof BrokenFileError)) throw error;
-      const reason = error instanceof BrokenFileError ? error.text : error.message;
-      log(`${server.name}: skipped ${name}: ${reason}`);
-      obstacle = `no usable snapshot before the requested point (${name}: ${reason})`;
-    } finally {
-      changes.close();
+  const earlierBases = bases.filter(({ zxid }) => until?.zxid === undefined || zxid <= until.zxid);
+  const baseFailures: string[] = [];
+  for (const base of earlierBases.toReversed()) {
+    const attempt = await tryBase({ history, base, childCounter }, request);
+    switch (attempt.kind) {
+      case "exported":
+        return attempt.tree;
+      case "logs end early":
+        throw await createNotCoveredRefusal(history, attempt.found);
+      case "base unusable":
+        baseFailures.push(attempt.failure);
+        break;
+      case "base too new":
+        break;
     }
   }
-  throw await createNotCoveredRefusal(history, obstacle);
+  throw await createNotCoveredRefusal(history, describeLackOfBases(baseFailures));
+}
+
+interface BaseToTry {
+  readonly history: ServerHistory;
+  readonly base: Base;
+  readonly childCounter: ChildCounter | undefined;
+}
+
+/** The rows of the table at the top of this file. */
+type Attempt =
+  | { readonly kind: "exported"; readonly tree: ExportedTree }
+  | { readonly kind: "base too new" }
+  | { readonly kind: "base unusable"; readonly failure: string }
+  | { readonly kind: "logs end early"; readonly found: string };
+
+/** @throws Refusal if another server shows that this server's logs are incomplete. No other base would help then */
+async function tryBase({ history, base, childCounter }: BaseToTry, request: ExportRequest): Promise<Attempt> {
+  const { server } = history;
+  const { until, log } = request;
+  const baseName = base.snapshot?.name ?? "an empty tree";
+  const changes = new LogChanges(base.zxid, { childCounter });
+  try {
+    const outcome = await readReplay(history, { base, changes, until });
+    if (outcome.kind !== "complete") return outcome;
+    const { replay } = outcome;
+    // Where the logs begin a new epoch, they cannot show whether the previous epoch had more transactions. So this searches
+    // the logs of the other voters for such a transaction.
+    await requireEpochsComplete(server, replay.epochEnds);
+    log(`${server.name}: applying the logs up to ${formatZxid(changes.lastZxid)} to ${baseName}`);
+    return { kind: "exported", tree: await writeMergedTree({ history, base, replay }, request) };
+  } catch (error) {
+    if (!(error instanceof CannotMergeError || error instanceof BrokenFileError)) throw error;
+    const reason = error instanceof BrokenFileError ? error.text : error.message;
+    log(`${server.name}: skipped ${baseName}: ${reason}`);
+    return { kind: "base unusable", failure: `${baseName}: ${reason}` };
+  } finally {
+    changes.close();
+  }
+}
+
+/** Completes "the server has …" after all bases have been ruled out. If none has failed, all of them were too new. */
+function describeLackOfBases(baseFailures: readonly string[]): string {
+  const lastFailure = baseFailures.at(-1);
+  if (lastFailure === undefined) return "files that begin after the requested point";
+  return `no usable snapshot before the requested point (${lastFailure})`;
 }
 
 /**

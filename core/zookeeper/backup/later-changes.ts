@@ -6,9 +6,9 @@
  * of change leave none: a setACL, and the deletion of a znode whose parent was already written. So we read on in the logs
  * until the snapshot was certainly complete, and look for the effects of these changes in the merged tree.
  */
-import { CannotMergeError } from "../protocol/files/log-changes";
 import { listTxnChanges, type Txn } from "../protocol/files/txn";
 import type { ZnodeView } from "../protocol/files/znode";
+import { CannotMergeError } from "../protocol/files/znode-changes";
 
 /** The first change of a znode after the point of the backup that would leave no zxid in the tree. */
 type TracelessChange = { readonly kind: "delete" } | { readonly kind: "setACL"; readonly version: number };

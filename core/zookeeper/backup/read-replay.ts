@@ -29,9 +29,17 @@ export interface Replay {
   readonly epochEnds: readonly bigint[];
   /** The changes after the requested point. Absent if the logs break off before the base's horizon. */
   readonly laterChanges?: LaterChanges;
-  /** Why the logs do not reach the requested point. Absent if they do reach it. */
-  readonly gap?: string;
 }
+
+type ReplayOutcome =
+  | { readonly kind: "complete"; readonly replay: Replay }
+  /**
+   * The request is for a time, and the snapshot may have been taken later. A snapshot does not record its time, so it is known
+   * to be old enough only if a transaction after it is old enough too.
+   */
+  | { readonly kind: "base too new" }
+  /** The logs do not reach the requested point. `found` completes "the server has …". */
+  | { readonly kind: "logs end early"; readonly found: string };
 
 interface ReplayRequest {
   readonly base: Base;
@@ -41,9 +49,14 @@ interface ReplayRequest {
   readonly until?: Until;
 }
 
-/** The requested point lies before the first transaction that exceeds either limit. Without any, it is the end of the logs. */
-interface Limits {
-  readonly maxZxid: bigint | undefined;
+/** A stopped server reports no committed zxid, so the end of its logs takes the place of that zxid. */
+const END_OF_LOGS = "end of logs";
+type LogPoint = bigint | typeof END_OF_LOGS;
+
+/** The last transaction that satisfies both limits. */
+interface RequestedPoint {
+  readonly maxZxid: LogPoint;
+  /** Undefined unless the request is for a time. */
   readonly maxTimeMs: number | undefined;
 }
 
@@ -51,78 +64,80 @@ interface Limits {
 export async function readReplay(
   history: ServerHistory,
   { base, changes, until }: ReplayRequest,
-): Promise<Replay> {
+): Promise<ReplayOutcome> {
   const { server } = history;
-  // A serving server's logs may end with proposals that are not committed yet, so a request by time has a zxid limit too.
-  const limits: Limits = { maxZxid: until?.zxid ?? history.committedZxid, maxTimeMs: until?.timeMs };
+  // A serving server's logs may end with proposals that are not committed yet, so a request for a time has a zxid limit too.
+  const maxZxid = until?.zxid ?? history.committedZxid ?? END_OF_LOGS;
+  const horizon = base.horizon ?? END_OF_LOGS;
 
   // The transaction whose zxid is in the snapshot's name is applied again, because 3.4 may have included only half of a multi.
   if (base.snapshot) await applySnapshotTxn(server, base.snapshot, changes);
-  const splitter = new TxnSplitter(changes, limits, base.horizon);
+  const splitter = new TxnSplitter(changes, { maxZxid, maxTimeMs: until?.timeMs }, horizon);
   const walk = await walkUnbrokenLogs(server, { ...history, after: base.zxid }, (txn, file, payload) =>
     splitter.add(txn, file, payload),
   );
 
-  const laterChanges = hasWalkReached(walk, base.horizon) ? splitter.laterChanges : undefined;
+  if (splitter.mayBaseBeTooNew()) return { kind: "base too new" };
+  const hasReachedPoint = splitter.phase === "collecting later changes" || hasWalkReached(walk, maxZxid);
+  if (!hasReachedPoint) return { kind: "logs end early", found: describeEarlyEnd(walk) };
+
+  const laterChanges = hasWalkReached(walk, horizon) ? splitter.laterChanges : undefined;
   const replay = { changes, timeMs: splitter.lastAppliedTimeMs, epochEnds: walk.epochEnds, laterChanges };
-  const isComplete = splitter.hasExceededLimits || hasWalkReached(walk, limits.maxZxid);
-  return isComplete ? replay : { ...replay, gap: describeEarlyEnd(walk) };
+  return { kind: "complete", replay };
 }
 
-/** Sorts transactions into those within the limits, which are applied, and the later ones. */
+/** Receives the transactions in order, and sorts them into the two parts of the diagram above. */
 class TxnSplitter {
+  /** Changes once, at the requested point. It never changes back, even if a later transaction has an earlier time. */
+  phase: "applying" | "collecting later changes" = "applying";
   readonly laterChanges = new LaterChanges();
+  /** Undefined until a transaction has been applied. */
   lastAppliedTimeMs: number | undefined;
-  /** Set by the first transaction after the requested point. All that follow it count as later, whatever their times are. */
-  hasExceededLimits = false;
 
   constructor(
     private readonly appliedChanges: LogChanges,
-    private readonly limits: Limits,
-    private readonly horizon: bigint | undefined,
+    private readonly point: RequestedPoint,
+    private readonly horizon: LogPoint,
   ) {}
 
   add(txn: Txn, file: string, payload: Buffer): "stop" | "continue" {
-    if (exceedsLimits(txn, this.limits)) this.hasExceededLimits = true;
-    if (this.hasExceededLimits) {
-      this.laterChanges.add(file, txn);
-    } else {
+    if (this.phase === "applying" && !isAfterPoint(txn, this.point)) {
       this.appliedChanges.add(file, payload);
       this.lastAppliedTimeMs = Number(txn.time);
+      if (txn.zxid === this.point.maxZxid) this.phase = "collecting later changes";
+    } else {
+      this.phase = "collecting later changes";
+      this.laterChanges.add(file, txn);
     }
     return this.needsTxnsAfter(txn.zxid) ? "continue" : "stop";
   }
 
+  /** Whether the request is for a time, and no transaction has shown that the snapshot precedes that time. */
+  mayBaseBeTooNew(): boolean {
+    return this.point.maxTimeMs !== undefined && this.lastAppliedTimeMs === undefined;
+  }
+
   private needsTxnsAfter(zxid: bigint): boolean {
-    const mayApplyMore = !this.hasExceededLimits && zxid !== this.limits.maxZxid;
-    if (mayApplyMore) return true;
-
-    // If even the first transaction after the snapshot is later than the requested time, the snapshot may be too. The
-    // caller then turns to an older one, so reading on would be useless.
-    const isBaseTooNew = this.limits.maxTimeMs !== undefined && this.lastAppliedTimeMs === undefined;
-    if (isBaseTooNew) return false;
-
-    // The later changes are needed up to the horizon. A base without a horizon needs them up to the end of the logs.
-    return this.horizon === undefined || zxid < this.horizon;
+    if (this.phase === "applying") return true;
+    // The caller will turn to an older base, so reading on would be useless.
+    if (this.mayBaseBeTooNew()) return false;
+    return this.horizon === END_OF_LOGS || zxid < this.horizon;
   }
 }
 
-function exceedsLimits({ zxid, time }: Txn, { maxZxid, maxTimeMs }: Limits): boolean {
-  if (maxZxid !== undefined && zxid > maxZxid) return true;
+function isAfterPoint({ zxid, time }: Txn, { maxZxid, maxTimeMs }: RequestedPoint): boolean {
+  if (maxZxid !== END_OF_LOGS && zxid > maxZxid) return true;
   return maxTimeMs !== undefined && time > maxTimeMs;
 }
 
-/**
- * Whether the walk has visited every transaction up to `zxid`.
- * @param zxid undefined stands for the end of the logs
- */
-function hasWalkReached({ lastZxid, gap }: LogWalk, zxid: bigint | undefined): boolean {
-  if (zxid !== undefined && lastZxid >= zxid) return true;
-  if (gap !== undefined) return false;
-  if (zxid === undefined) return true;
+/** Whether the walk has visited every transaction up to the point. */
+function hasWalkReached({ lastZxid, gap }: LogWalk, point: LogPoint): boolean {
+  const hasNoGap = gap === undefined;
+  if (point === END_OF_LOGS) return hasNoGap;
+  if (lastZxid >= point) return true;
   // A new leader that has committed nothing yet reports the start of its epoch as its zxid. That is no transaction, so logs
   // that end in an earlier epoch lack nothing.
-  return isStartOfLaterEpoch(zxid, lastZxid);
+  return hasNoGap && isStartOfLaterEpoch(point, lastZxid);
 }
 
 function describeEarlyEnd({ lastZxid, gap }: LogWalk): string {

@@ -2,15 +2,20 @@
  * Follows a server's transactions from a snapshot on, for as long as none is missing. A move needs all logs to be intact
  * (`chain-logs.ts`), whereas a backup can end before a gap, or before damage in the middle of a log.
  *
- * {@link feedLogs} streams the records into a {@link TxnSequence}, which checks their order and passes them to the caller's visitor.
- * The walk ends when the visitor says `stop`, at the first gap, or at the end of the last log.
+ * The logs are downloaded one after the other. The walk ends when the caller's visitor says `stop`, at the first gap, or at the
+ * end of the last log. Whether a log that does not end cleanly leaves a gap depends on what follows that log:
+ *
+ * | the log ends         | the next log has the very next zxid | it has any other zxid | no further transaction follows            |
+ * | -------------------- | ----------------------------------- | --------------------- | ----------------------------------------- |
+ * | in a partial record  | no gap                              | a gap                 | no gap: the record was never acknowledged |
+ * | in a corrupt record  | no gap                              | a gap                 | a gap                                     |
  */
 import { parseFileZxid } from "../protocol/files/file-name";
 import type { LogEnd } from "../protocol/files/log-end";
 import { parseTxn, type Txn } from "../protocol/files/txn";
 import { findProvenGap } from "../protocol/files/zxid-gaps";
 import { classifyZxidOrder } from "../protocol/files/zxid-order";
-import { selectLogsToReplay, type DataFiles } from "../server/data/data-directory";
+import { selectLogsToReplay, type DataFiles, type NamedFile } from "../server/data/data-directory";
 import { seekLog } from "../server/data/seek-log";
 import { streamLogs } from "../server/data/walk-logs";
 import type { Server } from "../server/ensemble";
@@ -39,41 +44,47 @@ export async function walkUnbrokenLogs(
 ): Promise<LogWalk> {
   const snapshotZxids = request.snapshots.map(({ name }) => parseFileZxid(name));
   const sequence = new TxnSequence(request.after, snapshotZxids, visit);
-  for await (const _ of feedLogs(server, request, sequence)) {
-    if (sequence.hasStopped()) break;
+  const neededNames = selectLogsToReplay(request.logs, request.after);
+  for (const log of request.logs.filter(({ name }) => neededNames.includes(name))) {
+    await readLogInto(sequence, server, { log, after: request.after });
+    if (sequence.isStopped) break;
   }
   return sequence.finish();
 }
 
-/** Downloads the logs into `sequence`. Yields before it waits for more bytes, so that the caller can end the download. */
-async function* feedLogs(
-  { host, ensemble: { dataLogDir } }: Server,
-  { logs, after }: WalkRequest,
+/** Passes the records of one log to `sequence`, and cancels the download as soon as the sequence has stopped. */
+async function readLogInto(
   sequence: TxnSequence,
-): AsyncGenerator<void, void, void> {
-  const namesToRead = selectLogsToReplay(logs, after);
-  for (const log of logs.filter(({ name }) => namesToRead.includes(name))) {
-    // The first log usually begins long before `after`. Seeking only saves the download of those earlier records.
-    const beginsEarlier = parseFileZxid(log.name) < after;
-    const start = beginsEarlier ? await seekLog(host, { ...log, dataLogDir }, after) : undefined;
+  { host, ensemble: { dataLogDir } }: Server,
+  { log, after }: { readonly log: NamedFile; readonly after: bigint },
+): Promise<void> {
+  // The first log usually begins long before `after`. Seeking only saves the download of those earlier records.
+  const beginsEarlier = parseFileZxid(log.name) < after;
+  const start = beginsEarlier ? await seekLog(host, { ...log, dataLogDir }, after) : undefined;
 
-    const addRecord = (payload: Buffer, file: string) => sequence.add(payload, file);
-    const [readLog] = yield* streamLogs(host, { dataLogDir, names: [log.name], start }, addRecord);
-    if (readLog) sequence.endLog(log.name, readLog.verdict.end);
-    yield;
+  // Each `next()` of the download passes the records that have arrived to `addRecord`. The last one returns how the log ends.
+  const addRecord = (payload: Buffer, file: string) => sequence.add(payload, file);
+  const download = streamLogs(host, { dataLogDir, names: [log.name], start }, addRecord);
+  let progress = await download.next();
+  while (!progress.done) {
+    if (sequence.isStopped) {
+      await download.return([]);
+      return;
+    }
+    progress = await download.next();
   }
+  for (const { name, verdict } of progress.value) sequence.endLog(name, verdict.end);
 }
-
-/** How a transaction follows the previous one. A gap has the text for {@link LogWalk.gap}. */
-type Succession = { readonly kind: "next" | "new epoch" } | { readonly kind: "gap"; readonly gap: string };
 
 /** Passes the records of consecutive logs to a visitor, for as long as they continue without a gap. */
 class TxnSequence {
+  /** Whether the visitor or a gap has ended the walk. */
+  isStopped = false;
+  /** The gap that has ended the walk, if one has. */
+  private gap: string | undefined;
   private readonly epochEnds: bigint[] = [];
-  /** Set after a log that does not end cleanly, until a later log continues with the very next zxid. */
+  /** The damage at the end of a log, for as long as no transaction has followed it. See the table at the top. */
   private damage: { readonly kind: LogEnd["kind"]; readonly text: string } | undefined;
-  /** The result of the walk, once the visitor or a gap has stopped it. */
-  private stoppedWalk: LogWalk | undefined;
 
   /**
    * @param snapshotZxids those of all the server's snapshots. At the end of an epoch or of the logs, the zxids of the records
@@ -85,24 +96,24 @@ class TxnSequence {
     private readonly visit: TxnVisitor,
   ) {}
 
-  hasStopped(): boolean {
-    return this.stoppedWalk !== undefined;
-  }
-
   /** Ignores a record that is not newer than the last one, and the records that still arrive after a stop. */
   add(payload: Buffer, file: string): void {
     const txn = parseTxn(payload);
-    if (this.hasStopped() || txn.zxid <= this.lastZxid) return;
+    if (this.isStopped || txn.zxid <= this.lastZxid) return;
 
-    const succession = this.classify(txn.zxid);
-    if (succession.kind === "gap") {
-      this.stoppedWalk = { ...this.getWalkSoFar(), gap: succession.gap };
-      return;
+    const isJump = classifyZxidOrder(this.lastZxid, txn.zxid) !== "next";
+    if (isJump) {
+      this.gap = this.findGapInJump(txn.zxid);
+      if (this.gap !== undefined) {
+        this.isStopped = true;
+        return;
+      }
+      // The only jump without a gap is the start of a new epoch.
+      this.epochEnds.push(this.lastZxid);
     }
-    if (succession.kind === "new epoch") this.epochEnds.push(this.lastZxid);
     this.damage = undefined;
     this.lastZxid = txn.zxid;
-    if (this.visit(txn, file, payload) === "stop") this.stoppedWalk = this.getWalkSoFar();
+    this.isStopped = this.visit(txn, file, payload) === "stop";
   }
 
   endLog(name: string, end: LogEnd): void {
@@ -112,25 +123,19 @@ class TxnSequence {
   }
 
   finish(): LogWalk {
-    return this.stoppedWalk ?? { ...this.getWalkSoFar(), gap: this.findGapAtEnd() };
+    const gap = this.isStopped ? this.gap : this.findGapAtEnd();
+    return { lastZxid: this.lastZxid, epochEnds: this.epochEnds, gap };
   }
 
-  private classify(zxid: bigint): Succession {
-    if (classifyZxidOrder(this.lastZxid, zxid) === "next") return { kind: "next" };
+  private findGapInJump(nextZxid: bigint): string | undefined {
     // The damaged part of the previous log may have held more transactions, even if a new epoch follows.
-    if (this.damage) return { kind: "gap", gap: this.damage.text };
-    const gap = findProvenGap(this.lastZxid, zxid, { snapshotZxids: this.snapshotZxids });
-    return gap === undefined ? { kind: "new epoch" } : { kind: "gap", gap };
+    if (this.damage) return this.damage.text;
+    return findProvenGap(this.lastZxid, nextZxid, { snapshotZxids: this.snapshotZxids });
   }
 
   private findGapAtEnd(): string | undefined {
-    // A last log that is merely cut short is no gap, because this server has never acknowledged the partial record.
     if (this.damage?.kind === "corrupt") return this.damage.text;
     // There is no next zxid, so only a later snapshot can show a gap.
     return findProvenGap(this.lastZxid, undefined, { snapshotZxids: this.snapshotZxids });
-  }
-
-  private getWalkSoFar(): LogWalk {
-    return { lastZxid: this.lastZxid, epochEnds: this.epochEnds };
   }
 }

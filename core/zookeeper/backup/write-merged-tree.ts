@@ -1,12 +1,17 @@
 /**
  * Writes a backup: merges a server's snapshot with the logged changes up to the requested point, which `read-replay.ts` has collected.
  *
- * The tree is never held in memory. It streams from the server through these stages:
+ * The tree is never held in memory. In one *pass*, it streams from the server through these stages:
  * 1. The merge applies the changes to each znode of the snapshot.
  * 2. The proof (`exactness-proof.ts`) looks for traces of transactions after the requested point.
- * 3. The rewriter encodes the znodes, except the ephemerals, and the caller's `write` stores the bytes.
+ * 3. The rewriter encodes the znodes, except the ephemerals. It appends the seal only once the proof has succeeded, so no server
+ *    can load a backup that has failed the proof.
+ * 4. The caller's `write` stores the bytes.
  *
- * The rewriter appends the seal only once the proof has succeeded, so no server can load a backup that has failed it.
+ * Sometimes a second pass is needed. Suppose that the logs close a session, and the snapshot has an ephemeral of that session.
+ * Closing the session has deleted the ephemeral, and so has raised the pzxid of its parent. But the merge learns this only when
+ * it meets the ephemeral, by which time the parent has been written. So the first pass notes such *corrections* and fails, and
+ * the second pass writes the backup again with them.
  */
 import type { Bytes } from "../protocol/files/jute-stream";
 import type { MergeCorrections } from "../protocol/files/merge-corrections";
@@ -17,7 +22,7 @@ import type { RewriteResult } from "../protocol/files/snapshot-rewriter";
 import type { TreeSummary } from "../protocol/files/tree-summary";
 import { streamSnapshot } from "../server/donor-files";
 import type { Server } from "../server/ensemble";
-import { requireProofPossible, startExactnessProof, type ExactnessProof } from "./exactness-proof";
+import { requireProofPossible, startExactnessProof } from "./exactness-proof";
 import type { Replay } from "./read-replay";
 import type { Base, ServerHistory } from "./server-history";
 
@@ -66,38 +71,41 @@ export async function writeMergedTree(mergeInput: MergeInput, options: WriteOpti
   const serverName = history.server.name;
   requireProofPossible(replay);
 
-  // An ephemeral can reveal that bytes already written are wrong: its session has ended, for example, so its parent needs a
-  // higher pzxid. The first merge then records all such corrections, and a second merge applies them.
-  const tree = await repeatMergeIfNeeded(
-    (corrections) => mergeOnce(mergeInput, corrections, options),
-    (line) => options.log(`${serverName}: ${line}`),
-  );
+  // Both passes get the same `corrections` object. The first pass fills it in, and the second pass reads it.
+  const runPass = (corrections: MergeCorrections) => writeOnePass(mergeInput, corrections, options);
+  const tree = await repeatMergeIfNeeded(runPass, (line) => options.log(`${serverName}: ${line}`));
 
   const { written, omitted, input: wholeTree } = tree;
   const matchesDigest = wholeTree.digest === changes.treeDigest;
   return { server: serverName, zxid: changes.lastZxid, timeMs, matchesDigest, written, omitted };
 }
 
-/** Streams the backup to `write`. Nothing is downloaded until `write` consumes the stream. */
-async function mergeOnce(
+async function writeOnePass(
   { history, base, replay }: MergeInput,
   corrections: MergeCorrections,
   { write, log, membership, allowsBareSnapshot = false }: WriteOptions,
 ): Promise<RewriteResult> {
   const { server, logs } = history;
-  const proof = startExactnessProof(replay, {
-    isAcceptedBareSnapshot: allowsBareSnapshot && logs.length === 0,
-  });
-  const walkMergedTree = (rewriter: Required<SnapshotVisitor>) => {
+
+  // 1. The merge. Like the next two stages, it is only set up here, and runs while `write` consumes the bytes.
+  const walkMergedTree = (visitor: SnapshotVisitor) => {
     const snapshot = openSnapshot(server, base, log);
-    return walkMergedSnapshot({ snapshot, changes: replay.changes, corrections }, withProof(rewriter, proof));
+    return walkMergedSnapshot({ snapshot, changes: replay.changes, corrections }, visitor);
   };
 
+  // 2. The proof.
+  const isAcceptedBareSnapshot = allowsBareSnapshot && logs.length === 0;
+  const proof = startExactnessProof(replay, { isAcceptedBareSnapshot });
+
+  // 3. The rewriter. It shows each znode to `observer`, and calls `check` before it appends the seal.
   const rewrite = rewriteTree(server.name, walkMergedTree, {
     endsSessions: true,
     membership,
+    observer: proof,
     check: (tree) => proof.finish(tree),
   });
+
+  // 4. The output.
   await write(rewrite.bytes);
   return rewrite.result();
 }
@@ -106,18 +114,4 @@ async function mergeOnce(
 function openSnapshot(server: Server, { snapshot }: Base, log: WriteOptions["log"]) {
   if (!snapshot) return undefined;
   return { file: snapshot.name, bytes: streamSnapshot(server, snapshot, log) };
-}
-
-/** Returns a visitor that passes everything to the rewriter, and each znode to the proof first. */
-function withProof(rewriter: Required<SnapshotVisitor>, proof: ExactnessProof): SnapshotVisitor {
-  return {
-    onSessionCount: (sessions) => rewriter.onSessionCount(sessions),
-    onSession: (id, timeoutMs) => rewriter.onSession(id, timeoutMs),
-    onAclCount: (lists) => rewriter.onAclCount(lists),
-    onAcl: (key, list, record) => rewriter.onAcl(key, list, record),
-    onNode(node) {
-      proof.onNode(node);
-      rewriter.onNode(node);
-    },
-  };
 }

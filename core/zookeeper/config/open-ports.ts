@@ -1,7 +1,6 @@
 /**
- * The ports that a server opens, and the addresses to which it binds them. Pure.
- *
- * Each port of a new ensemble has a counterpart on the old one, and must not be reachable from more places than that.
+ * Lists the ports that a server opens, from its settings alone. Each port has a *role*, such as the client port or the election
+ * port, and a *binding*, which says on which of the host's addresses the server listens.
  */
 import { isLoopbackBinding, isWildcardBinding, NO_PORT } from "./client-ports";
 import { parseMembers } from "./members";
@@ -32,7 +31,7 @@ export const ADDRESS_KEYS = {
 } as const;
 
 export type BindableRole = keyof typeof ADDRESS_KEYS;
-const BINDABLE_ROLES = Object.keys(ADDRESS_KEYS) as BindableRole[];
+export const BINDABLE_ROLES = Object.keys(ADDRESS_KEYS) as BindableRole[];
 
 export function isBindable(role: PortRole): role is BindableRole {
   return Object.hasOwn(ADDRESS_KEYS, role);
@@ -96,11 +95,10 @@ function listPeerPorts(settings: Settings): OpenPort[] {
 }
 
 /**
- * Lists each port of the ensemble once.
+ * Lists each port of an old ensemble once, as the model for the ports of a new ensemble.
  *
- * The servers may bind the same port differently. It then counts as bound to their own addresses, the middle one of the three
- * bindings: at least one server restricts the port, which rules out `all`, and at least one offers it to other hosts, which
- * rules out `loopback`.
+ * If the servers bind the same port differently, the result has the middle binding, `own`. The new servers then neither expose a
+ * port that some old server restricts, nor hide a port that some old server offers to other hosts.
  */
 export function listEnsemblePorts({ servers, version }: EnsembleSettings): OpenPort[] {
   const portsOfAllServers = [...servers.values()].flatMap((settings) => listOpenPorts(settings, version));
@@ -114,74 +112,12 @@ export function listEnsemblePorts({ servers, version }: EnsembleSettings): OpenP
   return [...merged.values()];
 }
 
-/**
- * Returns the old ports that a new port is compared with. A port that the old servers lack is compared with the port that
- * their clients use, because every port shows some of the data.
- */
-export function findCounterparts(role: PortRole, oldPorts: readonly OpenPort[]): OpenPort[] {
-  const sameRole = oldPorts.filter((open) => open.role === role);
-  if (sameRole.length > 0) return sameRole;
-  const quorumPorts = oldPorts.filter((open) => open.role === "quorum");
-  if (role === "observer" && quorumPorts.length > 0) return quorumPorts;
-  const mainClientPort = findMainClientPort(oldPorts);
-  return mainClientPort ? [mainClientPort] : [];
-}
-
-/** The plaintext port, unless other hosts can only reach the TLS port. */
-function findMainClientPort(ports: readonly OpenPort[]): OpenPort | undefined {
+/** Finds the port that clients use: the plaintext port, unless other hosts can only reach the TLS port. */
+export function findMainClientPort(ports: readonly OpenPort[]): OpenPort | undefined {
   const clientPorts = ports.filter(isClientPort);
   return clientPorts.find(({ binding }) => binding !== "loopback") ?? clientPorts[0];
 }
 
 export function isClientPort({ role }: OpenPort): boolean {
   return role === "client" || role === "TLS";
-}
-
-const LOOPBACK_ADDRESS = "127.0.0.1";
-
-/** Returns the settings that bind each new port as its counterpart is bound, whether or not the new servers open it. */
-export function selectInheritedBindings(source: EnsembleSettings): Record<string, string> {
-  const oldPorts = listEnsemblePorts(source);
-  const bindings: Record<string, string> = {};
-  for (const role of BINDABLE_ROLES) {
-    const address = chooseInheritedAddress(role, oldPorts);
-    if (address !== undefined) bindings[ADDRESS_KEYS[role]] = address;
-  }
-  return bindings;
-}
-
-/** @returns undefined if the new port gets no setting */
-function chooseInheritedAddress(role: BindableRole, oldPorts: readonly OpenPort[]): string | undefined {
-  const [old] = findCounterparts(role, oldPorts);
-  if (!old || old.binding === "all") return undefined;
-  if (old.binding === "own") return OWN_ADDRESS;
-  // The old port is bound to loopback. If it is the one that clients use, they run on the old host, and could not reach
-  // a new server on its loopback. That binding is not inherited, and the operator has to choose an address.
-  const servesClients = (role === "client" || role === "TLS") && old === findMainClientPort(oldPorts);
-  return servesClients ? undefined : LOOPBACK_ADDRESS;
-}
-
-/** Whether {@link selectInheritedBindings} can return this setting. */
-export function isInheritedBinding(key: string, value: string): boolean {
-  return isAddressKey(key) && (value === OWN_ADDRESS || value === LOOPBACK_ADDRESS);
-}
-
-/**
- * Finds a setting, such as `clientPortAddress`, that binds a client port so narrowly that this tool could not reach it in a live
- * move. While a firewall rule keeps clients out, or the port is forwarded, the tool connects at a loopback address of its own
- * (`RESERVED_ADDRESS`). Only a port that is bound to all addresses answers there.
- *
- * @returns the key of the first such setting, or undefined if there is none
- */
-export function findBoundClientKey(settings: Settings): string | undefined {
-  const anyVersion = undefined;
-  const clientPorts = listOpenPorts(settings, anyVersion).filter(isClientPort);
-  const mainPort = findMainClientPort(clientPorts);
-  const isReachable = (open: OpenPort) => {
-    if (open.binding === "all") return true;
-    // A second client port may be bound to loopback, because the tool then connects to it at 127.0.0.1.
-    return open.binding === "loopback" && open !== mainPort;
-  };
-  const unreachable = clientPorts.find((open) => !isReachable(open));
-  return unreachable && isBindable(unreachable.role) ? ADDRESS_KEYS[unreachable.role] : undefined;
 }

@@ -16,7 +16,7 @@
  * - `own`: not inherited, because it belongs to the old hosts and their installation, or only tunes their speed.
  *
  * `classifySetting` in settings.ts adds the other three:
- * - `address`: binds a port. `open-ports.ts` decides what the new servers get instead.
+ * - `address`: binds a port. `inherited-bindings.ts` decides what the new servers get instead.
  * - `ignored`: the server's release does not read it. Its value may be a secret.
  * - `unknown`: in no list, so not inherited, and named in the preview. Its value may be a secret.
  */

@@ -7,7 +7,8 @@
  */
 import { lt } from "semver";
 import { NO_PORT } from "./client-ports";
-import { isAddressKey, selectInheritedBindings } from "./open-ports";
+import { selectInheritedBindings } from "./inherited-bindings";
+import { isAddressKey } from "./open-ports";
 import { findSettingRule, type SettingKind } from "./setting-kinds";
 import { isSameValue, type EnsembleSettings, type Settings } from "./setting-values";
 

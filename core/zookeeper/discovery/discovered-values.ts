@@ -9,7 +9,7 @@ import { z } from "zod";
 import { absolutePath, port } from "../../arguments/fields";
 import { addressRecordSchema } from "../../host/address-record";
 import { tlsPortsSchema } from "../config/client-ports";
-import { isInheritedBinding } from "../config/open-ports";
+import { isInheritedBinding } from "../config/inherited-bindings";
 import { classifySetting, isInherited } from "../config/settings";
 import { supervisorSchema, type Commands } from "../config/supervisor-schema";
 import { targetProfileSchema } from "../config/target";

@@ -1,6 +1,10 @@
 /**
  * Derives `start` and `stop` commands for a server that zkServer.sh has started without a supervisor, for example from
- * a login shell or by Ambari's agent. They repeat the user, working directory and environment of the running process.
+ * a login shell or by Ambari's agent. They repeat the user, working directory and environment of the running process:
+ *
+ *     cd /opt/zookeeper && runuser -u zookeeper -- env JVMFLAGS=-Xmx2g /opt/zookeeper/bin/zkServer.sh start
+ *
+ * The words before the script are called the *prefix*. The host confirms that such commands would control this very server.
  *
  * Unlike a supervisor's commands, these contain arbitrary text from the host. They are therefore only proposed, and run
  * once the operator has them in the stack's configuration.
@@ -9,12 +13,11 @@ import { posix } from "node:path";
 import type { Host } from "../../host/contract";
 import { quoteCommand } from "../../host/quote";
 import { prefixWithUser } from "../../host/run-as";
-import { defineScript } from "../../host/script";
 import type { Listener } from "../../host/sockets";
-import { omitExpiryFlag } from "../config/expiry-flag";
 import { mergeSettings } from "../config/jvm-properties";
 import { isPathOrPortSetting, isSecretKey } from "../config/settings";
 import type { Commands } from "../config/supervisor-schema";
+import { confirmLaunchScript, inspectLaunchScript, type Launch } from "./inspect-launch";
 import type { RunningConfig } from "./running-config";
 
 /**
@@ -33,41 +36,23 @@ export async function proposeScriptCommands(
   if (!layout || user === undefined || config.container) return undefined;
 
   const launch = await host.query(inspectLaunchScript, { pid, owner: user, confDir: layout.confDir });
-  if ([...launch.variables.values()].some(isSecretKey)) return undefined;
+  if (mentionsSecret(launch)) return undefined;
 
   const directory = chooseWorkingDirectory(launch, layout, config);
-  const variables = toScriptVariables(launch.variables, layout);
-  // The server's own variables are tried first. If its Java was found on the PATH of a login shell, they do not lead to
-  // that Java, so the second attempt adds JAVA_HOME.
-  const withJavaHome = new Map([...variables, ["JAVA_HOME", posix.join(launch.java, "../..")]]);
-  for (const environment of [variables, withJavaHome]) {
-    const prefix = buildPrefix(user, environment);
-    const params = {
+  for (const variables of listEnvironmentsToTry(launch, layout)) {
+    const prefix = buildPrefix(user, variables);
+    const { pidFileNamesServer, findsSameJava, runDir } = await host.query(confirmLaunchScript, {
       pid,
       user,
       bin: layout.bin,
       directory,
       dataDir: config.directories.dataDir,
       args: prefix,
-    };
-    const { isTracked, findsSameJava, runDir } = await host.query(confirmLaunchScript, params);
-    if (isTracked && findsSameJava) return buildCommands(layout, { user, directory, prefix, runDir });
+    });
+    if (pidFileNamesServer && findsSameJava)
+      return buildCommands(layout, { user, directory, prefix, runDir });
   }
   return undefined;
-}
-
-/**
- * The commands normally run in the server's own working directory. After `sudo zkServer.sh start`, that is somebody's
- * home, from which root would load classes. They then run in / instead, unless the server depends on that directory.
- */
-function chooseWorkingDirectory(
-  { directory, isDirectoryUntrusted }: { readonly directory: string; readonly isDirectoryUntrusted: boolean },
-  { bin }: Layout,
-  config: RunningConfig,
-): string {
-  if (!isDirectoryUntrusted) return directory;
-  const isInRelease = `${directory}/`.startsWith(`${posix.dirname(bin)}/`);
-  return isInRelease || hasRelativePaths(config) ? directory : "/";
 }
 
 /** Where the release that runs a server has its scripts and its configuration. */
@@ -88,6 +73,47 @@ function findLayout({ args }: Listener, { path: configPath }: RunningConfig): La
   if (bin === undefined || configPath === undefined) return undefined;
   const confDir = paths.find((path) => path === posix.dirname(configPath)) ?? `${bin}/../conf`;
   return { bin, confDir, configPath };
+}
+
+/** Whether the value of a variable contains the name of a secret setting, as in `JVMFLAGS=-Dzookeeper.ssl.keyStore.password=…`. */
+function mentionsSecret({ variables }: Launch): boolean {
+  return [...variables.values()].some(isSecretKey);
+}
+
+/**
+ * The commands normally run in the server's own working directory. But suppose that somebody has run `sudo zkServer.sh start` in
+ * their home. The class path includes the working directory, so root would load classes that this user can replace. The commands
+ * then run in / instead, unless the server may need that directory.
+ */
+function chooseWorkingDirectory(
+  { directory, isDirectoryUntrusted }: Launch,
+  { bin }: Layout,
+  config: RunningConfig,
+): string {
+  if (!isDirectoryUntrusted) return directory;
+  const isInRelease = `${directory}/`.startsWith(`${posix.dirname(bin)}/`);
+  const mayNeedDirectory = isInRelease || hasRelativePaths(config);
+  return mayNeedDirectory ? directory : "/";
+}
+
+/** Whether the server finds its configuration, its data or its credentials only in its present working directory. */
+function hasRelativePaths(config: RunningConfig): boolean {
+  const paths = [...mergeSettings(config)]
+    .filter(([key]) => isPathOrPortSetting(key) || /^(data(Log)?Dir|dynamicConfigFile)$/.test(key))
+    .map(([, value]) => value);
+  const isAbsolutePathOrPort = (value: string) => /^(\/|\d+$)/.test(value);
+  return ![config.path ?? "", ...paths].every(isAbsolutePathOrPort);
+}
+
+/**
+ * The server's own variables are tried first. If its Java was found on the PATH of a login shell, they do not lead to that Java, so
+ * the second attempt adds JAVA_HOME.
+ */
+function listEnvironmentsToTry(launch: Launch, layout: Layout): ReadonlyMap<string, string>[] {
+  const variables = toScriptVariables(launch.variables, layout);
+  // The executable is JAVA_HOME/bin/java.
+  const javaHome = posix.join(launch.java, "../..");
+  return [variables, new Map([...variables, ["JAVA_HOME", javaHome]])];
 }
 
 /** Derives the variables that zkServer.sh needs from those that it has passed on to the server. */
@@ -131,48 +157,3 @@ function buildCommands(
   if (!runDir || user === "root") return { start, stop };
   return { start: `${quoteCommand(["install", "-d", "-o", user, runDir])} && ${start}`, stop };
 }
-
-/** Whether the server finds its configuration, its data or its credentials only in its present working directory. */
-function hasRelativePaths(config: RunningConfig): boolean {
-  const paths = [...mergeSettings(config)]
-    .filter(([key]) => isPathOrPortSetting(key) || /^(data(Log)?Dir|dynamicConfigFile)$/.test(key))
-    .map(([, value]) => value);
-  const isAbsolutePathOrPort = (value: string) => /^(\/|\d+$)/.test(value);
-  return ![config.path ?? "", ...paths].every(isAbsolutePathOrPort);
-}
-
-export const inspectLaunchScript = defineScript<{ pid: number; owner: string; confDir: string }>(
-  __dirname,
-  "scripts/inspect-launch.sh",
-  { isShared: true },
-).returning((output) => ({
-  directory: output.first("directory") ?? "/",
-  isDirectoryUntrusted: output.has("untrustedDirectory"),
-  java: output.first("java") ?? "",
-  variables: parseVariables(output.all("variable")),
-}));
-
-/** Parses `NAME=VALUE` lines, without the JVM flag that a live move adds. */
-function parseVariables(lines: readonly string[]): Map<string, string> {
-  const variables = new Map<string, string>();
-  for (const line of lines) {
-    const assignment = line.startsWith("_JAVA_OPTIONS=") ? omitExpiryFlag(line) : line;
-    if (assignment === "_JAVA_OPTIONS=") continue;
-    const equals = assignment.indexOf("=");
-    variables.set(assignment.slice(0, equals), assignment.slice(equals + 1));
-  }
-  return variables;
-}
-
-const confirmLaunchScript = defineScript<{
-  pid: number;
-  user: string;
-  bin: string;
-  directory: string;
-  dataDir: string;
-  args: readonly string[];
-}>(__dirname, "scripts/confirm-launch.sh", { isShared: true }).returning((output) => ({
-  isTracked: output.has("tracked"),
-  findsSameJava: output.has("sameJava"),
-  runDir: output.first("runDir"),
-}));

@@ -15,16 +15,17 @@
 #   pidFile    the pid file, which is empty by default
 #   agent      the path of each agent in the JVM's flags
 print_zkserver_env() (
-  bin_dir=$1 PATH=$PATH:/usr/sbin:/sbin
+  bin_dir=$1
   shift
+  # From here on, "$@" is PREFIX. It may need runuser, which is in an sbin directory.
+  PATH=$PATH:/usr/sbin:/sbin
   zkenv=$(find_zkenv "$bin_dir") || exit 0
-  prefix_uid=$(timeout 20 "$@" id -u < /dev/null) || exit 0
-  if [ "$prefix_uid" = 0 ]; then
+  uid_after_prefix=$(timeout 20 "$@" id -u < /dev/null) || exit 0
+
+  # If PREFIX leaves us root although zkEnv.sh has risks, extend PREFIX so that a harmless user sources the file.
+  if [ "$uid_after_prefix" = 0 ]; then
     reader=$(choose_reader "$bin_dir" "$@")
-    if [ "$reader" != root ]; then
-      source_zkenv "$zkenv" "$bin_dir" "$@" runuser -u "$reader" --
-      exit 0
-    fi
+    if [ "$reader" != root ]; then set -- "$@" runuser -u "$reader" --; fi
   fi
   source_zkenv "$zkenv" "$bin_dir" "$@"
 )
@@ -48,8 +49,10 @@ find_zkenv() (
 choose_reader() (
   bin_dir=$1
   shift
-  # For each user that it considers, choose_user calls `print_zkenv_risks USER BIN_DIR CONF_DIR`.
-  choose_user print_zkenv_risks "$bin_dir" "$("$@" printenv ZOOCFGDIR < /dev/null)"
+  # PREFIX may set ZOOCFGDIR, so the variable is read through it. printenv fails if the variable is not set.
+  conf_dir=$("$@" printenv ZOOCFGDIR < /dev/null) || :
+  # choose_user (host/trusted-path.sh) makes that choice. For each candidate USER, it calls `print_zkenv_risks USER BIN_DIR CONF_DIR`.
+  choose_user print_zkenv_risks "$bin_dir" "$conf_dir"
 )
 
 # print_zkenv_risks USER BIN_DIR CONF_DIR

@@ -10,8 +10,18 @@
  * The probe is `srvr` rather than a session, because opening a session is a transaction. That transaction would change
  * the zxid that proves an ensemble unused, and a live move would take it for a client's write on its copy.
  *
- * In this file, a server *serves* if it answers as a member of a quorum, which `hasLeader` tests. A `quick` query waits 2 s for
- * the answer instead of 10 s.
+ * A server *serves* if it answers as a member of a quorum. It is *open* if clients can use it, which is decided as follows:
+ *
+ * | its own host says | the other hosts find                        | result                                                     |
+ * | ----------------- | ------------------------------------------- | ---------------------------------------------------------- |
+ * | (unreachable)     | anything                                    | open if any of them finds it serving                       |
+ * | not serving       | the first of them finds it serving          | open, as it has just begun to, unless that may be a proxy  |
+ * | not serving       | anything else                               | closed                                                     |
+ * | serving           | one of them finds it serving                | open                                                       |
+ * | serving           | none does, and one of them is kept out      | closed                                                     |
+ * | serving           | none of them can try                        | open if its host is known to lack our firewall rule        |
+ *
+ * A `quick` query waits 2 s for the answer instead of 10 s.
  */
 import { ask, RETHROW_FAILED } from "../../engine/ask";
 import { DialFailed, type Host } from "../../host/contract";
@@ -21,15 +31,14 @@ import { askStatus, type Server, type ServerStatus } from "../server/ensemble";
 import { mayBeForwarded } from "../server/forwarding-rules";
 import { isPortClosed } from "../server/port-rule";
 
-/** If the server is open, `answer` is what another host has received, where one could ask. Otherwise it is the own host's. */
+/** A server's status, with whether clients can reach it. `answer` is the one that has shown it open, or else its own host's. */
 export interface ClientAccess extends ServerStatus {
   /** Whether the server serves, and answers at its client address. */
   readonly isOpen: boolean;
-  /**
-   * Names of the hosts that could not connect to the client address although the server serves. If no other host could try, and
-   * our firewall rule may be in place, this has the name of the server itself.
-   */
+  /** Names of the hosts that could not connect to the client address although the server serves. */
   readonly blockedFrom: readonly string[];
+  /** Set if the server serves, no other host could try to connect, and our firewall rule may be in place. */
+  readonly mayBeClosedByRule?: boolean;
 }
 
 /** What another host has found at the server's client address. */
@@ -54,14 +63,21 @@ export async function observeClientAccess(
     observeServer(server),
     firstHost ? probeFrom(firstHost, server, { quick: true }) : undefined,
   ]);
+  const ownView = classifyOwnView(ownStatus);
+  // The shortcut for a healthy server.
   if (firstProbe?.outcome === "serving") {
-    const mayAnswerBeForwarded = await mayOtherEnsembleAnswer(ownStatus);
-    if (!mayAnswerBeForwarded) return toOpenAccess(ownStatus, firstProbe.answer);
+    const mayBeProxy = ownView === "not serving" && (await mayForwardClientPort(server));
+    if (!mayBeProxy) return toOpenAccess(ownStatus, firstProbe.answer);
   }
 
-  if (!isOwnHostReachable(ownStatus)) return judgeServerOfUnreachableHost(ownStatus, otherHosts);
-  if (!hasLeader(ownStatus)) return toClosedAccess(ownStatus);
-  return judgeServingServer(ownStatus, otherHosts);
+  switch (ownView) {
+    case "host unreachable":
+      return judgeServerOfUnreachableHost(ownStatus, otherHosts);
+    case "not serving":
+      return toClosedAccess(ownStatus);
+    case "serving":
+      return judgeServingServer(ownStatus, otherHosts);
+  }
 }
 
 /**
@@ -78,15 +94,14 @@ export async function observeServer(server: Server): Promise<ServerStatus> {
   return askStatus(server);
 }
 
-function isOwnHostReachable(ownStatus: ServerStatus): boolean {
-  return ownStatus.answer !== undefined;
+function classifyOwnView(ownStatus: ServerStatus): "host unreachable" | "not serving" | "serving" {
+  if (ownStatus.answer === undefined) return "host unreachable";
+  return hasLeader(ownStatus) ? "serving" : "not serving";
 }
 
-/** Whether the server's host says that the server does not serve, and may be forwarding the client port. */
-async function mayOtherEnsembleAnswer(ownStatus: ServerStatus): Promise<boolean> {
-  const { ensemble, endpoint } = ownStatus.server;
-  const isKnownNotToServe = isOwnHostReachable(ownStatus) && !hasLeader(ownStatus);
-  if (!ensemble.mayForward || !isKnownNotToServe) return false;
+/** Whether an answer at the server's client address may really come from the other ensemble. */
+async function mayForwardClientPort({ ensemble, endpoint }: Server): Promise<boolean> {
+  if (!ensemble.mayForward) return false;
   return mayBeForwarded(endpoint);
 }
 
@@ -115,7 +130,7 @@ async function judgeServingServer(
 
   // No other host could try, so our firewall rule on the server's own host decides.
   if (await isKnownToHaveNoRule(server)) return toOpenAccess(ownStatus, ownStatus.answer);
-  return toClosedAccess(ownStatus, [server.name]);
+  return { ...toClosedAccess(ownStatus), mayBeClosedByRule: true };
 }
 
 async function isKnownToHaveNoRule(server: Server): Promise<boolean> {

@@ -6,11 +6,11 @@
  * If a connection has come through a forwarding proxy, the client's connection to that proxy is matched instead.
  */
 import { ask, assumeIfUnknown, type Answer } from "../../engine/ask";
+import { groupBy } from "../../engine/group-by";
 import { isLoopback, readOwnAddresses } from "../../host/addresses";
-import type { Host, HostsByName } from "../../host/contract";
+import type { Host } from "../../host/contract";
 import { findConnectedPrograms, type Program } from "../../host/programs";
 import type { SocketAddress } from "../../host/sockets";
-import type { EnsemblePair } from "../server/ensemble";
 
 /** A client's connection as its server sees it. */
 export interface ServerConnection {
@@ -24,7 +24,7 @@ export interface ServerConnection {
   readonly forwarded?: ServerConnection;
 }
 
-type ClientProcess = Program & { readonly host: string };
+export type ClientProcess = Program & { readonly host: string };
 
 /** What the scan of the clients' hosts has found out about a connection. */
 export interface ClientIdentity {
@@ -68,118 +68,103 @@ export function matchConnectionsToProcesses<Connection extends ServerConnection>
   connections: readonly Connection[],
   scans: readonly HostScan[],
 ): (Connection & ClientIdentity)[] {
-  const matched = matchSockets(connections, scans.flatMap(listSockets));
-  return connections.map((connection) => ({
-    ...connection,
-    program: matched.get(connection)?.program,
-    dialled: matched.get(connection)?.serverEnd.address,
-    origin: scans.find((scan) => isFromHost(getFirstLeg(connection), scan))?.host,
-  }));
-}
-
-/**
- * Selects the connections of one consumer (a declared service that uses ZooKeeper) on one of its hosts. A connection
- * whose process is unknown is never selected.
- */
-export function selectConsumerClients<Client extends ClientIdentity>(
-  hosts: HostsByName,
-  { host, selectOwn }: ConsumerHost,
-  clients: readonly Client[],
-): (Client & { readonly program: ClientProcess })[] {
-  // Compare hosts by address, because one machine may be declared under two names: a server's and a consumer's.
-  const { address } = hosts.host(host);
-  const programsOnHost = clients
-    .map(({ program }) => program)
-    .filter((program) => program !== undefined)
-    .filter((program) => hosts.host(program.host).address === address);
-  const consumerPrograms = new Set(selectOwn(programsOnHost));
-  return clients.filter(
-    (client): client is Client & { readonly program: ClientProcess } =>
-      client.program !== undefined && consumerPrograms.has(client.program),
-  );
-}
-
-/** One host of one consumer. */
-export interface ConsumerHost {
-  readonly consumer: string;
-  readonly host: string;
-  /** Whether the program must not be disconnected while it runs. @default false */
-  readonly stopDuringPause?: boolean;
-  /** Picks the consumer's own processes from those of the host that are connected to the ensemble. */
-  readonly selectOwn: (programs: readonly Program[]) => readonly Program[];
-  /** Asks the consumer for its sessions with `from`. Set only for a program that never resumes a session. */
-  readonly listSessions?: (hosts: HostsByName, sides: EnsemblePair) => Promise<readonly bigint[]>;
-}
-
-/** Pairs connections with the clients' sockets: first those whose addresses all agree, and then the rest, allowing for NAT. */
-function matchSockets<Connection extends ServerConnection>(
-  connections: readonly Connection[],
-  sockets: readonly ClientSocket[],
-): Map<Connection, ClientSocket> {
-  const bySourcePort = new Map<number, Connection[]>();
-  for (const connection of connections) {
-    const { port } = getFirstLeg(connection).peer;
-    bySourcePort.set(port, [...(bySourcePort.get(port) ?? []), connection]);
-  }
-
-  const matched = new Map<Connection, ClientSocket>();
-  const unmatched = new Set(sockets);
-  for (const isMatch of [matchesExactly, matchesAllowingForNat]) {
-    for (const socket of unmatched) {
-      const samePort = bySourcePort.get(socket.clientEnd.port) ?? [];
-      const [connection, ...rivals] = samePort.filter(
-        (candidate) => !matched.has(candidate) && isMatch(getFirstLeg(candidate), socket),
-      );
-      if (!connection || rivals.length > 0) continue;
-      matched.set(connection, socket);
-      unmatched.delete(socket);
-    }
-  }
-  return matched;
-}
-
-/** A client's connection as its own host sees it. */
-interface ClientSocket {
-  readonly clientEnd: SocketAddress;
-  readonly serverEnd: SocketAddress;
-  readonly program: ClientProcess;
-  readonly scan: HostScan;
-}
-
-function listSockets(scan: HostScan): ClientSocket[] {
-  return assumeIfUnknown(scan.programs, []).flatMap((scanned) => {
-    const program = { ...scanned, host: scan.host };
-    return scanned.connections.map(({ own, peer }) => ({ clientEnd: own, serverEnd: peer, program, scan }));
+  const serverViews = connections.map(toServerView);
+  const clientViews = scans.flatMap(listClientViews);
+  const matches = matchViews(serverViews, clientViews);
+  return serverViews.map((seenByServer) => {
+    const seenByClient = matches.get(seenByServer);
+    return {
+      ...seenByServer.connection,
+      program: seenByClient?.program,
+      dialled: seenByClient?.serverEnd.address,
+      origin: scans.find((scan) => isFromHost(seenByServer, scan))?.host,
+    };
   });
 }
 
-/** Returns the connection that the client has opened itself: the one to the proxy, if it is forwarded. */
-function getFirstLeg(connection: ServerConnection): ServerConnection {
-  return connection.forwarded ?? connection;
+/** The two ends of a connection, as the server or proxy that has accepted it sees them. */
+interface ServerView<Connection = ServerConnection> {
+  readonly connection: Connection;
+  /** Name of the host that has accepted the connection. */
+  readonly serverHost: string;
+  readonly clientEnd: SocketAddress;
+  readonly serverEnd: ServerConnection["own"];
 }
 
-/** A loopback address belongs to every host, so a connection from one has come from the server's own host. */
-function isFromHost({ peer, server }: ServerConnection, { host, addresses }: HostScan): boolean {
-  return isLoopback(peer.address) ? server === host : addresses.has(peer.address);
+/** The two ends of a connection, as the client's host sees them. */
+interface ClientView {
+  readonly program: ClientProcess;
+  readonly scan: HostScan;
+  readonly clientEnd: SocketAddress;
+  readonly serverEnd: SocketAddress;
 }
 
-/** Whether the server and the client's host also see the same address at each end. */
-function matchesExactly(connection: ServerConnection, socket: ClientSocket): boolean {
-  const { own: serverEnd, peer: clientEnd } = connection;
+function toServerView<Connection extends ServerConnection>(connection: Connection): ServerView<Connection> {
+  // The client's host knows only the connection that the client has opened itself, which may be that to a proxy.
+  const { server, own, peer } = connection.forwarded ?? connection;
+  return { connection, serverHost: server, clientEnd: peer, serverEnd: own };
+}
+
+function listClientViews(scan: HostScan): ClientView[] {
+  return assumeIfUnknown(scan.programs, []).flatMap((scanned) => {
+    const program = { ...scanned, host: scan.host };
+    return scanned.connections.map(({ own, peer }) => ({ program, scan, clientEnd: own, serverEnd: peer }));
+  });
+}
+
+/** Pairs the views whose addresses all agree, and then the remaining ones, allowing for NAT. */
+function matchViews(
+  serverViews: readonly ServerView[],
+  clientViews: readonly ClientView[],
+): Map<ServerView, ClientView> {
+  const exactMatches = matchUniquely(serverViews, clientViews, matchesExactly);
+  const matchedClientViews = new Set(exactMatches.values());
+  const natMatches = matchUniquely(
+    serverViews.filter((view) => !exactMatches.has(view)),
+    clientViews.filter((view) => !matchedClientViews.has(view)),
+    matchesAllowingForNat,
+  );
+  return new Map([...exactMatches, ...natMatches]);
+}
+
+/** Gives each client view the server view that has the same source port and passes `isMatch`, if exactly one such view is left. */
+function matchUniquely(
+  serverViews: readonly ServerView[],
+  clientViews: readonly ClientView[],
+  isMatch: (seenByServer: ServerView, seenByClient: ClientView) => boolean,
+): Map<ServerView, ClientView> {
+  const groups = groupBy(serverViews, ({ clientEnd }) => clientEnd.port);
+  const bySourcePort = new Map(groups.map((views) => [views[0].clientEnd.port, views]));
+  const matches = new Map<ServerView, ClientView>();
+  for (const seenByClient of clientViews) {
+    const samePort = bySourcePort.get(seenByClient.clientEnd.port) ?? [];
+    const [match, ...rivals] = samePort.filter((view) => !matches.has(view) && isMatch(view, seenByClient));
+    if (match && rivals.length === 0) matches.set(match, seenByClient);
+  }
+  return matches;
+}
+
+function matchesExactly(seenByServer: ServerView, seenByClient: ClientView): boolean {
   return (
-    matchesAllowingForNat(connection, socket) &&
-    socket.clientEnd.address === clientEnd.address &&
-    socket.serverEnd.address === serverEnd.address
+    matchesAllowingForNat(seenByServer, seenByClient) &&
+    seenByServer.clientEnd.address === seenByClient.clientEnd.address &&
+    seenByServer.serverEnd.address === seenByClient.serverEnd.address
   );
 }
 
 /**
  * Either end may be in a container, whose address the other end never sees. It is therefore enough that the server's port
- * agrees, and that the server sees the address of either the socket or its host. The caller has compared the source ports.
+ * agrees, and that the server sees the address of either the client's socket or the client's host.
  */
-function matchesAllowingForNat(connection: ServerConnection, socket: ClientSocket): boolean {
-  const { own: serverEnd, peer: clientEnd } = connection;
-  if (serverEnd.port !== undefined && serverEnd.port !== socket.serverEnd.port) return false;
-  if (isFromHost(connection, socket.scan)) return true;
-  return !isLoopback(clientEnd.address) && socket.clientEnd.address === clientEnd.address;
+function matchesAllowingForNat(seenByServer: ServerView, seenByClient: ClientView): boolean {
+  const serverPort = seenByServer.serverEnd.port;
+  if (serverPort !== undefined && serverPort !== seenByClient.serverEnd.port) return false;
+  if (isFromHost(seenByServer, seenByClient.scan)) return true;
+  const sourceAddress = seenByServer.clientEnd.address;
+  return !isLoopback(sourceAddress) && sourceAddress === seenByClient.clientEnd.address;
+}
+
+/** A loopback address belongs to every host, so a connection from one has come from the server's own host. */
+function isFromHost({ clientEnd, serverHost }: ServerView, { host, addresses }: HostScan): boolean {
+  return isLoopback(clientEnd.address) ? serverHost === host : addresses.has(clientEnd.address);
 }

@@ -20,8 +20,8 @@ import {
   type HostScan,
   type ServerConnection,
 } from "./client-processes";
-import { traceForwardedConnections } from "./forwarded-clients";
 import type { EnsembleFacts } from "./observe";
+import { traceForwardedConnections } from "./proxy-connections";
 import {
   listServerConnections,
   readSockets,

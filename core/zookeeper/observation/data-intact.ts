@@ -12,19 +12,20 @@
  * | 3. A member that is out of the quorum has later data        | voters' files              | a member does not serve  |
  *
  * The zxid cannot reveal the second loss, because every election raises it, so an emptied ensemble soon passes the baseline.
+ * The names of the files can: a move leaves a server with nothing older than the seed, so a voter that has an older file, such as
+ * snapshot.0, or that has no snapshot, has restarted empty (`lineage.ts`).
  */
 import { askEach, assumeIfUnknown } from "../../engine/ask";
-import type { Loss } from "../../engine/consent";
-import { defineProblem, type Problem } from "../../engine/errors";
-import { advise, UP_WITH_REFRESH } from "../../engine/remedy";
+import type { Problem } from "../../engine/errors";
 import { reportUnknown } from "../../engine/unknown-answers";
 import { formatZxid } from "../protocol/files/file-name";
 import { findHighestZxid, hasLeader, type SrvrAnswer } from "../protocol/srvr";
-import { listServerFiles, listVersionDirs } from "../server/data/data-directory";
-import { formatServers, type Ensemble, type ServerStatus } from "../server/ensemble";
+import { listServerFiles } from "../server/data/data-directory";
+import type { Ensemble, ServerStatus } from "../server/ensemble";
 import { servesOtherTree, type DataBaseline, type VoterFiles } from "../server/lineage";
 import { toMemberData, type MemberData } from "../server/member-data";
 import { checkNoMemberAheadOfLeader } from "../server/start-checks";
+import { writesMissingProblem } from "./missing-writes";
 
 interface DataVerdict {
   /** The proven losses. */
@@ -56,17 +57,19 @@ export async function checkDataIntact(
   if (!hasSeed && doAllServe) return { losses: [] };
   const voterStatuses = statuses.filter(({ server }) => !server.observer);
   const answers = await askEach(voterStatuses, observeVoter);
-  const voters = answers.map(([, voter]) => assumeIfUnknown(voter, undefined));
+  const voters = answers.map(([, voter]) => assumeIfUnknown(voter, NOT_READ));
 
   // Loss 2.
   if (servesOtherTree(voters, ensemble.quorum, baseline))
     return { losses: [writesMissingProblem(ensemble, serving, "a tree that began empty after the move")] };
-  const unobserved = doReadVotersVouchForData(voters, baseline)
-    ? []
-    : reportUnknown(answers, "its data files");
+
+  // Voters whose files could not be listed are reported only if they may change that conclusion.
+  const unobserved = mayUnreadVotersHideLoss(voters, baseline)
+    ? reportUnknown(answers, "its data files")
+    : [];
 
   // Loss 3.
-  return { losses: await checkNoMemberAhead(ensemble, voters), unobserved };
+  return { losses: await findMemberWithLaterData(ensemble, voters), unobserved };
 }
 
 /** A voter's snapshots and logs, with its answer to `srvr`. */
@@ -75,37 +78,42 @@ interface ObservedVoter extends VoterFiles {
   readonly answer: SrvrAnswer;
 }
 
-/** One item for each voter of the ensemble, which is undefined if the voter's files were not read. */
-type Voters = readonly (ObservedVoter | undefined)[];
+/** Stands for a voter whose files are unknown or say nothing. Such a voter still counts towards the size of the ensemble. */
+const NOT_READ = undefined;
+type Voter = ObservedVoter | typeof NOT_READ;
 
-/** @returns undefined if the host is unreachable, or if the server is disabled, whose files are left from an earlier move */
-async function observeVoter({ name, server, answer }: ServerStatus): Promise<ObservedVoter | undefined> {
-  if (!answer) return undefined;
-  if (!hasLeader({ answer }) && (await server.isDisabled())) return undefined;
+async function observeVoter({ name, server, answer }: ServerStatus): Promise<Voter> {
+  const isHostUnreachable = answer === undefined;
+  if (isHostUnreachable) return NOT_READ;
+  // The files of a disabled server are left from an earlier move.
+  if (!hasLeader({ answer }) && (await server.isDisabled())) return NOT_READ;
   const files = await listServerFiles(server.host, server.ensemble);
   return { name, answer, ...files, nodeCount: answer.kind === "serving" ? answer.nodeCount : undefined };
 }
 
 /**
- * A voter whose files cannot be read is tolerated as long as the other voters speak for the data. They do not if none was read.
- * Nor do they if all of them have restarted empty and serve a new tree: they are too few to prove loss 2, but the unread voters
- * may complete that quorum.
+ * Loss 2 may be hidden in two cases:
+ * - No voter's files were read.
+ * - All voters that were read have restarted empty and serve a new tree. They are fewer than a quorum, but the unread voters may
+ *   have restarted empty too.
  */
-function doReadVotersVouchForData(voters: Voters, baseline: DataBaseline): boolean {
-  const readCount = voters.filter((voter) => voter !== undefined).length;
-  if (readCount === 0) return false;
-  // The second argument is the number of voters that must have restarted empty.
-  const haveAllRestartedEmpty = servesOtherTree(voters, readCount, baseline);
-  return !haveAllRestartedEmpty;
+function mayUnreadVotersHideLoss(voters: readonly Voter[], baseline: DataBaseline): boolean {
+  const readCount = voters.filter((voter) => voter !== NOT_READ).length;
+  if (readCount === 0) return true;
+  // This repeats the test for loss 2, as if the voters that were read made up a quorum.
+  const assumedQuorum = readCount;
+  return servesOtherTree(voters, assumedQuorum, baseline);
 }
 
 /**
+ * Reports a member whose files end with a later zxid than the ensemble serves.
+ *
  * The serving members gave their zxids before the files were read. A member that was joining meanwhile can have newer files
  * without any loss. So a problem is reported only if it persists after the serving members have been asked again.
  */
-async function checkNoMemberAhead(ensemble: Ensemble, voters: Voters): Promise<Problem[]> {
+async function findMemberWithLaterData(ensemble: Ensemble, voters: readonly Voter[]): Promise<Problem[]> {
   const members = voters
-    .filter((voter) => voter !== undefined)
+    .filter((voter) => voter !== NOT_READ)
     .map((voter) => toMemberData(voter.name, voter));
   if (checkNoMemberAheadOfLeader(ensemble, members).length === 0) return [];
 
@@ -118,43 +126,4 @@ async function checkNoMemberAhead(ensemble: Ensemble, voters: Voters): Promise<P
 function updateServingZxid(member: MemberData, latestZxid: bigint | undefined): MemberData {
   if (member.servingZxid === undefined || latestZxid === undefined) return member;
   return { ...member, servingZxid: latestZxid };
-}
-
-/** The problem of the losses 1 and 2. */
-const writesMissingProblem = defineProblem(
-  "acknowledged-writes-missing",
-  (ensemble: Ensemble, serving: readonly ServerStatus[], found: string) => ({
-    where: formatServers({ servers: serving }),
-    message: `the ${ensemble.side} is serving ${found}.`,
-    ...advise`These servers have lost data. Stop ZooKeeper on them, rename ${listVersionDirs(ensemble).join(" and ")}
-      there, and restore their files if you can. Then run ${UP_WITH_REFRESH}, which says what the surviving copies hold.`,
-  }),
-);
-
-/** Whether the problem reports loss 1 or 2. The operator can consent to these losses, but not to loss 3. */
-export function areWritesMissing(problem: Problem): boolean {
-  return writesMissingProblem.matches(problem);
-}
-
-/**
- * Describes loss 1 or 2 for the operator's consent, after which a new baseline is recorded. All fields but `outcome` are hashed
- * into the consent's token, so the token is valid only for this side, this move and this baseline.
- *
- * @param lastMoveId the id of the last finished move, if there is one
- */
-export function describeMissingWrites(
-  { side }: Ensemble,
-  baseline: DataBaseline,
-  lastMoveId: string | undefined,
-): Loss {
-  return {
-    kind: "missing-writes",
-    continues: side,
-    run: lastMoveId,
-    hosts: [],
-    zxid: baseline.zxid,
-    evidence: baseline.seed?.zxid.toString(),
-    // The operator reads: "The target would continue with what it serves now, and …".
-    outcome: "with what it serves now, and the missing writes would no longer be reported",
-  };
 }

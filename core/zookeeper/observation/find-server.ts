@@ -1,7 +1,15 @@
-/** Finds the ZooKeeper server that runs on one host, with its configuration and its supervisor. `discover.ts` combines the hosts. */
+/**
+ * Finds the ZooKeeper server that runs on one host, with its configuration and its supervisor. `discover.ts` combines the hosts.
+ *
+ * 1. List the processes that may be servers, and read the configuration of each.
+ * 2. Choose the server that the arguments mean (`choose-server.ts`).
+ * 3. Find its supervisor. If it has none, propose commands that start and stop it.
+ *
+ * `prefetch` only saves round trips: it starts a read early, and a later identical read gets the same result.
+ */
 import { ask, assumeIfUnknown } from "../../engine/ask";
 import { getKnownValue, knownFact, tryObserve } from "../../engine/fact";
-import { groupBy } from "../../engine/group-by";
+import { uniqueBy } from "../../engine/group-by";
 import { prefetch } from "../../engine/observation";
 import type { Host } from "../../host/contract";
 import { findListeners, type Listener } from "../../host/sockets";
@@ -9,16 +17,13 @@ import { DEFAULT_CLIENT_PORT, getWrittenCommand, type WrittenExisting } from "..
 import { listClientPorts, parseClientPorts, type ClientPorts } from "../config/client-ports";
 import type { Supervisor } from "../config/supervisor-schema";
 import type { Unsupervised } from "../discovery/discovered-values";
+import type { ConfiguredDirectories } from "../discovery/inspect-process";
 import { proposeScriptCommands } from "../discovery/launch-script";
-import {
-  canBeZooKeeper,
-  findAllServerProcesses,
-  isSameServer,
-  type ServerCandidate,
-} from "../discovery/process";
-import { readRunningConfig, trimTrailingSlash, type RunningConfig } from "../discovery/running-config";
+import { canBeZooKeeper, findAllServerProcesses, type ServerCandidate } from "../discovery/process";
+import { readRunningConfig, type RunningConfig } from "../discovery/running-config";
 import { findSupervision } from "../discovery/supervisor";
 import { readMyid } from "../server/disable";
+import { chooseServerByHints } from "./choose-server";
 
 /** Arguments that select one server if a host runs several, and the commands that need not be discovered. */
 export type DiscoveryHints = Pick<
@@ -49,16 +54,17 @@ export interface RunningServer extends ClientPorts {
  * @throws HostUnreachable
  */
 export async function findServer(host: Host, hints: DiscoveryHints): Promise<RunningServer | undefined> {
-  const running = await tryObserve("its servers", listRunningServers(host, hints).then(knownFact));
-  const server = chooseServerByHints(getKnownValue(running) ?? [], hints);
+  const server = chooseServerByHints(await tryListRunningServers(host, hints), hints);
   if (!server) return undefined;
+
   const { supervisor, obstacle } = await findSupervision(host, server.process);
   if (supervisor.state === "known") return { ...server, supervisor: supervisor.value };
   if (hasWrittenCommands(hints, host.name)) return server;
-  // Commands that call zkServer.sh are proposed only if there is certainly no supervisor, because they would bypass
-  // one.
-  if (obstacle !== undefined || supervisor.state === "unknown")
-    return { ...server, unsupervised: { obstacle } };
+  // Commands that call zkServer.sh would bypass a supervisor, so they are proposed only if there is certainly none.
+  const mayHaveSupervisor = obstacle !== undefined || supervisor.state === "unknown";
+  if (mayHaveSupervisor) return { ...server, unsupervised: { obstacle } };
+
+  // A proposal is only a convenience, so any failure of the host merely leaves it out.
   const proposal = await ask(proposeScriptCommands(host, server.process, server.config));
   return { ...server, unsupervised: { proposal: assumeIfUnknown(proposal, undefined) } };
 }
@@ -68,15 +74,23 @@ export function hasWrittenCommands({ start, stop }: DiscoveryHints, host: string
   return Boolean(getWrittenCommand(start, host) && getWrittenCommand(stop, host));
 }
 
+/** Returns no servers if a command fails on the host. @throws HostUnreachable */
+async function tryListRunningServers(host: Host, hints: DiscoveryHints): Promise<RunningServer[]> {
+  const servers = await tryObserve("its servers", listRunningServers(host, hints).then(knownFact));
+  return getKnownValue(servers) ?? [];
+}
+
 async function listRunningServers(
   host: Host,
   { clientPort: port, dataDir, dataLogDir }: DiscoveryHints,
 ): Promise<RunningServer[]> {
-  const expected = dataDir === undefined ? undefined : { dataDir, dataLogDir: dataLogDir ?? dataDir };
-  if (expected) prefetch(() => readMyid(host, expected.dataDir));
+  // If the hints name the directories, the reads that depend on them can begin before the server's zoo.cfg has confirmed them.
+  const hintedDirectories =
+    dataDir === undefined ? undefined : { dataDir, dataLogDir: dataLogDir ?? dataDir };
+  if (hintedDirectories) prefetch(() => readMyid(host, hintedDirectories.dataDir));
   const candidates = await listListeningCandidates(host, port);
   const inspected = await Promise.all(
-    candidates.map((candidate) => inspectCandidate(host, candidate, expected)),
+    candidates.map((candidate) => inspectCandidate(host, candidate, hintedDirectories)),
   );
   const servers = inspected.filter((server) => server !== undefined);
   return servers.filter((server) => !isShadowedByHostServer(server, servers));
@@ -86,10 +100,11 @@ async function listRunningServers(
 async function inspectCandidate(
   host: Host,
   { ports: listeningPorts, ...process }: ServerCandidate,
-  expected: RunningConfig["directories"] | undefined,
+  hintedDirectories: ConfiguredDirectories | undefined,
 ): Promise<RunningServer | undefined> {
+  // `findServer` will need this if it chooses the candidate.
   prefetch(() => findSupervision(host, process));
-  const config = getKnownValue(await readRunningConfig(host, process, expected));
+  const config = getKnownValue(await readRunningConfig(host, process, hintedDirectories));
   if (!config) return undefined;
   const myid = await readMyid(host, config.directories.dataDir);
   const clientPorts = parseClientPorts(config.entries, myid);
@@ -105,7 +120,7 @@ async function listListeningCandidates(host: Host, port = DEFAULT_CLIENT_PORT): 
     ...byClass.filter(({ ports }) => ports.length > 0),
     ...byPort.filter(canBeZooKeeper).map((listener) => ({ ...listener, ports: [port] })),
   ];
-  return groupBy(candidates, ({ pid }) => pid).map(([candidate]) => candidate);
+  return uniqueBy(candidates, ({ pid }) => pid);
 }
 
 /**
@@ -119,35 +134,4 @@ function isShadowedByHostServer(
 ): boolean {
   if (!config.container) return false;
   return servers.some((rival) => !rival.config.container && listClientPorts(rival).includes(clientPort));
-}
-
-/**
- * | hints          | candidates                                                                            |
- * | -------------- | ------------------------------------------------------------------------------------- |
- * | none           | all servers                                                                           |
- * | `clientPort`   | those on that port                                                                    |
- * | both           | those on that port, preferably with that `dataDir`                                    |
- * | `dataDir`      | likewise for the default port. If no server has that port, those with that `dataDir`  |
- */
-function chooseServerByHints(
-  servers: readonly RunningServer[],
-  { clientPort, dataDir }: DiscoveryHints,
-): RunningServer | undefined {
-  const port = clientPort ?? DEFAULT_CLIENT_PORT;
-  const onPort = servers.filter((server) => listClientPorts(server).includes(port));
-  if (dataDir === undefined) return pickOnlyServer(clientPort === undefined ? servers : onPort);
-
-  const hasDataDir = (server: RunningServer) =>
-    server.config.directories.dataDir === trimTrailingSlash(dataDir);
-  if (clientPort === undefined && onPort.length === 0) return pickOnlyServer(servers.filter(hasDataDir));
-  // A server with a different `dataDir` is accepted too, so that the preflight checks can name the wrong argument.
-  return pickOnlyServer(onPort.filter(hasDataDir)) ?? pickOnlyServer(onPort);
-}
-
-/**
- * Returns undefined if there are several servers. Even two that name the same `dataDir` count as two, because any user
- * can copy a zoo.cfg.
- */
-function pickOnlyServer([first, ...others]: readonly RunningServer[]): RunningServer | undefined {
-  return first && others.every(({ process }) => isSameServer(first.process, process)) ? first : undefined;
 }

@@ -1,23 +1,25 @@
 /**
  * After a live move, the hosts of the inactive ensemble can forward their client port to the active one. This file lists the
- * clients that still connect that way. The forwarding hosts record the clients' addresses, and the active servers know their
- * sessions.
+ * clients that still connect that way:
+ *
+ *     client ──► proxy on a forwarding host ──► its destination, a server of the active ensemble
+ *
+ * The proxy knows each client's address and the time of its last request. The destination knows the session, which it lists in `cons`
+ * under the source port of the proxy's own connection (`upstream`). If a forwarding host cannot be asked, its destination still shows
+ * the connections from that host, although not whose they are.
  */
-import { ask, askEach, assumeIfUnknown, RETHROW_FAILED } from "../../engine/ask";
+import { ask, assumeIfUnknown } from "../../engine/ask";
 import type { Problem } from "../../engine/errors";
-import { groupBy } from "../../engine/group-by";
-import { isLoopback, readOwnAddresses, resolveNames } from "../../host/addresses";
 import type { ProxyClients } from "../../host/firewall/forwarding/proxy-clients";
 import { askUnlessDown, reportFailureUnlessDown } from "../../host/reachable";
-import { listTcpConnections, type SocketAddress } from "../../host/sockets";
+import { listTcpConnections } from "../../host/sockets";
 import { listClientPorts, usesTls } from "../config/client-ports";
 import { formatZxid } from "../protocol/files/file-name";
 import { parseCons } from "../protocol/four-letter-words";
 import type { EnsemblePair, Server } from "../server/ensemble";
 import { getForwardingDestination } from "../server/forwarding-pairs";
 import { readForwardedClients } from "../server/forwarding-rules";
-import type { ServerConnection } from "./client-processes";
-import type { ListedConnection } from "./server-connections";
+import { listHostAddresses } from "./forwarder-addresses";
 
 export interface ForwardedClient {
   /** Name of the host that forwards the client. */
@@ -45,7 +47,10 @@ export interface ForwardedClients {
   readonly unobserved: Problem[];
 }
 
-/** Lists every open forwarded connection, and every other client address that was seen in the last week. */
+/**
+ * Lists every open forwarded connection, and every other client address that was seen in the last week.
+ * @param move its `from` is the inactive ensemble, whose hosts forward
+ */
 export async function observeForwardedClients(move: EnsemblePair): Promise<ForwardedClients> {
   const lists = await Promise.all(
     move.from.servers.map((server) =>
@@ -58,91 +63,14 @@ export async function observeForwardedClients(move: EnsemblePair): Promise<Forwa
   };
 }
 
-/** Lists the connections that the hosts of these servers forward, and that have sent a request. */
-export async function listProxiedClients(forwarders: readonly Server[]): Promise<ListedConnection[]> {
-  const connectionsByHost = forwarders.map(async ({ name, endpoint }) => {
-    const { connections } = await readForwardedClients(endpoint);
-    // `secondsAgo` is the age of a connection's last request, and is absent if it has sent none.
-    const used = connections.filter(({ secondsAgo }) => secondsAgo !== undefined);
-    return used.map(({ client, dialled }) => ({ server: name, own: dialled, peer: client }));
-  });
-  return (await Promise.all(connectionsByHost)).flat();
-}
-
-/** Lists every address under which a host of `from` may appear to the server that it forwards to. */
-export async function listForwarderAddresses(move: EnsemblePair): Promise<string[]> {
-  const addresses = move.from.servers.map((server) =>
-    listHostAddresses(server, getForwardingDestination(move, server.name)),
-  );
-  return (await Promise.all(addresses)).flat();
-}
-
-/**
- * Adds `forwarded` to the connections of an ensemble that come from the proxy on one of these hosts. A host that cannot
- * be asked is skipped.
- */
-export async function traceForwardedConnections<Connection extends ServerConnection>(
-  connections: readonly Connection[],
-  forwarders: readonly Server[],
-): Promise<Connection[]> {
-  // For each client, the proxy knows the client's end (`client`), the address at which the client has reached the proxy
-  // (`dialled`), and the proxy's end of its connection to the server (`upstream`). The server sees that last one as `peer`.
-  const byUpstream = new Map<string, ServerConnection>();
-  const toKey = ({ address, port }: SocketAddress) => `${address} ${port}`;
-  await askEach(connections.length > 0 ? forwarders : [], async ({ name, endpoint }) => {
-    for (const { client, dialled, upstream } of (await readForwardedClients(endpoint)).connections)
-      byUpstream.set(toKey(upstream), { server: name, own: dialled, peer: client });
-  });
-  return connections.map((connection) => {
-    const forwarded = byUpstream.get(toKey(connection.peer));
-    return forwarded ? { ...connection, forwarded } : connection;
-  });
-}
-
-/**
- * Formats one line for each address, such as `192.0.2.7 through zk-old1, session 0x1000a3f20000001, last seen
- * 2026-01-31T01:10:22Z`. Several connections are counted instead: `192.0.2.7 through zk-old1 and zk-old2, 75 connections, …`.
- */
-export function formatForwardedClients(
-  clients: readonly ForwardedClient[],
-): { readonly isCurrent: boolean; readonly text: string }[] {
-  // A loopback address stands for another client on each host.
-  const toKey = ({ address, through }: ForwardedClient) =>
-    address && !isLoopback(address) ? address : through;
-  return groupBy(clients, toKey).map((group) => {
-    const connected = group.filter(({ isConnected }) => isConnected);
-    const hosts = new Set((connected.length > 0 ? connected : group).map(({ through }) => through));
-    const lastSeen = group
-      .flatMap((client) => client.lastSeen ?? [])
-      .sort()
-      .at(-1);
-    const session = connected[0]?.session;
-    const parts = [`${group[0].address ?? "somebody"} through ${new Intl.ListFormat("en-GB").format(hosts)}`];
-    if (connected.length > 1) parts.push(`${connected.length} connections`);
-    else if (session) parts.push(`session ${session}`);
-    if (lastSeen) parts.push(`last seen ${lastSeen}`);
-    return { isCurrent: group.some(({ isCurrent }) => isCurrent), text: parts.join(", ") };
-  });
-}
-
-/** Lists every address under which a server's host may appear to `seenFrom`. */
-async function listHostAddresses({ host, address }: Server, seenFrom: Server): Promise<string[]> {
-  const [ownAddresses, resolved] = await Promise.all([
-    ask(readOwnAddresses(host), RETHROW_FAILED),
-    ask(resolveNames(seenFrom.host, [address]), RETHROW_FAILED),
-  ]);
-  const aliases = resolved.state === "known" ? (resolved.value.get(address) ?? []) : [];
-  return [address, ...assumeIfUnknown(ownAddresses, []), ...aliases].filter((ip) => !isLoopback(ip));
-}
-
 /** @param destination the server to which the host of `forwarder` forwards */
 async function listClientsForwardedByHost(forwarder: Server, destination: Server): Promise<ForwardedClients> {
   const [proxy, forwarderAddresses, cons] = await Promise.all([
     ask(readForwardedClients(forwarder.endpoint)),
     listHostAddresses(forwarder, destination),
-    ask(destination.sendFourLetterWord("cons")).then((answer) => assumeIfUnknown(answer, undefined)),
+    readConsOrNothing(destination),
   ]);
-  const sessions = parseSessionsByPort(cons?.kind === "answered" ? cons.text : "", forwarderAddresses);
+  const sessions = parseSessionsByPort(cons, forwarderAddresses);
   const hop = { through: forwarder.name, destination, forwarderAddresses, sessions };
   if (proxy.state === "known") return { clients: listClientsOfProxy(proxy.value, hop), unobserved: [] };
   return {
@@ -162,6 +90,13 @@ interface ForwardingHop {
   readonly sessions: ReadonlyMap<number, string>;
 }
 
+/** Returns an empty text if the server cannot be asked or denies `cons`. The clients are then listed without their sessions. */
+async function readConsOrNothing(server: Server): Promise<string> {
+  const answer = await ask(server.sendFourLetterWord("cons"));
+  if (answer.state !== "known" || answer.value.kind !== "answered") return "";
+  return answer.value.text;
+}
+
 function parseSessionsByPort(cons: string, forwarderAddresses: readonly string[]): Map<number, string> {
   const sessions = new Map<number, string>();
   for (const { address, port, sessionId } of parseCons(cons))
@@ -171,6 +106,7 @@ function parseSessionsByPort(cons: string, forwarderAddresses: readonly string[]
   return sessions;
 }
 
+/** Lists the proxy's open connections, followed by the addresses that have used it but are not connected now. */
 function listClientsOfProxy(
   proxy: ProxyClients,
   { through, destination, sessions }: ForwardingHop,
@@ -206,7 +142,7 @@ function listClientsOfProxy(
   return [...connected, ...disconnected];
 }
 
-/** If the forwarding host cannot be asked, its destination still shows the connections, although not whose they are. */
+/** The fallback for a forwarding host that cannot be asked. */
 async function listClientsSeenByDestination({
   through,
   destination,

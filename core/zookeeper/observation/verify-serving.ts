@@ -156,8 +156,9 @@ function checkAcceptsWrites(ensemble: Ensemble, servers: readonly ClientAccess[]
 }
 
 function describeUnavailableServer(access: ClientAccess): Finding {
-  if (access.blockedFrom.length === 0) return describeUnexpectedMode(access, "it should serve");
-  const { name, server, blockedFrom } = access;
+  const { name, server } = access;
+  const blockedFrom = access.mayBeClosedByRule ? [server.name] : access.blockedFrom;
+  if (blockedFrom.length === 0) return describeUnexpectedMode(access, "it should serve");
   const address = joinHostAndPort(server.address, server.ensemble.clientPort);
   return {
     level: "warning",

@@ -8,7 +8,7 @@
  */
 import { pairByPosition } from "../../engine/concurrently";
 import { JuteReader } from "./client/jute";
-import { mayHaveOverflowedCounter } from "./files/data-tree";
+import { mayHaveOverflowedCounter } from "./files/child-counter";
 import { decodeTxn, listTxnChanges, type TreeChange, type Txn } from "./files/txn";
 import { OpCode } from "./files/txn-types";
 import { extendSessionTimeout, RELAYED_SESSION_EXTENSION_MS } from "./timeouts";

@@ -1,6 +1,13 @@
 /**
- * Reads back what earlier relays have recorded in the destination's transaction log (`mark.ts`), so that a new relay can
- * continue where they ended.
+ * Reads back what earlier relays have recorded in the destination's transaction log, so that a new relay can continue where
+ * they ended. `mark.ts` creates these records.
+ *
+ * A server logs the session id (`clientId`) and the cxid of every request, even of one that fails. The relay uses these two fields
+ * as storage:
+ * - To record a number, it sends a request with that number as its session id. No such session exists, so the request fails and
+ *   changes nothing. A reserved cxid says what the number means. A *milestone* is such a record, whose number is the last zxid of
+ *   the old ensemble that has been relayed.
+ * - Each relayed transaction carries the low bits of its original zxid as its cxid. These bits are its *mark*.
  */
 import { findTxnErrorCode, parseTxn, type Txn } from "./files/txn";
 import { OpCode } from "./files/txn-types";
@@ -13,14 +20,13 @@ import {
   parseTxnHeader,
   RESTORED_AT_CUTOVER_CXID,
   VERIFIED_CXIDS,
+  type TxnHeader,
   type VerifiedPosition,
 } from "./mark";
 
 /**
- * Derives the relay's position from the destination's log. Add transactions in order, starting anywhere in the log.
- *
- * A *milestone* is a record with a whole zxid of the old ensemble. Each relayed transaction after it carries only the
- * low bits of its original zxid, its *mark*, from which the position is advanced.
+ * Derives the relay's position from the destination's log. Add transactions in order, starting anywhere in the log. The first
+ * milestone gives a whole zxid, and the mark of each later transaction advances the position from there.
  */
 export class RelayPositionReader {
   /** The old ensemble's last transaction that the destination holds. Undefined until a milestone has been read. */
@@ -37,49 +43,80 @@ export class RelayPositionReader {
 
   add(payload: Buffer): void {
     const header = parseTxnHeader(payload);
-    if (isMilestone(header)) {
-      const milestoneZxid = header.clientId;
-      if (this.position === undefined || milestoneZxid > this.position) this.position = milestoneZxid;
-    } else if (header.type === OpCode.createSession && header.cxid === RESTORED_AT_CUTOVER_CXID) {
-      this.mayExpire.add(header.clientId);
-    } else if (isForeignWrite(header)) {
-      const isPermittedExpiry = header.type === OpCode.closeSession && this.mayExpire.has(header.clientId);
-      if (!isPermittedExpiry) this.foreign.push(payload);
-    } else if (isRelayed(header)) {
-      this.addRelayed(parseTxn(payload), header.cxid);
+    switch (this.classify(header)) {
+      case "milestone":
+        return this.addMilestone(header.clientId);
+      case "relayed":
+        return this.addRelayed(parseTxn(payload), header.cxid);
+      case "timeout restored":
+        this.mayExpire.add(header.clientId);
+        return;
+      case "foreign write":
+        this.foreign.push(payload);
+        return;
+      case "irrelevant":
+        return;
     }
   }
 
+  private classify(header: TxnHeader): RecordKind {
+    const { type, cxid, clientId } = header;
+    if (isMilestone(header)) return "milestone";
+    if (type === OpCode.createSession && cxid === RESTORED_AT_CUTOVER_CXID) return "timeout restored";
+    if (isRelayed(header)) return "relayed";
+    const isPermittedExpiry = type === OpCode.closeSession && this.mayExpire.has(clientId);
+    return isForeignWrite(header) && !isPermittedExpiry ? "foreign write" : "irrelevant";
+  }
+
+  private addMilestone(zxid: bigint): void {
+    if (this.position === undefined || zxid > this.position) this.position = zxid;
+  }
+
   private addRelayed(txn: Txn, mark: number): void {
-    const code = findTxnErrorCode("the copy's log", txn);
-    if (code !== undefined && !isLateRequestCode(code)) this.failed ??= txn;
-    if (code === undefined && this.position !== undefined)
-      this.position = decodeZxidFromCxid(mark, this.position);
+    const errorCode = findTxnErrorCode("the copy's log", txn);
+    if (errorCode === undefined) {
+      if (this.position !== undefined) this.position = decodeZxidFromCxid(mark, this.position);
+      return;
+    }
+    // After losing its connection, the relay sends its unconfirmed requests again. If a request from the lost connection still
+    // arrives, it fails with a particular code. That is harmless, because the repeated request takes its place.
+    if (isLateRequestCode(errorCode)) return;
+    this.failed ??= txn;
   }
 }
 
-/** Finds the last complete {@link VerifiedPosition} in the destination's log. Add transactions in order. */
+type RecordKind = "milestone" | "relayed" | "timeout restored" | "foreign write" | "irrelevant";
+
+/**
+ * Finds the last {@link VerifiedPosition} in the destination's log, which is the point up to which the logs of both ensembles
+ * were found equal. Its three numbers are recorded by three failing requests, in a fixed order. Add transactions in order.
+ */
 export class VerifiedPositionReader {
+  /** The last position of which all three numbers were read. */
   position: VerifiedPosition | undefined;
-  /** The first two parts of a position, whose three parts arrive in separate transactions. */
+  /** The first two numbers of the position that is being read. */
   private originalZxid: bigint | undefined;
   private destinationZxid: bigint | undefined;
 
   add(payload: Buffer): void {
-    const { clientId: value, cxid, type } = parseTxnHeader(payload);
-    if (type !== OpCode.error) return;
+    const { clientId: recordedNumber, cxid, type } = parseTxnHeader(payload);
+    const isFailedRequest = type === OpCode.error;
+    if (!isFailedRequest) return;
+    if (cxid === VERIFIED_CXIDS.originalZxid) this.beginPosition(recordedNumber);
+    else if (cxid === VERIFIED_CXIDS.destinationZxid) this.destinationZxid = recordedNumber;
+    else if (cxid === VERIFIED_CXIDS.transactions) this.completePosition(Number(recordedNumber));
+  }
+
+  private beginPosition(originalZxid: bigint): void {
+    this.originalZxid = originalZxid;
+    // If the second number of this position is missing, that of the previous position must not stand in for it.
+    this.destinationZxid = undefined;
+  }
+
+  private completePosition(transactions: number): void {
     const { originalZxid, destinationZxid } = this;
-    if (cxid === VERIFIED_CXIDS.originalZxid) {
-      this.originalZxid = value;
-      this.destinationZxid = undefined;
-    } else if (cxid === VERIFIED_CXIDS.destinationZxid) {
-      this.destinationZxid = value;
-    } else if (
-      cxid === VERIFIED_CXIDS.transactions &&
-      originalZxid !== undefined &&
-      destinationZxid !== undefined
-    ) {
-      this.position = { originalZxid, destinationZxid, transactions: Number(value) };
-    }
+    // The first numbers are missing if reading has begun in the middle of a position.
+    if (originalZxid === undefined || destinationZxid === undefined) return;
+    this.position = { originalZxid, destinationZxid, transactions };
   }
 }

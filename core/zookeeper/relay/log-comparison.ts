@@ -17,9 +17,7 @@
  * Servers purge old logs during a long standby, so the comparison cannot always begin at the seed. The relay therefore
  * records in the destination's log how far the logs were found equal, and the next process continues there.
  */
-import { pairByPosition } from "../../engine/concurrently";
 import { createSerialQueue } from "../../engine/serial-queue";
-import { compareTxns } from "../protocol/compare-txns";
 import { downgradeTxn } from "../protocol/files/downgrade-txn";
 import { findTxnErrorCode, parseTxn, type Txn } from "../protocol/files/txn";
 import { OpCode, UNKNOWN_TO_34 } from "../protocol/files/txn-types";
@@ -32,14 +30,10 @@ import {
 } from "../protocol/mark";
 import { RELAYED_TXN_LOCATION } from "../protocol/transaction";
 import type { Server } from "../server/ensemble";
-import {
-  extraTxnError,
-  foreignWriteError,
-  loggedFailureError,
-  mismatchError,
-  missingTxnError,
-} from "./diverged";
+import { foreignWriteError, loggedFailureError, missingTxnError } from "./diverged";
 import { EnsembleLogReader, type Bookmark } from "./ensemble-log-reader";
+import { readNextTxns } from "./read-next";
+import { TxnPairing, type ComparisonResult } from "./txn-pairing";
 
 export interface ComparisonOptions {
   readonly oldServers: readonly Server[];
@@ -56,28 +50,13 @@ export interface ComparisonOptions {
  */
 export type ComparisonBounds = Pick<VerifiedPosition, "originalZxid" | "destinationZxid">;
 
-export interface ComparisonResult {
-  /** The number of transactions that were compared since the seed. Failed requests do not count. */
-  readonly transactions: number;
-  /**
-   * Whether this process has seen a create that left its parent with a higher `cversion` on the destination. That is
-   * harmless, and only makes sequential names skip numbers (`compare-txns.ts`).
-   */
-  readonly hasHigherChildVersions: boolean;
-}
-
 /** Reading a log pauses while this many of its transactions wait for their counterparts. This bounds the memory. */
 const READ_AHEAD_TXNS = 5_000;
 
 export class LogComparison {
   private readonly originalLog: EnsembleLogReader;
   private readonly destinationLog: EnsembleLogReader;
-  /** The transactions that have been read, but not paired yet. */
-  private originals: Txn[] = [];
-  private copies: Txn[] = [];
-  private result: ComparisonResult;
-  /** The destination's zxid up to which every copy has been paired. */
-  private pairedUpToZxid: bigint;
+  private readonly pairing: TxnPairing;
   /**
    * Runs the comparisons one at a time. One that its caller no longer waits for keeps running, and must not read the
    * logs at the same time as the next.
@@ -92,8 +71,7 @@ export class LogComparison {
   ) {
     this.originalLog = new EnsembleLogReader(options.oldServers, start.originalZxid, options.bookmark);
     this.destinationLog = new EnsembleLogReader(options.destinationServers, start.destinationZxid);
-    this.pairedUpToZxid = start.destinationZxid;
-    this.result = { transactions: start.transactions, hasHigherChildVersions: false };
+    this.pairing = new TxnPairing(start.transactions, start.destinationZxid);
   }
 
   /**
@@ -108,21 +86,20 @@ export class LogComparison {
     return this.queue(async () => {
       for (;;) {
         await this.readAhead(bounds);
-        this.pairTransactions();
-        const [unpairedOriginal] = this.originals;
-        const { transactions } = this.result;
-        if (unpairedOriginal) {
-          if (this.destinationLog.hasReached(bounds.destinationZxid)) throw missingTxnError(unpairedOriginal);
-        } else if (this.originalLog.hasReached(bounds.originalZxid)) {
-          return { originalZxid: this.originalLog.last, destinationZxid: this.pairedUpToZxid, transactions };
-        }
-        onProgress?.(transactions);
+        this.pairing.pairWaiting(this.destinationLog.last);
+        this.requireNoCopyMissing(bounds);
+        if (this.areAllOriginalsPaired(bounds)) return this.getVerifiedPosition();
+        onProgress?.(this.pairing.result.transactions);
       }
     });
   }
 
   /**
    * Proves that the destination has the rest of a frozen ensemble's transactions, and nothing else.
+   *
+   * The tail is not remembered. The cutover may still be aborted, and an election may then drop the tail, so a later comparison
+   * must read these originals from the log. The copies that are read here stay waiting for that comparison.
+   *
    * @param tail every original after the position that {@link compareUpTo} has returned last
    * @param destinationZxid the destination's last zxid
    * @throws Refusal if the logs differ
@@ -130,45 +107,47 @@ export class LogComparison {
   compareTail(tail: readonly Buffer[], destinationZxid: bigint): Promise<ComparisonResult> {
     return this.queue(async () => {
       while (!this.destinationLog.hasReached(destinationZxid)) await this.readCopies(destinationZxid);
-      const originals = [...this.originals, ...this.selectOriginals(tail)];
-      // This pairing is not stored. The cutover may still be aborted, and an election may then drop the tail, so a later
-      // comparison must read these originals from the log.
-      const { result, unpairedOriginals, unpairedCopies } = comparePairs(originals, this.copies, this.result);
-      const [missing] = unpairedOriginals;
-      const [extra] = unpairedCopies;
-      if (missing) throw missingTxnError(missing);
-      if (extra) throw extraTxnError(extra);
-      return result;
+      return this.pairing.requireCompleteWith(this.selectOriginals(tail));
     });
   }
 
   /** Reads the next transactions of both logs at once, except for a log that is already far ahead of the other. */
   private async readAhead(bounds: ComparisonBounds): Promise<void> {
+    const { waitingOriginals, waitingCopies } = this.pairing;
     const reads: Promise<void>[] = [];
-    if (this.originals.length < READ_AHEAD_TXNS) reads.push(this.readOriginals(bounds.originalZxid));
-    if (this.copies.length < READ_AHEAD_TXNS) reads.push(this.readCopies(bounds.destinationZxid));
+    if (waitingOriginals.length < READ_AHEAD_TXNS) reads.push(this.readOriginals(bounds.originalZxid));
+    if (waitingCopies.length < READ_AHEAD_TXNS) reads.push(this.readCopies(bounds.destinationZxid));
     await Promise.all(reads);
   }
 
-  /** Compares the transactions that have a counterpart, and removes them from both lists. */
-  private pairTransactions(): void {
-    const pairing = comparePairs(this.originals, this.copies, this.result);
-    this.result = pairing.result;
-    this.originals = pairing.unpairedOriginals;
-    this.copies = pairing.unpairedCopies;
-    // If no copy is left, any bookkeeping that was read after the last copy is done with too.
-    if (this.copies.length === 0) this.pairedUpToZxid = this.destinationLog.last;
-    else if (pairing.lastPairedCopy) this.pairedUpToZxid = pairing.lastPairedCopy.zxid;
+  /** An original that still waits when the destination's log has been read up to its bound has no copy. */
+  private requireNoCopyMissing({ destinationZxid }: ComparisonBounds): void {
+    const [waitingOriginal] = this.pairing.waitingOriginals;
+    if (waitingOriginal && this.destinationLog.hasReached(destinationZxid))
+      throw missingTxnError(waitingOriginal);
+  }
+
+  /** Copies may still be waiting then. The relay keeps running, so their originals lie beyond the bound. */
+  private areAllOriginalsPaired({ originalZxid }: ComparisonBounds): boolean {
+    return this.pairing.waitingOriginals.length === 0 && this.originalLog.hasReached(originalZxid);
+  }
+
+  private getVerifiedPosition(): VerifiedPosition {
+    return {
+      originalZxid: this.originalLog.last,
+      destinationZxid: this.pairing.resumeAfterZxid,
+      transactions: this.pairing.result.transactions,
+    };
   }
 
   private async readOriginals(upTo: bigint): Promise<void> {
-    const payloads = await this.originalLog.readNext(upTo, this.signal);
-    this.originals = this.originals.concat(this.selectOriginals(payloads));
+    const payloads = await readNextTxns(this.originalLog, upTo, this.signal);
+    this.pairing.addOriginals(this.selectOriginals(payloads));
   }
 
   private async readCopies(upTo: bigint): Promise<void> {
-    const payloads = await this.destinationLog.readNext(upTo, this.signal);
-    this.copies = this.copies.concat(selectCopies(payloads));
+    const payloads = await readNextTxns(this.destinationLog, upTo, this.signal);
+    this.pairing.addCopies(selectCopies(payloads));
   }
 
   /** Leaves out failed requests, which change nothing, and reconfigs, which concern only their own ensemble. */
@@ -206,33 +185,4 @@ function selectCopies(payloads: readonly Buffer[]): Txn[] {
     }
   }
   return copies;
-}
-
-interface Pairing {
-  /** The earlier result, with the new pairs added. */
-  readonly result: ComparisonResult;
-  /** Undefined if there was no pair. */
-  readonly lastPairedCopy: Txn | undefined;
-  /** What is left of each list. At least one of the two is empty. */
-  readonly unpairedOriginals: Txn[];
-  readonly unpairedCopies: Txn[];
-}
-
-/** Compares as many transactions as both lists have. @throws Refusal if a copy differs from its original */
-function comparePairs(originals: readonly Txn[], copies: readonly Txn[], earlier: ComparisonResult): Pairing {
-  let { transactions, hasHigherChildVersions } = earlier;
-  const count = Math.min(originals.length, copies.length);
-  const pairedCopies = copies.slice(0, count);
-  for (const [original, copy] of pairByPosition(originals.slice(0, count), pairedCopies)) {
-    const comparison = compareTxns(original, copy);
-    if (comparison === "different") throw mismatchError(original, copy);
-    hasHigherChildVersions ||= comparison === "higher child version";
-    transactions++;
-  }
-  return {
-    result: { transactions, hasHigherChildVersions },
-    lastPairedCopy: pairedCopies.at(-1),
-    unpairedOriginals: originals.slice(count),
-    unpairedCopies: copies.slice(count),
-  };
 }

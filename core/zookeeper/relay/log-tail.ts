@@ -2,17 +2,20 @@
  * Reads the last transactions of a frozen voter: those that a move may not have copied yet.
  *
  * Any voter may hold an acknowledged write that the others lack, the leader included, because a leader commits as soon as
- * a quorum has logged a transaction. So a move reads the tails of several voters, and joins them with
- * {@link mergeLogTails}. A `LogTail` is the place in one voter's logs from which to read, and is used in one of two ways:
- * - A live cutover calls `locate` and `prefetch` while the server is running, and `drain` once it is frozen. Only the few
- *   bytes that were written in between are then read during the write pause.
- * - A move by snapshot calls `seek` and `drain` when the server is already frozen.
+ * a quorum has logged a transaction. So a move reads the tails of several voters, and joins them (`merge-log-tails.ts`).
+ *
+ * A `LogTail` is the `position` in one voter's logs from which to read. A move by snapshot calls `seek` and `drain` when the server
+ * is already frozen. A live cutover reads most of the tail before the write pause:
+ * 1. `locate` finds a position near the end of the running server's logs.
+ * 2. `prefetch` reads on from there, and returns a tail with a later position.
+ * 3. The cutover freezes the server, and passes that position with its request. The host answers with the bytes at that position.
+ * 4. `drain` returns the prefetched transactions and the remaining ones, which are usually all within those bytes.
+ *
+ *     position ── skipped ──► verifiedUpTo ── prefetched ──► replayedUpTo ── read by `drain` ──► end of the logs
  */
 import { MigrationError } from "../../engine/errors";
 import type { BrokenFileError } from "../protocol/files/broken-file";
-import { formatZxid } from "../protocol/files/file-name";
 import { readTxnZxid } from "../protocol/files/txn";
-import { getEpoch, maxZxid } from "../protocol/files/zxid-order";
 import { listServerFiles, selectLogsToReplay, type NamedFile } from "../server/data/data-directory";
 import { seekLog } from "../server/data/seek-log";
 import type { LogPosition } from "../server/data/walk-logs";
@@ -27,6 +30,13 @@ interface RecordBatch {
   readonly records: readonly LogRecord[];
   /** Set if the log is corrupt after these records. A partial last record does not count, because it was never acknowledged. */
   readonly corruption?: BrokenFileError;
+}
+
+interface PrefetchRange {
+  /** The logs of both ensembles have been compared up to this zxid. The cutover still has to compare the later transactions. */
+  readonly verifiedUpTo: bigint;
+  /** The relay has replayed the transactions up to this zxid. The new tail continues after it. */
+  readonly replayedUpTo: bigint;
 }
 
 export class LogTail {
@@ -60,43 +70,25 @@ export class LogTail {
 
   /**
    * Reads ahead while the server is running, so that little is left for the pause. It returns a new tail and leaves this
-   * one unchanged, because the cutover drains this one instead if the prefetch fails or takes too long.
-   * @param range.after the logs of both ensembles have been compared up to this zxid. Later transactions are kept even if
-   *   the relay has replayed them, because the cutover must still compare them.
-   * @param range.upTo a zxid that the relay has replayed. The new tail continues after it.
+   * one unchanged, because the cutover drains this one instead if the prefetch fails or takes too long. Call it only on a tail
+   * from {@link locate}: the new tail does not inherit prefetched transactions.
    */
-  async prefetch({ after, upTo }: { readonly after: bigint; readonly upTo: bigint }): Promise<LogTail> {
+  async prefetch(range: PrefetchRange): Promise<LogTail> {
     const { logs } = await listServerFiles(this.server.host, this.server.ensemble);
     const advanced = new LogTail(this.server, this.position);
     advanced.lastZxid = this.lastZxid;
-    for await (const { log, records, corruption } of this.readToEnd(logs.map(({ name }) => name))) {
-      for (const { payload, endOffset } of records) {
-        const zxid = readTxnZxid(payload);
-        advanced.noteSeen(zxid);
-        if (zxid > upTo) return advanced;
-        if (zxid > after) advanced.prefetched.push(payload);
-        advanced.position = { log, bytes: endOffset };
-      }
-      // On a running server this is no error, because the last record may look corrupt while it is being written.
-      if (corruption) break;
-    }
+    await advanced.advanceThrough(this.readToEnd(logs.map(({ name }) => name)), range);
     return advanced;
   }
 
   /**
    * Returns the prefetched transactions, and reads all remaining ones.
-   *
-   * The server must still be in `epoch`, the one that was being copied. If it has joined a later one, its log cannot be
-   * relied on: it may have acknowledged writes that are only in a snapshot (`Learner.syncWithLeader` of 3.4.5). The
-   * leader that was copied has then been deposed, too, and its last transactions may never have been committed.
-   *
-   * @param files what the host reported when it froze the server: its epoch, its logs, and the bytes at
-   * {@link position}
+   * @param files what the host reported when it froze the server: its epoch, its logs, and the bytes at {@link position}
+   * @param epoch the epoch that was being copied
    * @throws MigrationError if the server is in another epoch, or a log is missing or corrupt
    */
   async drain(files: FrozenFiles, epoch: bigint): Promise<Buffer[]> {
-    // A standalone server has no epochs.
-    if (this.server.ensemble.quorum > 1 && files.epoch !== epoch) throw this.createEpochError(files, epoch);
+    this.requireSameEpoch(files, epoch);
     const transactions = [...this.prefetched];
     for await (const { records, corruption } of this.readToEnd(files.logs, files.window)) {
       for (const { payload } of records) {
@@ -106,6 +98,34 @@ export class LogTail {
       if (corruption) throw corruption;
     }
     return transactions;
+  }
+
+  /** Moves {@link position} past the replayed transactions, and keeps those of them that are not verified yet. */
+  private async advanceThrough(
+    batches: AsyncIterable<RecordBatch>,
+    { verifiedUpTo, replayedUpTo }: PrefetchRange,
+  ): Promise<void> {
+    for await (const { log, records, corruption } of batches) {
+      for (const { payload, endOffset } of records) {
+        const zxid = readTxnZxid(payload);
+        this.noteSeen(zxid);
+        if (zxid > replayedUpTo) return;
+        if (zxid > verifiedUpTo) this.prefetched.push(payload);
+        this.position = { log, bytes: endOffset };
+      }
+      // On a running server this is no error, because the last record may look corrupt while it is being written.
+      if (corruption) return;
+    }
+  }
+
+  /**
+   * If the server has joined a later epoch than the one that was being copied, the tails cannot be relied on, for two reasons:
+   * - This server may have acknowledged writes that are only in a snapshot (`Learner.syncWithLeader` of 3.4.5).
+   * - The leader that was being copied has been deposed, and its last transactions may never have been committed.
+   */
+  private requireSameEpoch(files: FrozenFiles, epoch: bigint): void {
+    // A standalone server has no epochs.
+    if (this.server.ensemble.quorum > 1 && files.epoch !== epoch) throw this.createEpochError(files, epoch);
   }
 
   private noteSeen(zxid: bigint): void {
@@ -152,33 +172,4 @@ export class LogTail {
       `${this.server.name}: ${log} was deleted while it was read. The cutover needs this transaction log. Check whether autopurge or a cleanup job deletes logs on this host, and run the same command again.`,
     );
   }
-}
-
-/**
- * Merges the drained logs into the transactions that follow `after`, up to the highest zxid.
- *
- * Within an epoch, all logs are prefixes of what one leader has proposed, so they cannot contradict each other. Records
- * of other epochs are ignored: the earlier epochs have been copied, so such a record was never committed.
- *
- * @throws MigrationError if a transaction is missing in between
- */
-export function mergeLogTails(tails: Iterable<readonly Buffer[]>, epoch: bigint, after: bigint): Buffer[] {
-  const byZxid = new Map([...tails].flat().map((payload) => [readTxnZxid(payload), payload]));
-  const highestZxid = maxZxid([...byZxid.keys()].filter((zxid) => zxid > after && getEpoch(zxid) === epoch));
-  const startOfEpoch = epoch << 32n;
-  const firstZxid = (getEpoch(after) === epoch ? after : startOfEpoch) + 1n;
-  const merged: Buffer[] = [];
-  for (let zxid = firstZxid; zxid <= highestZxid; zxid++) {
-    const payload = byZxid.get(zxid);
-    if (!payload) throw createLogGapError(zxid);
-    merged.push(payload);
-  }
-  return merged;
-}
-
-function createLogGapError(missingZxid: bigint): MigrationError {
-  return new MigrationError(
-    "drain-log-gap",
-    `the frozen servers' logs lack ${formatZxid(missingZxid)}, but hold later transactions. The cutover cannot copy the last writes across this gap. Check the ensemble being left for deleted or damaged transaction logs, and run the same command again.`,
-  );
 }

@@ -88,9 +88,9 @@ export class LogTailer {
   ): AsyncGenerator<Buffer[], void, void> {
     const sliceEndsAt = performance.now() + READ_SLICE_MS;
     do {
-      const transactions = await this.logs.readBatch(source, signal);
-      if (transactions.length === 0) return;
-      yield transactions;
+      const batch = await this.logs.readBatch(source, signal);
+      if (batch.kind !== "transactions") return;
+      yield batch.transactions;
     } while (performance.now() <= sliceEndsAt);
   }
 }

@@ -7,6 +7,7 @@ import { countTxnsBetween } from "../protocol/files/zxid-order";
 import { isLeaderMode } from "../protocol/srvr";
 import type { Ensemble, EnsemblePair, Server } from "../server/ensemble";
 import { EnsembleLogReader } from "./ensemble-log-reader";
+import { readNextTxns } from "./read-next";
 import { findRelayPosition } from "./relay-position";
 
 /**
@@ -48,5 +49,5 @@ async function requireLogsContinue(
   { after, upTo }: { readonly after: bigint; readonly upTo: bigint },
 ): Promise<void> {
   const neverAborted = new AbortController().signal;
-  await new EnsembleLogReader(servers, after).readNext(upTo, neverAborted);
+  await readNextTxns(new EnsembleLogReader(servers, after), upTo, neverAborted);
 }

@@ -1,6 +1,15 @@
 /**
- * Reads every transaction that the destination commits, once and in order, as an observer of its current leader. If the
- * leader is lost, the observer joins the next leader and resumes after the last transaction that it received.
+ * Reads every transaction that the destination commits, once and in order, as an observer of its current leader.
+ *
+ * One loop finds the leader, joins it, and streams its commits. After any of these events, the loop starts again from the last
+ * transaction that it has received:
+ *
+ * | when      | event                                                     | response before joining again                     |
+ * | --------- | --------------------------------------------------------- | ------------------------------------------------- |
+ * | any time  | there is no leader, or the connection is lost             | none                                              |
+ * | joining   | the leader no longer has the next transactions in memory  | read them from the leader's log                   |
+ * | joining   | the leader offers less than we have, but `srvr` disagrees | none, because the offer only lagged for a moment  |
+ * | streaming | a transaction is missing                                  | none, because the next join asks for it           |
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { HostUnreachable } from "../../engine/errors";
@@ -50,23 +59,37 @@ async function* readLeaderCommits(
   leader: Leader,
   options: ObserveCommitsOptions,
 ): AsyncGenerator<readonly Buffer[], void, void> {
-  const { after, signal } = options;
-  try {
-    yield* receiveTransactions(await Observer.join(leader.peer, options), options);
-  } catch (error) {
-    // If the leader no longer has the missing transactions in memory (3.4 keeps only 500), read them from its log.
-    // Nothing writes while the relay is disconnected, so the log has all of them.
-    if (error instanceof TransactionGapError) {
-      yield* new LogReader(leader.peer.server, error.after).readUpTo(leader.zxid, signal);
+  const attempt = await tryJoin(leader, options);
+  switch (attempt.kind) {
+    case "joined":
+      return yield* receiveTransactions(attempt.observer, options);
+    case "too far behind":
+      // Nothing writes while the relay is disconnected, so the log has all the missing transactions.
+      return yield* new LogReader(leader.peer.server, attempt.after).readUpTo(leader.zxid, options.signal);
+    case "try again":
       return;
-    }
-    // The handshake said that the leader lacks our last transaction, but its answer to `srvr` shows that it has it. The
-    // handshake only lagged for a moment, so join again.
-    if (error instanceof LeaderBehindError && leader.zxid >= after) return;
+  }
+}
+
+type JoinAttempt =
+  | { readonly kind: "joined"; readonly observer: Observer }
+  /** The leader no longer has the transactions after this zxid in memory. 3.4 keeps only 500. */
+  | { readonly kind: "too far behind"; readonly after: bigint }
+  | { readonly kind: "try again" };
+
+/** @throws LeaderBehindError if the leader really lacks the last transaction that we have received */
+async function tryJoin(leader: Leader, options: ObserveCommitsOptions): Promise<JoinAttempt> {
+  try {
+    return { kind: "joined", observer: await Observer.join(leader.peer, options) };
+  } catch (error) {
+    if (error instanceof TransactionGapError) return { kind: "too far behind", after: error.after };
+    const hasReportedOurLastTxn = leader.zxid >= options.after;
+    if (error instanceof LeaderBehindError && hasReportedOurLastTxn) return { kind: "try again" };
     throw error;
   }
 }
 
+/** Streams the commits until the connection ends or the signal is aborted, and then closes the connection. */
 async function* receiveTransactions(
   observer: Observer,
   options: ObserveCommitsOptions,
@@ -76,8 +99,7 @@ async function* receiveTransactions(
   try {
     if (!options.signal.aborted) yield* observer.streamTransactions();
   } catch (error) {
-    // A gap in the middle of the stream only ends this connection. The caller joins again, and asks for what is
-    // missing.
+    // A missing transaction only ends this connection (the last row of the table).
     if (!(error instanceof TransactionGapError)) throw error;
   } finally {
     options.signal.removeEventListener("abort", closeObserver);

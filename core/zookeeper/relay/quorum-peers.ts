@@ -3,13 +3,20 @@
  *
  * A server's quorum address is in its own `server.N` line, but a configuration can be read only from a running server. Every
  * member's configuration has the lines of all members, so a stopped server's line is looked up in that of a running server.
+ *
+ * | the server's own configuration | if that of some server is known | if none is known       |
+ * | ------------------------------ | ------------------------------- | ---------------------- |
+ * | known                          | its own is used                 |                        |
+ * | unreadable                     | the known one is used           | an error that says why |
+ * | absent: the server is stopped  | the known one is used           | a placeholder          |
+ * | the host cannot be observed    | an error                        | a placeholder          |
  */
 import { Refusal } from "../../engine/errors";
 import { observeEnsemble, type ObservedServer } from "../observation/observe";
 import { readMyid } from "../server/disable";
 import type { Ensemble, Server } from "../server/ensemble";
 import type { Peer } from "./peers";
-import { findQuorumAddress } from "./served-tree";
+import { isStandalone, lookUpQuorumAddress } from "./served-tree";
 
 /** Known for a running server, unknown if it cannot be read, and absent for a stopped server. */
 type ConfigFact = ObservedServer["config"];
@@ -39,25 +46,28 @@ async function findPeer(
   const isDown = !seen || seen.config.state === "absent";
   if (isDown && !anyKnownConfig) return toPlaceholderPeer(server);
 
+  // This fails if the host is unreachable.
   const id = await readMyid(server.host, server.ensemble.dataDir);
-  // If there is still no configuration with this server's line, `findQuorumAddress` throws an error that says why.
-  const quorum = findQuorumAddress({ server, seen: fillInConfig(seen, anyKnownConfig) }, id);
-  if (!quorum) throw buildStandaloneRefusal(server.name);
-  return { server, quorum };
+  if (isStandalone(seen)) throw buildStandaloneRefusal(server.name);
+  return { server, quorum: lookUpQuorumAddress(server.name, chooseConfig(seen, anyKnownConfig), id) };
 }
 
-/** Stands for a server of an ensemble that is down. The relay then reports that there is no leader. */
+/**
+ * Stands for a server of an ensemble that is down. Only a leader's port is ever dialled, so the missing port does not matter: the
+ * relay finds no leader, and reports that.
+ */
 function toPlaceholderPeer(server: Server): Peer {
   return { server, quorum: { address: server.address, port: 0 } };
 }
 
-/** Substitutes another server's configuration if this server's own is not known. */
-function fillInConfig(
+/** Returns the configuration in which to look up a server. If the result is not a known one, the lookup throws. */
+function chooseConfig(
   seen: ObservedServer | undefined,
-  otherConfig: ConfigFact | undefined,
-): ObservedServer | undefined {
-  if (!seen || !otherConfig || seen.config.state === "known") return seen;
-  return { ...seen, config: otherConfig };
+  anyKnownConfig: ConfigFact | undefined,
+): ConfigFact | undefined {
+  if (!seen) return undefined;
+  if (seen.config.state === "known") return seen.config;
+  return anyKnownConfig ?? seen.config;
 }
 
 function buildStandaloneRefusal(server: string): Refusal {

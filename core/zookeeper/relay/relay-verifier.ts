@@ -9,9 +9,10 @@ import { getEpoch, maxZxid } from "../protocol/files/zxid-order";
 import type { VerifiedPosition } from "../protocol/mark";
 import type { Server } from "../server/ensemble";
 import type { Bookmark } from "./ensemble-log-reader";
-import { LogComparison, type ComparisonResult } from "./log-comparison";
+import { LogComparison } from "./log-comparison";
 import type { Peer } from "./peers";
 import type { TxnApplier } from "./txn-applier";
+import type { ComparisonResult } from "./txn-pairing";
 import { findVerifiedPosition, type PartialSearch } from "./verified-position";
 
 /** What is replicated, and to which servers. */

@@ -29,12 +29,12 @@ import { countTxnsBetween } from "../protocol/files/zxid-order";
 import type { VerifiedPosition } from "../protocol/mark";
 import { isDivergence } from "./diverged";
 import { ExpiryGuard, type ExpiryGuardActions } from "./expiry-guard";
-import type { ComparisonResult } from "./log-comparison";
 import { LogTailer, type Checkpoint } from "./log-tailer";
 import { RelayVerifier, type ReplicationSetup, type VerifyOptions } from "./relay-verifier";
 import { ReplicationLoop } from "./replication-loop";
 import { readReplicationStatus, type ReplicationStatus } from "./replication-status";
 import { TxnApplier, type EndedSessions } from "./txn-applier";
+import type { ComparisonResult } from "./txn-pairing";
 
 export interface RelayOptions extends ReplicationSetup {
   /** Keeps the destination from deleting containers and TTL znodes. @default nothing does */

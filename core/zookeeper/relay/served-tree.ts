@@ -14,7 +14,7 @@ import { getKnownValue, getUnknownReason } from "../../engine/fact";
 import { DialFailed } from "../../host/contract";
 import { normalizeServerId, parseMembers } from "../config/members";
 import { isEnabled } from "../config/setting-values";
-import { getConfigEntries, observeEnsemble, type ServerFacts } from "../observation/observe";
+import { observeEnsemble, type ObservedServer, type ServerFacts } from "../observation/observe";
 import { drainGenerator } from "../protocol/files/drain";
 import { walkTree, type SnapshotVisitor } from "../protocol/files/snapshot";
 import { TreeSummarizer, type TreeSummary } from "../protocol/files/tree-summary";
@@ -70,17 +70,32 @@ export function findQuorumAddress(
   { server, seen }: ServerFacts,
   id: string | undefined,
 ): QuorumAddress | undefined {
-  const isStandalone = seen?.answer.kind === "serving" && seen.answer.mode === "standalone";
-  if (isStandalone) return undefined;
-  const settings = getConfigEntries(seen);
+  return isStandalone(seen) ? undefined : lookUpQuorumAddress(server.name, seen?.config, id);
+}
+
+export function isStandalone(seen: ObservedServer | undefined): boolean {
+  return seen?.answer.kind === "serving" && seen.answer.mode === "standalone";
+}
+
+/**
+ * Reads a server's quorum address from a configuration, which may be that of another member.
+ * @param id the server's myid
+ * @throws MigrationError if the configuration is not known, or has no valid line for the server
+ */
+export function lookUpQuorumAddress(
+  serverName: string,
+  config: ObservedServer["config"] | undefined,
+  id: string | undefined,
+): QuorumAddress {
+  const settings = getKnownValue(config)?.entries ?? new Map<string, string>();
   const ownMember = parseMembers(settings).find(
     (member) => id !== undefined && member.id === normalizeServerId(id),
   );
   if (!ownMember?.hosts[0] || !ownMember.quorumPort) {
-    const found = getUnknownReason(seen?.config) ?? ownMember?.line ?? `no line server.${id}`;
+    const found = getUnknownReason(config) ?? ownMember?.line ?? `no line server.${id}`;
     throw new MigrationError(
       "quorum-address-invalid",
-      `${server.name}:${getKnownValue(seen?.config)?.path}: found ${found}, expected address:port:port. The leader's quorum address is read from its own server.N line. Correct that line, and run the same command again.`,
+      `${serverName}:${getKnownValue(config)?.path}: found ${found}, expected address:port:port. The leader's quorum address is read from its own server.N line. Correct that line, and run the same command again.`,
     );
   }
   const address = { address: ownMember.hosts[0], port: ownMember.quorumPort };

@@ -3,65 +3,61 @@
  * clients' own sessions, and checks what the destination commits.
  *
  * We join the destination's leader as an observer, which lets us forward requests as a follower does, and receive every
- * commit. This class owns that connection, and passes its events to four parts:
+ * commit. This class owns that connection, and passes its events to five parts:
  * - `JoinHandshake` makes each new connection safe to send over.
  * - `RequestSender` sends the requests, which are *pending* until they are committed.
  * - `CommitChecker` compares each commit with its pending request.
  * - `SessionKeeper` keeps the sessions alive.
+ * - `Barriers` confirms that everything sent so far is committed.
  *
  * The two ensembles number their transactions independently. `destinationZxid` is a zxid of the destination, whereas
  * `lastSubmitted` and `position` are zxids of the old ensemble. Each request carries its original's zxid into the
  * destination's log, from which the next relay learns where to resume (`mark.ts`).
  */
-import { encodeCloseSession, findTxnErrorCode, parseTxn, readTxnZxid } from "../protocol/files/txn";
+import { findTxnErrorCode, parseTxn, readTxnZxid } from "../protocol/files/txn";
 import {
-  createBarrierRequest,
   createVerifiedPositionRequests,
-  isResultOfRequest,
   parseTxnHeader,
   RELAY_SESSION_ID,
-  type FailingRequest,
   type VerifiedPosition,
 } from "../protocol/mark";
 import { RELAYED_SESSION_EXTENSION_MS } from "../protocol/timeouts";
 import { RELAYED_TXN_LOCATION } from "../protocol/transaction";
+import { Barriers } from "./barriers";
+import { closeSessionsAtCutover, type ClosedSessions } from "./close-sessions";
 import { CommitChecker } from "./commit-checker";
 import { JoinHandshake } from "./join-handshake";
 import { LeaderLink } from "./leader-link";
 import { observeCommits, type ObserveCommitsOptions } from "./observe-commits";
-import type { Observer } from "./observer";
 import type { Peer } from "./peers";
 import { PendingRequests } from "./pending-requests";
 import type { ReplicationStatus } from "./replication-status";
-import { encodeAlwaysFailingRequest, encodeCreateSessionPacket } from "./request-packets";
+import { encodeCreateSessionPacket } from "./request-packets";
 import { RequestSender } from "./request-sender";
 import { SessionKeeper } from "./session-keeper";
 import type { SessionTable } from "./sessions";
 
-export interface EndedSessions {
-  /** The total number of sessions that were ended. */
-  readonly sessions: number;
-  /** Sessions that would have been kept, but belong to Kafka brokers that have to register again (`sessions.ts`). */
-  readonly brokers: readonly bigint[];
+export interface EndedSessions extends ClosedSessions {
   /** The new ensemble's last transaction afterwards. */
   readonly zxid: bigint;
 }
 
 export class TxnApplier {
-  /** The destination's last commit. */
+  /** The destination's last commit. It no longer advances after {@link endSessions}. */
   destinationZxid: bigint;
   readonly sessionKeeper: SessionKeeper;
   private readonly handshake: JoinHandshake;
   private readonly sender: RequestSender;
   private readonly checker: CommitChecker;
+  private readonly barriers: Barriers;
 
   // The state that those parts share.
+  /** The connection. The handshake makes it ready, and {@link run} marks it as lost or ended. */
   private readonly link: LeaderLink;
+  /** The sender adds each request, and the checker removes each one when it is committed. */
   private readonly pending = new PendingRequests();
+  /** The sessions that are open on the destination. The checker updates the table with each commit. */
   private readonly sessions: SessionTable;
-
-  /** The barriers of {@link confirmCommitted} that are not committed yet. */
-  private readonly barriers = new Set<FailingRequest>();
 
   /** @param supportsContainers whether the destination runs 3.5 or later */
   constructor(
@@ -89,6 +85,7 @@ export class TxnApplier {
       position,
     );
     this.checker = new CommitChecker(pending, sessions, position);
+    this.barriers = new Barriers(link);
   }
 
   /** The last original that was sent, or passed over because it had failed on the old ensemble. */
@@ -119,12 +116,9 @@ export class TxnApplier {
     };
     try {
       for await (const transactions of observeCommits(this.peers, options)) {
-        // After the cutover, clients write to the destination, so its commits are no longer checked.
-        if (this.sessionKeeper.isCutoverDone) continue;
-        for (const payload of transactions) this.handleCommit(payload);
-        const last = transactions.at(-1);
-        if (last) this.destinationZxid = readTxnZxid(last);
-        this.link.wakeWaiters();
+        // After the cutover, clients write to the destination. Their commits are not checked, and no caller waits for them. The
+        // connection then serves only to keep the sessions alive.
+        if (!this.sessionKeeper.isCutoverDone) this.handleCommits(transactions);
       }
     } catch (error) {
       this.link.end(error);
@@ -151,16 +145,8 @@ export class TxnApplier {
    * Sends a barrier and waits for its commit. That confirms everything that was sent before, and proves that the destination
    * has a quorum even if nothing was pending.
    */
-  async confirmCommitted(): Promise<void> {
-    const barrier = createBarrierRequest();
-    this.barriers.add(barrier);
-    // A barrier is lost with its connection, so send it once over each new one.
-    let sentOver: Observer | undefined;
-    while (this.barriers.has(barrier)) {
-      if (this.link.connection !== sentOver) this.link.connection?.send(encodeAlwaysFailingRequest(barrier));
-      sentOver = this.link.connection;
-      await this.link.waitForEvent();
-    }
+  confirmCommitted(): Promise<void> {
+    return this.barriers.sendAndAwaitCommit();
   }
 
   /**
@@ -196,34 +182,16 @@ export class TxnApplier {
    * afterwards.
    */
   async endSessions(isKept: (session: bigint) => boolean): Promise<EndedSessions> {
-    await this.sender.waitUntilNonePending();
-    const { open, endingAtCutover } = this.sessions;
-    const mustEnd = (session: bigint) =>
-      !isKept(session) || endingAtCutover.has(session) || session === RELAY_SESSION_ID;
-    const endingSessions = [...open.keys()].filter(mustEnd);
-    const clientSessions = endingSessions.filter((session) => session !== RELAY_SESSION_ID);
-
-    await this.sendCloseRequests(endingSessions);
-    await this.sessionKeeper.restoreTimeoutsAtCutover(isKept);
-    // No client depends on the end of the relay's own session, so that alone is not worth a round trip in the pause.
-    if (clientSessions.length > 0) await this.sender.waitUntilNonePending();
-    this.sessionKeeper.hold();
-
-    // A session that was to be kept ends only if it is in `endingAtCutover`, which holds the sessions of Kafka brokers.
-    const brokers = clientSessions.filter(isKept);
-    return { sessions: clientSessions.length, brokers, zxid: this.destinationZxid };
+    const { sessions, sender, sessionKeeper } = this;
+    const closed = await closeSessionsAtCutover({ sessions, sender, sessionKeeper }, isKept);
+    return { ...closed, zxid: this.destinationZxid };
   }
 
-  /**
-   * The old ensemble never logged the end of these sessions, so we make up the originals. They all repeat the current zxid.
-   * With a later one, a resumed cutover would search the old ensemble's log for a transaction that does not exist.
-   */
-  private sendCloseRequests(sessions: readonly bigint[]): Promise<void> {
-    const time = BigInt(new Date().getTime());
-    const originals = sessions.map((clientId) =>
-      encodeCloseSession({ clientId, zxid: this.lastSubmitted, time }),
-    );
-    return this.sender.send(originals, "send repeated zxids");
+  private handleCommits(transactions: readonly Buffer[]): void {
+    for (const payload of transactions) this.handleCommit(payload);
+    const last = transactions.at(-1);
+    if (last) this.destinationZxid = readTxnZxid(last);
+    this.link.wakeWaiters();
   }
 
   private handleCommit(payload: Buffer): void {
@@ -233,9 +201,7 @@ export class TxnApplier {
     if (errorCode === undefined) return this.checker.checkSuccess(header, txn);
 
     // The request has failed, as every barrier does.
-    for (const barrier of this.barriers) {
-      if (isResultOfRequest(header, barrier)) this.barriers.delete(barrier);
-    }
+    this.barriers.handleFailedRequest(header);
     // During a handshake, other failures are not checked: they come from the lost connection, and are sent again.
     if (this.link.state.kind === "ready") this.checker.checkFailure(header, errorCode);
     else this.handshake.handleFailedRequest(header);

@@ -8,15 +8,14 @@
  *
  * A recorded position is true whichever server has it, and even if the record itself was never committed.
  */
-import { askEach, isConfirmed, listEvidence, RETHROW_FAILED } from "../../engine/ask";
 import { waitFor } from "../../engine/wait";
 import { parseFileZxid } from "../protocol/files/file-name";
 import { readTxnZxid } from "../protocol/files/txn";
-import { getZxidCounter } from "../protocol/files/zxid-order";
 import type { VerifiedPosition } from "../protocol/mark";
 import { VerifiedPositionReader } from "../protocol/read-marks";
-import { listServerFiles, type DataFiles } from "../server/data/data-directory";
+import { listServerFiles } from "../server/data/data-directory";
 import type { Server } from "../server/ensemble";
+import { findDestinationStartZxid } from "./destination-start";
 import { streamLogRecords } from "./log-records";
 import { findLeaderPeer, LEADER_SILENCE_TIMEOUT_MS, noLeaderError, type Peer } from "./peers";
 
@@ -66,7 +65,7 @@ async function readLastPosition(
   upTo: bigint,
 ): Promise<VerifiedPosition | undefined> {
   const reader = new VerifiedPositionReader();
-  // Unlike `LogReader`, this tolerates gaps and damage, which only make the comparison begin earlier.
+  // Gaps and damage are tolerated, because they only make the comparison begin earlier.
   for await (const read of streamLogRecords(server, { log, bytes: 0 })) {
     if (read.kind === "file missing") break;
     const { records } = read;
@@ -75,50 +74,4 @@ async function readLastPosition(
     if (earlier.length < records.length) break;
   }
   return reader.position;
-}
-
-/**
- * Returns the zxid after which the destination's log is read if nothing has been compared yet.
- *
- * The destination's first snapshot is the seed, under the old ensemble's zxid, so normally we begin at that zxid. But a
- * server that joins an epoch without transactions is sent a snapshot whose counter is 0, and then has files such as:
- *
- *     snapshot.100000005 (the seed)    snapshot.3ea00000000    log.3eb00000001
- *
- * `LogReader` takes a snapshot between two transactions for a sign that the log lacks some, and after an election every
- * server may have such a snapshot. So we begin just before the destination's first transaction, here at 0x3eb00000000,
- * provided that we can tell which transaction that is.
- */
-async function findDestinationStartZxid(
-  peers: readonly Peer[],
-  leaderFiles: DataFiles,
-  seedZxid: bigint,
-): Promise<bigint> {
-  const hasSnapshotOfEmptyEpoch = listSnapshotZxids(leaderFiles).some((zxid) => getZxidCounter(zxid) === 0n);
-  if (!hasSnapshotOfEmptyEpoch) return seedZxid;
-  const firstZxid = await findFirstLoggedZxid(peers, seedZxid);
-  const beginsLaterEpoch =
-    firstZxid !== undefined && firstZxid > seedZxid && getZxidCounter(firstZxid) === 1n;
-  return beginsLaterEpoch ? firstZxid - 1n : seedZxid;
-}
-
-/**
- * Finds the destination's first transaction. If all servers still have the seed, none has purged a log, so the oldest log
- * among them begins with that transaction.
- * @returns undefined if there is no log, or if a server lacks the seed or is unreachable
- */
-async function findFirstLoggedZxid(peers: readonly Peer[], seedZxid: bigint): Promise<bigint | undefined> {
-  const listFiles = ({ server }: Peer) => listServerFiles(server.host, server.ensemble);
-  // An unreachable host yields an unknown answer, whereas a command that fails on a reachable host throws.
-  const answers = await askEach(peers, listFiles, RETHROW_FAILED);
-  const hasSeed = (files: DataFiles) => listSnapshotZxids(files).includes(seedZxid);
-  const allHaveSeed = answers.every(([, answer]) => isConfirmed(answer, hasSeed));
-  if (!allHaveSeed) return undefined;
-  const allLogs = listEvidence(answers).flatMap(({ logs }) => logs);
-  const [oldestZxid] = allLogs.map(({ name }) => parseFileZxid(name)).sort((a, b) => (a < b ? -1 : 1));
-  return oldestZxid;
-}
-
-function listSnapshotZxids({ snapshots }: DataFiles): bigint[] {
-  return snapshots.map(({ name }) => parseFileZxid(name));
 }

@@ -1,24 +1,25 @@
 /**
- * Tracks how far `log-reader.ts` has got in the history of an ensemble, and checks that one server's log continues that
- * history without a gap.
+ * Picks the new transactions from the records of one server's log, and checks that they continue the ensemble's history without
+ * a gap. `log-poller.ts` reads the records, and calls `beginInLog` when it opens its first log, `takeTransactions` for each
+ * read, and `tryReachBoundAtEndOfLogs` when no records are left.
  *
  * A server that was sent a snapshot when it joined a leader (`Learner.syncWithLeader`) has no log of the transactions
  * that it missed, and keeps uncommitted transactions in its old log. Within an epoch, the zxids reveal this. At the end
  * of an epoch, only the name of that snapshot does, so each change of epoch is checked against the server's files.
  *
- * The reader reads up to a *bound*, the zxid that the server has reported as committed. That is normally a transaction.
- * But a leader that has committed nothing yet reports the *start of its epoch*, a zxid with counter 0, which no log
- * contains. Such a bound counts as reached once it is known that no transaction lies between the last one read and it.
+ * Reading stops at a *bound*, the zxid that the server has reported as committed. That is normally a transaction. But a new leader
+ * that has committed nothing yet reports the *start of its epoch*, which no log contains. Suppose that 0x500000009 was read last,
+ * and that the bound is 0x600000000. That bound counts as reached if the logs end there or continue with 0x600000001, provided that
+ * the server's files show that epoch 5 had no further transaction.
  */
 import { defineProblem, Refusal } from "../../engine/errors";
 import { formatZxid, parseFileZxid } from "../protocol/files/file-name";
+import { readTxnZxid } from "../protocol/files/txn";
 import { findPossibleGap } from "../protocol/files/zxid-gaps";
 import { classifyZxidOrder, getZxidCounter } from "../protocol/files/zxid-order";
 import { getVersionDir, listServerFiles, type DataFiles } from "../server/data/data-directory";
 import type { Server } from "../server/ensemble";
-
-/** Where a record stands relative to the last transaction that was read. */
-type RecordOrder = "already read" | "next" | "after a jump" | "beyond the bound";
+import type { LogRecord } from "./log-records";
 
 export class ZxidSequence {
   /**
@@ -26,7 +27,7 @@ export class ZxidSequence {
    * That is not a given, because `last` may come from another server, which logged it although it was never committed.
    */
   logContinuesFromLast = false;
-  /** The last bound that was the start of an epoch, and was reached. */
+  /** {@link last} never becomes the start of an epoch, so a bound of that kind is noted here once it is reached. */
   private reachedEpochStart: bigint | undefined;
 
   constructor(
@@ -39,50 +40,80 @@ export class ZxidSequence {
     return this.last >= bound || this.reachedEpochStart === bound;
   }
 
-  classify(zxid: bigint, bound: bigint): RecordOrder {
-    if (zxid <= this.last) return "already read";
-    if (zxid > bound) return "beyond the bound";
-    return zxid === this.last + 1n ? "next" : "after a jump";
-  }
-
-  /** Notes that the reader begins, or begins again, in a log whose first transaction is `firstZxid`. */
+  /** Notes that reading begins, or begins again, in a log whose first transaction is `firstZxid`. */
   beginInLog(firstZxid: bigint): void {
     this.logContinuesFromLast = firstZxid === this.last + 1n;
   }
 
-  /** Notes that the reader has moved past a record, whether it has taken or skipped it. */
-  movePast(zxid: bigint): void {
-    if (zxid < this.last) return;
-    this.last = zxid;
-    this.logContinuesFromLast = true;
-  }
-
-  /** @throws Refusal unless the jump from {@link last} to `next` is a change of epoch that omits nothing */
-  async requireEpochChange(next: bigint): Promise<void> {
-    if (classifyZxidOrder(this.last, next) !== "new-epoch") throw this.createJumpError(next);
-    this.requireNothingMissingBefore(next, await listServerFiles(this.server.host, this.server.ensemble));
+  /**
+   * Returns the next run of consecutive new transactions, up to the bound. It may leave records for the next call.
+   * @param onConsumed receives each record that was taken or skipped, and so need not be read again
+   * @throws Refusal if a transaction is missing before the first new record
+   */
+  async takeTransactions(
+    records: readonly LogRecord[],
+    bound: bigint,
+    onConsumed: (record: LogRecord) => void,
+  ): Promise<Buffer[]> {
+    const transactions: Buffer[] = [];
+    for (const record of records) {
+      const zxid = readTxnZxid(record.payload);
+      if (zxid <= this.last) {
+        this.skipKnownRecord(zxid);
+        onConsumed(record);
+        continue;
+      }
+      const isNextWithinBound = zxid === this.last + 1n && zxid <= bound;
+      if (!isNextWithinBound) {
+        // The checks below may throw, so the good transactions before this record are returned first.
+        if (transactions.length > 0) return transactions;
+        if (zxid > bound) {
+          await this.requireBoundReachedBefore(zxid, bound);
+          return transactions;
+        }
+        await this.requireEpochChange(zxid);
+      }
+      transactions.push(record.payload);
+      this.last = zxid;
+      this.logContinuesFromLast = true;
+      onConsumed(record);
+    }
+    return transactions;
   }
 
   /**
-   * Call this if the log goes from {@link last} directly to a record beyond the bound, which then counts as reached.
+   * Decides whether the bound is reached although the logs have no further record. That is so only for the start of an epoch. Any
+   * other bound is a transaction that the server has yet to log.
+   * @throws Refusal if a transaction may be missing before that epoch
+   */
+  tryReachBoundAtEndOfLogs(bound: bigint, files: DataFiles): boolean {
+    if (!isEpochStart(bound)) return false;
+    const futureFirstTxn = bound + 1n;
+    this.requireNothingMissingBefore(futureFirstTxn, files);
+    this.reachedEpochStart = bound;
+    return true;
+  }
+
+  /** Known records precede our starting point, and a 3.7.1 follower may also log some twice (`sequence-breaks.ts`). */
+  private skipKnownRecord(zxid: bigint): void {
+    // Only `last` itself proves that this log continues from there. An earlier record does not.
+    if (zxid === this.last) this.logContinuesFromLast = true;
+  }
+
+  /**
+   * The log goes from {@link last} directly to `next`, which lies beyond the bound.
    * @throws Refusal if the bound is a transaction, which the log therefore lacks, or if any other may be missing
    */
-  async reachBoundBefore(next: bigint, bound: bigint): Promise<void> {
+  private async requireBoundReachedBefore(next: bigint, bound: bigint): Promise<void> {
     if (!isEpochStart(bound)) throw this.createJumpError(next);
     await this.requireEpochChange(next);
     this.reachedEpochStart = bound;
   }
 
-  /**
-   * Call this at the end of all logs. If the bound is the start of an epoch, there is no transaction to wait for, and it
-   * counts as reached.
-   * @throws Refusal if a transaction may be missing before that epoch
-   */
-  noteEndOfLogs(bound: bigint, files: DataFiles): void {
-    if (!isEpochStart(bound)) return;
-    const futureFirstTxn = bound + 1n;
-    this.requireNothingMissingBefore(futureFirstTxn, files);
-    this.reachedEpochStart = bound;
+  /** @throws Refusal unless the jump from {@link last} to `next` is a change of epoch that omits nothing */
+  private async requireEpochChange(next: bigint): Promise<void> {
+    if (classifyZxidOrder(this.last, next) !== "new-epoch") throw this.createJumpError(next);
+    this.requireNothingMissingBefore(next, await listServerFiles(this.server.host, this.server.ensemble));
   }
 
   /** Checks that {@link last} is the final transaction of its epoch, and that all epochs before that of `next` are empty. */

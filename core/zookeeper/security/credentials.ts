@@ -12,7 +12,8 @@ import { listTlsPrefixes } from "../config/releases";
 import { listFilesForHost } from "../config/security-files";
 import { JAAS } from "../config/settings";
 import { canBeZooKeeper, findServerProcesses, type ServerPort } from "../discovery/process";
-import { readRunningConfig, resolveProcessPath, type RunningConfig } from "../discovery/running-config";
+import { resolveProcessPath } from "../discovery/read-config-files";
+import { readRunningConfig, type RunningConfig } from "../discovery/running-config";
 import { readCertificateChain, readTrustedCertificates, type ServerConfig, type TlsPrefix } from "./stores";
 
 export interface Certificates {

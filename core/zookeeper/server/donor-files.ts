@@ -4,14 +4,15 @@
  */
 import { reportThroughput } from "../../engine/progress";
 import { waitFor } from "../../engine/wait";
+import type { ChildCounter } from "../protocol/files/child-counter";
 import { checkLogsReachServerZxid } from "../protocol/files/choose-file-set";
-import type { ChildCounter } from "../protocol/files/data-tree";
 import { parseFileName, parseFileZxid } from "../protocol/files/file-name";
 import type { Bytes } from "../protocol/files/jute-stream";
-import { CannotMergeError, type LogChanges } from "../protocol/files/log-changes";
+import type { LogChanges } from "../protocol/files/log-changes";
 import { SNAPSHOT_END_MARK } from "../protocol/files/snapshot";
 import { readTxnZxid, type Txn } from "../protocol/files/txn";
 import { decompressSnapshot } from "../protocol/files/unpack";
+import { CannotMergeError } from "../protocol/files/znode-changes";
 import { getDataFilePath, listServerFiles, type NamedFile } from "./data/data-directory";
 import { seekLog } from "./data/seek-log";
 import { streamLogs, walkLogs } from "./data/walk-logs";

@@ -8,7 +8,7 @@ import type { ClientPorts } from "../config/client-ports";
 import { hasReleaseTrait } from "../config/releases";
 import type { Commands } from "../config/supervisor-schema";
 import type { TargetProfile } from "../config/target";
-import type { ChildCounter } from "../protocol/files/data-tree";
+import type { ChildCounter } from "../protocol/files/child-counter";
 
 /** This is a class only so that `Ensemble` can inherit the fields. */
 export class EnsembleSettings implements EnsembleTraits, ClientPorts {

@@ -3,7 +3,7 @@
  * share the children. The calls come in this order:
  *
  * 1. `markListed`, once, with the number of children.
- * 2. For each child, `markChildCreated` if the copy has created it on the target, and in any case `markChildDone`.
+ * 2. `markChildDone`, for each child.
  * 3. After the last child, the directory calls `onComplete`, so that its sequence counter and its ACL can be finished.
  */
 import type { Directory } from "./frontier";
@@ -14,6 +14,9 @@ export interface SequenceCounters {
   readonly source: number;
   readonly target: number;
 }
+
+/** Whether the copy has created a child on the target, has found it there, or has not copied it. */
+export type ChildOutcome = "created" | "existed" | "skipped";
 
 interface DirectoryToCopy extends Directory {
   /** Whether this run created the znode, in which case it has no children on the target yet. */
@@ -45,11 +48,8 @@ export class CopyDirectory implements Directory {
     this.completeIfDone();
   }
 
-  markChildCreated(): void {
-    this.createdChildren++;
-  }
-
-  markChildDone(): void {
+  markChildDone(outcome: ChildOutcome): void {
+    if (outcome === "created") this.createdChildren++;
     this.pendingChildren--;
     this.completeIfDone();
   }

@@ -1,28 +1,35 @@
 /**
- * Does the work of a tree copy, whose steps `copy.ts` lists. The walk (`frontier.ts`) calls two methods by turns:
- * - `visit` makes a batch of znodes on the target equal to those on the source. `copy-job.ts` plans the writes.
- * - `list` finds the children of directories (znodes with children), and handles those that only the target has.
+ * Does the work of a tree copy, whose steps `copy.ts` lists. The walk (`frontier.ts`) takes batches from its queue, and calls
+ * `visit` and `list` by turns. One znode goes through these stages:
  *
- * A znode is _finished_ after its last child, which `copy-directory.ts` keeps track of. Two things are left until then,
- * and are queued in `sequence-counters.ts`:
- * - Its sequence counter, the number of children ever created, is raised to the source's.
- * - Its ACL is set, if that was _deferred_ because it would have kept us from creating the children.
+ * 1. `visit` makes the znode on the target equal to that on the source, and tells its parent that this child is done.
+ * 2. If the znode is a *directory*, which means that it has children, `list` finds them and queues them for stage 1.
+ * 3. Once all its children have passed stage 1, `finishZnode` queues two last writes, which `runDeferredBatch` sends:
+ *    - Its sequence counter, the number of children ever created, is raised to the source's.
+ *    - Its ACL is set, if that was *deferred* because it would have kept us from creating the children.
  *
- * A directory that this run created is empty on the target, so a first copy reads nothing there.
+ * A `CopyDirectory` counts the children of one directory, and triggers stage 3. A directory that this run created is empty on the
+ * target, so a first copy reads nothing there.
  */
-import type { Acl, MultiOp } from "../protocol/client";
+import type { Acl } from "../protocol/client";
 import { hasMaskedDigest, isRestricted } from "./acl";
+import { writeBatch, type CopyAccess } from "./copy-batch";
 import { NO_COUNTS, type CopyCounts } from "./copy-counts";
-import { CopyDirectory, getSequenceCounters, type SequenceCounters } from "./copy-directory";
-import { estimateJobBytes, planAcl, planDataWrite, type CopyJob } from "./copy-job";
+import {
+  CopyDirectory,
+  getSequenceCounters,
+  type ChildOutcome,
+  type SequenceCounters,
+} from "./copy-directory";
+import { estimateJobBytes, planAcl, type CopyJob } from "./copy-job";
+import { ExtraZnodes } from "./extra-znodes";
 import { Frontier, type Child, type TreeVisitor } from "./frontier";
-import { isReservedPath, joinChildPath, type Identity } from "./namespace";
+import { isReservedPath } from "./namespace";
 import { WALK_OPTIONS, type CopyOptions } from "./options";
 import { ProgressMeter } from "./progress";
-import { isEphemeral, isPersistent, type ChildListing, type TreeReader, type ZnodeMetadata } from "./read";
-import { removeSubtrees } from "./remove";
+import { isEphemeral, type ChildListing, type ZnodeMetadata } from "./read";
 import { checkTemporaryNameIsFree, CounterAdvancer } from "./sequence-counters";
-import { BATCH_LIMITS, splitIntoBatches, type TreeWriter } from "./write";
+import { BATCH_LIMITS, splitIntoBatches } from "./write";
 import {
   ephemeralConflictError,
   maskedAclError,
@@ -37,51 +44,33 @@ interface VisitedZnode extends Child<CopyDirectory> {
   readonly target?: ZnodeMetadata;
 }
 
-interface CopyAccess {
-  readonly sourceReader: TreeReader;
-  readonly targetReader: TreeReader;
-  readonly writer: TreeWriter;
-  /** The identities of our sessions on the target, as ACLs name them. */
-  readonly identities: readonly Identity[];
+interface VisitorAccess extends CopyAccess {
   /** Returns the names of the sides that apply ACLs to our sessions. */
-  readonly listEnforcing: () => Promise<readonly string[]>;
+  readonly listSidesEnforcingAcls: () => Promise<readonly string[]>;
 }
 
 const MAX_LISTED_AHEAD_PATHS = 100;
 
-export class TreeCopy implements TreeVisitor<CopyDirectory> {
+export class CopyVisitor implements TreeVisitor<CopyDirectory> {
   readonly frontier = new Frontier<CopyDirectory>(WALK_OPTIONS);
   readonly statistics: CopyCounts = { ...NO_COUNTS, ahead: [] };
   readonly meter: ProgressMeter;
   readonly counterAdvancer: CounterAdvancer;
-
-  private readonly sourceReader: TreeReader;
-  private readonly targetReader: TreeReader;
-  private readonly writer: TreeWriter;
-  private readonly identities: readonly Identity[];
-  private readonly listEnforcing: CopyAccess["listEnforcing"];
+  private readonly extras: ExtraZnodes;
 
   constructor(
-    { sourceReader, targetReader, writer, identities, listEnforcing }: CopyAccess,
+    private readonly access: VisitorAccess,
     private readonly options: CopyOptions,
   ) {
-    this.sourceReader = sourceReader;
-    this.targetReader = targetReader;
-    this.writer = writer;
-    this.identities = identities;
-    this.listEnforcing = listEnforcing;
+    this.extras = new ExtraZnodes(access, options, this.statistics);
     this.meter = new ProgressMeter(options.progress);
-    this.counterAdvancer = new CounterAdvancer(writer);
+    this.counterAdvancer = new CounterAdvancer(access.writer);
   }
 
   async visit(children: readonly Child<CopyDirectory>[]): Promise<void> {
     const znodes = await this.readBothSides(children);
-    // The source may have replaced a znode with an ephemeral since an earlier copy. Ephemerals are not copied, so the
-    // target's znode is now one that only the target has.
-    const replaced = znodes
-      .filter(({ source, target }) => target && isEphemeral(source))
-      .map(({ path }) => path);
-    if (this.options.removeExtras && replaced.length > 0) await this.removeExtras(replaced);
+    const replaced = znodes.filter(({ source, target }) => target && isEphemeral(source));
+    await this.extras.handleReplacedByEphemerals(replaced.map(({ path }) => path));
 
     const jobs: CopyJob[] = [];
     for (const znode of znodes) {
@@ -89,7 +78,7 @@ export class TreeCopy implements TreeVisitor<CopyDirectory> {
       if (source && !isEphemeral(source)) jobs.push(this.createJob(znode, source));
       else this.skipZnode(znode);
     }
-    if (!this.options.allowsRestricted) await this.requireAllRights(jobs);
+    if (!this.options.allowsRestricted) await this.requireNoRestrictedAcl(jobs);
     for (const batch of splitIntoBatches(jobs, BATCH_LIMITS, estimateJobBytes)) await this.copyBatch(batch);
   }
 
@@ -97,13 +86,13 @@ export class TreeCopy implements TreeVisitor<CopyDirectory> {
     const paths = directories.map(({ path }) => path);
     const existingPaths = directories.filter(({ isNew }) => !isNew).map(({ path }) => path);
     const [sourceListings, targetListings] = await Promise.all([
-      this.sourceReader.listChildrenByPath(paths),
-      this.targetReader.listChildrenByPath(existingPaths),
+      this.access.sourceReader.listChildrenByPath(paths),
+      this.access.targetReader.listChildrenByPath(existingPaths),
     ]);
     for (const directory of directories) {
       const source = sourceListings.get(directory.path);
       const target = targetListings.get(directory.path);
-      if (target) await this.handleExtraZnodes(directory.path, source?.children ?? [], target.children);
+      if (target) await this.extras.handleChildren(directory.path, source?.children ?? [], target.children);
       // A directory that was deleted on the source meanwhile is not finished: it has no counter or ACL left to copy.
       if (source) this.queueChildren(directory, source, target);
     }
@@ -119,8 +108,8 @@ export class TreeCopy implements TreeVisitor<CopyDirectory> {
       .filter(({ directory }) => !directory.isNew)
       .map(({ path }) => path);
     const [sourceZnodes, targetZnodes] = await Promise.all([
-      this.sourceReader.readMetadata(paths),
-      this.targetReader.readMetadata(possiblyExistingPaths),
+      this.access.sourceReader.readMetadata(paths),
+      this.access.targetReader.readMetadata(possiblyExistingPaths),
     ]);
     return children.map((child) => ({
       ...child,
@@ -131,59 +120,41 @@ export class TreeCopy implements TreeVisitor<CopyDirectory> {
 
   /** @throws TreeStoppedError if the znode cannot be copied */
   private createJob({ path, directory, target }: VisitedZnode, source: ZnodeMetadata): CopyJob {
-    if (hasMaskedDigest(source.acl)) throw maskedAclError(this.sourceReader.namespace, path);
-    if (isReservedPath(this.targetReader.namespace, path))
-      throw reservedPathError(this.targetReader.namespace, path);
-    if (isEphemeral(target)) throw ephemeralConflictError(this.targetReader.namespace, path);
-    return { path, directory, source, target, aclPlan: planAcl(source, target, this.identities) };
+    const { sourceReader, targetReader, identities } = this.access;
+    if (hasMaskedDigest(source.acl)) throw maskedAclError(sourceReader.namespace, path);
+    if (isReservedPath(targetReader.namespace, path)) throw reservedPathError(targetReader.namespace, path);
+    if (isEphemeral(target)) throw ephemeralConflictError(targetReader.namespace, path);
+    return { path, directory, source, target, aclPlan: planAcl(source, target, identities) };
   }
 
   /** For a znode that is ephemeral on the source, or has been deleted there. */
   private skipZnode({ directory, source }: VisitedZnode): void {
     if (isEphemeral(source)) this.statistics.ephemerals++;
-    this.markDone(directory);
+    this.reportToParent(directory, "skipped");
   }
 
   /** Stops at an ACL that would keep a later copy, or a rollback, from changing the znode (`rights.ts`). */
-  private async requireAllRights(jobs: readonly CopyJob[]): Promise<void> {
-    const restricted = jobs.find(({ source }) => isRestricted(source.acl, this.identities));
+  private async requireNoRestrictedAcl(jobs: readonly CopyJob[]): Promise<void> {
+    const restricted = jobs.find(({ source }) => isRestricted(source.acl, this.access.identities));
     if (!restricted) return;
-    const enforcing = await this.listEnforcing();
+    const enforcing = await this.access.listSidesEnforcingAcls();
     if (enforcing.length > 0)
-      throw restrictedAclError(this.sourceReader.namespace, restricted.path, enforcing);
+      throw restrictedAclError(this.access.sourceReader.namespace, restricted.path, enforcing);
   }
 
   private async copyBatch(jobs: readonly CopyJob[]): Promise<void> {
-    // Data of another length differs anyway, so it is not read from the target.
-    const sameSize = jobs.filter(({ source, target }) => target?.stat.dataLength === source.stat.dataLength);
-    const [sourceData, targetData] = await Promise.all([
-      this.sourceReader.readDataByPath(jobs.map(({ path }) => path)),
-      this.targetReader.readDataByPath(sameSize.map(({ path }) => path)),
-    ]);
-
-    // A znode has no entry if it has been deleted on the source since its metadata was read.
-    const operations: MultiOp[] = [];
-    const aclWrites: Promise<void>[] = [];
+    const { vanished, changedCount } = await writeBatch(this.access, jobs);
+    this.statistics.changed += changedCount;
     for (const job of jobs) {
-      const { path } = job;
-      const data = sourceData.get(path);
-      if (data === undefined) continue;
-      const operation = planDataWrite(job, { source: data, target: targetData.get(path) }, this.identities);
-      if (operation) operations.push(operation);
-      if (job.aclPlan === "setNow") aclWrites.push(this.writer.setAcl(path, job.source.acl));
+      if (vanished.has(job)) this.reportToParent(job.directory, "skipped");
+      else this.recordCopied(job);
     }
-    await Promise.all([this.writer.apply(operations), ...aclWrites]);
+  }
 
-    this.statistics.changed += operations.filter(({ kind }) => kind === "setData").length;
-    for (const job of jobs) {
-      const wasCopied = sourceData.get(job.path) !== undefined;
-      if (wasCopied) {
-        this.recordStatistics(job);
-        if (!job.target) job.directory.markChildCreated();
-        this.descend(job);
-      }
-      this.markDone(job.directory);
-    }
+  private recordCopied(job: CopyJob): void {
+    this.recordStatistics(job);
+    this.descend(job);
+    this.reportToParent(job.directory, job.target ? "existed" : "created");
   }
 
   private recordStatistics({ source, target, aclPlan }: CopyJob): void {
@@ -207,10 +178,10 @@ export class TreeCopy implements TreeVisitor<CopyDirectory> {
     this.frontier.addDirectory(new CopyDirectory({ path, size, isNew: !target, onComplete }));
   }
 
-  /** Reports that one child of the directory has been copied or skipped. */
-  private markDone(parent: CopyDirectory): void {
+  /** Ends stage 1 of a znode. If that znode is the last child of its parent, this triggers the parent's stage 3. */
+  private reportToParent(parent: CopyDirectory, outcome: ChildOutcome): void {
     this.meter.tick();
-    parent.markChildDone();
+    parent.markChildDone(outcome);
   }
 
   /** Queues the raising of the znode's sequence counter, followed by its deferred ACL. */
@@ -233,31 +204,9 @@ export class TreeCopy implements TreeVisitor<CopyDirectory> {
     source: ChildListing,
     target: ChildListing | undefined,
   ): void {
-    const names = this.sourceReader.selectVisited(directory.path, source.children, this.options);
+    const names = this.access.sourceReader.selectVisited(directory.path, source.children, this.options);
     checkTemporaryNameIsFree(directory.path, names);
     directory.markListed(names.length, getSequenceCounters(source, target));
     this.frontier.addChildren(directory, names);
-  }
-
-  private async removeExtras(paths: readonly string[]): Promise<void> {
-    const removed = await removeSubtrees({ reader: this.targetReader, writer: this.writer }, paths);
-    this.statistics.removed += removed;
-  }
-
-  /** Removes or counts the children that only the target has. */
-  private async handleExtraZnodes(
-    parent: string,
-    sourceChildren: readonly string[],
-    targetChildren: readonly string[],
-  ): Promise<void> {
-    const sourceNames = new Set(sourceChildren);
-    const targetNames = this.targetReader.selectVisited(parent, targetChildren, this.options);
-    const extras = targetNames
-      .filter((name) => !sourceNames.has(name))
-      .map((name) => joinChildPath(parent, name));
-    if (extras.length === 0) return;
-    if (this.options.removeExtras) return this.removeExtras(extras);
-    const znodes = await this.targetReader.readMetadata(extras);
-    this.statistics.extras += [...znodes.values()].filter(isPersistent).length;
   }
 }

@@ -15,7 +15,7 @@
 import { Refusal, type Problem } from "../../engine/errors";
 import type { CopyCounts } from "./copy-counts";
 import { createRootParent } from "./copy-directory";
-import { TreeCopy } from "./copy-visitor";
+import { CopyVisitor } from "./copy-visitor";
 import {
   addRootsToFrontier,
   READER_SESSIONS,
@@ -67,8 +67,8 @@ async function runCopy(
   const identities = (await target.identities?.()) ?? [];
   // The servers are asked at most once, and only if the copy meets a restricted ACL.
   let enforcing: Promise<string[]> | undefined;
-  const listEnforcing = () => (enforcing ??= listEnforcingSides([source, target].map(toAclSubject)));
-  const copy = new TreeCopy({ ...sessions, identities, listEnforcing }, options);
+  const listSidesEnforcingAcls = () => (enforcing ??= listEnforcingSides([source, target].map(toAclSubject)));
+  const copy = new CopyVisitor({ ...sessions, identities, listSidesEnforcingAcls }, options);
   addRootsToFrontier(copy.frontier, roots, createRootParent);
   await copy.frontier.walk(copy);
   copy.meter.report();

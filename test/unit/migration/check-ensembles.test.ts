@@ -1,5 +1,6 @@
 /** What the arguments claim about both ensembles is compared with what the servers show. The hosts are fakes. */
 import { findUnsafeLinksScript } from "../../../core/host/safe-paths";
+import { inspectProcessScript, type ProcessView } from "../../../core/zookeeper/discovery/inspect-process";
 import {
   fake,
   buildMigrationArgs,
@@ -13,7 +14,6 @@ import { Readable } from "node:stream";
 import { planRollback } from "../../../core/migration/prepare/rollback";
 import { RESERVED_ADDRESS } from "../../../core/zookeeper/protocol/reserved-address";
 import type { Script } from "../../../core/host/contract";
-import { inspectProcessScript, type ProcessView } from "../../../core/zookeeper/discovery/running-config";
 import { findSupervisorScript } from "../../../core/zookeeper/discovery/supervisor";
 import { listStoredFilesScript } from "../../../core/zookeeper/observation/observe";
 import { createServerSockets, fakeServerProcess, fakeSockets, type Sockets } from "../sockets";

@@ -3,8 +3,8 @@ import { findReachedLimits } from "../../../core/host/firewall/forwarding/limits
 import { checkClientNamesNotVerified } from "../../../core/migration/preflight/forwarding/check-forwarding";
 import { checkSourceConnectionLimit } from "../../../core/migration/preflight/forwarding/connection-limits";
 import type { Client } from "../../../core/zookeeper/observation/clients";
+import { formatForwardedClients } from "../../../core/zookeeper/observation/format-forwarded-clients";
 import type { EnsemblePair } from "../../../core/zookeeper/server/ensemble";
-import { formatForwardedClients } from "../../../core/zookeeper/observation/forwarded-clients";
 import { buildEnsembleArgs } from "../zookeeper/samples";
 
 test("clients are grouped by address, except for loopback, which is another client on each host", () => {

@@ -10,8 +10,8 @@
  * cannot be classified. `completeness` says for each server whether it does, and is passed on unchanged.
  */
 import type { ConsumerArgs } from "../../../consumers/driver";
-import { selectConsumerClients } from "../../../zookeeper/observation/client-processes";
 import type { Client, Clients } from "../../../zookeeper/observation/clients";
+import { selectConsumerClients } from "../../../zookeeper/observation/consumer-clients";
 import type { EnsembleFacts } from "../../../zookeeper/observation/observe";
 import type { Ensemble } from "../../../zookeeper/server/ensemble";
 import { listConsumerHosts } from "../../inputs/step-arguments";

@@ -9,7 +9,7 @@ import type { Host } from "../../../host/contract";
 import { listTcpConnections } from "../../../host/sockets";
 import { listClientPorts } from "../../../zookeeper/config/client-ports";
 import { observeClients, type Clients } from "../../../zookeeper/observation/clients";
-import { listForwarderAddresses } from "../../../zookeeper/observation/forwarded-clients";
+import { listForwarderAddresses } from "../../../zookeeper/observation/forwarder-addresses";
 import type { EnsembleFacts } from "../../../zookeeper/observation/observe";
 import type { Ensemble } from "../../../zookeeper/server/ensemble";
 import { getAllConsumerHosts, listClientHosts } from "../../declared-consumers";

@@ -10,7 +10,7 @@ import type { Loss } from "../../../engine/consent";
 import type { Problem } from "../../../engine/errors";
 import type { ActiveSide } from "../../../engine/operation";
 import { advise, appendAlternative, setting, type Advice } from "../../../engine/remedy";
-import { areWritesMissing, describeMissingWrites } from "../../../zookeeper/observation/data-intact";
+import { areWritesMissing, describeMissingWrites } from "../../../zookeeper/observation/missing-writes";
 import type { MigrationContext } from "../../state/context";
 import { findDataBaseline } from "./data-baseline";
 

@@ -12,11 +12,8 @@
  */
 import { defineProblem, type Problem } from "../../../engine/errors";
 import { advise, moveOption, OR, SAME_COMMAND } from "../../../engine/remedy";
-import {
-  formatForwardedClients,
-  type ForwardedClient,
-  type ForwardedClients,
-} from "../../../zookeeper/observation/forwarded-clients";
+import { formatForwardedClients } from "../../../zookeeper/observation/format-forwarded-clients";
+import type { ForwardedClient, ForwardedClients } from "../../../zookeeper/observation/forwarded-clients";
 import type { MigrationContext } from "../../state/context";
 import { findForwardingSide } from "../../state/forwarding";
 import { offerCuttingOff } from "../clients/foreign-clients";

@@ -6,10 +6,8 @@
  * record is trusted for {@link RECENT_REQUEST_SECONDS}, which is as long as a proxy counts a silent client as current.
  */
 import type { Run } from "../../../engine/journal";
-import {
-  listForwarderAddresses,
-  RECENT_REQUEST_SECONDS,
-} from "../../../zookeeper/observation/forwarded-clients";
+import { RECENT_REQUEST_SECONDS } from "../../../zookeeper/observation/forwarded-clients";
+import { listForwarderAddresses } from "../../../zookeeper/observation/forwarder-addresses";
 import { checkReconnected } from "../../../zookeeper/steps/cutover/check-reconnected";
 import type { MigrationContext } from "../../state/context";
 import type { History } from "../../state/history";

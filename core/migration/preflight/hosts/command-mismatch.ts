@@ -14,7 +14,7 @@
 import { posix } from "node:path";
 import type { Host } from "../../../host/contract";
 import { defineScript } from "../../../host/script";
-import { resolveProcessPath } from "../../../zookeeper/discovery/running-config";
+import { resolveProcessPath } from "../../../zookeeper/discovery/read-config-files";
 import { parseControlCommand, runsOnHost, type ControlCommand } from "./control-command";
 
 /** `args` are the units. */

@@ -9,7 +9,8 @@ import { getKnownValue } from "../../../engine/fact";
 import type { Host } from "../../../host/contract";
 import { defineScript } from "../../../host/script";
 import { containsPath } from "../../../zookeeper/config/own-directories";
-import { resolveProcessPath, type RunningConfig } from "../../../zookeeper/discovery/running-config";
+import { resolveProcessPath } from "../../../zookeeper/discovery/read-config-files";
+import type { RunningConfig } from "../../../zookeeper/discovery/running-config";
 import type { ObservedServer } from "../../../zookeeper/observation/observe";
 
 const UNIT_HOOKS = ["ExecStartPre", "ExecStop", "ExecStopPost"];

@@ -6,7 +6,7 @@
 import { ask, isConfirmed, RETHROW_FAILED } from "../../../engine/ask";
 import { filterConcurrently } from "../../../engine/concurrently";
 import type { Problem } from "../../../engine/errors";
-import { findBoundClientKey } from "../../../zookeeper/config/open-ports";
+import { findKeyThatHidesClientPort } from "../../../zookeeper/config/hidden-client-port";
 import {
   formatSettingAdvice,
   getTargetSettings,
@@ -20,7 +20,7 @@ import { askStatus, type Ensemble, type Server } from "../../../zookeeper/server
 
 export async function checkReservedAddress(source: Ensemble, target: TargetArgs): Promise<Problem[]> {
   const sourceProblems = await checkServersAtReservedAddress(source);
-  const key = findBoundClientKey(getTargetSettings(target));
+  const key = findKeyThatHidesClientPort(getTargetSettings(target));
   return key === undefined ? sourceProblems : [...sourceProblems, boundTargetProblem(target, key)];
 }
 

@@ -6,7 +6,7 @@
  * machine fails. If it cannot, the other ensemble has to be stopped for good first, and only that machine can then end
  * the pause.
  */
-import { findBoundClientKey } from "../../../zookeeper/config/open-ports";
+import { findKeyThatHidesClientPort } from "../../../zookeeper/config/hidden-client-port";
 import { getTargetSettings, type TargetArgs } from "../../../zookeeper/config/target";
 import { RESERVED_ADDRESS } from "../../../zookeeper/protocol/reserved-address";
 import { probePort } from "../../../zookeeper/protocol/try-port";
@@ -31,7 +31,7 @@ export async function findClosableSides(
   ]);
   return {
     source: canCloseSourceHosts && addressProblems.length === 0,
-    target: canCloseTargetHosts && findBoundClientKey(getTargetSettings(targetArgs)) === undefined,
+    target: canCloseTargetHosts && findKeyThatHidesClientPort(getTargetSettings(targetArgs)) === undefined,
   };
 }
 

@@ -1,9 +1,9 @@
 /** Compares the address to which each new port is bound with that of its counterpart on the old servers. Pure. */
 import { defineProblem, type Problem } from "../../../engine/errors";
 import { advise, OR, setting } from "../../../engine/remedy";
+import { findCounterparts } from "../../../zookeeper/config/inherited-bindings";
 import {
   ADDRESS_KEYS,
-  findCounterparts,
   isBindable,
   isWider,
   OWN_ADDRESS,

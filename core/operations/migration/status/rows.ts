@@ -4,10 +4,8 @@ import { formatMovedNameRows } from "../../../migration/preflight/network/moved-
 import { formatStateRows } from "../../../migration/state/recorded-state";
 import { formatPauses } from "../../../report/format-pauses";
 import type { Row } from "../../../report/model";
-import {
-  formatForwardedClients,
-  type ForwardedClient,
-} from "../../../zookeeper/observation/forwarded-clients";
+import { formatForwardedClients } from "../../../zookeeper/observation/format-forwarded-clients";
+import type { ForwardedClient } from "../../../zookeeper/observation/forwarded-clients";
 import { BACKUP_PREFIX } from "../../../zookeeper/protocol/files/file-name";
 import { describeSlowExpiry } from "../../../zookeeper/server/expiry";
 import { formatEnsembleRows } from "../../ensemble/ensemble-health";

@@ -1,16 +1,34 @@
 #!/bin/sh
-# Describes the environment of a server process. $data_dir and $data_log_dir are paths as the process sees them. Prints:
-#   data, logs            each directory as the host sees it
-#   hidden                each directory that only the process sees
-#   stray                 each open transaction log outside $data_log_dir
-#   before, after         JVM options from the environment
-#   java                  the program, unless the process has a root directory of its own
-#   network, subnet, run  for a process with its own network namespace: its subnets, and whether it shares /run
+# Describes the environment of the server process $pid, for inspect-process.ts. $data_dir and $data_log_dir are paths as the process
+# sees them, which in a container are not the host's. Prints:
+#   data, logs   the host's path to $data_dir, and to $data_log_dir, if the host has one
+#   hidden       `dataDir` or `dataLogDir`, if that directory exists for the process, but the host has no path to it
+#   stray        each open transaction log outside $data_log_dir
+#   before       JVM options from the environment that the JVM reads before its command line
+#   after        those that it reads after its command line
+#   java         the program, unless the process has a root directory of its own
+#   network      `own`, if the process has its own network namespace. Only then do these two follow:
+#   subnet       each subnet that it reaches without a router
+#   run          `shared`, if it sees the host's /run or /run/pulumi-zookeeper
+#
+# data-directory.sh provides $VERSION_DIR, the subdirectory that holds the logs.
 . ../../server/data/data-directory.sh
 : "${pid?}" "${data_dir?}" "${data_log_dir?}"
 
+main() {
+  [ -d "/proc/$pid/fd" ] || { echo "pid $pid has ended" >&2; exit 1; }
+  host_data_dir=$(resolve_host_path "$data_dir")
+  host_log_dir=$(resolve_host_path "$data_log_dir")
+  print_directories "$host_data_dir" "$host_log_dir"
+  print_stray_logs "$host_log_dir"
+  print_jvm_options
+  print_java
+  if [ "$(readlink "/proc/$pid/ns/net")" != "$(readlink /proc/self/ns/net)" ]; then print_own_network; fi
+}
+
 # resolve_host_path DIRECTORY
-# Prints the host's path for a directory of the process, or nothing if the host has none.
+# Prints the host's path for a directory of the process, or nothing if the host has none. The process's own view is below
+# /proc/$pid/root, so `-ef` confirms that a path of the host leads to the same directory.
 resolve_host_path() {
   case $1 in
     /*) inside=$1 ;;
@@ -30,33 +48,50 @@ resolve_host_path() {
 }
 
 # list_volume_paths DIRECTORY
-# Prints the paths at which the host may see a directory that lies in a volume, with the octal escapes of mountinfo.
-# A volume is a mount of the process that shows part of one of the host's file systems. A container's root does not count,
-# since it disappears with the container. In mountinfo (proc(5)), field 3 is the device, field 4 the mounted directory within
-# its file system, and field 5 the mount point.
+# Prints the paths at which the host may see a directory that lies in a volume, with the octal escapes of mountinfo. A volume is a
+# mount of the process that shows part of one of the host's file systems. For the directory /data/zk:
+#
+#                           device   root within the file system   mount point
+#   mount of the process    8:1      /docker/volumes/x/_data       /data
+#   mount of the host       8:1      /                             /var/lib
+#
+# 1. The first mount shows that the directory is /docker/volumes/x/_data/zk within the file system on 8:1. That is its *place*.
+# 2. The second mount shows that the host sees this place at /var/lib/docker/volumes/x/_data/zk.
 list_volume_paths() {
   inside=$1 awk '
-    # Returns the part of the path below top, or "-" if the path lies elsewhere.
-    function below(path, top) {
-      sub(/\/$/, "", top)
-      return index(path "/", top "/") == 1 ? substr(path, length(top) + 1) : "-"
+    function contains(top, path) { return index(path "/", without_final_slash(top) "/") == 1 }
+    function part_below(top, path) { return substr(path, length(without_final_slash(top)) + 1) }
+    function without_final_slash(path) { sub(/\/$/, "", path); return path }
+
+    { device = $3; fs_root = $4; mount_point = $5; is_mount_of_process = (FNR == NR) }
+
+    # Step 1. The root of a container does not count as a volume, since it disappears with the container.
+    is_mount_of_process && mount_point != "/" && contains(mount_point, ENVIRON["inside"]) {
+      count++
+      devices[count] = device
+      places[count] = fs_root part_below(mount_point, ENVIRON["inside"])
     }
-    # The mounts of the process: note where the directory lies within the file system of each volume that contains it.
-    FNR == NR {
-      subpath = below(ENVIRON["inside"], $5)
-      if ($5 != "/" && subpath != "-") { device[++volumes] = $3; place[volumes] = $4 subpath }
-      next
-    }
-    # The mounts of the host: print the path under which each shows such a place.
-    {
-      for (volume = 1; volume <= volumes; volume++) {
-        subpath = below(place[volume], $4)
-        if (device[volume] == $3 && subpath != "-") print ($5 == "/" ? "" : $5) subpath
+
+    # Step 2.
+    !is_mount_of_process {
+      for (i = 1; i <= count; i++) {
+        if (devices[i] == device && contains(fs_root, places[i]))
+          print (mount_point == "/" ? "" : mount_point) part_below(fs_root, places[i])
       }
     }
   ' "/proc/$pid/mountinfo" /proc/self/mountinfo
 }
 
+# print_directories HOST_DATA_DIR HOST_LOG_DIR
+# An argument is empty if the host has no path to that directory.
+print_directories() {
+  if [ -n "$1" ]; then printf 'data=%s\n' "$1"; fi
+  if [ -n "$2" ]; then printf 'logs=%s\n' "$2"; fi
+  if [ -z "$1" ] && exists_for_process "$data_dir"; then echo hidden=dataDir; fi
+  if [ -z "$2" ] && exists_for_process "$data_log_dir"; then echo hidden=dataLogDir; fi
+}
+
+# exists_for_process DIRECTORY
 exists_for_process() {
   case $1 in
     /*) [ -d "/proc/$pid/root$1" ] ;;
@@ -64,16 +99,12 @@ exists_for_process() {
   esac
 }
 
-print_directories() {
-  data=$(resolve_host_path "$data_dir")
-  logs=$(resolve_host_path "$data_log_dir")
-  if [ -n "$data" ]; then printf 'data=%s\n' "$data"; fi
-  if [ -n "$logs" ]; then printf 'logs=%s\n' "$logs"; fi
-  if [ -z "$data" ] && exists_for_process "$data_dir"; then echo hidden=dataDir; fi
-  if [ -z "$logs" ] && exists_for_process "$data_log_dir"; then echo hidden=dataLogDir; fi
-
+# print_stray_logs HOST_LOG_DIR
+# Prints each log that the process has open in another directory. If HOST_LOG_DIR is empty, every log is printed, and the caller
+# ignores them.
+print_stray_logs() {
   find "/proc/$pid/fd" -lname "*/$VERSION_DIR/log.*" -printf '%l\n' 2>/dev/null | while read -r open_log; do
-    if [ ! "/proc/$pid/root${open_log%/*}" -ef "$logs/$VERSION_DIR" ]; then printf 'stray=%s\n' "$open_log"; fi
+    if [ ! "/proc/$pid/root${open_log%/*}" -ef "$1/$VERSION_DIR" ]; then printf 'stray=%s\n' "$open_log"; fi
   done
 }
 
@@ -82,7 +113,8 @@ print_jvm_options() {
     sed -n 's/^JAVA_TOOL_OPTIONS=/before=/p; s/^JDK_JAVA_OPTIONS=/before=/p; s/^_JAVA_OPTIONS=/after=/p'
 }
 
-# The path by which the program was called outlasts an upgrade of the JDK, unlike the versioned path that it leads to.
+# Prints the path by which the program was called, such as /usr/bin/java. That path outlasts an upgrade of the JDK, unlike the
+# versioned path that it leads to, which is only the fallback.
 print_java() {
   called_as=$(tr '\0' '\n' < "/proc/$pid/cmdline" | head -n 1)
   search_path=$(tr '\0' '\n' < "/proc/$pid/environ" | sed -n 's/^PATH=//p')
@@ -91,6 +123,7 @@ print_java() {
     /*) ;;
     *) java=$(readlink "/proc/$pid/exe") ;;
   esac
+  # The path is of use only if the host sees the same root directory as the process, and the same file at that path.
   if [ "/proc/$pid/root" -ef / ] && [ "/proc/$pid/root$java" -ef "$java" ]; then printf 'java=%s\n' "$java"; fi
 }
 
@@ -103,8 +136,4 @@ print_own_network() {
   done
 }
 
-[ -d "/proc/$pid/fd" ] || { echo "pid $pid has ended" >&2; exit 1; }
-print_directories
-print_jvm_options
-print_java
-if [ "$(readlink "/proc/$pid/ns/net")" != "$(readlink /proc/self/ns/net)" ]; then print_own_network; fi
+main

@@ -1,21 +1,33 @@
 /**
  * Decides where the znodes that the logs have created go in a merged snapshot (`znode-merger.ts`).
  *
- * A server only requires that a parent precedes its children (`DataTree.deserialize`), so most created znodes go last.
- * The exception is a created ephemeral, with those of its ancestors that were created too. These *early* znodes directly
- * follow their parent, depth first. `expected-tree.ts` later needs the parent of each ephemeral, and would otherwise have
- * to read the snapshot a second time to find it, while writes are paused.
+ * A server only requires that a parent precedes its children (`DataTree.deserialize`), so most created znodes go last. The
+ * exception is a created ephemeral, with those of its ancestors that were created too. These *early* znodes directly follow their
+ * parent. Suppose that the snapshot has /a and /b, and that the logs create /a/plain, /a/locks and the ephemeral /a/locks/e:
+ *
+ *     /a            from the snapshot
+ *     /a/locks      early
+ *     /a/locks/e    early
+ *     /b            from the snapshot
+ *     /a/plain      last
+ *
+ * This order helps `expected-tree.ts`, which reads the merged snapshot while writes are paused, and needs the parent of each
+ * ephemeral. That reader remembers only the latest znode at each depth. If the parent is not among those, it has to read the whole
+ * snapshot a second time.
  */
-import { isCreated, type ChangedZnodes } from "./change-store";
 import { getParentPath } from "./data-tree";
+import { isCreated, type ChangedZnodes } from "./znode-changes";
 
-/** The number of znodes after which the caller may write its output. */
 const ZNODES_PER_BATCH = 1_000;
 
 export class CreatedZnodes {
   private readonly earlyZnodesByParent = new Map<string, Set<string>>();
 
-  /** @param visit is called once with the path of each created znode */
+  /**
+   * @param changesByPath the changes of the whole tree. A large tree is merged in parts instead, each of which has only paths of
+   *   one depth. No znode is in the same part as its parent then, so none is early
+   * @param visit is called once with the path of each created znode
+   */
   constructor(
     private readonly changesByPath: ChangedZnodes,
     private readonly visit: (path: string) => void,
@@ -34,7 +46,10 @@ export class CreatedZnodes {
     }
   }
 
-  /** Visits the created znodes that are not early. Call this after the last znode of the snapshot. */
+  /**
+   * Visits the created znodes that are not early. Call this after the last znode of the snapshot. It yields after each batch, so
+   * that the caller can write its output instead of buffering all of it.
+   */
   *visitRest(): Generator<void, void, void> {
     let count = 0;
     for (const [path, changes] of this.changesByPath) {
@@ -46,13 +61,15 @@ export class CreatedZnodes {
   }
 
   private markEarlyWithAncestors(ephemeral: string): void {
-    for (let path = ephemeral; isCreated(this.changesByPath.get(path)); path = getParentPath(path)) {
+    let path = ephemeral;
+    while (isCreated(this.changesByPath.get(path))) {
       const parent = getParentPath(path);
-      // A create always changes its parent too. So if the parent is missing here, the tree is merged by partition, and the
-      // parent has been written long before, with another partition.
-      if (!this.changesByPath.has(parent)) return;
+      // A create changes the parent too. So the parent lacks an entry only if it is in another part, which is already written.
+      const isParentInThisPart = this.changesByPath.has(parent);
+      if (!isParentInThisPart) return;
       const siblings = this.earlyZnodesByParent.get(parent) ?? new Set<string>();
       this.earlyZnodesByParent.set(parent, siblings.add(path));
+      path = parent;
     }
   }
 

@@ -3,30 +3,20 @@
  * server (`log-changes.ts`, `replayed-tree.ts`) uses these rules, and test/contract/data-tree.test.ts compares them with
  * real servers.
  *
- * That code may read the logs before the snapshot, so the rules work on a stat of which only some fields are known.
- *
- * One field needs care. A znode's real pzxid is the zxid at which a child was last created or deleted. But from 3.6 on,
- * a server ignores the effect of a create on the parent's stat unless the create raises the parent's `cversion`. Whether
- * a create counts is therefore known only once the snapshot's `cversion` is. Until then, we keep two fields:
- *
- *     pzxid                 the last deletion of a child, or else the value that the znode began with
- *     lastChildCreateZxid   the create that has set `cversion`
- *     the real pzxid        the higher of the two, which {@link resolvePzxid} returns
+ * That code may read the logs before the snapshot, so the rules work on a stat of which only some fields are known. For the same
+ * reason they never change `pzxid`, the zxid at which a child was last created or deleted. They note the last create and the last
+ * deletion in two extra fields, and {@link resolvePzxid} computes the result once the whole stat is known.
  */
+import type { ChildCounter } from "./child-counter";
 import type { TreeChange, Txn } from "./txn";
 import type { StatPersisted } from "./znode";
 import { maxZxid } from "./zxid-order";
 
-/**
- * What a znode's `cversion` does after 2^31 − 1 children, when the log continues with negative values:
- * - `wraps`: it takes every logged value. Releases before 3.6 do this.
- * - `saturates`: it ignores a value that is not higher, and so stays at its maximum.
- */
-export type ChildCounter = "wraps" | "saturates";
-
-/** A mutable stat of which any field may be unknown, and whose pzxid is kept in two fields. */
+/** A mutable stat of which any field may be unknown. Its `pzxid` is the value from the snapshot, or from the znode's creation. */
 export type PartialStat = { -readonly [Field in keyof StatPersisted]?: StatPersisted[Field] } & {
+  /** The create of a child that has set `cversion`. */
   lastChildCreateZxid?: bigint;
+  lastChildDeleteZxid?: bigint;
 };
 
 /** What the create of a child has logged. */
@@ -63,7 +53,10 @@ export function recordUpdate(
   stat.mtime = time;
 }
 
-/** Applies the creation of a child to its parent's stat. */
+/**
+ * Applies the creation of a child to its parent's stat.
+ * @param counter `saturates` from 3.6 on. Such a server leaves the parent's stat alone unless the create raises its `cversion`
+ */
 export function recordChildCreation(
   parent: PartialStat,
   { cversion, zxid }: ChildCreation,
@@ -76,53 +69,35 @@ export function recordChildCreation(
   parent.lastChildCreateZxid = zxid;
 }
 
-/** Applies the deletion of a child to its parent's stat. Only `pzxid` changes, because the stored `cversion` counts only creates. */
+/** Applies the deletion of a child to its parent's stat. `cversion` stays, because the stored value counts only creates. */
 export function recordChildDeletion(parent: PartialStat, zxid: bigint): void {
-  if (zxid > (parent.pzxid ?? 0n)) parent.pzxid = zxid;
+  if (zxid > (parent.lastChildDeleteZxid ?? 0n)) parent.lastChildDeleteZxid = zxid;
 }
 
 /**
- * Returns the stat of an existing znode after later transactions.
- * @param earlier the stat before those transactions. It may already reflect some of them.
- * @param later the fields that those transactions have set, collected with the `record…` functions above
+ * Returns a copy of what is known about a znode, with later changes applied.
+ * @param znode a stat, which may already reflect some of the changes
+ * @param changes the fields that later transactions have set with the `record…` functions above. Any further fields, such as
+ *   the znode's data, replace those of `znode`
  */
-export function combineStats<Stat extends PartialStat>(
-  earlier: Stat,
-  later: Stat,
+export function applyLaterChanges<Znode extends PartialStat>(
+  znode: Znode,
+  changes: Znode,
   counter: ChildCounter,
-): Stat {
-  const { cversion, lastChildCreateZxid, pzxid: lastChildDeleteZxid, ...updatedFields } = later;
-  const combined = { ...earlier, ...updatedFields };
-  // The fields about children are not simply overwritten. Instead, the last create and the last deletion of a child are
-  // applied once more, now that the earlier values are known.
+): Znode {
+  const { cversion, lastChildCreateZxid, lastChildDeleteZxid, ...replacedFields } = changes;
+  const result = { ...znode, ...replacedFields };
+  // Whether the create or the deletion of a child counts depends on the parent's earlier values. Those were unknown when the
+  // changes were recorded, so the two rules are applied again now.
   if (lastChildCreateZxid !== undefined)
-    recordChildCreation(combined, { cversion, zxid: lastChildCreateZxid }, counter);
-  if (lastChildDeleteZxid !== undefined) recordChildDeletion(combined, lastChildDeleteZxid);
-  return combined;
+    recordChildCreation(result, { cversion, zxid: lastChildCreateZxid }, counter);
+  if (lastChildDeleteZxid !== undefined) recordChildDeletion(result, lastChildDeleteZxid);
+  return result;
 }
 
-/** Returns the real pzxid. The stat must be complete: that of a new znode, or one that includes the snapshot's. */
-export function resolvePzxid({ pzxid, lastChildCreateZxid }: PartialStat): bigint {
-  return maxZxid([pzxid, lastChildCreateZxid]);
-}
-
-/**
- * How far a logged `cversion` can get above the lowest int after an overflow. It grows only with the creates that the
- * leader has prepared but not applied yet, and there are never nearly this many.
- */
-const MAX_PIPELINED_CREATES = 2 ** 24;
-const LOWEST_INT32 = -(2 ** 31);
-
-/**
- * Whether this is a create whose parent's `cversion` may have overflowed, which a logged value near the lowest int shows.
- *
- * `PrepRequestProcessor` expects the counter to wrap, even in the releases in which it saturates. After an overflow, two
- * things in such a leader's log are therefore unreliable: the `cversion` depends on the requests in flight, and the
- * digests describe a tree that no server has.
- */
-export function mayHaveOverflowedCounter(change: TreeChange): boolean {
-  if (change.kind !== "create" || change.parentCversion === undefined) return false;
-  return change.parentCversion < LOWEST_INT32 + MAX_PIPELINED_CREATES;
+/** Returns the pzxid after all recorded changes. The stat must be complete: that of a new znode, or one that includes the snapshot's. */
+export function resolvePzxid({ pzxid, lastChildCreateZxid, lastChildDeleteZxid }: PartialStat): bigint {
+  return maxZxid([pzxid, lastChildCreateZxid, lastChildDeleteZxid]);
 }
 
 /** Returns the parent of a path. The root is `""`, as in a snapshot. */

@@ -7,26 +7,21 @@
  * transactions. That does not matter here, because a transaction states resulting values and not increments
  * (`data-tree.ts`), so applying it a second time changes nothing.
  *
- * The logs can be larger than our memory. If the changed znodes outgrow a limit, their store (`change-store.ts`) *spills*
- * them to a temporary file. They must then be read back one *partition* at a time, which is a small share of the paths.
- *
- * Use the class in this order:
- * 1. `addSnapshotTxn`, and then `add` for each later record of the logs.
- * 2. `inMemory`, or if that is undefined, `listPartitions` and `readPartition`.
- * 3. `close`.
+ * Call `addSnapshotTxn`, and then `add` for each later record of the logs. The result is in `sessions` and `znodes`. The logs
+ * can be larger than our memory, so `znodes` may use a temporary file, which `close` releases.
  */
-import { CannotMergeError, ChangeStore, type ChangedZnodes, type ZnodeChanges } from "./change-store";
+import { ChangeStore } from "./change-store";
+import { OverflowTracker, type ChildCounter } from "./child-counter";
 import {
   createStat,
   getParentPath,
-  mayHaveOverflowedCounter,
   recordChildCreation,
   recordChildDeletion,
   recordUpdate,
-  type ChildCounter,
 } from "./data-tree";
 import { formatZxid } from "./file-name";
 import { LoggedEphemerals } from "./logged-ephemerals";
+import { LoggedSessions } from "./logged-sessions";
 import {
   listClosedEphemerals,
   listTxnChanges,
@@ -36,8 +31,7 @@ import {
   type Txn,
 } from "./txn";
 import { OpCode } from "./txn-types";
-
-export { CannotMergeError };
+import { CannotMergeError } from "./znode-changes";
 
 export interface LogChangesOptions {
   /** How much memory the changed znodes may take. @default 32 MiB */
@@ -45,8 +39,8 @@ export interface LogChangesOptions {
   /** The sessions in the snapshot. If known, any other session that the logs open and close takes no memory. */
   readonly snapshotSessions?: ReadonlySet<bigint>;
   /**
-   * How the server that wrote these logs is assumed to handle an overflow of `cversion`. A digest in the logs overrides
-   * the assumption, because it proves a release in which the counter saturates.
+   * What a znode's `cversion` does after 2^31 − 1 children, in the release that wrote these logs (`child-counter.ts`). It applies
+   * unless the logs themselves reveal the release.
    * @default "wraps"
    */
   readonly childCounter?: ChildCounter;
@@ -56,34 +50,28 @@ export interface LogChangesOptions {
 const MAX_MEMORY_BYTES = 32 * 1024 * 1024;
 
 export class LogChanges {
-  /** The timeouts of the sessions that were opened and are still open, in milliseconds. */
-  readonly openedSessions = new Map<bigint, number>();
-  /** For each session that was closed, the zxid at which it was first closed. */
-  readonly closedSessions = new Map<bigint, bigint>();
+  readonly sessions: LoggedSessions;
+  readonly znodes: ChangeStore;
+  /** What the logs reveal about overflows of `cversion`. */
+  readonly overflow: OverflowTracker;
   /** The last transaction that was added. */
   lastZxid: bigint;
-  /** The first parent whose `cversion` has overflowed, if any. */
-  overflowedParent: string | undefined;
-  childCounter: ChildCounter;
   readonly maxMemoryBytes: number;
-  private readonly store: ChangeStore;
-  private readonly ephemerals = new LoggedEphemerals();
-  private lastLoggedDigest: string | undefined;
+  private readonly createdEphemerals = new LoggedEphemerals();
 
   /** @param after the zxid in the snapshot's name */
-  constructor(
-    after: bigint,
-    private readonly options: LogChangesOptions = {},
-  ) {
+  constructor(after: bigint, options: LogChangesOptions = {}) {
     this.lastZxid = after;
-    this.childCounter = options.childCounter ?? "wraps";
     this.maxMemoryBytes = options.maxMemoryBytes ?? MAX_MEMORY_BYTES;
-    this.store = new ChangeStore(this.maxMemoryBytes);
+    this.sessions = new LoggedSessions(options.snapshotSessions);
+    this.znodes = new ChangeStore(this.maxMemoryBytes);
+    this.overflow = new OverflowTracker(options.childCounter ?? "wraps");
   }
 
   /**
    * Adds the transaction whose zxid names the snapshot, before any other. A 3.4 server advances its zxid after the first
-   * part of a multi (ZOOKEEPER-3127), so the snapshot may lack the other parts.
+   * part of a multi (ZOOKEEPER-3127), so the snapshot may lack the other parts. Repeating the parts that it has is harmless,
+   * and {@link lastZxid} is this transaction's zxid already.
    */
   addSnapshotTxn(file: string, payload: Buffer): void {
     const txn = parseTxn(payload);
@@ -99,68 +87,38 @@ export class LogChanges {
     const txn = parseTxn(payload);
     if (txn.zxid <= this.lastZxid) return;
     this.lastZxid = txn.zxid;
-    this.trackDigest(file, txn);
-    if (txn.type === OpCode.createSession) this.openedSessions.set(txn.clientId, txn.body.readInt32BE());
+    // A failed request has no digest. It leaves the tree as it is, so the previous digest still holds.
+    if (txn.type !== OpCode.error) this.overflow.noteDigest(readTreeDigest(file, txn));
+
+    if (txn.type === OpCode.createSession) this.sessions.open(txn.clientId, txn.body.readInt32BE());
     else if (txn.type === OpCode.closeSession) this.closeSession(file, txn);
     else this.applyTreeChanges(file, txn);
-    this.store.spillIfFull();
+    this.znodes.spillIfFull();
   }
 
   /** The digest of the server's own tree at {@link lastZxid}. Undefined if the logs have none that can be trusted. */
   get treeDigest(): string | undefined {
-    // Once a `cversion` has overflowed, the leader logs digests that match no real tree.
-    return this.overflowedParent === undefined ? this.lastLoggedDigest : undefined;
-  }
-
-  /** All changed znodes, or undefined if they were spilled. */
-  get inMemory(): ChangedZnodes | undefined {
-    return this.store.inMemory;
-  }
-
-  /** Lists the partitions that have changes. */
-  listPartitions(): number[] {
-    return this.store.finishAndListPartitions();
-  }
-
-  /** @throws CannotMergeError if the changes contradict each other */
-  readPartition(partition: number): ChangedZnodes {
-    return this.store.readPartition(partition, this.childCounter);
+    return this.overflow.trustedDigest;
   }
 
   /** Closes the temporary file, if there is one. */
   close(): void {
-    this.store.close();
-  }
-
-  private trackDigest(file: string, txn: Txn): void {
-    // A failed request has no digest. It leaves the tree as it is, so the previous digest still holds.
-    if (txn.type === OpCode.error) return;
-    this.lastLoggedDigest = readTreeDigest(file, txn);
-    // Digests and the saturating counter both came with 3.6.
-    if (this.lastLoggedDigest !== undefined) this.childCounter = "saturates";
+    this.znodes.close();
   }
 
   /**
-   * Ends a session, and deletes those of its ephemerals that the logs name. The merge drops any other ephemeral of a closed
-   * session when it finds that ephemeral in the snapshot.
+   * Closing a session deletes its ephemerals. We learn their paths from three sources:
+   * 1. From 3.6 on, the transaction lists them.
+   * 2. We have noted those that these logs have created.
+   * 3. The merge later drops any ephemeral in the snapshot whose owner is among the closed sessions.
    */
   private closeSession(file: string, txn: Txn): void {
     const { clientId, zxid } = txn;
-    // From 3.6 on, the transaction lists the ephemerals. An ephemeral may be in neither the snapshot nor any other
-    // transaction of these logs, and the list is then the only sign that its parent's pzxid has risen.
     const listedEphemerals = listClosedEphemerals(file, txn);
-    this.recordSessionEnd(clientId, zxid);
+    this.sessions.close(clientId, zxid);
     for (const path of listedEphemerals) this.deleteZnode(path, zxid);
-    for (const path of this.ephemerals.listOwnedBy(clientId)) this.deleteZnode(path, zxid);
-    this.ephemerals.forgetSession(clientId);
-  }
-
-  private recordSessionEnd(session: bigint, zxid: bigint): void {
-    const wasOpenedInLogs = this.openedSessions.delete(session);
-    const mayBeInSnapshot = this.options.snapshotSessions?.has(session) ?? true;
-    // The merge need not hear of a session that has come and gone without a trace in the snapshot.
-    if (wasOpenedInLogs && !mayBeInSnapshot) return;
-    if (!this.closedSessions.has(session)) this.closedSessions.set(session, zxid);
+    for (const path of this.createdEphemerals.listOwnedBy(clientId)) this.deleteZnode(path, zxid);
+    this.createdEphemerals.forgetSession(clientId);
   }
 
   private applyTreeChanges(file: string, txn: Txn): void {
@@ -173,42 +131,33 @@ export class LogChanges {
 
   private createZnode(change: Extract<TreeChange, { kind: "create" }>, txn: Txn): void {
     const { clientId, zxid } = txn;
-    const { path, data, acl, ephemeralOwner, parentCversion } = change;
+    const { path, ephemeralOwner, parentCversion } = change;
     if (parentCversion === undefined)
       throw new CannotMergeError(`${formatZxid(zxid)} does not state the child version of its parent`);
 
     const parentPath = getParentPath(path);
-    const parent = this.store.getOrAddChanges(parentPath);
-    recordChildCreation(parent, { cversion: parentCversion, zxid }, this.childCounter);
-    if (mayHaveOverflowedCounter(change)) this.overflowedParent ??= parentPath || "/";
-
-    const znode: ZnodeChanges = createStat(ephemeralOwner, txn);
-    znode.data = toCompactString(data);
-    znode.acl = this.store.internAcl(acl);
-    this.store.replaceEntry(path, znode);
+    const parentStat = this.znodes.editStat(parentPath);
+    recordChildCreation(parentStat, { cversion: parentCversion, zxid }, this.overflow.childCounter);
+    this.overflow.noteCreate(change, parentPath);
+    this.znodes.markCreated(path, createStat(ephemeralOwner, txn), change);
 
     // Containers and TTL znodes also have an `ephemeralOwner`, but it is a marker and not the session.
     const isEphemeral = ephemeralOwner !== 0n && ephemeralOwner === clientId;
-    if (isEphemeral) this.ephemerals.add(path, ephemeralOwner);
+    if (isEphemeral) this.createdEphemerals.add(path, ephemeralOwner);
   }
 
   private deleteZnode(path: string, zxid: bigint): void {
-    this.ephemerals.remove(path);
-    this.store.markDeleted(path);
+    this.createdEphemerals.remove(path);
+    this.znodes.markDeleted(path);
     const parentPath = getParentPath(path);
-    if (!this.store.isDeleted(parentPath)) recordChildDeletion(this.store.getOrAddChanges(parentPath), zxid);
+    if (!this.znodes.isDeleted(parentPath)) recordChildDeletion(this.znodes.editStat(parentPath), zxid);
   }
 
   private updateZnode(change: Extract<TreeChange, { kind: "setData" | "setACL" }>, txn: Txn): void {
     // A log calls the root "/", and a snapshot calls it "".
-    const znode = this.store.getOrAddChanges(change.path === "/" ? "" : change.path);
-    recordUpdate(znode, change, txn);
-    if (change.kind === "setACL") znode.acl = this.store.internAcl(change.acl);
-    else this.store.setData(znode, toCompactString(change.data));
+    const path = change.path === "/" ? "" : change.path;
+    recordUpdate(this.znodes.editStat(path), change, txn);
+    if (change.kind === "setACL") this.znodes.setAcl(path, change.acl);
+    else this.znodes.setData(path, change.data);
   }
-}
-
-/** A latin1 string holds any bytes, and takes much less memory than a small Buffer. */
-function toCompactString(data: Buffer | null): string | null {
-  return data === null ? null : data.toString("latin1");
 }

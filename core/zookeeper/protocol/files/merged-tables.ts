@@ -3,12 +3,12 @@
  * transactions (`merge-snapshot.ts`). "Stored" means read from the snapshot. A znode refers to its ACL list by a key, so
  * each list that only the logs have gets a new key, above the stored ones.
  */
-import { CannotMergeError, type ChangedZnodes } from "./change-store";
 import { encodeInt } from "./jute-stream";
 import type { LogChanges } from "./log-changes";
 import type { MergeCorrections } from "./merge-corrections";
 import type { SnapshotVisitor } from "./snapshot";
 import { ACL_KEY_BYTES, OPEN_ACL_KEY, type ZnodeView } from "./znode";
+import { CannotMergeError, type ChangedZnodes } from "./znode-changes";
 
 /** The timeout of a session that is added for orphaned ephemerals. */
 const ORPHAN_SESSION_TIMEOUT_MS = 30_000;
@@ -28,11 +28,11 @@ export class MergedTables {
     private readonly changes: LogChanges,
     private readonly corrections: MergeCorrections,
   ) {
-    this.sessions = new Map(changes.openedSessions);
+    this.sessions = new Map(changes.sessions.opened);
   }
 
   addStoredSession(id: bigint, timeoutMs: number): void {
-    if (!this.changes.closedSessions.has(id) && !this.sessions.has(id)) this.sessions.set(id, timeoutMs);
+    if (!this.changes.sessions.closed.has(id) && !this.sessions.has(id)) this.sessions.set(id, timeoutMs);
   }
 
   addStoredAcl(key: number, list: Buffer): void {

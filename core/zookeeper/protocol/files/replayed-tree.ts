@@ -11,13 +11,13 @@
  */
 import { crc32 } from "node:zlib";
 import { BrokenFileError } from "./broken-file";
+import type { ChildCounter } from "./child-counter";
 import {
   createStat,
   getParentPath,
   recordChildCreation,
   recordChildDeletion,
   recordUpdate,
-  type ChildCounter,
   type PartialStat,
 } from "./data-tree";
 import { computeContentCrc, computeStatCrc, ENCODED_OPEN_ACL, isInternalZnode } from "./digest-parts";

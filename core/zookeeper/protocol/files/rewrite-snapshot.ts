@@ -47,20 +47,29 @@ export function rewriteSnapshot(file: string, bytes: Bytes, options: RewriteOpti
   return rewriteTree(file, (visitor) => walkSnapshot(file, bytes, visitor), options);
 }
 
+interface TreeRewriteOptions extends RewriteOptions {
+  /** Receives each znode before it is written. */
+  readonly observer?: ZnodeObserver;
+  /** Runs after the last znode. It may throw to prevent that the snapshot is sealed. */
+  readonly check?: (result: RewriteResult) => void;
+}
+
+type ZnodeObserver = Pick<Required<SnapshotVisitor>, "onNode">;
+
 /**
  * Like {@link rewriteSnapshot}, for any tree.
  * @param walk visits the tree as `walkSnapshot` does
- * @param options.check may throw to prevent that the snapshot is sealed
  */
 export function rewriteTree(
   file: string,
   walk: (visitor: Required<SnapshotVisitor>) => AsyncIterable<void>,
-  options: RewriteOptions & { readonly check?: (result: RewriteResult) => void },
+  options: TreeRewriteOptions,
 ): SnapshotRewrite {
   let rewritten: RewriteResult | undefined;
   const generateBytes = async function* (): AsyncGenerator<Buffer, void, void> {
     const writer = new SnapshotRewriter(file, options);
-    for await (const _ of walk(writer)) yield writer.takeOutput();
+    const visitor = options.observer ? addObserver(writer, options.observer) : writer;
+    for await (const _ of walk(visitor)) yield writer.takeOutput();
     options.check?.(writer.result());
     writer.finish();
     yield writer.takeOutput();
@@ -71,6 +80,23 @@ export function rewriteTree(
     result: () => {
       if (!rewritten) throw new Error(`${file}: the refitted snapshot was not read to its end`);
       return rewritten;
+    },
+  };
+}
+
+/** Returns a visitor that passes everything to the rewriter, and each znode to the observer first. */
+function addObserver(
+  rewriter: Required<SnapshotVisitor>,
+  observer: ZnodeObserver,
+): Required<SnapshotVisitor> {
+  return {
+    onSessionCount: (sessions) => rewriter.onSessionCount(sessions),
+    onSession: (id, timeoutMs) => rewriter.onSession(id, timeoutMs),
+    onAclCount: (lists) => rewriter.onAclCount(lists),
+    onAcl: (key, list, record) => rewriter.onAcl(key, list, record),
+    onNode(node) {
+      observer.onNode(node);
+      rewriter.onNode(node);
     },
   };
 }

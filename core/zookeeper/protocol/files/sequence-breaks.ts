@@ -8,9 +8,13 @@
  *   them twice gives the same tree, just like replaying them over a fuzzy snapshot that already holds them
  *   (`FileTxnSnapLog.processTransaction`).
  *
- *     1 2 3 4 | 2 3 4 5     an exact repeat
- *     1 2 3 4 | 2 | 4 5     a break, because the repeat omits 3
- *     1 2 3 4 | 2 3         a break, because the repeat does not get back to 4
+ * In these examples, `|` marks a jump, and a1 is the first zxid of the epoch a:
+ *
+ *     a1 a2 a3 a4 | a2 a3 a4 a5          an exact repeat
+ *     a1 a2 | b1 | a2 | b1 b2            an exact repeat, which changes the epoch where the original did
+ *     a1 a2 a3 a4 | a2 | a4 a5           a break, because the repeat omits a3
+ *     a1 a2 a3 a4 | a2 a3                a break, because the repeat does not get back to a4
+ *     a1 a2 | b1 | a2 a3 | a2 | b1       a break, because the first repeat adds a3, which the original did not have
  */
 import type { LogVerdict, ZxidJump } from "./log";
 
@@ -20,26 +24,32 @@ export function findSequenceBreaks({ firstZxid = 0n, lastZxid = 0n, jumps }: Log
   const history = new LoggedHistory(firstZxid);
   for (const jump of jumps) {
     history.advanceTo(jump.from);
-    if (jump.kind === "backwards") {
-      if (!beginsExactRepeat(jump, history, lastZxid)) breaks.push(jump);
-    } else if (history.isRepeatingAt(jump.from)) {
-      // A repeat may jump forwards only where the original did.
-      if (!history.hasForwardJump(jump)) breaks.push(jump);
-    } else {
-      history.addForwardJump(jump);
-      if (jump.kind !== "new-epoch") breaks.push(jump);
-    }
+    const role = classifyJump(jump, history, lastZxid);
+    if (role === "new epoch" || role === "gap") history.addForwardJump(jump);
+    if (role === "gap" || role === "inexact repeat") breaks.push(jump);
   }
   return breaks;
 }
 
+type JumpRole = "new epoch" | "gap" | "exact repeat" | "inexact repeat";
+
 /** @param lastZxid the zxid with which the whole log ends */
-function beginsExactRepeat(backwardJump: ZxidJump, history: LoggedHistory, lastZxid: bigint): boolean {
-  const repeatsLoggedTxn = history.has(backwardJump.to);
-  // The jump may also end an earlier repeat, which must not have run on into zxids that the original had skipped.
-  const followsLoggedTxn = history.has(backwardJump.from);
-  const getsBackToHighest = lastZxid >= history.highestZxid;
-  return repeatsLoggedTxn && followsLoggedTxn && getsBackToHighest;
+function classifyJump(jump: ZxidJump, history: LoggedHistory, lastZxid: bigint): JumpRole {
+  if (jump.kind === "backwards")
+    return beginsExactRepeat(jump, history, lastZxid) ? "exact repeat" : "inexact repeat";
+  // Within a repeat, the log may jump forwards only where the original did (examples 2 and 3).
+  if (history.isRepeatingAt(jump.from))
+    return history.hasForwardJump(jump) ? "exact repeat" : "inexact repeat";
+  return jump.kind === "new-epoch" ? "new epoch" : "gap";
+}
+
+function beginsExactRepeat({ from, to }: ZxidJump, history: LoggedHistory, lastZxid: bigint): boolean {
+  const beginsWithLoggedTxn = history.has(to);
+  // If the jump ends an earlier repeat, that repeat must not have added a transaction (example 5).
+  const followsLoggedTxn = history.has(from);
+  // Example 4. Only the end of the whole log matters: if another repeat interrupts this one, that repeat has to catch up instead.
+  const catchesUp = lastZxid >= history.highestZxid;
+  return beginsWithLoggedTxn && followsLoggedTxn && catchesUp;
 }
 
 /** The zxids that a log has had so far: all from the first to the highest, except those that a forward jump has skipped. */

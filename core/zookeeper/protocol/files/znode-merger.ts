@@ -1,37 +1,39 @@
 /**
  * Merges a snapshot's znodes with what later transactions have changed (`log-changes.ts`), and passes the results to a
- * visitor. `merge-snapshot.ts` uses one merger for the whole tree, or one for each part of a large tree.
+ * visitor. One merger handles the whole tree, or one part of a large tree.
  *
  * Call `mergeZnode` for each znode of the snapshot, and then `finish`, which adds the znodes that the logs have created.
  *
- * | what has happened to a znode of the snapshot | what the visitor receives                    |
- * | -------------------------------------------- | -------------------------------------------- |
- * | nothing                                      | the znode as it is                           |
- * | it or its list of children was updated       | the znode with its changes                   |
- * | it was deleted, or its session has ended     | nothing                                      |
- * | it was created anew                          | the new znode, among the other created ones  |
+ * | what has happened to a znode of the snapshot     | what the visitor receives                          |
+ * | ------------------------------------------------ | -------------------------------------------------- |
+ * | 1. it was deleted                                | nothing                                            |
+ * | 2. it was created anew                           | nothing yet: the new znode is among the created    |
+ * | 3. it is an ephemeral whose session has ended    | nothing                                            |
+ * | 4. nothing                                       | the znode as it is                                 |
+ * | 5. it or its list of children was updated        | the znode with its changes                         |
  *
- * An ephemeral can reveal that something which the visitor has already received is wrong: the pzxid of its parent, or the
- * table of sessions. The merger then records a *correction*, and the caller runs a second merge, which applies it.
+ * An ephemeral can reveal that something which the visitor has already received is wrong. In case 3, its deletion may have raised
+ * the pzxid of its parent. And if its session is unknown, the table of sessions needs another entry. The merger then records a
+ * *correction*, and the caller runs a second pass with a new merger, which applies the correction.
  */
-import { CannotMergeError, isCreated, type ChangedZnodes, type ZnodeChanges } from "./change-store";
 import { CreatedZnodes } from "./created-znodes";
-import { combineStats, getParentPath, recordChildDeletion, type PartialStat } from "./data-tree";
+import { applyLaterChanges, getParentPath, recordChildDeletion, type PartialStat } from "./data-tree";
 import { encodeZnode } from "./encode-znode";
 import type { LogChanges } from "./log-changes";
+import type { MergeContext } from "./merge-context";
 import type { MergeCorrections } from "./merge-corrections";
 import type { MergedTables } from "./merged-tables";
 import type { SnapshotVisitor } from "./snapshot";
 import type { ZnodeView } from "./znode";
+import {
+  CannotMergeError,
+  DELETED,
+  isCreated,
+  isUpdated,
+  type ChangedZnodes,
+  type ZnodeChanges,
+} from "./znode-changes";
 import { maxZxid } from "./zxid-order";
-
-/** What all mergers of one tree share. */
-interface MergeContext {
-  readonly changes: LogChanges;
-  /** The sessions and ACL lists of the merged snapshot. */
-  readonly tables: MergedTables;
-  readonly corrections: MergeCorrections;
-}
 
 export class ZnodeMerger {
   /** Set once this merger has recorded a correction. It completes "reading the snapshot once more, because …". */
@@ -43,38 +45,45 @@ export class ZnodeMerger {
   /** The znodes that the logs update but do not create, until they are found in the snapshot. */
   private readonly notYetFound = new Set<string>();
 
-  /** @param changesByPath the changes of the paths that this merger is responsible for. `null` means deleted. */
+  /** @param changesByPath the changes of the paths that this merger is responsible for */
   constructor(
-    { changes, tables, corrections }: MergeContext,
+    { logs, tables, corrections }: MergeContext,
     private readonly changesByPath: ChangedZnodes,
     private readonly visitor: SnapshotVisitor,
   ) {
-    this.logs = changes;
+    this.logs = logs;
     this.tables = tables;
     this.corrections = corrections;
     this.createdZnodes = new CreatedZnodes(changesByPath, (path) => this.passCreated(path));
-    for (const [path, znodeChanges] of changesByPath) {
-      const isUpdated = znodeChanges !== null && !isCreated(znodeChanges);
-      if (isUpdated) this.notYetFound.add(path);
+    for (const [path, entry] of changesByPath) {
+      if (isUpdated(entry)) this.notYetFound.add(path);
     }
   }
 
-  /** Passes on a znode of the snapshot with its changes, unless it no longer exists. */
+  /** Handles one znode of the snapshot. The numbers are the rows of the table above. */
   mergeZnode(node: ZnodeView): void {
     const { path } = node;
     const changes = this.changesByPath.get(path);
-    const isDeleted = changes === null;
-    if (isDeleted || isCreated(changes)) return;
+    // 1 and 2.
+    if (changes === DELETED || isCreated(changes)) return;
     this.notYetFound.delete(path);
 
+    // 3.
     const sessionEndZxid = this.findSessionEnd(node);
-    if (sessionEndZxid !== undefined) return this.raisePzxidInNextMerge(getParentPath(path), sessionEndZxid);
+    if (sessionEndZxid !== undefined) {
+      this.correctPzxidIfTooLow(getParentPath(path), sessionEndZxid);
+      return;
+    }
 
-    const isUnchanged = changes === undefined && !this.corrections.raisedPzxids.has(path);
-    if (isUnchanged) return this.passUnchanged(node);
+    // 4.
+    if (changes === undefined && !this.corrections.raisedPzxids.has(path)) {
+      this.passUnchanged(node);
+      return;
+    }
 
+    // 5. Creating a child is such an update. Created ephemerals and the znodes that lead to them are *early*: they directly follow
+    // their parent, instead of waiting for `finish`.
     this.pass(this.applyChanges(node, changes ?? {}));
-    // Creating a child changes the parent's stat, so only a changed znode can have created descendants.
     this.createdZnodes.visitEarlyDescendants(path);
   }
 
@@ -96,29 +105,35 @@ export class ZnodeMerger {
   /** If the znode is an ephemeral whose session the logs close, returns the zxid at which they do. */
   private findSessionEnd(node: ZnodeView): bigint | undefined {
     if (node.kind !== "ephemeral") return undefined;
-    return this.logs.closedSessions.get(node.stat.ephemeralOwner);
+    return this.logs.sessions.closed.get(node.stat.ephemeralOwner);
   }
 
-  /** Records that the end of a session has deleted a child at `zxid`, unless the parent's pzxid is that high anyway. */
-  private raisePzxidInNextMerge(parent: string, zxid: bigint): void {
-    const changes = this.changesByPath.get(parent);
-    const isDeleted = changes === null;
-    if (isDeleted) return;
-    // Creating a child raises the pzxid too, except on a parent whose `cversion` has overflowed. Only the first such
-    // parent is known, so after any overflow we rely on no create.
-    const hasOverflow = this.logs.overflowedParent !== undefined;
-    const lastChildCreateZxid = hasOverflow ? undefined : changes?.lastChildCreateZxid;
-    const { raisedPzxids } = this.corrections;
-    const knownPzxid = maxZxid([changes?.pzxid, lastChildCreateZxid, raisedPzxids.get(parent)]);
-    if (knownPzxid >= zxid) return;
-    raisedPzxids.set(parent, zxid);
+  /** Records a correction unless the parent's pzxid is known to reflect that a child was deleted at `deletionZxid`. */
+  private correctPzxidIfTooLow(parent: string, deletionZxid: bigint): void {
+    const parentChanges = this.changesByPath.get(parent);
+    if (parentChanges === DELETED) return;
+    if (this.getGuaranteedPzxid(parent, parentChanges) >= deletionZxid) return;
+    this.corrections.raisedPzxids.set(parent, deletionZxid);
     this.correctionReason = "sessions with ephemerals have ended since it was written";
+  }
+
+  /** Returns the pzxid that a znode gets at least, whatever its value in the snapshot is. */
+  private getGuaranteedPzxid(path: string, changes: ZnodeChanges | undefined): bigint {
+    // A server may ignore the create of a child once the parent's `cversion` has overflowed. If the logs show any overflow, this
+    // znode may be affected too, so its creates guarantee nothing.
+    const doCreatesCount = this.logs.overflow.firstParent === undefined;
+    return maxZxid([
+      changes?.pzxid,
+      changes?.lastChildDeleteZxid,
+      doCreatesCount ? changes?.lastChildCreateZxid : undefined,
+      this.corrections.raisedPzxids.get(path),
+    ]);
   }
 
   private applyChanges(node: ZnodeView, changes: ZnodeChanges): ZnodeView {
     const { tables } = this;
     const { path } = node;
-    const stat = combineStats<PartialStat>(node.stat, changes, this.logs.childCounter);
+    const stat = applyLaterChanges<PartialStat>(node.stat, changes, this.logs.overflow.childCounter);
     const raisedPzxid = this.corrections.raisedPzxids.get(path);
     if (raisedPzxid !== undefined) recordChildDeletion(stat, raisedPzxid);
     const data = changes.data === undefined ? node.data : toBytes(changes.data);
@@ -148,11 +163,10 @@ export class ZnodeMerger {
    * closed session, so we accept any znode that had no children, if any session ended after its last change.
    */
   private mayHaveEndedWithSession(path: string): boolean {
-    const { pzxid, cversion, mzxid = 0n } = this.changesByPath.get(path) ?? {};
-    // The changes have a `pzxid` only if a child was deleted, and a `cversion` only if a child was created.
-    const hadChildren = pzxid !== undefined || cversion !== undefined;
+    const { lastChildCreateZxid, lastChildDeleteZxid, mzxid = 0n } = this.changesByPath.get(path) ?? {};
+    const hadChildren = lastChildCreateZxid !== undefined || lastChildDeleteZxid !== undefined;
     if (hadChildren) return false;
-    return [...this.logs.closedSessions.values()].some((sessionEndZxid) => sessionEndZxid > mzxid);
+    return [...this.logs.sessions.closed.values()].some((sessionEndZxid) => sessionEndZxid > mzxid);
   }
 }
 

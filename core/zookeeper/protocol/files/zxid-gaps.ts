@@ -2,11 +2,21 @@
  * Decides whether a server's logs lack transactions between the zxid `last` and the zxid `next` that follows it there.
  *
  * Within an epoch the zxids are consecutive, so a gap is obvious. At the end of an epoch, or at the end of all logs, it is
- * not, because nothing says how many transactions the epoch had. The only evidence there is the server's snapshots: a
+ * not, because nothing says how many transactions the epoch had. The main evidence there is the server's snapshots: a
  * server that was sent a snapshot by its leader has no log of what it had missed (`Learner.syncWithLeader`).
  *
- * The two functions differ in how they decide if that evidence is inconclusive. Both return undefined if there is no gap.
- * Otherwise they return what was found, in words that complete a message such as "after 0x100000007, the log has …".
+ * Some evidence is inconclusive, so there are two functions: one reports *proven* gaps, and the other also *possible* ones. In
+ * the examples, `last` is 0x100000007, and from row 2 on `next` is 0x300000001.
+ *
+ * | evidence                                      | example                     | gap      | why                                               |
+ * | --------------------------------------------- | --------------------------- | -------- | ------------------------------------------------- |
+ * | 1. the zxids skip a number                    | `next` is 0x100000009       | proven   |                                                   |
+ * | 2. a snapshot of a transaction in between     | snapshot.100000009          | proven   | that transaction exists, and is not logged        |
+ * | 3. a snapshot of an epoch's start in between  | snapshot.200000000          | possible | it may or may not hold more of epoch 1            |
+ * | 4. all snapshots are newer than `last`        | only snapshot.300000050     | possible | a snapshot as in row 2 may have been purged       |
+ * | 5. neither log nor snapshot has `last` itself | the log ends at 0x100000006 | possible | another server logged `last`, perhaps uncommitted |
+ *
+ * Both functions return undefined if there is no gap, and otherwise one of the {@link GAP_TEXTS}.
  */
 import { formatZxid } from "./file-name";
 import { classifyZxidOrder, getZxidCounter } from "./zxid-order";
@@ -16,8 +26,16 @@ interface SnapshotEvidence {
   readonly snapshotZxids: readonly bigint[];
 }
 
+/** What a server has instead of the expected transaction. Each text completes "after 0x100000007 it has …". */
+const GAP_TEXTS = {
+  skippedZxid: (next: bigint) => `${formatZxid(next)} as the next transaction`,
+  snapshotInBetween: (zxid: bigint) => `a snapshot of ${formatZxid(zxid)}, and no log up to it`,
+  onlyLaterSnapshots: "only later snapshots",
+  lastIsMissing: "a log that does not have that one",
+};
+
 /**
- * Reports a gap only where the files show one.
+ * Reports a gap only where the files show one: rows 1 and 2.
  * @param next undefined at the end of the logs
  */
 export function findProvenGap(
@@ -25,15 +43,18 @@ export function findProvenGap(
   next: bigint | undefined,
   { snapshotZxids }: SnapshotEvidence,
 ): string | undefined {
-  if (next !== undefined && !beginsNewEpoch(last, next)) return findGapInZxids(last, next);
-  // A snapshot at the start of an epoch (counter 0) proves nothing, because a server may be sent one without having
-  // missed a transaction.
-  const snapshotsOfTxns = snapshotZxids.filter((zxid) => getZxidCounter(zxid) > 0n);
+  if (next !== undefined) {
+    const order = classifyZxidOrder(last, next);
+    if (order === "gap") return GAP_TEXTS.skippedZxid(next);
+    if (order === "next" || order === "backwards") return undefined;
+  }
+  // An epoch or the logs end with `last`, so only a snapshot can show a gap.
+  const snapshotsOfTxns = snapshotZxids.filter((zxid) => !isEpochStart(zxid));
   return findSnapshotBetween(last, next, snapshotsOfTxns);
 }
 
 /**
- * Reports a gap wherever the files cannot rule one out. The relay needs this, because it moves between the logs of
+ * Reports a gap wherever the files cannot rule one out: all rows. The relay needs this, because it moves between the logs of
  * different servers and forwards whatever it reads.
  * @param evidence.logHasLast whether this server's log is known to continue from `last`
  */
@@ -42,39 +63,33 @@ export function findPossibleGap(
   next: bigint,
   { snapshotZxids, logHasLast }: SnapshotEvidence & { readonly logHasLast: boolean },
 ): string | undefined {
-  if (!beginsNewEpoch(last, next)) return findGapInZxids(last, next);
+  // Row 1. A transaction that is logged a second time ("backwards") is no gap.
+  const order = classifyZxidOrder(last, next);
+  if (order === "gap") return GAP_TEXTS.skippedZxid(next);
+  if (order === "next" || order === "backwards") return undefined;
 
-  // The caller may have read `last` from another server, which logged it although it was never committed. So this server
-  // must have `last` too, in its log or as a snapshot. The start of an epoch is no transaction, and needs no such proof.
-  const isEpochStart = getZxidCounter(last) === 0n;
+  // Row 5. The start of an epoch is no transaction, so no server needs to have it.
   const serverHasLast = logHasLast || snapshotZxids.includes(last);
-  if (!isEpochStart && !serverHasLast) return "a log that does not have that one";
+  if (!serverHasLast && !isEpochStart(last)) return GAP_TEXTS.lastIsMissing;
 
-  // Here a snapshot at the start of an epoch counts too, because it may stand in for the end of the previous epoch.
-  const snapshotInGap = findSnapshotBetween(last, next, snapshotZxids);
-  if (snapshotInGap !== undefined) return snapshotInGap;
+  // Rows 2 and 3.
+  const snapshotInBetween = findSnapshotBetween(last, next, snapshotZxids);
+  if (snapshotInBetween !== undefined) return snapshotInBetween;
 
-  // If all snapshots are newer than `last`, the snapshot that would show a gap may have been purged.
+  // Row 4.
   const hasOnlyLaterSnapshots = snapshotZxids.length > 0 && snapshotZxids.every((zxid) => zxid > last);
-  return hasOnlyLaterSnapshots ? "only later snapshots" : undefined;
+  return hasOnlyLaterSnapshots ? GAP_TEXTS.onlyLaterSnapshots : undefined;
 }
 
-function beginsNewEpoch(last: bigint, next: bigint): boolean {
-  return classifyZxidOrder(last, next) === "new-epoch";
+function isEpochStart(zxid: bigint): boolean {
+  return getZxidCounter(zxid) === 0n;
 }
 
-/** Judges by the two zxids alone. A transaction that is logged a second time is no gap. */
-function findGapInZxids(last: bigint, next: bigint): string | undefined {
-  if (classifyZxidOrder(last, next) !== "gap") return undefined;
-  return `${formatZxid(next)} as the next transaction`;
-}
-
-/** Describes a snapshot between `last` and `next`, which shows that transactions were not logged. */
 function findSnapshotBetween(
   last: bigint,
   next: bigint | undefined,
   snapshotZxids: readonly bigint[],
 ): string | undefined {
-  const skipped = snapshotZxids.find((zxid) => zxid > last && (next === undefined || zxid < next));
-  return skipped === undefined ? undefined : `a snapshot of ${formatZxid(skipped)}, and no log up to it`;
+  const inBetween = snapshotZxids.find((zxid) => zxid > last && (next === undefined || zxid < next));
+  return inBetween === undefined ? undefined : GAP_TEXTS.snapshotInBetween(inBetween);
 }

@@ -13,6 +13,9 @@
 #   another one, which other users can replace the server's user, or nobody if that account does not exist yet
 #
 # The server's user may be root, who must not run what another user can replace. That other user then runs keytool instead.
+#
+# process-owner.sh provides enter_process. server-java.sh and the files that it includes provide select_java, get_server_user,
+# print_java_risks and choose_user.
 . ../../../host/process-owner.sh
 . ../../steps/install/scripts/server-java.sh
 : "${store_type?}" "${pid?}" "${owner?}" "${java_home?}" "${run_as?}" "${export_password?}"
@@ -28,18 +31,13 @@ main() {
   cat >"$directory/store"
 
   if keytool=$(find_server_keytool); then
-    user_by_table=$owner
+    preferred_user=$owner
   else
     keytool=$(find_host_keytool)
-    user_by_table=$(choose_user_for_host_keytool "$keytool")
-    # A running server's password goes to a Java other than its own only if no third user can replace that Java. A server
-    # that is yet to be installed needs no such check, because it will use this Java anyway.
-    if [ -n "$pid" ] && can_others_replace "${owner:-root}" "$keytool"; then
-      echo "the server's Java has no keytool, and $keytool does not belong to root"
-      exit 1
-    fi
+    preferred_user=$(choose_user_for_host_keytool "$keytool")
+    if [ -n "$pid" ]; then require_safe_for_running_server "$keytool"; fi
   fi
-  user=$(replace_root_if_unsafe "$user_by_table" "$keytool")
+  user=$(replace_root_if_unsafe "$preferred_user" "$keytool")
 
   chown "$user" "$directory/store" "$directory" || exit 1
   PATH=$PATH:/usr/sbin:/sbin
@@ -73,6 +71,16 @@ choose_user_for_host_keytool() {
     get_server_user "${owner:-$run_as}"
   else
     echo root
+  fi
+}
+
+# require_safe_for_running_server KEYTOOL
+# The server's own Java knows the password already, but this keytool belongs to another Java. So the script ends if anybody but root
+# and the server's user can replace it. A server that is yet to be installed needs no such check, because it will use this Java.
+require_safe_for_running_server() {
+  if can_others_replace "${owner:-root}" "$1"; then
+    echo "the server's Java has no keytool, and $1 does not belong to root"
+    exit 1
   fi
 }
 

@@ -10,11 +10,10 @@ import { listClientPorts } from "../../config/client-ports";
 import {
   matchConnectionsToProcesses,
   scanHostsForClients,
-  selectConsumerClients,
-  type ConsumerHost,
   type ServerConnection,
 } from "../../observation/client-processes";
-import { traceForwardedConnections } from "../../observation/forwarded-clients";
+import { selectConsumerClients, type ConsumerHost } from "../../observation/consumer-clients";
+import { traceForwardedConnections } from "../../observation/proxy-connections";
 import { parseCons } from "../../protocol/four-letter-words";
 import type { Ensemble, Server } from "../../server/ensemble";
 import { nameParam, zxidParam } from "../definition/define-step";

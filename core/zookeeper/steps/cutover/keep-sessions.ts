@@ -21,7 +21,7 @@
  */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
-import type { ConsumerHost } from "../../observation/client-processes";
+import type { ConsumerHost } from "../../observation/consumer-clients";
 import type { Server } from "../../server/ensemble";
 import { hasContainerSupport, type EnsembleTraits } from "../../server/ensemble-settings";
 import {

@@ -175,7 +175,7 @@ async function readLogsAhead(
 ): Promise<Map<string, LogTail>> {
   const readAhead = async ({ name }: Server) => {
     const tail = tails.get(name) as LogTail;
-    return tail.prefetch({ after: verifiedZxid, upTo: relay.lastSubmitted });
+    return tail.prefetch({ verifiedUpTo: verifiedZxid, replayedUpTo: relay.lastSubmitted });
   };
   const graceMs = STRAGGLER_TIMEOUT_MS.serving;
   const { results: advancedTails } = await fence.run([...tails.keys()], readAhead, { graceMs });

@@ -15,7 +15,7 @@ import { MigrationError, Refusal } from "../../../engine/errors";
 import { Deadline, formatMs } from "../../../host/deadline";
 import { formatZxid } from "../../protocol/files/file-name";
 import { getEpoch, getZxidCounter } from "../../protocol/files/zxid-order";
-import { mergeLogTails } from "../../relay/log-tail";
+import { mergeLogTails } from "../../relay/merge-log-tails";
 import type { Ensemble, EnsemblePair, Server } from "../../server/ensemble";
 import type { FrozenFiles } from "../../server/fence/fence";
 import { awaitConfirmedWrite } from "../../server/probe";

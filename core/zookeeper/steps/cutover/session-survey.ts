@@ -13,7 +13,7 @@
 import { MigrationError } from "../../../engine/errors";
 import { getOppositeSide } from "../../../engine/operation";
 import { isLoopback } from "../../../host/addresses";
-import type { ConsumerHost } from "../../observation/client-processes";
+import type { ConsumerHost } from "../../observation/consumer-clients";
 import type { Ensemble } from "../../server/ensemble";
 import type { StepContext } from "../definition/define-step";
 import {

@@ -7,7 +7,7 @@ import type { Consent } from "../../../engine/consent";
 import type { ActiveSide } from "../../../engine/operation";
 import type { Connections, UserCommand } from "../../../host/contract";
 import type { EnsembleArgs } from "../../config/args";
-import type { ConsumerHost } from "../../observation/client-processes";
+import type { ConsumerHost } from "../../observation/consumer-clients";
 import type { Relay } from "../../relay/relay";
 import type { Ensemble } from "../../server/ensemble";
 

@@ -3,8 +3,8 @@
  * restarted without risk. The preview uses the same choice to warn of an untested rollback.
  */
 import { readInteger } from "../../config/setting-values";
-import { selectConsumerClients, type ConsumerHost } from "../../observation/client-processes";
 import { observeClients, type Client } from "../../observation/clients";
+import { selectConsumerClients, type ConsumerHost } from "../../observation/consumer-clients";
 import {
   getConfigEntries,
   observeEnsemble,

@@ -14,7 +14,7 @@ export interface HostProcess {
   readonly startTicks: string;
   /** The kernel's name of the process, at most 15 characters. It contains no arguments, so it is safe to print. */
   readonly name: string;
-  /** Whether it is a shell, a log pipe or the like. See `is_wrapper_of` in discovery/process-tree.sh. */
+  /** Whether it is a shell, a log pipe or the like. See `is_wrapper_of` in discovery/neighbours.sh. */
   readonly isWrapper: boolean;
 }
 

@@ -10,9 +10,9 @@
 import { defineProblem, Refusal } from "../../../engine/errors";
 import { BrokenFileError } from "../../protocol/files/broken-file";
 import { parseFileZxid } from "../../protocol/files/file-name";
-import { CannotMergeError } from "../../protocol/files/log-changes";
 import type { MergeCorrections } from "../../protocol/files/merge-corrections";
 import { repeatMergeIfNeeded } from "../../protocol/files/merge-snapshot";
+import { CannotMergeError } from "../../protocol/files/znode-changes";
 import { getVersionDir, listServerFiles } from "../../server/data/data-directory";
 import { listCompleteSnapshots } from "../../server/donor-files";
 import type { Server } from "../../server/ensemble";
@@ -137,9 +137,11 @@ async function runPass<Result>(
 function logNotesOnLogs({ donor, changes, log }: Merge, notes: readonly string[]): void {
   for (const note of notes) log(note);
   // Once a znode's `cversion` has overflowed, a leader logs digests that match no real tree.
-  if (changes.overflowedParent !== undefined)
-    log(`${changes.overflowedParent} has had 2^31 children, so no digest in the logs can confirm the copy`);
-  if (!changes.inMemory)
+  if (changes.overflow.firstParent !== undefined)
+    log(
+      `${changes.overflow.firstParent} has had 2^31 children, so no digest in the logs can confirm the copy`,
+    );
+  if (!changes.znodes.inMemory)
     log(`the logs of ${donor.name} are long, so they are merged through a temporary file`);
 }
 

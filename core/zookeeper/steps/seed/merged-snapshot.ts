@@ -5,12 +5,13 @@
  */
 import { requireNoProblems } from "../../../engine/errors";
 import { checkLogsReachSnapshotZxid } from "../../protocol/files/choose-file-set";
-import { CannotMergeError, type LogChanges } from "../../protocol/files/log-changes";
+import type { LogChanges } from "../../protocol/files/log-changes";
 import type { MergeCorrections } from "../../protocol/files/merge-corrections";
 import { walkMergedSnapshot } from "../../protocol/files/merge-snapshot";
 import { rewriteTree, type SnapshotRewrite } from "../../protocol/files/rewrite-snapshot";
 import type { SnapshotVisitor } from "../../protocol/files/snapshot";
 import type { RewriteOptions, RewriteResult } from "../../protocol/files/snapshot-rewriter";
+import { CannotMergeError } from "../../protocol/files/znode-changes";
 import { getZxidCounter } from "../../protocol/files/zxid-order";
 import { streamSnapshot } from "../../server/donor-files";
 import type { Server } from "../../server/ensemble";

@@ -4,8 +4,8 @@
  */
 import { Refusal } from "../../../engine/errors";
 import type { LogFacts } from "../../protocol/files/chain-logs";
+import type { ChildCounter } from "../../protocol/files/child-counter";
 import { chooseFileSet, type FileSet, type SnapshotFacts } from "../../protocol/files/choose-file-set";
-import type { ChildCounter } from "../../protocol/files/data-tree";
 import { drainGenerator } from "../../protocol/files/drain";
 import { parseFileZxid } from "../../protocol/files/file-name";
 import { LogChanges } from "../../protocol/files/log-changes";

@@ -7,10 +7,10 @@ import { advise, moveOption, OR, SAME_COMMAND, UP } from "../../../engine/remedy
 import { hasReleaseTrait } from "../../config/releases";
 import { BrokenFileError } from "../../protocol/files/broken-file";
 import { parseFileZxid } from "../../protocol/files/file-name";
-import { CannotMergeError } from "../../protocol/files/log-changes";
 import { readSnapshot } from "../../protocol/files/snapshot";
 import { listTxnChanges } from "../../protocol/files/txn";
 import { classifyEphemeralOwner, type ZnodeKind } from "../../protocol/files/znode";
+import { CannotMergeError } from "../../protocol/files/znode-changes";
 import { hasLeader, isLeaderMode } from "../../protocol/srvr";
 import { isAtOrBelow } from "../../protocol/znode-path";
 import {

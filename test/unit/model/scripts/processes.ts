@@ -1,9 +1,9 @@
 /** Models of the scripts for sockets, processes and discovery. */
 import { DEFAULT_META_PORT } from "../../../../core/consumers/pegasus/config";
 import { findListenersScript, readSocketsScript } from "../../../../core/host/sockets";
+import { inspectProcessScript } from "../../../../core/zookeeper/discovery/inspect-process";
 import { findAllServersScript } from "../../../../core/zookeeper/discovery/process";
 import { inspectRootProgramsScript } from "../../../../core/zookeeper/discovery/root-programs";
-import { inspectProcessScript } from "../../../../core/zookeeper/discovery/running-config";
 import { findSupervisorScript } from "../../../../core/zookeeper/discovery/supervisor";
 import { listStoredFilesScript } from "../../../../core/zookeeper/observation/observe";
 import type { NamedFile } from "../../../../core/zookeeper/server/data/data-directory";

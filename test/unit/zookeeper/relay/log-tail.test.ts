@@ -4,7 +4,8 @@ import { readTxnZxid } from "../../../../core/zookeeper/protocol/files/txn";
 import { OpCode } from "../../../../core/zookeeper/protocol/files/txn-types";
 import { toUnframedBytes } from "../../../../core/zookeeper/protocol/quorum-packet";
 import { measureLogScript } from "../../../../core/zookeeper/relay/locate-log-end";
-import { LogTail, mergeLogTails } from "../../../../core/zookeeper/relay/log-tail";
+import { LogTail } from "../../../../core/zookeeper/relay/log-tail";
+import { mergeLogTails } from "../../../../core/zookeeper/relay/merge-log-tails";
 import { appendToLog, createTxn, EMPTY_LOG } from "../../model/data-files";
 import { fakeEnsemble, FakeRuntime } from "../../runtime";
 import { FakeDiskHost, LOG_DIRECTORY } from "../steps/fake-disk-host";
@@ -28,7 +29,7 @@ async function locate(log: Buffer, replayed: bigint) {
   const runtime = new FakeRuntime([]);
   runtime.hosts.set("zk1", host);
   const located = await LogTail.locate(fakeEnsemble("source", ["zk1"]).withHosts(runtime).server("zk1"));
-  const tail = await located.prefetch({ after: replayed, upTo: replayed });
+  const tail = await located.prefetch({ verifiedUpTo: replayed, replayedUpTo: replayed });
   return async (files: Record<string, Buffer>) => {
     for (const [name, bytes] of Object.entries(files)) host.files.set(`${LOG_DIRECTORY}/${name}`, bytes);
     return (await tail.drain({ logs: Object.keys(files), epoch: 0n }, 0n)).map(readTxnZxid);

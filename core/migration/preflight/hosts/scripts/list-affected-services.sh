@@ -3,14 +3,17 @@
 # arguments are the words of the stop command, which is not run. A service is affected if it shares the server's container,
 # shares its systemd unit, or depends on that unit.
 #
-# process-tree.sh provides these functions:
+# The included files provide these functions:
 #   find_container PID        sets $container, which is empty if there is none, and $engine, such as `docker`
 #   find_unit PID             sets $unit, which is empty if there is none
 #   get_unit_property NAME    prints a property of the unit that find_unit has found
 #   list_unit_pids            prints the processes of that unit
 #   list_descendants PID      prints a process and its descendants
 #   describe_neighbours PID   reads process ids, and names in one line those that are not part of the server
+. ../../../../zookeeper/discovery/find-container.sh
+. ../../../../zookeeper/discovery/neighbours.sh
 . ../../../../zookeeper/discovery/process-tree.sh
+. ../../../../zookeeper/discovery/systemd-unit.sh
 : "${pid?}"
 
 # The words of the stop command, one on each line, and without directories: `/usr/bin/docker` becomes `docker`.

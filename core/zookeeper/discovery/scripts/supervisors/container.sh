@@ -1,5 +1,6 @@
 # shellcheck shell=sh
 # The part of ../find-supervisor.sh that recognizes a Docker or Podman container as the supervisor of the server process $pid.
+. ../../find-container.sh
 . ../../process-tree.sh
 . ./supervisor-checks.sh
 : "${pid?}"

@@ -7,6 +7,7 @@
 # Functions named `exit_with_…` end the script. Those named `require_…` end it with an obstacle if their check fails.
 . ../../../../host/print-field.sh
 . ../../../../host/trusted-path.sh
+. ../../neighbours.sh
 . ../../process-tree.sh
 : "${pid?}"
 
@@ -66,11 +67,23 @@ list_server_ancestors_up_to() { list_ancestors "$pid" | sed "/^$1\$/q"; }
 # The paths of the control program and of its files are taken from the supervisor's process, whose USER can choose them. So the
 # program runs only as that user, and only with files that are *trusted*: nobody but root and USER can change them.
 
-# require_supervisor_user SUPERVISOR_PID USER
-# Prints the field `user`. An empty USER, which means that the user is unknown, is an obstacle.
-require_supervisor_user() {
+# require_known_user SUPERVISOR_PID USER
+# An empty USER, which means that the user is unknown, is an obstacle.
+require_known_user() {
   if [ -z "$2" ]; then exit_with_obstacle "a supervisor (pid $1) whose user is unknown"; fi
-  print_field user "$2"
+}
+
+# select_control_program USER DAEMON_PATH NAME
+# Sets `control_program`. It prefers the program NAME that lies beside the supervisor's daemon, and then prints its path as the
+# field `program`. Otherwise it takes NAME from the PATH, and ends the script with an obstacle if that program is not trusted.
+select_control_program() {
+  control_program=$(get_sibling_path "$2" "$3")
+  if is_sibling_preferable "$1" "$control_program"; then
+    print_field program "$control_program"
+    return 0
+  fi
+  control_program=$3
+  check_program_trusted "$1" "$control_program" || exit_with_obstacle "a supervisor whose $control_program another user can change"
 }
 
 # get_sibling_path PATH NAME
@@ -79,23 +92,14 @@ get_sibling_path() {
   printf '%s/%s\n' "$(cd "${1%/*}" 2>/dev/null && pwd)" "$2"
 }
 
-# offer_control_program USER PATH
-# Decides whether to use the control program at PATH, which lies beside the supervisor's daemon, instead of the program of the
-# same name that the shell finds by itself. If so, prints the field `program` and succeeds.
-offer_control_program() (
-  trusted_user=$1 candidate=$2
-  [ -x "$candidate" ] || exit 1
-  if [ "$candidate" -ef "$(command -v "${candidate##*/}")" ]; then exit 1; fi
-  check_program_trusted "$trusted_user" "$candidate" || exit 1
-  print_field program "$candidate"
-  exit 0
+# is_sibling_preferable USER PATH
+# Succeeds if the program at PATH exists, is trusted, and is not the one that the shell finds under the same name anyway.
+is_sibling_preferable() (
+  trusted_user=$1 sibling=$2
+  [ -x "$sibling" ] || exit 1
+  if [ "$sibling" -ef "$(command -v "${sibling##*/}")" ]; then exit 1; fi
+  check_program_trusted "$trusted_user" "$sibling"
 )
-
-# require_trusted_control_program USER NAME
-# Checks the control program that the shell finds under NAME.
-require_trusted_control_program() {
-  check_program_trusted "$1" "$2" || exit_with_obstacle "a supervisor whose $2 another user can change"
-}
 
 # run_control_program USER PROGRAM ARGUMENT…
 # Prints the program's output and its errors.

@@ -6,12 +6,17 @@
 # 1. `supervisorctl -c FILE`, with each configuration file that may be supervisord's;
 # 2. `supervisorctl -s URL`, with the address that supervisord puts into the environment of its programs.
 #
-# `exit_if_supervisord` assigns four variables, which the other functions only read:
+# The functions `exit_with_…` print the script's result and end it. The functions `require_…` end it with an *obstacle*, a reason why
+# the supervisor cannot be used, if their check fails. A path is *trusted* if only root and supervisord's user can change it.
+#
+# `exit_if_supervisord` assigns four variables, which the other functions only read. No other variable is shared between them.
 #   supervisord_pid   the process of supervisord
 #   program_pid       its child that leads to the server
 #   user              the user of supervisord, as whom supervisorctl runs
-#   supervisorctl     the path or the name of supervisorctl
+#   control_program   the path or the name of supervisorctl
+. ../../../../host/print-field.sh
 . ../../../../host/process-owner.sh
+. ./cloudera-role.sh
 . ./supervisor-checks.sh
 . ./supervisord-process.sh
 : "${pid?}"
@@ -24,12 +29,10 @@ exit_if_supervisord() {
   script=$(find_supervisord_script "$supervisord_pid") || return 0
 
   user=$(read_process_owner)
-  require_supervisor_user "$supervisord_pid" "$user"
-  supervisorctl=$(get_sibling_path "$script" supervisorctl)
-  if ! offer_control_program "$user" "$supervisorctl"; then
-    supervisorctl=supervisorctl
-    require_trusted_control_program "$user" "$supervisorctl"
-  fi
+  require_known_user "$supervisord_pid" "$user"
+  print_field user "$user"
+  # Sets $control_program to the supervisorctl beside supervisord, and prints the field `program`, or else to that on the PATH.
+  select_control_program "$user" "$script" supervisorctl
 
   url=$(read_supervisord_url)
   # A configuration file can name Python functions that supervisorctl then calls. One of the files tried lies beside the socket
@@ -52,83 +55,79 @@ select_plain_paths() { LC_ALL=C grep -axE '/[[:alnum:]_/@.+-]+'; }
 
 # exit_if_config_works FILE
 exit_if_config_works() {
-  config=$1
-  status=$(run_supervisorctl -c "$config" status)
-  name=$(find_program_name "$status" -c "$config") || return 0
-  print_field config "$config"
-  exit_with_program "$name" "$status"
+  config_status=$(run_supervisorctl -c "$1" status)
+  name_by_config=$(find_program_name "$config_status" -c "$1") || return 0
+  print_field config "$1"
+  exit_with_program "$name_by_config" "$config_status"
 }
 
 # exit_if_url_works URL
-# Only an address on this host is tried.
 exit_if_url_works() {
-  url=$1
-  case $url in
-    unix:///* | http://127.0.0.1:* | http://localhost:*) ;;
-    *) return 0 ;;
+  is_local_url "$1" || return 0
+  url_status=$(run_supervisorctl -s "$1" status)
+  name_by_url=$(find_program_name "$url_status" -s "$1") || return 0
+  # Unlike a configuration file, a socket cannot make supervisorctl run code. So it is checked only once it has proved to be the way
+  # to this supervisord, and only then can it be an obstacle.
+  require_trusted_socket "$1"
+  print_field url "$1"
+  exit_with_program "$name_by_url" "$url_status"
+}
+
+# is_local_url URL
+is_local_url() {
+  case $1 in
+    unix:///* | http://127.0.0.1:* | http://localhost:*) return 0 ;;
+    *) return 1 ;;
   esac
-  status=$(run_supervisorctl -s "$url" status)
-  name=$(find_program_name "$status" -s "$url") || return 0
-  case $url in
+}
+
+# require_trusted_socket URL
+# An HTTP address passes.
+require_trusted_socket() {
+  case $1 in
     unix:*)
-      check_path_trusted "$user" "${url#unix://}" ||
+      check_path_trusted "$user" "${1#unix://}" ||
         exit_with_obstacle "supervisord (pid $supervisord_pid), whose socket another user can replace"
       ;;
   esac
-  print_field url "$url"
-  exit_with_program "$name" "$status"
 }
 
-run_supervisorctl() { run_control_program "$user" "$supervisorctl" "$@"; }
+run_supervisorctl() { run_control_program "$user" "$control_program" "$@"; }
 
 # find_program_name STATUS OPTION VALUE
 # Prints the name of the program whose process is $program_pid, and fails if there is none. STATUS is the output of
 # `supervisorctl OPTION VALUE status`, with lines such as:
 #   zookeeper   RUNNING   pid 30, uptime 0:01:00
 #   kafka       STARTING
-find_program_name() {
-  running_name=$(echo "$1" | awk -v pid="$program_pid," '$3 == "pid" && $4 == pid { print $1 }')
+find_program_name() (
+  status=$1 option=$2 value=$3
+  running_name=$(echo "$status" | select_name_with_program_pid)
   if [ -n "$running_name" ]; then
     printf '%s\n' "$running_name"
-    return 0
+    exit 0
   fi
   # The line of a program that is starting has no pid, so supervisorctl is asked for it.
-  for starting_name in $(echo "$1" | awk '$2 == "STARTING" { print $1 }'); do
-    if [ "$(run_supervisorctl "$2" "$3" pid "$starting_name")" = "$program_pid" ]; then
+  for starting_name in $(echo "$status" | select_starting_names); do
+    if [ "$(run_supervisorctl "$option" "$value" pid "$starting_name")" = "$program_pid" ]; then
       printf '%s\n' "$starting_name"
-      return 0
+      exit 0
     fi
   done
-  return 1
-}
+  exit 1
+)
+
+# These two filter the lines of STATUS. The pid is the fourth word of its line, and includes the comma.
+select_name_with_program_pid() { awk -v pid_word="$program_pid," '$3 == "pid" && $4 == pid_word { print $1 }'; }
+select_starting_names() { awk '$2 == "STARTING" { print $1 }'; }
 
 # exit_with_program NAME STATUS
-# Cloudera Manager names a program NUMBER-ROLE, such as 42-zookeeper-server, and gives it a new number whenever it restarts the
-# role. Such a program is reported by its role alone, together with the field `numbered`.
 exit_with_program() {
-  name=$1 status=$2
-  require_no_other_service_below "the supervisord program $name" "$program_pid"
-  role=${name#*-}
-  if is_started_by_cloudera "$name" && is_current_program_of_role "$name" "$role" "$status"; then
+  program_name=$1 program_status=$2 restart_policy=always
+  require_no_other_service_below "the supervisord program $program_name" "$program_pid"
+  # Cloudera Manager renumbers its programs at each restart, so 42-zookeeper-server is reported as zookeeper-server.
+  if is_current_cloudera_program "$program_name" "$program_status"; then
     echo numbered=yes
-    exit_with_supervisor supervisord "$role" always
+    exit_with_supervisor supervisord "$(get_cloudera_role "$program_name")" "$restart_policy"
   fi
-  exit_with_supervisor supervisord "$name" always
+  exit_with_supervisor supervisord "$program_name" "$restart_policy"
 }
-
-# is_started_by_cloudera NAME
-# Succeeds if the server's arguments or environment mention the directory that Cloudera Manager's agent creates for the program.
-is_started_by_cloudera() {
-  # This script's text can be on a shell's command line, and find-management-signs.sh searches all command lines for the agent's
-  # name. The brackets keep it from finding that name here.
-  grep -qszE "clouder[a]-scm-agent/process/$1(/|\$)" "/proc/$pid/cmdline" "/proc/$pid/environ"
-}
-
-# is_current_program_of_role NAME ROLE STATUS
-# Succeeds if the program has the highest number of its role, and no other program of that role runs.
-is_current_program_of_role() (
-  name=$1 role=$2 status=$3
-  newest_name=$(echo "$status" | awk '{ print $1 }' | grep -xE "[0-9]+-$role" | sort -n | tail -n 1)
-  running_count=$(echo "$status" | grep -cE "^[0-9]+-$role +(RUNNING|STARTING)")
-  [ "$newest_name" = "$name" ] && [ "$running_count" = 1 ]
-)

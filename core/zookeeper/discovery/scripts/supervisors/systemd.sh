@@ -4,6 +4,7 @@
 # Being in a unit does not prove that the unit supervises the server. A server that was started by sshd, cron, rc.local or the
 # agent of a cluster manager stays in the unit of that launcher.
 . ../../process-tree.sh
+. ../../systemd-unit.sh
 . ./supervisor-checks.sh
 : "${pid?}"
 

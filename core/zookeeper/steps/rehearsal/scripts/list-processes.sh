@@ -3,6 +3,7 @@
 #
 #   process=PID PARENT_PID AGE_SECONDS START_TICKS NAME   for each process
 #   wrapper=PID   with $server_pid, for each process that can only be starting a server or carrying its output, such as sh or tee
+. ../../../discovery/neighbours.sh
 . ../../../discovery/process-tree.sh
 : "${server_pid?}"
 

@@ -130,7 +130,7 @@ describe("recorded files", () => {
       ["log.1", "log.3a"],
       new LogChanges(0n, { maxMemoryBytes: 2_000 }),
     );
-    expect(changes.inMemory).toBeUndefined();
+    expect(changes.znodes.inMemory).toBeUndefined();
     expect(await merge(await loadSnapshot("3.7.1", "snapshot.39"), changes)).toEqual(
       await decodeTree(await loadSnapshot("3.7.1", "snapshot.51")),
     );
