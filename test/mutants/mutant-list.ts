@@ -404,8 +404,8 @@ const DATA_LOSS_MUTANTS: readonly Mutant[] = [
   {
     name: "a commit is resumed without checking the pin",
     file: "core/migration/preflight/split-brain/observe-pin.ts",
-    text: "if (isEnough(listServerNames({ servers: pinned })))",
-    instead: "if (isEnough(listServerNames({ servers: pinned })) || servers.length > 0)",
+    text: "if (blocksEveryQuorum(listServerNames({ servers: pinned })))",
+    instead: "if (blocksEveryQuorum(listServerNames({ servers: pinned })) || servers.length > 0)",
     caughtBy: "test/unit/model/interrupted-commit.test.ts",
     title: "restarted source",
   },

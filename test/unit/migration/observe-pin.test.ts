@@ -8,7 +8,7 @@ import type { Ensemble } from "../../../core/zookeeper/server/ensemble";
 import type { Writes } from "../../../core/zookeeper/server/writes-since";
 
 jest.mock("../../../core/zookeeper/steps/fence/arm", () => ({
-  readArmedFence: () => ({ isEnough: () => false, needsEveryMember: true }),
+  readArmedFence: () => ({ blocksEveryQuorum: () => false, needsEveryMember: true }),
 }));
 jest.mock("../../../core/zookeeper/server/fence/fence", () => ({ readFence: async () => undefined }));
 jest.mock("../../../core/zookeeper/observation/client-access", () => ({

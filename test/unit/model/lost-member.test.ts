@@ -92,8 +92,8 @@ test.each(MIGRATIONS)("$title loses no write if the host comes back at any point
 
 test("a fence needs both remaining servers, because either is a quorum with the lost member", () => {
   const args = buildCommandArgs({ ...LIVE, active: "target", configure });
-  const { isEnough } = new EnsembleFence(toStepArguments(args).ensemble("source"), {});
-  expect([["zk-old2"], ["zk-old2", "zk-old3"]].map(isEnough)).toEqual([false, true]);
+  const { blocksEveryQuorum } = new EnsembleFence(toStepArguments(args).ensemble("source"), {});
+  expect([["zk-old2"], ["zk-old2", "zk-old3"]].map(blocksEveryQuorum)).toEqual([false, true]);
 });
 
 test("a dead host that is not declared lost is refused, with that advice", async () => {

@@ -20,11 +20,11 @@ export const probeTargetPorts = memoizePerObservation((migration: ObservedMigrat
   // A single new server without consumers has no connection to test. The old hosts then stand in as its clients, to
   // show that it can be reached over the network.
   const isAlone = target.servers.length === 1 && clients.length === 0;
-  const witnesses = isAlone ? source.servers.map(({ host }) => host) : [];
+  const oldHosts = isAlone ? source.servers.map(({ host }) => host) : [];
 
   // In a preview, a target that we manage may not be installed yet. Given the arguments of its installation, the test
   // listens temporarily on the ports that have no server.
   if (isPreview && isManaged(args.target))
-    return testPortConnectivity(target, { clients, witnesses, installation: args.target });
-  return testPortConnectivity(target, { clients, witnesses });
+    return testPortConnectivity(target, { clients, oldHosts, installation: args.target });
+  return testPortConnectivity(target, { clients, oldHosts });
 });

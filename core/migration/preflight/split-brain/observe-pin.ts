@@ -53,13 +53,13 @@ export async function observePin(
   run: Run,
 ): Promise<PinObservation> {
   // Pinning a majority of the voters is normally enough. With weighted votes or an oracle, every member must be pinned.
-  const { isEnough, needsEveryMember } = readArmedFence(from, run);
+  const { blocksEveryQuorum, needsEveryMember } = readArmedFence(from, run);
   const { servers } = needsEveryMember ? from : from.voters;
   const reports = await askEach(servers, readFenceReport);
   const hasRedirectedClients = listEvidence(reports).some(({ hasCommitted }) => hasCommitted);
 
   const pinned = selectConfirmed(reports, ({ isPinned }) => isPinned);
-  if (isEnough(listServerNames({ servers: pinned })))
+  if (blocksEveryQuorum(listServerNames({ servers: pinned })))
     return { pin: { state: "holds" }, hasRedirectedClients };
 
   const { openServerProblems, writes, unreachableHosts } = await findSignsOfUse(context, from, run);

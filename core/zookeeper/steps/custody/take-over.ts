@@ -1,9 +1,12 @@
 /**
  * Takes the servers of an existing target from their owner, before a move replaces their data.
  *
- * The preflight checks may be minutes old by now, or days in a resumed run. So this step looks for clients and znodes again,
- * on all servers before it stops any. It then reads the files of the stopped servers, which no write can escape. If that
- * refuses, the hand-back (`migration/prepare/hand-back.ts`) starts the servers again on their unchanged data.
+ * The preflight checks found the servers unused, but may be minutes old by now, or days in a resumed run. So the step:
+ * 1. Checks again that no server which clients can reach has a client or a znode.
+ * 2. Stops and disables all servers.
+ * 3. Checks that their files have no znodes, which catches a write made between 1 and 2.
+ *
+ * If the last check refuses, the hand-back (`migration/prepare/hand-back.ts`) starts the servers again on their unchanged data.
  */
 import { z } from "zod";
 import { askEach, selectUnconfirmed } from "../../../engine/ask";
@@ -49,15 +52,20 @@ export const takeOver = defineEnsembleStep({
     action: `check that ${formatServers(ensemble)} still have no client and no znode, and stop them`,
   }),
   async observe(context) {
+    // Servers that are stopped already must still be disabled and checked, so a step that has never completed is always
+    // applied. The remaining lines are for the observation after `apply`, and for a resumed run.
     if (isAboutToApply(context)) return NOT_APPLIED_YET;
     const observations = await Promise.all(context.ensemble.servers.map((server) => server.observeStopped()));
     return observations.find(({ done }) => !done) ?? { done: true, found: "stopped" };
   },
   async apply(context) {
     const { ensemble } = context;
+    // 1. A server is "open" if it runs, and no firewall rule of a move keeps clients out.
     const problems = await checkOpenServersUnused(ensemble, await observeAllServers(ensemble));
     if (problems.length > 0) throw new Refusal(problems);
+    // 2. Stop the servers.
     await gatherOrRefuse(ensemble.servers.map((server) => server.stop({ disable: true })));
+    // 3. Check the files, unless they are known to hold an earlier copy.
     if (!context.params.hasEarlierCopy) await requireOwnFilesEmpty(context);
   },
 });
@@ -74,8 +82,10 @@ export async function observeAllServers(ensemble: Ensemble): Promise<EnsembleFac
  * try of the run has checked its own files and set them aside, so its current files are the move's.
  */
 async function requireOwnFilesEmpty({ ensemble, run }: Context): Promise<void> {
-  const { servers } = await observeAllServers(ensemble);
-  const backups = await askEach(servers, ({ server: { name } }) => hasBackup(ensemble.server(name), run));
-  const problems = await checkNoZnodes(ensemble, { servers: selectUnconfirmed(backups) });
+  const { servers: serverFacts } = await observeAllServers(ensemble);
+  const answers = await askEach(serverFacts, (facts) => hasBackup(ensemble.server(facts.server.name), run));
+  // A server whose host has not answered the question is checked too.
+  const withoutBackup = selectUnconfirmed(answers);
+  const problems = await checkNoZnodes(ensemble, { servers: withoutBackup });
   if (problems.length > 0) throw new Refusal(problems);
 }

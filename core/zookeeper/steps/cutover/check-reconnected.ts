@@ -101,7 +101,7 @@ async function awaitReconnections(
   const isAwaited = (client: KeptClient) => !hasReconnected(client) && !hasExpired(client);
 
   async function poll() {
-    const { clients: connections, silent } = await listSessions(ensemble);
+    const { connections, silent } = await listSessions(ensemble);
     for (const { session } of connections) listedByCons.add(session);
     if (clients.some(isAwaited)) await sessionLog.readNewTransactions(deadline);
     // If no server answers `cons`, a client that only reads can never be seen, so waiting is pointless.

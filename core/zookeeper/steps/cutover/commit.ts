@@ -118,7 +118,7 @@ async function commitMove(context: Context) {
   ]);
   // In a live move, only the drop makes the clients reconnect. The test write cannot show whether they have, because it
   // comes from the destination's own hosts.
-  const mayClientsStillWait = params.isLive && !fence.isEnough(drop.hosts);
+  const mayClientsStillWait = params.isLive && !fence.blocksEveryQuorum(drop.hosts);
   const pauseEnd = findPauseEnd({ testWriteAt, droppedAt: drop.finishedAt, mayClientsStillWait });
   if (pauseEnd) context.reportWrites?.("resumed", pauseEnd);
 

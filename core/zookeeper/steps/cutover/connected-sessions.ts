@@ -3,7 +3,7 @@
  * consumers. `keep-sessions.ts` decides from this which sessions survive the cutover.
  */
 import { z } from "zod";
-import { askEach, RETHROW_FAILED, selectUnconfirmed } from "../../../engine/ask";
+import { askEach, RETHROW_FAILED } from "../../../engine/ask";
 import { getUnknownReason } from "../../../engine/fact";
 import { getOppositeSide } from "../../../engine/operation";
 import { listClientPorts } from "../../config/client-ports";
@@ -42,14 +42,19 @@ export interface SessionConnection extends ServerConnection {
  */
 export async function listSessions({
   servers,
-}: Ensemble): Promise<{ clients: SessionConnection[]; silent: string[] }> {
+}: Ensemble): Promise<{ connections: SessionConnection[]; silent: string[] }> {
+  // A host that does not answer counts as silent. With `RETHROW_FAILED`, a failure on a working host is thrown instead.
   const answers = await askEach(servers, (server) => server.sendFourLetterWord("cons"), RETHROW_FAILED);
-  const clients = answers.flatMap(([server, cons]) => {
-    if (cons.state !== "known" || cons.value.kind !== "answered") return [];
-    return parseSessionConnections(server, cons.value.text);
-  });
-  const silent = selectUnconfirmed(answers, ({ kind }) => kind === "answered").map(({ name }) => name);
-  return { clients, silent };
+  const connections: SessionConnection[] = [];
+  const silent: string[] = [];
+  for (const [server, cons] of answers) {
+    if (cons.state === "known" && cons.value.kind === "answered") {
+      for (const connection of parseSessionConnections(server, cons.value.text)) connections.push(connection);
+    } else {
+      silent.push(server.name);
+    }
+  }
+  return { connections, silent };
 }
 
 /** Returns a preview line for each server whose clients would lose their sessions. */
@@ -60,39 +65,51 @@ export async function formatSessionLossWarnings(ensemble: Ensemble): Promise<str
   );
 }
 
-/** Finds the sessions whose sockets belong to the consumers' processes. */
+/**
+ * Finds the sessions whose sockets belong to the consumers' processes. A server knows only the address and port of each
+ * client, so the consumers' hosts are scanned for the processes that own those sockets.
+ */
 export async function findConsumerSessions(
   runtime: RuntimeContext,
   { ensemble, log }: { readonly ensemble: Ensemble; readonly log: (line: string) => void },
-  clients: readonly SessionConnection[],
+  connections: readonly SessionConnection[],
 ): Promise<ConsumerSession[]> {
   const consumerHosts = listQueriedHosts(runtime);
-  const hosts = consumerHosts.map(({ host }) => runtime.host(host));
-  // If the other ensemble's hosts proxy their client port to this one, `cons` shows a proxy's address instead of the
-  // client's. Such connections are traced back through those hosts.
-  const isForwardedTo = ensemble.mayForward && hosts.length > 0;
-  const forwarders = isForwardedTo ? runtime.ensemble(getOppositeSide(ensemble.side)).servers : [];
-  const [scans, traced] = await Promise.all([
-    scanHostsForClients(hosts, listDialledPorts(runtime, ensemble)),
-    traceForwardedConnections(clients, forwarders),
+  const hostsToScan = consumerHosts.map(({ host: hostName }) => runtime.host(hostName));
+  const forwarders = hostsToScan.length > 0 ? listForwarders(runtime, ensemble) : [];
+  const [scans, tracedConnections] = await Promise.all([
+    scanHostsForClients(hostsToScan, listDialledPorts(runtime, ensemble)),
+    traceForwardedConnections(connections, forwarders),
   ]);
-  for (const { host, programs } of scans) {
-    const failure = programs ? getUnknownReason(programs) : "no answer";
+  logFailedScans(scans, log);
+
+  const clients = matchConnectionsToProcesses(tracedConnections, scans);
+  const sessions: ConsumerSession[] = [];
+  for (const consumerHost of consumerHosts) {
+    const { consumer, host } = consumerHost;
+    for (const { session, program: owner } of selectConsumerClients(runtime, consumerHost, clients))
+      sessions.push({ session, consumer, host, pid: owner.pid, program: `${owner.name} ${owner.user}` });
+  }
+  return sessions;
+}
+
+/**
+ * Lists the servers of the other ensemble, if their hosts may proxy their client port to this ensemble. `cons` then shows
+ * a proxy's address instead of the client's, so the connection has to be traced back through the proxy's host.
+ */
+function listForwarders(runtime: RuntimeContext, ensemble: Ensemble): readonly Server[] {
+  if (!ensemble.mayForward) return [];
+  return runtime.ensemble(getOppositeSide(ensemble.side)).servers;
+}
+
+type HostScans = Awaited<ReturnType<typeof scanHostsForClients>>;
+
+function logFailedScans(scans: HostScans, log: (line: string) => void): void {
+  for (const { host, programs: processesFact } of scans) {
+    // The fact is missing if the host has not answered, and unknown if the host could not list its processes.
+    const failure = processesFact ? getUnknownReason(processesFact) : "no answer";
     if (failure) log(`${host}: found ${failure}, so its consumers' old sessions are left to expire`);
   }
-
-  const identified = matchConnectionsToProcesses(traced, scans);
-  return consumerHosts.flatMap((consumerHost) =>
-    selectConsumerClients(runtime, consumerHost, identified).map(
-      ({ session, program: { pid, name, user } }) => ({
-        session,
-        consumer: consumerHost.consumer,
-        host: consumerHost.host,
-        pid,
-        program: `${name} ${user}`,
-      }),
-    ),
-  );
 }
 
 /** Leaves out the consumers' hosts that were found down, because paused writers must not wait for another attempt to dial them. */

@@ -2,18 +2,19 @@
  * The step that decides which sessions survive a live cutover. It only records the decision, and the commit ends the
  * other sessions.
  *
- * | session of                                                 | old hosts forward | no forwarding                          |
- * | ---------------------------------------------------------- | ----------------- | -------------------------------------- |
- * | a consumer that opens a new session after the cutover      | ended             | ended                                  |
- * | a writer (a program that the user has paused for the move) | kept              | ended                                  |
- * | any other connected client                                 | kept              | kept, since it may know both ensembles |
- * | a client that is not connected                             | kept              | ended                                  |
+ * | # | session of                                                 | old hosts forward | no forwarding                          |
+ * | - | ---------------------------------------------------------- | ----------------- | -------------------------------------- |
+ * | 1 | a consumer that opens a new session after the cutover      | ended             | ended                                  |
+ * | 2 | a writer (a program that the user has paused for the move) | kept              | ended                                  |
+ * | 3 | any other connected client                                 | kept              | kept, since it may know both ensembles |
+ * | 4 | a client that is not connected                             | kept              | ended                                  |
  *
  * The sessions in the first row are ended because the consumer would otherwise wait for the ephemerals of its old session.
  *
  * Clients come and go, so the step queries `from` three times while it still serves: before replication begins, before
- * the consumers' writers are paused, and just before the freeze. Each query stores an _answer_. A session survives if
- * some answer keeps it and no answer lists it under `ended` (`session-answers.ts`).
+ * the consumers' writers are paused, and just before the freeze. Each query stores an _answer_ with two lists,
+ * `kept` and `ended`. An answer without `kept` keeps all sessions. A session survives if some answer keeps it and no
+ * answer has it in `ended` (`session-answers.ts`).
  *
  * A destination before 3.5 needs one more precaution, because it leaves the session of a client that has exited open
  * for minutes. So the answer also lists the kept sessions of consumers, and the step that later restarts a consumer
@@ -48,7 +49,6 @@ const ACTION_BY_QUERY_TIME: Readonly<Record<QueryTime, string>> = {
   "before the fence": "list newly opened sessions",
 };
 
-/** Existing journals fix these names, so {@link querySessions} gives two of them better ones. */
 const paramsSchema = z.object({
   /** Which of the three queries this is. */
   asked: queryTimeParam,
@@ -66,6 +66,20 @@ const paramsSchema = z.object({
   /** Set if the destination is older than 3.5, and so leaves dead sessions open. */
   lingers: z.literal(true).optional(),
 });
+
+/** Gives the stored params their defaults, and better names to the two whose names existing journals fix. */
+function decodeQuery(params: z.output<typeof paramsSchema>) {
+  return {
+    time: params.asked,
+    leavesDeadSessionsOpen: params.lingers === true,
+    hasForwardedClients: params.hasForwardedClients === true,
+    consumerAddresses: params.consumerAddresses,
+    writerAddresses: params.writerAddresses ?? [],
+    forwardedConsumers: params.forwardedConsumers ?? [],
+  };
+}
+
+type Query = ReturnType<typeof decodeQuery>;
 
 type Context = StepContextFor<typeof paramsSchema, { server: Server }>;
 
@@ -100,19 +114,14 @@ export const keepSessions = defineServerStep({
 });
 
 async function querySessions(context: Context): Promise<SessionsAnswer> {
-  const { runtime, server, params, log, resultIfAny } = context;
-  const { asked: time, consumerAddresses, forwardedConsumers = [] } = params;
+  const { runtime, server, log, resultIfAny } = context;
+  const query = decodeQuery(context.params);
+  const { time, consumerAddresses, forwardedConsumers } = query;
   const consumerHosts = listQueriedHosts(runtime);
   const newSessionHosts = consumerHosts.filter((host) => opensNewSession(host, forwardedConsumers));
-  const situation: Situation = {
-    isForwarded: params.hasForwardedClients === true,
-    leavesDeadSessionsOpen: params.lingers === true,
-    hasNewSessionConsumers: newSessionHosts.length > 0,
-    hasResumingConsumers: consumerHosts.some((host) => !newSessionHosts.includes(host)),
-  };
 
-  // The paused writers wait for the last query, so it is skipped if possible.
-  if (time === "before the fence" && !canQueryMatter(situation)) return { ...KEEP_ALL, ended: [] };
+  // The paused writers wait for the last query, so it is skipped if possible. This answer keeps all sessions.
+  if (time === "before the fence" && !canQueryMatter(query, newSessionHosts)) return { ended: [] };
 
   const survey = await surveySessions({
     runtime,
@@ -124,23 +133,19 @@ async function querySessions(context: Context): Promise<SessionsAnswer> {
     forwardedConsumers,
     newSessionHosts,
   });
-  if (situation.isForwarded) return decideWithForwarding(context, survey, situation);
-  return decideWithoutForwarding(context, survey);
-}
+  if (!query.hasForwardedClients) {
+    logSilentServers(log, survey, "no further sessions of its clients are kept");
+    return decideWithoutForwarding(query, survey);
+  }
 
-interface Situation {
-  /** Whether the old hosts forward their client port. */
-  readonly isForwarded: boolean;
-  /** See {@link mayLeaveDeadSessionsOpen}. */
-  readonly leavesDeadSessionsOpen: boolean;
-  /** Whether any consumer opens a new session after the cutover. */
-  readonly hasNewSessionConsumers: boolean;
-  /** Whether any consumer resumes its old session after the cutover. */
-  readonly hasResumingConsumers: boolean;
+  // Some consumers report their own sessions, and the others' are found with `cons`. A server that refuses `cons` is worth
+  // a log line only if such a session is to be ended now, or closed later.
+  const hasResumingConsumers = consumerHosts.length > newSessionHosts.length;
+  const closesSessionsLater = query.leavesDeadSessionsOpen && hasResumingConsumers;
+  if (survey.hasUnreportedSessions || closesSessionsLater)
+    logSilentServers(log, survey, "the consumers' old sessions there are left to expire");
+  return decideWithForwarding(query, survey);
 }
-
-/** An answer keeps the sessions in its list `kept`. Without that list, it keeps all sessions. */
-const KEEP_ALL: Pick<SessionsAnswer, "kept"> = {};
 
 /** Whether the consumer opens a new session after the cutover, instead of resuming its old session. */
 function opensNewSession(consumerHost: ConsumerHost, forwardedConsumers: readonly string[]): boolean {
@@ -150,37 +155,26 @@ function opensNewSession(consumerHost: ConsumerHost, forwardedConsumers: readonl
 }
 
 /** Whether a query could find a session that needs any treatment other than being kept. */
-function canQueryMatter({ isForwarded, leavesDeadSessionsOpen, hasNewSessionConsumers }: Situation): boolean {
+function canQueryMatter(query: Query, newSessionHosts: readonly ConsumerHost[]): boolean {
   // Without forwarding, a session is kept only if a query has found it.
-  if (!isForwarded) return true;
+  if (!query.hasForwardedClients) return true;
   // The query would find the consumers' sessions, either to end them or to have them closed later.
-  return hasNewSessionConsumers || leavesDeadSessionsOpen;
+  return newSessionHosts.length > 0 || query.leavesDeadSessionsOpen;
 }
 
-/** The middle column of the table. */
-function decideWithForwarding({ log }: Context, survey: SessionSurvey, situation: Situation): SessionsAnswer {
-  if (needsConsToFindConsumers(survey, situation))
-    logSilentServers(log, survey, "the consumers' old sessions there are left to expire");
-
-  const answer = { ...buildCommonAnswer(survey), ...KEEP_ALL };
-  if (!situation.leavesDeadSessionsOpen) return answer;
-  return { ...answer, closedOnRestart: survey.resumedSessions };
-}
-
-/**
- * Some consumers report their own sessions. The sessions of the others are found with the four-letter word `cons`,
- * which a server may refuse. That refusal is worth a log line only if such a session is to be ended, or closed later.
- */
-function needsConsToFindConsumers(survey: SessionSurvey, situation: Situation): boolean {
-  const closesSessionsLater = situation.leavesDeadSessionsOpen && situation.hasResumingConsumers;
-  return survey.hasUnreportedSessions || closesSessionsLater;
-}
-
-/** The right column of the table. `kept` includes the connected consumers, but their sessions are also in `ended`, which wins. */
-function decideWithoutForwarding({ params, log }: Context, survey: SessionSurvey): SessionsAnswer {
-  logSilentServers(log, survey, "no further sessions of its clients are kept");
-  const nonWriters = survey.connections.filter(({ peer }) => !params.writerAddresses?.includes(peer.address));
+/** The column "no forwarding". The sessions of row 1 may be in `kept` too, but `ended` wins. */
+function decideWithoutForwarding({ writerAddresses }: Query, survey: SessionSurvey): SessionsAnswer {
+  // Only row 3 is kept: the filter drops the writers (row 2), and a client of row 4 has no connection in the survey.
+  const nonWriters = survey.connections.filter(({ peer }) => !writerAddresses.includes(peer.address));
   return { ...buildCommonAnswer(survey), kept: nonWriters.map(({ session }) => session) };
+}
+
+/** The column "old hosts forward". The answer has no list `kept`, and so keeps rows 2 to 4. */
+function decideWithForwarding({ leavesDeadSessionsOpen }: Query, survey: SessionSurvey): SessionsAnswer {
+  const answer = buildCommonAnswer(survey);
+  if (!leavesDeadSessionsOpen) return answer;
+  // The header's precaution for a destination before 3.5.
+  return { ...answer, closedOnRestart: survey.resumedSessions };
 }
 
 function buildCommonAnswer(survey: SessionSurvey): SessionsAnswer {
@@ -188,7 +182,7 @@ function buildCommonAnswer(survey: SessionSurvey): SessionsAnswer {
     connected: Object.fromEntries(survey.connections.map(({ session, peer }) => [session, peer.address])),
     silent: survey.silentServers,
     ofConsumers: survey.consumerSessions,
-    // The first row of the table.
+    // Row 1, in both columns.
     ended: survey.abandonedSessionIds,
   };
 }

@@ -3,11 +3,15 @@
  * here pauses writes. The aim is a short pause: whatever can fail should fail now, and whatever can be read or compared
  * is done now.
  *
- * The relay keeps replaying the transactions of `from` on the destination meanwhile. So three zxids of `from` are reached one
- * after the other, and none is lower than the one before:
- * 1. The _checkpoint_: the relay has sent the destination everything that `from` had committed at one moment.
- * 2. The _verified zxid_: the logs of both ensembles were compared up to here. The pause compares the rest.
- * 3. The relay's _last submitted_ zxid: the logs of `from` are read ahead up to here. The pause reads the rest.
+ * 1. Check that the destination can commit transactions, and that its servers agree.
+ * 2. Compare the logs of both ensembles so far, which may take long.
+ * 3. Prepare the hosts of both ensembles, and check that they are fast enough.
+ * 4. Reach the _checkpoint_: the destination has everything that `from` had committed at one moment.
+ * 5. Compare the logs again, at least up to the checkpoint. The comparison ends at the _verified zxid_.
+ * 6. Read the logs of `from` ahead, up to the last transaction that the relay has submitted.
+ *
+ * The relay keeps replaying from step 2 on, so each of the steps 4 to 6 gets at least as far as the step before. The pause
+ * reads and compares only the rest.
  */
 import { runUntilEnough } from "../../../engine/enough";
 import { MigrationError } from "../../../engine/errors";
@@ -41,7 +45,10 @@ export interface PreparedAttempt {
   /** The checkpoint's zxid, and the server that led `from` then. The attempt is aborted if `from` has elected a leader since. */
   readonly checkpoint: Checkpoint;
   readonly verifiedZxid: bigint;
-  /** Where to go on reading each server's log, by name. A server without an entry is frozen, but not read or pinned. */
+  /**
+   * A reader of each server's log, by name. A `LogTail` holds a position in the log, and the transactions that were read
+   * up to there. A server without a reader is frozen, but not read or pinned.
+   */
   readonly logReaders: ReadonlyMap<string, LogTail>;
 }
 
@@ -59,20 +66,24 @@ export interface AttemptOptions extends Pick<PreparedAttempt, "fence" | "relay">
 /** @throws MigrationError if the attempt must not begin */
 export async function prepareAttempt(options: AttemptOptions): Promise<PreparedAttempt> {
   const { fence, relay } = options;
+  // 1. Check the destination.
   await relay.whilePaused(() => requireHealthyDestination(options));
 
-  // The first comparison of the logs may take long. The second, below, covers only what clients have written meanwhile,
-  // and so leaves little for the pause.
+  // 2. Compare the logs, so that step 5 covers only what clients write from now on.
   await relay.verify();
 
-  const logEnds = await prepareHosts(options);
+  // 3. Prepare the hosts.
+  const initialReaders = await prepareHosts(options);
   await requireEstimatedPauseWithinLimit(options);
 
+  // 4. Reach the checkpoint.
   const checkpoint = await catchUpToCheckpoint(options);
-  const verifiedPosition = await relay.verify({ atLeast: checkpoint.zxid });
-  const verifiedZxid = verifiedPosition.originalZxid;
 
-  const logReaders = await readLogsAhead(options, logEnds, verifiedZxid);
+  // 5. Compare the logs again.
+  const { originalZxid: verifiedZxid } = await relay.verify({ atLeast: checkpoint.zxid });
+
+  // 6. Read ahead.
+  const logReaders = await readLogsAhead(options, initialReaders, verifiedZxid);
   return { fence, relay, checkpoint, verifiedZxid, logReaders };
 }
 
@@ -83,14 +94,18 @@ export async function prepareAttempt(options: AttemptOptions): Promise<PreparedA
  */
 async function requireHealthyDestination(options: AttemptOptions): Promise<void> {
   const { relay, to, log } = options;
-  await awaitDestinationCommit(options, relay.confirmCommitted());
-  const commitDigest = () => awaitDestinationCommit(options, relay.commitDigest());
-  // Mismatches up to the destination's current zxid do not count.
-  await requireDigestsAgree(to.servers, commitDigest, { log, afterZxid: relay.destinationZxid });
+  await awaitDestinationTransaction(options, relay.confirmCommitted());
+  const writeTestTransaction = () => awaitDestinationTransaction(options, relay.commitDigest());
+  // The check counts each server's mismatches before and after it calls `writeTestTransaction`. Mismatches up to the
+  // destination's current zxid do not count.
+  await requireDigestsAgree(to.servers, writeTestTransaction, { log, afterZxid: relay.destinationZxid });
 }
 
-/** Waits for a commit that the relay has requested. @throws MigrationError if the destination does not commit in time */
-function awaitDestinationCommit<Result>(
+/**
+ * Waits until the destination has committed a transaction of the relay.
+ * @throws MigrationError if that takes too long
+ */
+function awaitDestinationTransaction<Result>(
   { to, abortedMs }: AttemptOptions,
   commit: Promise<Result>,
 ): Promise<Result> {
@@ -101,7 +116,7 @@ function awaitDestinationCommit<Result>(
 
 /**
  * Prepares the hosts of `from` to freeze and forward, and those of `to` to admit clients.
- * @returns the current end of each readable log of `from`, by server name
+ * @returns a reader at the current end of each readable log of `from`, by server name
  */
 async function prepareHosts({
   fence,
@@ -110,18 +125,21 @@ async function prepareHosts({
   abortedMs,
 }: AttemptOptions): Promise<Map<string, LogTail>> {
   const graceMs = STRAGGLER_TIMEOUT_MS.serving;
-  const prepareAndLocate = async (server: Server, attempt: string) => {
+  const prepareOriginHost = async (server: Server, fenceId: string) => {
     const forwarding = forwards ? buildForwardingSpec({ from: fence.ensemble, to }, server.name) : undefined;
-    await prepareCutover(server, attempt, forwarding);
+    await prepareCutover(server, fenceId, forwarding);
     return LogTail.locate(server);
   };
-  const [located, admissions] = await Promise.all([
-    fence.run(fence.names, prepareAndLocate, { graceMs }),
+  const [originOutcomes, destinationOutcomes] = await Promise.all([
+    fence.run(fence.names, prepareOriginHost, { graceMs }),
     runUntilEnough(to.servers, prepareAdmission, { graceMs, isEnough: (done) => to.includesQuorum(done) }),
   ]);
-  if (!to.includesQuorum([...admissions.results.keys()]))
-    throw createUnpreparedError(to, admissions.failures, abortedMs);
-  return new Map(fence.requireEnough("readable", located));
+
+  // A quorum of the destination must be ready to admit clients.
+  if (!to.includesQuorum([...destinationOutcomes.results.keys()]))
+    throw createUnpreparedError(to, destinationOutcomes.failures, abortedMs);
+  // `from` must have no quorum outside the servers whose logs can be read. "readable" is a word for the error message.
+  return new Map(fence.requireEnough("readable", originOutcomes));
 }
 
 /**
@@ -136,7 +154,7 @@ async function requireEstimatedPauseWithinLimit({
   const armed = fence.ensemble.selectServers(fence.names);
   const { done, found } = await waitFor(
     async () => {
-      const estimate = await estimatePause(armed, { isEnough: fence.isEnough, timeoutMs: limitMs });
+      const estimate = await estimatePause(armed, { isEnough: fence.blocksEveryQuorum, timeoutMs: limitMs });
       return { done: estimate.ms <= limitMs, found: estimate.found };
     },
     { timeoutMs: SLOW_HOSTS_TIMEOUT_MS, everyMs: SLOW_HOSTS_POLL_MS },
@@ -159,27 +177,26 @@ async function catchUpToCheckpoint(options: AttemptOptions): Promise<Checkpoint>
       abortedMs,
     );
   // The relay has only sent those transactions so far. They can be compared once the destination has committed them.
-  await awaitDestinationCommit(options, relay.confirmCommitted());
+  await awaitDestinationTransaction(options, relay.confirmCommitted());
   return checkpoint;
 }
 
 /**
- * Reads the logs of `from` ahead, so that the pause has only the newest transactions to fetch. A `LogTail` is a
- * position in one server's log, together with the transactions that were read up to that position.
- * @returns the advanced tails. A server that fails or is slow keeps its old tail, and has more to read in the pause
+ * Reads the logs of `from` ahead, so that the pause has only the newest transactions to fetch.
+ * @returns the advanced readers. A server that fails or is slow keeps its old reader, and has more to read in the pause
  */
 async function readLogsAhead(
   { fence, relay }: AttemptOptions,
-  tails: ReadonlyMap<string, LogTail>,
+  logReaders: ReadonlyMap<string, LogTail>,
   verifiedZxid: bigint,
 ): Promise<Map<string, LogTail>> {
   const readAhead = async ({ name }: Server) => {
-    const tail = tails.get(name) as LogTail;
-    return tail.prefetch({ verifiedUpTo: verifiedZxid, replayedUpTo: relay.lastSubmitted });
+    const reader = logReaders.get(name) as LogTail;
+    return reader.prefetch({ verifiedUpTo: verifiedZxid, replayedUpTo: relay.lastSubmitted });
   };
   const graceMs = STRAGGLER_TIMEOUT_MS.serving;
-  const { results: advancedTails } = await fence.run([...tails.keys()], readAhead, { graceMs });
-  return new Map([...tails, ...advancedTails]);
+  const { results: advancedReaders } = await fence.run([...logReaders.keys()], readAhead, { graceMs });
+  return new Map([...logReaders, ...advancedReaders]);
 }
 
 function formatEarlierPauses(abortedMs: readonly number[]): string {

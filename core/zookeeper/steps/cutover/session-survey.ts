@@ -51,7 +51,7 @@ export interface SessionSurvey {
 
 export async function surveySessions(query: SessionQuery): Promise<SessionSurvey> {
   const { from, newSessionHosts } = query;
-  const [{ clients: connections, silent }, reports] = await Promise.all([
+  const [{ connections, silent }, reports] = await Promise.all([
     listSessions(from),
     Promise.all(newSessionHosts.map((consumerHost) => askConsumerForSessions(query, consumerHost))),
   ]);

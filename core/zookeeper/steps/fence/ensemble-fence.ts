@@ -1,7 +1,12 @@
 /**
- * Freezes, pins and releases the servers of the ensemble that a move abandons. A frozen server is suspended under a lease,
- * after which its host thaws it. A pinned server stays suspended, and is disabled. `server/fence/fence.ts` does this on one
- * host; this file decides how many hosts must take part. A minority of them may be unreachable throughout.
+ * Fences the ensemble that a move abandons. `server/fence/fence.ts` does this on one host; this file decides how many hosts
+ * must take part. A minority of them may be unreachable throughout. A server passes through these states:
+ *
+ * 1. _Armed_: the server still runs. Its host is ready to freeze it, and has a fence id that every request must name.
+ * 2. _Frozen_: the process is suspended under a lease, after which its host thaws it. Its log can now be read (_drained_).
+ * 3. _Pinned_: the process stays suspended without a lease, and the server is disabled.
+ *
+ * A _release_ takes a server from any of these states back into service.
  *
  * The safety of a cutover rests on one argument. Every acknowledged write is in the logs of a quorum. The pinned voters
  * leave no quorum outside them, their logs were read after they froze, and those logs can never grow again. So every
@@ -45,7 +50,7 @@ export interface FreezeOptions<Drained> {
    * count.
    */
   readonly drain: (server: Server, files: FrozenFiles) => Promise<Drained>;
-  /** @default {@link EnsembleFence.isEnough} */
+  /** Whether the named servers are enough for the freeze to succeed. @default {@link EnsembleFence.blocksEveryQuorum} */
   readonly isEnough?: (names: readonly string[]) => boolean;
   /** @default `STRAGGLER_TIMEOUT_MS.paused` */
   readonly graceMs?: number;
@@ -68,8 +73,9 @@ export class EnsembleFence {
   }
 
   /** Whether the ensemble cannot serve without the named servers. */
-  readonly isEnough = (names: readonly string[]): boolean => {
+  readonly blocksEveryQuorum = (names: readonly string[]): boolean => {
     // A member that the user has declared permanently lost might still come back, so it counts as a remaining voter.
+    // `includesQuorum` needs only its name, and that it is no observer.
     const lost = this.ensemble.lost.map(({ name }) => ({ name, observer: undefined }));
     const remaining = [...this.ensemble.servers, ...lost].filter(({ name }) => !names.includes(name));
     return this.needsEveryMember ? remaining.length === 0 : !this.ensemble.includesQuorum(remaining);
@@ -81,19 +87,20 @@ export class EnsembleFence {
    * @throws MigrationError if too few servers were frozen and drained
    */
   async freeze<Drained>(options: FreezeOptions<Drained>): Promise<ReadonlyMap<string, Drained>> {
-    const { leaseMs, leader, readFrom, drain, isEnough = this.isEnough, graceMs } = options;
-    const freezeAndDrain = async (server: Server, attempt: string) => {
+    const { leaseMs, leader, readFrom, drain, isEnough = this.blocksEveryQuorum, graceMs } = options;
+    const freezeAndDrain = async (server: Server, fenceId: string) => {
       const headStartMs = server.name === leader ? 0 : FOLLOWER_HEAD_START_MS;
       const lease = { leaseMs: leaseMs - headStartMs, readFrom: readFrom?.(server) };
-      return drain(server, await freezeServer(server, attempt, lease));
+      return drain(server, await freezeServer(server, fenceId, lease));
     };
     const outcomes = await this.run(this.names, freezeAndDrain, { isEnough, graceMs });
     return this.requireEnough("frozen and read", outcomes, isEnough);
   }
 
   /**
-   * Pins the servers whose logs were read, and no others. A leader that thaws can still commit with an acknowledgement
-   * that a follower sent before it froze, so a server whose log was not read may hold a write that is yet to succeed.
+   * Pins the servers whose logs were read, and no others. Suppose that a follower logged and acknowledged a write just
+   * before it froze, and that its log was not read. If it counted as pinned, an unpinned leader could thaw and commit the
+   * write with that acknowledgement, although the write is in none of the logs that were read.
    *
    * @returns the names of the pinned servers
    * @throws MigrationError if too few servers were pinned
@@ -108,16 +115,13 @@ export class EnsembleFence {
   }
 
   /**
-   * Unpins and thaws the servers, and starts those that a pin has killed. A request that fails is repeated once,
-   * because a pinned server never resumes by itself. If it fails again, the undo of the move has to release that
-   * server.
-   * @returns no failures if the released servers are a quorum, and otherwise those of the other servers
+   * Unpins and thaws the servers. A server whose process has ended since it was armed is started again.
+   * @returns the failures that keep the ensemble from serving. Failures are ignored if a quorum was released
    */
   async release(leader: string): Promise<MigrationError[]> {
-    const releaseServer = async ({ name, endpoint }: Server, attempt: string) => {
-      if (name === leader) await sleep(FOLLOWER_HEAD_START_MS);
-      const released = await ask(releaseFence(endpoint, attempt));
-      return released.state === "known" ? released.value : releaseFence(endpoint, attempt);
+    const releaseServer = async (server: Server, fenceId: string) => {
+      if (server.name === leader) await sleep(FOLLOWER_HEAD_START_MS);
+      return releaseWithOneRetry(server, fenceId);
     };
     const { results, failures } = await this.run(this.names, releaseServer, {
       graceMs: STRAGGLER_TIMEOUT_MS.serving,
@@ -144,8 +148,8 @@ export class EnsembleFence {
    */
   run<Result>(
     names: readonly string[],
-    work: (server: Server, attempt: string) => Promise<Result>,
-    { isEnough = this.isEnough, graceMs = STRAGGLER_TIMEOUT_MS.paused } = {},
+    work: (server: Server, fenceId: string) => Promise<Result>,
+    { isEnough = this.blocksEveryQuorum, graceMs = STRAGGLER_TIMEOUT_MS.paused } = {},
   ): Promise<Outcomes<string, Result>> {
     return runUntilEnough(
       this.names.filter((name) => names.includes(name)),
@@ -156,18 +160,18 @@ export class EnsembleFence {
 
   /**
    * Returns the results, or throws `fence-incomplete` if too few servers have succeeded.
-   * @param state says in that message what the successful servers are, such as `readable`
+   * @param adjective describes the successful servers in that message, as in "found zk1 readable"
    */
   requireEnough<Result>(
-    state: string,
+    adjective: string,
     { results, failures }: Outcomes<string, Result>,
-    isEnough = this.isEnough,
+    isEnough = this.blocksEveryQuorum,
   ): ReadonlyMap<string, Result> {
     if (isEnough([...results.keys()])) return results;
     const expected = this.needsEveryMember
       ? "every server, because the ensemble has weighted votes, an oracle or a read-only mode"
       : "a majority of the voters";
-    const shortfall = `${formatServers(this.ensemble)}: found ${[...results.keys()].join(", ") || "none"} ${state}; expected ${expected}.`;
+    const shortfall = `${formatServers(this.ensemble)}: found ${[...results.keys()].join(", ") || "none"} ${adjective}; expected ${expected}.`;
     const reasons = [...failures.values()].map(({ text }) => text);
     throw new MigrationError(
       "fence-incomplete",
@@ -177,4 +181,14 @@ export class EnsembleFence {
       ].join("\n"),
     );
   }
+}
+
+/**
+ * A failed request is repeated, because a pinned server never resumes by itself. If it fails again, the undo of the move
+ * has to release the server.
+ */
+async function releaseWithOneRetry({ endpoint }: Server, fenceId: string): Promise<{ hasExited: boolean }> {
+  const firstTry = await ask(releaseFence(endpoint, fenceId));
+  if (firstTry.state === "known") return firstTry.value;
+  return releaseFence(endpoint, fenceId);
 }

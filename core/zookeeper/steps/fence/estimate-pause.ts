@@ -36,7 +36,7 @@ interface EstimateOptions {
 /** Takes one sample. Load on any machine inflates it, so judge by the lowest of several. */
 export async function estimatePause(
   from: Ensemble,
-  { isEnough = new EnsembleFence(from, {}).isEnough, timeoutMs }: EstimateOptions,
+  { isEnough = new EnsembleFence(from, {}).blocksEveryQuorum, timeoutMs }: EstimateOptions,
 ): Promise<PauseEstimate> {
   const deadline = new Deadline(timeoutMs);
   const measure = (server: Server) =>

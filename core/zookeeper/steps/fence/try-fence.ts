@@ -42,7 +42,7 @@ export const tryFence = defineEnsembleStep({
       else if (trial.cause === "failed") problems.push(cannotFenceProblem(name, trial.error.text));
     }
     const fence = new EnsembleFence(ensemble, Object.fromEntries(armed));
-    const mayGoOn = params.acceptsLoss || fence.isEnough([...armed.keys()]);
+    const mayGoOn = params.acceptsLoss || fence.blocksEveryQuorum([...armed.keys()]);
     // A broken host refuses a migration. A rollback may be urgent, so it goes on if enough other hosts work.
     const isRollback = ensemble.side !== "source";
     const toleratesBrokenHosts = isRollback && mayGoOn;

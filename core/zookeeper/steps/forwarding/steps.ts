@@ -1,6 +1,16 @@
 /**
  * The steps that manage forwarding: after a live move, the hosts of `from` proxy their client port to `to`, so that clients
- * keep working with the old addresses. The steps try, begin, keep, stop and remove it (`server/forwarding-rules.ts`).
+ * keep working with the old addresses. `server/forwarding-rules.ts` does the work on a host.
+ *
+ * The cutover's commit normally starts the forwarding, so no step here does that for a host that the commit has reached.
+ *
+ * | step    | planned                                         | afterwards                                                 |
+ * | ------- | ----------------------------------------------- | ---------------------------------------------------------- |
+ * | prepare | before the cutover                              | the host is ready, but forwards nothing                    |
+ * | forward | for a host that missed the commit, or to repair | new connections are forwarded                              |
+ * | keep    | after the commit                                | a _keeper_ process keeps the proxy and the rules in place  |
+ * | stop    | before the host's own server serves again       | no connection is forwarded, but files may be left          |
+ * | remove  | when the forwarding is no longer wanted         | no trace is left                                           |
  */
 import { z } from "zod";
 import { runOrSkip } from "../../../engine/ask";
@@ -31,7 +41,7 @@ import {
 } from "../definition/define-step";
 import { chooseHostMark, testPortForwarding } from "./try-forwarding";
 
-const params = z.object({});
+const NO_PARAMS = z.object({});
 
 /** Tries the forwarding on a spare port, and then prepares it for the client port, so that the pause has little to do. */
 export function prepareForwardingStep(move: EnsemblePair): Step {
@@ -42,11 +52,11 @@ export const prepareForwardingDefinition = defineMoveStep({
   kind: "zk.prepareForwarding",
   id: "prepare forwarding",
   role: "prepare",
-  params,
+  params: NO_PARAMS,
   result: z.object({
     /**
-     * The addresses of the old hosts that clients have dialled, but that no argument names. They are safe to take from
-     * the journal, because the final verification only sends `srvr` there.
+     * The addresses of the old hosts that clients have dialled, but that no argument names. The final verification tests
+     * the forwarding at these addresses too. It only sends `srvr` there, so they are safe to take from the journal.
      */
     dialled: z.array(z.union([z.ipv4(), z.ipv6()])),
   }),
@@ -55,11 +65,13 @@ export const prepareForwardingDefinition = defineMoveStep({
     undo: "remove the preparation",
   }),
   observe: createAlwaysApplyObserver("prepared", "not prepared yet"),
-  async apply(move) {
-    const problems = await testPortForwarding(move);
+  async apply(context) {
+    const problems = await testPortForwarding(context);
     if (problems.length > 0) throw new Refusal(problems);
-    const dialled = await Promise.all(move.from.servers.map((server) => prepareHost(move, server)));
-    return { dialled: await selectUndeclaredAddresses(move, dialled.flat()) };
+    const dialledByHost = await Promise.all(
+      context.from.servers.map((server) => prepareHostAndListDialled(context, server)),
+    );
+    return { dialled: await selectUndeclaredAddresses(context, dialledByHost.flat()) };
   },
   // Failing hosts are skipped: their prepared rules forward no traffic, and `planMaintenance` removes them later.
   async undo({ from, warn }) {
@@ -69,8 +81,8 @@ export const prepareForwardingDefinition = defineMoveStep({
   },
 });
 
-/** @returns the local address of each connection to the client ports */
-async function prepareHost(move: EnsemblePair, server: Server): Promise<string[]> {
+/** @returns the addresses that clients have dialled: the local address of each connection to the client ports */
+async function prepareHostAndListDialled(move: EnsemblePair, server: Server): Promise<string[]> {
   const forwarding = buildForwardingSpec(move, server.name);
   const [{ mark }, connections] = await Promise.all([
     chooseHostMark(server),
@@ -89,10 +101,10 @@ export function forwardStep(
   { name }: Server,
   { isRepair }: { readonly isRepair?: true } = {},
 ): Step {
-  return forward.step(move, { id: `forward ${name}`, host: name, params: { isRepair } });
+  return forwardDefinition.step(move, { id: `forward ${name}`, host: name, params: { isRepair } });
 }
 
-const forward = defineMoveStep({
+const forwardDefinition = defineMoveStep({
   kind: "zk.forward",
   role: "resume",
   params: z.object({ isRepair: z.literal(true).optional() }),
@@ -104,7 +116,8 @@ const forward = defineMoveStep({
   observe: createAlwaysApplyObserver("forwarded", "not forwarded yet"),
   async apply(context) {
     const server = context.from.server(context.step.host);
-    // The firewall mark for the proxy's packets was chosen by the preparation, which a host under repair may have lost.
+    // The firewall recognizes the proxy's packets by a mark. Without `mark`, the host uses the mark from its preparation.
+    // A host under repair may have lost that, so its mark is chosen again.
     const mark = context.params.isRepair ? (await chooseHostMark(server)).mark : undefined;
     await redirectForwarding({ ...buildForwardingSpec(context, server.name), mark });
   },
@@ -117,7 +130,7 @@ export function keepForwardingStep(server: Server): Step {
 const keepForwardingDefinition = defineServerStep({
   kind: "zk.keepForwarding",
   role: "cleanup",
-  params,
+  params: NO_PARAMS,
   describe: () => ({
     action: "keep forwarding after a reload of the firewall, and with systemd after a reboot",
   }),
@@ -126,10 +139,13 @@ const keepForwardingDefinition = defineServerStep({
 });
 
 export function startsForwarding({ kind }: Step): boolean {
-  return kind === forward.kind || kind === keepForwardingDefinition.kind;
+  return kind === forwardDefinition.kind || kind === keepForwardingDefinition.kind;
 }
 
-/** Stops the forwarding on a host whose own server is about to accept clients again. */
+/**
+ * Stops the forwarding on a host whose own server is about to accept clients again. This ends the forwarded connections,
+ * and has no undo, so it is a point of no return.
+ */
 export function stopForwardingStep(server: Server): Step {
   return stopForwardingDefinition.step(
     { server },
@@ -140,7 +156,7 @@ export function stopForwardingStep(server: Server): Step {
 const stopForwardingDefinition = defineServerStep({
   kind: "zk.stopForwarding",
   role: "resume",
-  params,
+  params: NO_PARAMS,
   describe: ({ server }) => ({ action: `stop forwarding port ${server.ensemble.clientPort}` }),
   observe: createAlwaysApplyObserver("not forwarded", "perhaps forwarded"),
   apply: ({ server }) => stopForwarding(server.endpoint),
@@ -153,7 +169,7 @@ export function removeForwardingStep(server: Server): Step {
 export const removeForwardingDefinition = defineServerStep({
   kind: "zk.removeForwarding",
   role: "cleanup",
-  params,
+  params: NO_PARAMS,
   describe: ({ server }) => ({ action: `remove the forwarding of port ${server.ensemble.clientPort}` }),
   observe: ({ server }) => observeForwarding(server, "none"),
   apply: ({ server }) => removeForwarding(server.endpoint),
@@ -166,7 +182,7 @@ async function observeForwarding({ endpoint }: Server, wanted: ForwardingState):
 
 export const forwardingHandlers = indexHandlersByKind([
   prepareForwardingDefinition,
-  forward,
+  forwardDefinition,
   keepForwardingDefinition,
   stopForwardingDefinition,
   removeForwardingDefinition,

@@ -7,7 +7,11 @@
  * 2. An earlier round was interrupted, so two lists are in use. No third list may appear until every server has the same.
  * 3. Stopped members must rejoin before the first change of members.
  *
- * A _leaver_ is a member that is not wanted any more.
+ * In the `Situation`, `lists` has each server's own list, `wanted` is the final list, and `current` is the list from which
+ * the change continues. The leader may not have `current` yet. A _leaver_ is a member that is not wanted any more.
+ *
+ * For example, a round that adds d was interrupted. b and c have [a, b, c, d], which is `current`, and the leader a still
+ * has [a, b, c]. The catch-up goes from [a, b, c] to [a, b, c, d], with d in `added`, and only the leader restarts.
  */
 import { hasMajority, isSameSet, subtract } from "./member-lists";
 import { isRetired, type Situation } from "./situation";
@@ -19,7 +23,9 @@ export function findCatchUp(situation: Situation, next: Transition | undefined):
   const lagging = listLaggingMembers(situation);
   const leftovers = listLeftovers(situation);
   const wasInterrupted = lagging.length > 0 || leftovers.length > 0;
-  const isNeeded = next === undefined || wasInterrupted || mustStartMembersFirst(situation, next);
+  const membersStay = next === undefined;
+  // The header's three reasons, in order.
+  const isNeeded = membersStay || wasInterrupted || mustStartMembersFirst(situation, next);
   if (!isNeeded) return undefined;
 
   const leaderList = leader === undefined ? undefined : lists.get(leader);
@@ -45,14 +51,18 @@ function listLaggingMembers({ lists, current }: Situation): LaggingMember[] {
   return servers.filter(({ name, list }) => current.includes(name) && !isSameSet(list, current));
 }
 
-/** Lists the hosts whose removal is unfinished: a member still lists them, or they are not retired yet. */
+/**
+ * Lists the hosts whose removal is unfinished: a member still lists them, or they are not _retired_ yet, which means
+ * stopped, disabled and without a systemd unit.
+ */
 function listLeftovers({ servers, hosts, wanted, lists, current }: Situation): string[] {
-  return subtract(hosts, [...current, ...wanted]).filter((name) => {
-    const isListedByMember = current.some((member) => lists.get(member)?.includes(name));
-    return isListedByMember || servers.some((state) => state.name === name && !isRetired(state));
-  });
+  const formerMembers = subtract(hosts, [...current, ...wanted]);
+  const stillListed = current.flatMap((member) => lists.get(member) ?? []);
+  const notRetired = servers.filter((state) => !isRetired(state)).map(({ name }) => name);
+  return formerMembers.filter((name) => stillListed.includes(name) || notRetired.includes(name));
 }
 
+/** Counts only the restarts that could cost a leader its quorum. Without a leader, lagging members restart at no such risk. */
 function classifyRestarts(lagging: readonly LaggingMember[], leader: string | undefined): Restarts {
   if (leader === undefined || lagging.length === 0) return "nobody";
   return lagging.some(({ name }) => name !== leader) ? "anyFollower" : "onlyLeader";

@@ -1,14 +1,21 @@
 /**
  * Refuses to add a host that already has a ZooKeeper server or data, because that data could replace the ensemble's in
- * an election. The exception is a host whose data came from this ensemble, during a run that was interrupted while it
- * added the host. Pure.
+ * an election. Pure.
+ *
+ * The exception is a host whose data came from this ensemble, because an earlier run was interrupted while it added the
+ * host. Either of two signs shows that:
+ * 1. The earlier run found the host empty, and stored a record of the server id that it issued to the host (`roster.ts`).
+ *    This counts only while there is a leader. A separate check, `checkNoMemberAheadOfLeader`, can then refuse a host
+ *    whose data would win the next election.
+ * 2. The host's server runs with a zoo.cfg that has the current ids. This needs neither a record nor a leader. A former
+ *    member that has come back runs too, but with outdated ids.
  */
 import { defineProblem, type Problem } from "../../../engine/errors";
 import { advise, OR, replaceHost, unset, UP } from "../../../engine/remedy";
 import { assignServerIds, getHostAddress, type EnsembleArgs } from "../../config/args";
 import { listVersionDirs } from "../../server/data/data-directory";
 import { hasTransactions } from "../../server/member-data";
-import { findServerId } from "./installation";
+import { findServerId, type Voter } from "./installation";
 import { subtract } from "./member-lists";
 import type { ServerState } from "./observe";
 import type { Roster } from "./roster";
@@ -34,8 +41,9 @@ export function checkNewcomersEmpty(
   for (const newcomer of listNewcomers(roster, servers, lists)) {
     const { state } = newcomer;
     if (isEmptyAndStopped(state)) continue;
-    // An interrupted addition is recognized by the record that it has left, or else by the server that it has started.
-    if (wasAdmittedEarlier(roster, state, servers) || runsWithCurrentIds(roster.args, newcomer)) continue;
+    const wasIssuedId = roster.issuedEarlier?.includes(state.name);
+    if (wasIssuedId && includesLeader(servers)) continue;
+    if (runsWithCurrentIds(roster.args, newcomer)) continue;
     const replacedAddress = findReplacedAddress(roster, newcomer);
     problems.push(newcomerHasDataProblem(state.name, listVersionDirs(roster.args), replacedAddress));
   }
@@ -61,31 +69,25 @@ function isEmptyAndStopped({ data, mode }: ServerState): boolean {
   return !hasTransactions(data) && mode === "down";
 }
 
-/**
- * Whether an earlier run has found the host empty and issued its id, so that its data came from this ensemble. That
- * counts only while there is a leader. `checkNoMemberAheadOfLeader` can then compare the host's data with the leader's,
- * and refuses a host that would win the next election.
- */
-function wasAdmittedEarlier(
-  { issuedEarlier = [] }: Roster,
-  { name }: ServerState,
-  servers: readonly ServerState[],
-): boolean {
-  return issuedEarlier.includes(name) && includesLeader(servers);
+function runsWithCurrentIds(args: EnsembleArgs, { state, peersLists }: Newcomer): boolean {
+  const { name, mode, voters: ownServerLines = [] } = state;
+  // The roster has fixed every id already, so this only looks them up.
+  const currentIds = assignServerIds(args);
+  const ownId = findServerId([ownServerLines], getHostAddress(args.hosts, name));
+  if (mode === "down" || ownId !== currentIds.get(name)) return false;
+
+  // The peers' lists differ after an interrupted round, so agreeing with one of them is enough.
+  return peersLists.some((members) => hasLineForEach(ownServerLines, members, currentIds));
 }
 
-/**
- * Whether the server runs with a zoo.cfg that has the current ids, both its own and those of the members. A former
- * member that has come back runs too, but its zoo.cfg has outdated ids.
- */
-function runsWithCurrentIds(args: EnsembleArgs, { state, peersLists }: Newcomer): boolean {
-  const { name, mode, voters: ownConfig = [] } = state;
-  const currentIds = assignServerIds(args);
-  const hasOwnId = findServerId([ownConfig], getHostAddress(args.hosts, name)) === currentIds.get(name);
-  const isInOwnConfig = (member: string) => ownConfig.some(({ id }) => id === currentIds.get(member));
-  // The peers' lists differ after an interrupted round, so agreeing with one of them is enough.
-  const hasMembersIds = peersLists.some((members) => members.every(isInOwnConfig));
-  return mode !== "down" && hasOwnId && hasMembersIds;
+/** Whether the `server.N` lines include the current id of each of these members. */
+function hasLineForEach(
+  serverLines: readonly Voter[],
+  members: MemberList,
+  currentIds: ReadonlyMap<string, number>,
+): boolean {
+  const listedIds = new Set<number | undefined>(serverLines.map(({ id }) => id));
+  return members.every((member) => listedIds.has(currentIds.get(member)));
 }
 
 /** If the arguments drop a member that the peers still list, the newcomer was probably meant to replace that member. */

@@ -10,7 +10,7 @@ import type { OlderData } from "../older-data/older-data";
 import { stageOlderDataStep } from "../older-data/stage";
 import { createDirectoriesStep } from "./configure";
 import { disableMemberStep } from "./member-steps";
-import { planConfiguration, planConfirmations, planJoin, planStarts } from "./plan-stages";
+import { planAwaitQuorum, planConfiguration, planConfirmations, planStarts } from "./plan-stages";
 import type { RoundContext } from "./round-context";
 
 /** Plans a change after which the members stay stopped and disabled, because their data is out of date. */
@@ -41,7 +41,7 @@ export function planRestartOnOlderData(context: RoundContext, retirements: Stage
     ...stopAndCopy,
     { phase: "install", steps: exchanges },
     { phase: "start", steps: planStarts(ensemble, liveMembers) },
-    planJoin(context, liveMembers),
+    planAwaitQuorum(context, liveMembers),
     // The context omits test writes if the members were found empty. They have data now, so the writes are tested in any case.
     ...planConfirmations({ ...context, testsWrites: true }, liveMembers),
   ];

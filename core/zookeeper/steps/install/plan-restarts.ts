@@ -9,12 +9,12 @@
  *
  * A server's new files pass two tests. A _login trial_ logs in to a temporary server with those files, if clients log
  * in. The _confirmation_ writes through the running server, and then discards its previous files. Until then the server
- * is _unconfirmed_.
+ * is _unconfirmed_. Each server gets one login trial: before its start if that prolongs no outage, and otherwise in phase 2.
  *
  * The round's context names these servers:
  * - `liveMembers` run already, or are started by this round.
  * - `lateLeaver` is a removed member that runs until the followers are restarted, because the leader needs its vote. If
- *   it is itself the leader, a _handover_ replaces 2 and 3.
+ *   it is itself the leader, it must first give up the lead. That _handover_ is planned instead of phases 2 and 3.
  * - `membersAndLeaver` are both of the above.
  */
 import type { Stage } from "../../../engine/step";
@@ -24,9 +24,9 @@ import { retireStep, startUnchangedStep } from "./member-steps";
 import { isDead, type ServerState } from "./observe";
 import { planEmptyMemberStarts } from "./plan-empty-members";
 import {
+  planAwaitQuorum,
   planConfiguration,
   planConfirmations,
-  planJoin,
   planLoginTrials,
   planStarts,
   planStops,
@@ -47,6 +47,7 @@ export function planRestarts(context: RoundContext): Stage[] {
   // planned again.
   if (lateLeaver?.mode === "leader") return [...immediateStages, ...planLeaderHandover(context, lateLeaver)];
 
+  // Among the followers, those that a later round removes restart last.
   const outdated = listRollingRestarts(args, liveMembers, round.removedInLaterRounds);
   const rolling = without(outdated, immediate.all);
   return [
@@ -56,20 +57,20 @@ export function planRestarts(context: RoundContext): Stage[] {
   ];
 }
 
-/**
- * Configures the stopped members, except that an empty member is configured right before its own start. Then starts
- * those with data.
- */
+/** Configures the members that were just stopped or were down, and starts those with data together. */
 function planJointStart(context: RoundContext, immediate: ImmediateChanges): Stage[] {
   const { args, ensemble, lateLeaver } = context;
-  const { all, withData, empty, restorable, triedBeforeStart } = immediate;
-  const starts = planStarts(ensemble, withData);
+  // An empty member is configured and tried later, right before its own start. A member that a move keeps stopped is
+  // configured now, although it is not started.
+  const configuredNow = without(immediate.all, immediate.empty);
+  const triedNow = without(immediate.triedBeforeStart, immediate.empty);
+  const starts = planStarts(ensemble, immediate.startedTogether);
   // The round counts on the late leaver's vote. If an interrupted run has left that server stopped, it starts with the
   // files that it has.
   if (lateLeaver && isDead(lateLeaver)) starts.push(startUnchangedStep(args, lateLeaver.name));
   return [
-    planConfiguration(args, without(all, empty), { restorable }),
-    planLoginTrials(context, without(triedBeforeStart, empty)),
+    planConfiguration(args, configuredNow, { keepingPreviousFiles: immediate.keepingPreviousFiles }),
+    planLoginTrials(context, triedNow),
     { phase: "start", steps: starts },
   ];
 }
@@ -82,9 +83,9 @@ function planLeaderHandover(context: RoundContext, leader: ServerState): Stage[]
   const { args, liveMembers, membersAndLeaver } = context;
   return [
     planStops(args, [leader]),
-    planJoin(context, liveMembers, { id: "joined without the leader" }),
+    planAwaitQuorum(context, liveMembers, { id: "joined without the leader" }),
     { phase: "start", steps: [startUnchangedStep(args, leader.name)] },
-    planJoin(context, membersAndLeaver),
+    planAwaitQuorum(context, membersAndLeaver),
   ];
 }
 
@@ -100,12 +101,13 @@ function planChecks(
   const { args, membersAndLeaver } = context;
   const stages: Stage[] = [];
   const changesAnyServer = immediate.all.length + rolling.length > 0;
-  if (mustAwaitQuorum(context, { changesAnyServer })) stages.push(planJoin(context, membersAndLeaver));
+  if (mustAwaitQuorum(context, { changesAnyServer })) stages.push(planAwaitQuorum(context, membersAndLeaver));
   if (args.metrics)
     stages.push({ phase: "start", steps: immediate.started.map(({ name }) => checkMetricsStep(args, name)) });
 
   const unconfirmed = without(listUnconfirmedMembers(context, immediate), rolling);
-  stages.push(planLoginTrials(context, without(unconfirmed, immediate.triedBeforeStart)));
+  const notTriedYet = without(unconfirmed, immediate.triedBeforeStart);
+  stages.push(planLoginTrials(context, notTriedYet));
   return [...stages, ...planConfirmations(context, unconfirmed)];
 }
 
@@ -113,10 +115,12 @@ function mustAwaitQuorum(
   { args, liveMembers, lateLeaver, leaveDown }: RoundContext,
   { changesAnyServer }: { readonly changesAnyServer: boolean },
 ): boolean {
+  // The round counts on the late leaver's vote, so it must be seen to have joined.
   if (lateLeaver) return true;
   // `leaveDown` means that a move may have stopped the servers on purpose. A missing quorum is then no fault, so the
   // plan waits only if it changes a server itself.
   if (leaveDown) return changesAnyServer;
+  // If every member serves with the wanted release and files, there is nothing to wait for.
   return hasDrift(args, liveMembers);
 }
 
@@ -126,10 +130,10 @@ function mustAwaitQuorum(
  */
 function listUnconfirmedMembers(
   { liveMembers }: RoundContext,
-  { empty, restorable }: ImmediateChanges,
+  { empty, keepingPreviousFiles }: ImmediateChanges,
 ): ServerState[] {
   return liveMembers.filter(
-    (state) => state.isUnconfirmed || empty.includes(state) || restorable.includes(state),
+    (state) => state.isUnconfirmed || empty.includes(state) || keepingPreviousFiles.includes(state),
   );
 }
 
@@ -150,10 +154,10 @@ function planRestart(context: RoundContext, state: ServerState, peers: readonly 
   const { args, ensemble } = context;
   return [
     planStops(args, [state]),
-    planConfiguration(args, [state], { restorable: [state] }),
+    planConfiguration(args, [state], { keepingPreviousFiles: [state] }),
     planLoginTrials(context, [state]),
     { phase: "start", steps: planStarts(ensemble, [state]) },
-    planJoin(context, peers, { id: `joined after ${state.name}`, via: state }),
+    planAwaitQuorum(context, peers, { id: `joined after ${state.name}`, via: state }),
     ...planConfirmations(context, [state]),
   ];
 }

@@ -2,13 +2,17 @@
  * Divides a change of a managed ensemble's members into rounds (`rounds.ts`). Pure.
  *
  * Each server has a list of members, the `server.N` lines in its zoo.cfg. A round adds, removes or replaces one member,
- * and restarts the others with the new list. Only unreachable members leave together. The planning has four steps:
+ * and restarts the others with the new list. Only unreachable members leave together.
  *
- * 1. `situation.ts` reads from the servers' zoo.cfg where the change stands, so an interrupted change needs no other record.
- * 2. `transitions.ts` chooses the sequence of lists.
- * 3. `catch-up.ts` may put a _catch-up_ first, which brings every server to the current list, because no third list may
- *    appear while two are in use. If the members do not change, the catch-up is the only round.
- * 4. `restart-method.ts` chooses for each transition how the servers restart, or refuses the change.
+ * A member is _live_ if it runs or the round starts it, and otherwise _dead_. A _leaver_ is a member that is not wanted any more.
+ *
+ * 1. Plan the rounds, with a {@link Concession} if there is no other way. The servers' zoo.cfg show where the change stands
+ *    (`situation.ts`), so an interrupted change needs no other record. `transitions.ts` chooses the sequence of lists, and
+ *    `restart-method.ts` chooses how the servers restart in each round. One of two rounds may come first:
+ *    - A _catch-up_ (`catch-up.ts`) brings every server to the current list. If the members stay, it is the only round.
+ *    - Otherwise, if there is no leader, a round starts the stopped members to restore the quorum.
+ * 2. Check that no joining host brings its own data.
+ * 3. If the members stay, force an election in an empty ensemble that is stuck.
  */
 import type { Problem } from "../../../engine/errors";
 import { hasTransactions } from "../../server/member-data";
@@ -38,41 +42,48 @@ export interface PlannedRounds {
  */
 type Concession = "none" | "start leavers" | "lose quorum";
 
-/**
- * Returns the first plan without problems. If even the concessions give none, returns the problems of the strict plan.
- * @param servers the states of all reachable hosts in the roster
- */
+/** @param servers the states of all reachable hosts in the roster */
 export function planRounds(roster: Roster, servers: readonly ServerState[]): PlannedRounds {
-  const strictPlan = planWithConcession(roster, servers, "none");
-  const plans = [
-    strictPlan,
+  // 1. Choose the first plan without problems. If there is none, report the problems of the strict plan.
+  const strict = planWithConcession(roster, servers, "none");
+  const candidates = [
+    strict,
     planWithConcession(roster, servers, "start leavers"),
     planWithConcession(roster, servers, "lose quorum"),
   ];
-  return plans.find(({ problems }) => problems.length === 0) ?? strictPlan;
+  const chosen = candidates.find(({ plan }) => plan.problems.length === 0);
+  if (!chosen) return strict.plan;
+
+  // 2. Check the joining hosts. If the strict plan has problems too, those are reported instead.
+  const problems = checkNewcomersEmpty(roster, servers, chosen.situation.lists);
+  if (problems.length > 0) return chosen === strict ? { rounds: [], problems } : strict.plan;
+
+  // 3. A change of members restarts the leader, and so causes an election anyway. A catch-up alone may restart nobody.
+  if (chosen.changesMembers) return chosen.plan;
+  return {
+    rounds: chosen.plan.rounds.map((catchUp) => forceElectionIfStuck(catchUp, servers)),
+    problems: [],
+  };
+}
+
+interface Candidate {
+  readonly plan: PlannedRounds;
+  readonly situation: Situation;
+  readonly changesMembers: boolean;
 }
 
 function planWithConcession(
   roster: Roster,
   servers: readonly ServerState[],
   concession: Concession,
-): PlannedRounds {
+): Candidate {
   const situation = readSituation(roster, servers, { startsLeavers: concession === "start leavers" });
   const memberChanges = listMemberChanges(situation);
-  const planned = buildRounds(situation, memberChanges, { mayLoseQuorum: concession === "lose quorum" });
-  if (planned.problems.length > 0) return planned;
-
-  // A host that joins must not bring its own data. A refusal of the change as a whole is reported first.
-  const problems = checkNewcomersEmpty(roster, servers, situation.lists);
-  if (problems.length > 0) return { rounds: [], problems };
-
-  // A change of members restarts the leader, and so causes an election anyway. A catch-up alone may restart nobody.
-  const isOnlyCatchUp = memberChanges.length === 0;
-  if (!isOnlyCatchUp) return planned;
-  return { rounds: planned.rounds.map((round) => forceElectionIfStuck(round, servers)), problems: [] };
+  const plan = buildRounds(situation, memberChanges, { mayLoseQuorum: concession === "lose quorum" });
+  return { plan, situation, changesMembers: memberChanges.length > 0 };
 }
 
-/** Builds a round for each change of members, after a round that prepares the ensemble, if that is needed. */
+/** Builds a round for each change of members, after a catch-up or a restoration of the quorum, if either is needed. */
 function buildRounds(
   situation: Situation,
   memberChanges: readonly Transition[],
@@ -132,7 +143,9 @@ function buildRound(
     live,
     added,
     removed,
+    // A leaver that keeps running until the followers have restarted, because the leader needs its vote.
     lateLeaver,
+    // The leavers that are still members after this round. They restart after the followers that stay.
     removedInLaterRounds: subtract(live, situation.wanted),
   };
 }
@@ -141,8 +154,8 @@ function buildRound(
  * Restarts the members of an empty ensemble together, which forces an election, if a member does not join the leader.
  *
  * A member refuses a leader whose epoch is older than its own (`Learner.registerWithLeader`). That happens if the other
- * members have lost their files, and have begun again with a low epoch. Without any transaction, the names of the data
- * files cannot confirm this cause. But a new election would cure it, and costs nothing in an empty ensemble.
+ * members have lost their files, and have begun again with a low epoch. A new election cures that, and costs
+ * nothing in an empty ensemble, so it is forced without proof of this cause.
  */
 function forceElectionIfStuck(round: Round, servers: readonly ServerState[]): Round {
   const isConfigured = ({ voters = [] }: ServerState) => voters.length > 0;

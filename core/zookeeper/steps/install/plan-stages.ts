@@ -1,10 +1,14 @@
 /**
  * The stages from which `plan.ts` and its helpers compose a round, which is one pass over the servers of a
  * managed ensemble (`rounds.ts`). A stage without steps is dropped from the plan. Pure.
+ *
+ * A changed server is normally tested with a login and a write. The context's `testsWrites` turns both tests off in two cases:
+ * - The ensemble has no data. It has no clients to lock out, and a migration expects to find it unused.
+ * - A move is in charge of the servers. They may be replicating, and a write would make them diverge from their source.
  */
 import type { Stage, Step } from "../../../engine/step";
 import type { EnsembleArgs } from "../../config/args";
-import { renderConfigFiles, UNIT_PATH } from "../../config/config-files";
+import { renderConfigFiles, UNIT_PATH, type ConfigFile } from "../../config/config-files";
 import type { Ensemble } from "../../server/ensemble";
 import { awaitQuorumStep } from "../service/await-quorum";
 import { startStep } from "../service/start";
@@ -22,24 +26,34 @@ export function planStops(args: EnsembleArgs, states: readonly ServerState[]): S
 
 /**
  * Plans writing the configuration files that are missing or different.
- * @param options.restorable the servers that keep their previous files until the change is confirmed
+ * @param options.keepingPreviousFiles the servers that keep their previous files until the change is confirmed
  */
 export function planConfiguration(
   args: EnsembleArgs,
   states: readonly ServerState[],
-  { restorable = [] }: { readonly restorable?: readonly ServerState[] } = {},
+  { keepingPreviousFiles = [] }: { readonly keepingPreviousFiles?: readonly ServerState[] } = {},
 ): Stage {
   const steps: Step[] = [];
   for (const state of states) {
-    // An interrupted upgrade may have written the unit without making systemd read it, so it is written again.
-    const mustRewrite = (path: string) => path === UNIT_PATH && state.replaced;
-    const differing = renderConfigFiles(args, state.name, state).filter(
-      ({ path, content }) => state.files.get(path) !== content || mustRewrite(path),
-    );
+    const differing = listFilesToWrite(args, state);
     if (differing.length > 0)
-      steps.push(configureStep(args, state, { differing, keepsPrevious: restorable.includes(state) }));
+      steps.push(
+        configureStep(args, state, { differing, keepsPrevious: keepingPreviousFiles.includes(state) }),
+      );
   }
   return { phase: "install", steps };
+}
+
+function listFilesToWrite(args: EnsembleArgs, state: ServerState): ConfigFile[] {
+  const { name, javaMajor, profileJavaHome } = state;
+  const wantedFiles = renderConfigFiles(args, name, { javaMajor, profileJavaHome });
+  // The host keeps the replaced release until an upgrade is complete.
+  const isUpgradeUnfinished = state.replaced !== undefined;
+  return wantedFiles.filter(({ path, content }) => {
+    // An interrupted upgrade may have written the unit without making systemd read it, so it is written again.
+    if (path === UNIT_PATH && isUpgradeUnfinished) return true;
+    return state.files.get(path) !== content;
+  });
 }
 
 export function planStarts(ensemble: Ensemble, states: readonly ServerState[]): Step[] {
@@ -47,24 +61,24 @@ export function planStarts(ensemble: Ensemble, states: readonly ServerState[]): 
 }
 
 /**
- * Plans the wait until the servers have one leader. If some servers are left down, or none is given, nothing is awaited.
+ * Plans the wait until the servers have one leader.
  * @param options.id replaces the step's default id
  * @param options.via the server on whose host the step runs. @default the first
  */
-export function planJoin(
+export function planAwaitQuorum(
   { ensemble, leftDown }: RoundContext,
   states: readonly ServerState[],
   { id, via = states[0] }: { readonly id?: string; readonly via?: ServerState } = {},
 ): Stage {
-  if (leftDown.length > 0 || !via) return { phase: "start", steps: [] };
+  // A move keeps the servers in `leftDown` stopped on purpose, so the others may be unable to form a quorum.
+  const mayLackQuorum = leftDown.length > 0;
+  const hasNoServer = via === undefined;
+  if (mayLackQuorum || hasNoServer) return { phase: "start", steps: [] };
   const step = awaitQuorumStep(ensemble.selectServers(listNames(states)), via);
   return { phase: "start", steps: [{ ...step, id: id ?? step.id }] };
 }
 
-/**
- * Plans a trial login with each server's new files (`try-login.ts`). An ensemble without data has no clients to lock out,
- * and the move that brings them runs its own trial.
- */
+/** Plans a trial login with each server's new files (`try-login.ts`). */
 export function planLoginTrials({ args, testsWrites }: RoundContext, states: readonly ServerState[]): Stage {
   return { phase: "install", steps: testsWrites ? tryLoginSteps(args, listNames(states)) : [] };
 }

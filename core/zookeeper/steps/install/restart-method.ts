@@ -11,13 +11,16 @@
  * round removes. A _catch-up_ is a round that brings no new list, such as a round that finishes an interrupted round.
  * The first row that applies decides:
  *
- * | #   | if                                                                     | the members restart                          |
- * | --- | ---------------------------------------------------------------------- | -------------------------------------------- |
- * | 1   | the safety rule would be broken                                        | not at all: refused                          |
- * | 2   | new members replace dead members                                       | together, and the new members then join      |
- * | 3   | the availability rule can be kept                                      | one at a time, or together if that is safer  |
- * | 4   | the caller allows it, and a member is dead or a round is unfinished    | together                                     |
- * | 5   | otherwise                                                              | not at all: refused                          |
+ * | # | if                                                                          | the members restart                     |
+ * | - | --------------------------------------------------------------------------- | --------------------------------------- |
+ * | 1 | the safety rule would be broken                                             | not at all: refused                     |
+ * | 2 | the round removes and adds members, and the survivors are a majority        | together, and the new members then join |
+ * | 3 | the availability rule can be kept, but an unreachable leaver might lead     | together                                |
+ * | 4 | the availability rule can be kept                                           | one at a time                           |
+ * | 5 | the caller allows losing the quorum, it is worth that, and can be regained  | together                                |
+ * | 6 | otherwise                                                                   | not at all: refused                     |
+ *
+ * A replacement (row 2) is safe only if no server has the old list any more when the new members start.
  */
 import { defineProblem, type Problem } from "../../../engine/errors";
 import { advise, OR, repair, restore } from "../../../engine/remedy";
@@ -41,7 +44,7 @@ interface ListChange extends Transition {
   readonly liveLeaver: string | undefined;
 }
 
-/** @param options.mayLoseQuorum whether row 4 of the table may be used. Rows 2 and 3 need no such permission */
+/** @param options.mayLoseQuorum whether row 5 of the table may be used. Rows 2 and 3 need no such permission */
 export function chooseRestartMethod(
   situation: Situation,
   transition: Transition,
@@ -53,16 +56,24 @@ export function chooseRestartMethod(
     liveLeaver: transition.removed.find((name) => isLive(situation, name)),
   };
 
+  // Row 1.
   if (mayHaveDisjointMajorities(change))
     return { kind: "refused", problem: quorumNotKeptProblem(change, change.removed) };
 
+  // Row 2.
   if (isSafeReplacement(situation, change)) return { kind: "together" };
 
-  const availableMethod = findMethodWithEnoughVotes(situation, change);
-  if (availableMethod) return availableMethod;
+  // Rows 3 and 4.
+  const leaverTiming = findTimingThatKeepsQuorum(situation, change);
+  if (leaverTiming) {
+    const kind = mayLeadWithOldList(situation, change) ? "together" : "rolling";
+    return leaverTiming === "stop late" ? { kind, lateLeaver: change.liveLeaver } : { kind };
+  }
 
+  // Row 5.
   if (mayLoseQuorum && isWorthLosingQuorum(change) && canRegainQuorum(change)) return { kind: "together" };
 
+  // Row 6.
   const downMembers = subtract(change.oldList, [...situation.running]);
   return { kind: "refused", problem: quorumNotKeptProblem(change, downMembers) };
 }
@@ -79,17 +90,20 @@ function isSafeReplacement(situation: Situation, { newList, added, removed, live
   return removesMember && added.length > 0 && hasMajority(newList, survivors);
 }
 
-/** Row 3. @returns undefined if any restart would lose the quorum */
-function findMethodWithEnoughVotes(situation: Situation, change: ListChange): AllowedRestart | undefined {
+/** Finds when to stop the leavers, if there are any, so that the availability rule is kept. @returns undefined if it cannot be kept */
+function findTimingThatKeepsQuorum(
+  situation: Situation,
+  change: ListChange,
+): "stop first" | "stop late" | undefined {
   if (!keepsNewQuorum(change)) return undefined;
-  const kind = mayLeadWithOldList(situation, change) ? "together" : "rolling";
-  if (keepsOldQuorumWithoutLeavers(situation, change)) return { kind };
-  if (keepsOldQuorumWithLeaver(change)) return { kind, lateLeaver: change.liveLeaver };
+  if (survivesLeaverStop(situation, change) && survivesFollowerRestart(change)) return "stop first";
+  if (keepsOldQuorumWithLeaver(change)) return "stop late";
   return undefined;
 }
 
 /** Whether a majority of the new list stays up while one server restarts, be it a follower or the leader. */
 function keepsNewQuorum({ newList, live, restartsUnderLeader }: ListChange): boolean {
+  // "nobody" means that every server has the new list already, or that there is no leader whose quorum could be lost.
   return restartsUnderLeader === "nobody" || canSpareOne(newList, live);
 }
 
@@ -104,9 +118,9 @@ function keepsNewQuorum({ newList, live, restartsUnderLeader }: ListChange): boo
  * | a: not yet restarted   | [a, b, c, d]                      | d       |
  * | d: unreachable         | [a, b, d], from before c joined   | d       |
  *
- * Each leader has two votes of its own list of three. With five members, each would need three votes of four, which is
- * one server more than there is. So the split needs an old list of even size, unless a second member is unreachable and
- * cannot be accounted for.
+ * In general, if the old list has n members, each of the two leaders needs a majority of a list of n - 1, and there are n
+ * servers to share. That is enough if n is even (2 + 2 of 4), but not if n is odd (3 + 3 of 5). If a second server is
+ * unreachable, its list is unknown too, and this count proves nothing.
  *
  * If the survivors restart together, none is left to follow d.
  */
@@ -115,17 +129,24 @@ function mayLeadWithOldList(situation: Situation, { oldList, removed }: ListChan
   const hasUnreachableLeaver = removed.some(
     (name) => isListed(situation, name) && unreachable.includes(name),
   );
-  return hasUnreachableLeaver && (oldList.length % 2 === 0 || unreachable.length > 1);
+  const hasRoomForTwoMajorities = oldList.length % 2 === 0;
+  const hasSecondUnknownList = unreachable.length > 1;
+  return hasUnreachableLeaver && (hasRoomForTwoMajorities || hasSecondUnknownList);
 }
 
-/** Whether the leader keeps a majority of the old list if the leavers, if there are any, are stopped first. */
-function keepsOldQuorumWithoutLeavers(
+/** Whether the leader keeps a majority of the old list at the moment when the leavers have stopped. */
+function survivesLeaverStop(
   { leader, running }: Situation,
-  { oldList, removed, live, liveLeaver, restartsUnderLeader }: ListChange,
+  { oldList, removed, liveLeaver }: ListChange,
 ): boolean {
-  // Right after a leaver has stopped, only the servers that run already can vote. Stopped members are started later.
   const takesVoteFromLeader = leader !== undefined && liveLeaver !== undefined;
-  if (takesVoteFromLeader && !hasMajority(oldList, subtract([...running], removed))) return false;
+  if (!takesVoteFromLeader) return true;
+  // Only the servers that run already can vote. Stopped members are started later.
+  return hasMajority(oldList, subtract([...running], removed));
+}
+
+/** Whether the leader keeps a majority of the old list without the leavers, while a follower restarts. */
+function survivesFollowerRestart({ oldList, live, restartsUnderLeader }: ListChange): boolean {
   // If only the leader restarts, every other server has the new list already, so the old list no longer matters.
   if (restartsUnderLeader !== "anyFollower") return true;
   // All live members vote, except the follower that is restarting.
@@ -137,10 +158,12 @@ function keepsOldQuorumWithLeaver({ oldList, live, liveLeaver }: ListChange): bo
   return liveLeaver !== undefined && canSpareOne(oldList, [...live, liveLeaver]);
 }
 
-/** Row 4 gives up the quorum only to remove a dead member or to finish an interrupted round, and never for a voluntary resize. */
+/** Row 5 gives up the quorum only to remove a dead member or to finish an interrupted round, and never for a voluntary resize. */
 function isWorthLosingQuorum({ kind, added, liveLeaver }: ListChange): boolean {
+  const removesLiveMember = liveLeaver !== undefined;
   const beginsAddition = added.length > 0 && kind === "memberChange";
-  return liveLeaver === undefined && !beginsAddition;
+  const isVoluntaryResize = removesLiveMember || beginsAddition;
+  return !isVoluntaryResize;
 }
 
 /** Whether the live members can elect a leader after a joint restart, whichever of the two lists they have. */

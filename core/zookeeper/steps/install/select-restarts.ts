@@ -1,21 +1,20 @@
 /**
  * Decides which members a round changes, and when. `plan-restarts.ts` turns that into steps. Pure.
  *
- * A member is changed _immediately_ if stopping it costs no vote, or if the round gives up the quorum anyway. All such
- * members are stopped and configured at the beginning of the round. The other outdated members then have a _rolling_
- * restart, one at a time.
+ * A member is changed _immediately_, at the beginning of the round, if both of these hold:
+ * 1. It can be stopped at once: it does not serve, or no other member lists it yet, or the round restarts all members
+ *    together and so gives up the quorum anyway.
+ * 2. It has a reason to be started or restarted:
+ *    - It is new, down or hung.
+ *    - It lacks the wanted release or files.
+ *    - The round forces an election in an ensemble without data.
+ *    - It is empty and runs while there is no leader, so that it could vote too soon.
  *
- * | member                                                              | change                                       |
- * | ------------------------------------------------------------------- | -------------------------------------------- |
- * | serves, and has the wanted release and files                        | none                                         |
- * | serves, and lacks them                                              | rolling                                      |
- * | is new, down or hung                                                | immediate                                    |
- * | lacks them, and has no quorum or is in a round that gives that up   | immediate                                    |
- * | is empty, and runs while there is no leader                         | immediate, so that it does not vote too soon |
- * | is in an empty ensemble that restarts together to force an election | immediate                                    |
+ * The other members that lack the wanted release or files have a _rolling_ restart afterwards, one at a time.
  *
- * While a move is in charge of the servers, the round has the option `leaveDown`. It then starts no member that is
- * down. Those members, the list `leftDown`, only get their new files, if they need any.
+ * In the round's context, `liveMembers` run already or are started by this round, and `membersAndLeaver` adds a removed
+ * member that still votes. `leaveDown` is set while a move is in charge of the servers. The members that are down are
+ * then listed in `leftDown`: they get their new files, but are not started.
  */
 import { getHostAddress, type EnsembleArgs } from "../../config/args";
 import { hasTransactions } from "../../server/member-data";
@@ -30,33 +29,39 @@ export interface ImmediateChanges {
   readonly all: readonly ServerState[];
   /** All but the members that are left down. This list is divided into the next two. */
   readonly started: readonly ServerState[];
-  /** These start together. In a new ensemble, all members count as having data. */
-  readonly withData: readonly ServerState[];
+  /** The members with data, or all members of a new ensemble. */
+  readonly startedTogether: readonly ServerState[];
   /** These start afterwards, one at a time, because empty members must not elect one of themselves. */
   readonly empty: readonly ServerState[];
   /** These keep their current files to go back to, until the change is confirmed. */
-  readonly restorable: readonly ServerState[];
+  readonly keepingPreviousFiles: readonly ServerState[];
   /** For these, a login is tried with the new files before the server starts. */
   readonly triedBeforeStart: readonly ServerState[];
 }
 
 export function selectImmediateChanges(context: RoundContext): ImmediateChanges {
   const order = orderByData(context);
-  const emptyNames = order.later.map(({ name }) => name);
-  const emptyVoterNames = listMembersToStopFirst(order).map(({ name }) => name);
-
-  const stoppable = context.liveMembers.filter((state) => canStopAtOnce(context, state));
-  const all = stoppable.filter(
-    (state) => needsStartOrChange(context, state) || emptyVoterNames.includes(state.name),
-  );
+  const all = selectImmediateMembers(context, order);
   const started = all.filter((state) => !context.leftDown.includes(state));
-  const empty = started.filter(({ name }) => emptyNames.includes(name));
-  const withData = started.filter(({ name }) => !emptyNames.includes(name));
 
-  const restorable = withData.filter((state) => hasFilesWorthKeeping(context, state));
+  const emptyNames = order.later.map(({ name }) => name);
+  const empty = started.filter(({ name }) => emptyNames.includes(name));
+  const startedTogether = started.filter(({ name }) => !emptyNames.includes(name));
+
+  const keepingPreviousFiles = startedTogether.filter((state) => hasFilesWorthKeeping(context, state));
   const needsLoginTrial = (state: ServerState) => empty.includes(state) || hasUntestedFiles(context, state);
   const triedBeforeStart = hasTimeForLoginTrials(context) ? started.filter(needsLoginTrial) : [];
-  return { all, started, withData, empty, restorable, triedBeforeStart };
+  return { all, started, startedTogether, empty, keepingPreviousFiles, triedBeforeStart };
+}
+
+/** Applies the header's two conditions. */
+function selectImmediateMembers(context: RoundContext, order: StartOrder): ServerState[] {
+  // These are the empty servers that run while there is no leader.
+  const prematureVoters = listMembersToStopFirst(order).map(({ name }) => name);
+  const stoppable = context.liveMembers.filter((state) => canStopAtOnce(context, state));
+  return stoppable.filter(
+    (state) => needsStartOrChange(context, state) || prematureVoters.includes(state.name),
+  );
 }
 
 /** Divides the servers that will run into those with data (`first`) and the empty servers (`later`). */
@@ -68,6 +73,7 @@ export function orderByData({ membersAndLeaver, leftDown }: RoundContext): Start
 /** Whether the member may be stopped without waiting for its turn in the rolling restart. */
 function canStopAtOnce(context: RoundContext, state: ServerState): boolean {
   if (context.round.kind === "together") return true;
+  // A server that runs but does not answer counts as serving.
   return !isServing(state) || isUnlisted(context, state);
 }
 
@@ -83,12 +89,13 @@ function isUnlisted({ args, round, membersAndLeaver }: RoundContext, { name }: S
 }
 
 function needsStartOrChange(
-  { args, round, leaveDown, leftDown, hasData }: RoundContext,
+  { args, round, leaveDown: isMoveInCharge, leftDown, hasData }: RoundContext,
   state: ServerState,
 ): boolean {
   const mustBeStarted = isDead(state) && !leftDown.includes(state);
   if (mustBeStarted) return true;
-  const forcesElection = round.kind === "together" && !hasData && !leaveDown;
+  // `plan-rounds.ts` restarts an empty ensemble together if a member does not join the leader, even if no file changes.
+  const forcesElection = round.kind === "together" && !hasData && !isMoveInCharge;
   return forcesElection || needsChange(args, state);
 }
 

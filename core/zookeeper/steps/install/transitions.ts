@@ -42,7 +42,8 @@ export function listMemberChanges(situation: Situation): Transition[] {
   for (const exchange of listExchanges(situation)) {
     const oldList = transitions.at(-1)?.newList ?? situation.current;
     const newList = [...subtract(oldList, exchange.removed), ...exchange.added];
-    const added = subtract(newList, oldList);
+    const { added } = exchange;
+    // These are the members in `exchange.removed`, but in the order of the list.
     const removed = subtract(oldList, newList);
     transitions.push({
       kind: "memberChange",
@@ -60,10 +61,12 @@ export function listMemberChanges(situation: Situation): Transition[] {
 type Exchange = Pick<Transition, "added" | "removed">;
 
 /**
- * Orders the change. Except in the first exchange, members come and go one at a time:
+ * Orders the change. Members come and go one at a time, except that the first removal of a dead leaver may have to take
+ * other dead leavers with it, or bring new members in:
  * 1. Dead leavers are removed, because they raise the size of a majority without voting.
  * 2. New members are added.
- * 3. Live leavers are removed, so that consumers can be repointed before. The leader is last, which saves an election.
+ * 3. Live leavers are removed. They go last, so that consumers can be repointed to the new members while the old
+ *    members still serve. The leader is the very last, which saves an election.
  */
 function listExchanges(situation: Situation): Exchange[] {
   const { current, wanted, leader } = situation;
@@ -103,19 +106,28 @@ function chooseFirstExchange(
   const removed = chooseFirstLeavers(situation, dead);
   // If the live members are a bare majority, none of them can restart without losing the quorum, so a member must be added.
   const isBareMajority = oldSize - dead.length === getMajoritySize(oldSize);
-  const added = joining.slice(0, isBareMajority ? 1 : 0);
+  const additionsForAvailability = isBareMajority ? 1 : 0;
+  const additionsForSafety = countAdditionsForOverlap(oldSize, removed.length);
+  // If too few members are joining, all are added, and `restart-method.ts` decides whether to refuse the round.
+  return { removed, added: joining.slice(0, Math.max(additionsForAvailability, additionsForSafety)) };
+}
 
-  // Add further members until the quorums of the two lists overlap. For example, d and e leave [a, b, c, d, e]
-  // together. The quorum {a, b} of [a, b, c] would not overlap with the old quorum {c, d, e}, so f comes in. A quorum
-  // of [a, b, c, f] needs three votes, and f starts only after the others have restarted. Until then the only new
-  // quorum is {a, b, c}, which overlaps with every old quorum. If there are too few new members, `restart-method.ts`
-  // refuses the round.
-  for (const name of joining.slice(added.length)) {
-    const newSize = oldSize - removed.length + added.length;
-    if (doQuorumsOverlap(oldSize, newSize)) break;
-    added.push(name);
-  }
-  return { removed, added };
+/**
+ * Counts the members to add so that every quorum of the new list overlaps with every quorum of the old list. A new member
+ * raises the size of a majority, but starts only when no server has the old list any more. Until then, both quorums
+ * consist of old members, and must overlap if their sizes add up to more than the old list has.
+ *
+ * For example, d and e leave [a, b, c, d, e] together, and {c, d, e} is an old quorum:
+ *
+ * | new list     | a quorum of old members | overlaps |
+ * | ------------ | ----------------------- | -------- |
+ * | [a, b, c]    | {a, b}                  | no       |
+ * | [a, b, c, f] | {a, b, c}               | yes      |
+ */
+function countAdditionsForOverlap(oldSize: number, removedCount: number): number {
+  let additions = 0;
+  while (!doQuorumsOverlap(oldSize, oldSize - removedCount + additions)) additions++;
+  return additions;
 }
 
 function chooseFirstLeavers({ unreachable }: Situation, dead: readonly string[]): string[] {

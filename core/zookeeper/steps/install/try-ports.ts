@@ -2,8 +2,9 @@
  * Tests every port of a new ensemble from each host that will need it, at the address that the host will use. New hosts
  * are often not in a security group yet, and a name may resolve only on the operator's machine.
  *
- * Each host first finds out which of its own ports listen. The other hosts then dial those ports. A connection is
- * *untried* if it could not be tested, which is reported but is not a problem.
+ * Each host first finds out which of its own ports listen. The other hosts then dial those ports. Before an
+ * installation, each host's sshd must also reach the host's own ports. A connection is *untried*
+ * if it could not be tested, which is reported but is not a problem.
  */
 import { ask, isConfirmed } from "../../../engine/ask";
 import { requestEach } from "../../../engine/concurrently";
@@ -28,8 +29,8 @@ export interface TriedPorts {
 interface Options {
   /** The consumers' hosts, each with the port that it will dial. */
   readonly clients?: readonly Endpoint<Host>[];
-  /** Hosts that stand in for undeclared clients. One of them must reach the client port. @default none */
-  readonly witnesses?: readonly Host[];
+  /** The old ensemble's hosts, which stand in for undeclared clients. One of them must reach the client port. @default none */
+  readonly oldHosts?: readonly Host[];
   /**
    * The ensemble that is yet to be installed. The test then listens temporarily on its ports that have no server, and
    * includes the quorum ports.
@@ -40,20 +41,31 @@ interface Options {
 
 /** Runs the test. The checks of the installation and of the migration share its result, if they need the same connections. */
 export function testPortConnectivity(ensemble: Ensemble, options: Options): Promise<TriedPorts> {
-  const { clients = [], witnesses = [], installation } = options;
-  const endpoints = [...ensemble.servers.map(({ endpoint }) => endpoint), ...clients];
-  const subjects = endpoints.map(({ host, port }) => [host.name, host.address, port]);
-  return readOnce(
-    JSON.stringify(["ports", subjects, witnesses.length, installation && listRequiredPorts(installation)]),
-    ensemble,
-    () =>
-      runTrial(() =>
-        installation
-          ? testBeforeInstallation(ensemble, installation, options)
-          : testRunningServers(ensemble, options),
-      ),
-  );
+  const { installation } = options;
+  const runTest = () =>
+    installation
+      ? testBeforeInstallation(ensemble, installation, options)
+      : testRunningServers(ensemble, options);
+  // The test leaves the hosts as it found them, and `runTrial` therefore keeps what other checks have cached about them.
+  return readOnce(buildCacheKey(ensemble, options), ensemble, () => runTrial(runTest));
 }
+
+function buildCacheKey(
+  { servers }: Ensemble,
+  { clients = [], oldHosts = [], installation }: Options,
+): string {
+  const endpoints = [...servers.map(({ endpoint }) => endpoint), ...clients];
+  const subjects = endpoints.map(({ host, port }) => [host.name, host.address, port]);
+  return JSON.stringify([
+    "ports",
+    subjects,
+    oldHosts.length,
+    installation && listRequiredPorts(installation),
+  ]);
+}
+
+const CANNOT_LISTEN =
+  "a firewall that rejects connections was not ruled out, since there is no Python to listen with";
 
 /** Tests all ports of the installation. Temporary listeners stand in for the servers that do not run yet. */
 async function testBeforeInstallation(
@@ -61,25 +73,15 @@ async function testBeforeInstallation(
   installation: EnsembleArgs,
   options: Options,
 ): Promise<TriedPorts> {
-  const { servers } = ensemble;
   const ports = listRequiredPorts(installation).map(([, port]) => port);
-  // A listener has no `ports` if it could not be opened.
-  const listeners = await requestEach(servers, ({ host }) => openTemporaryListeners(host, ports));
+  const listeners = await requestEach(ensemble.servers, ({ host }) => openTemporaryListeners(host, ports));
   try {
-    const [localProblems, states] = await Promise.all([
-      Promise.all(
-        listeners.map(([server, listener]) => checkSshdReachesOwnPorts(server, listener.ports ?? [])),
-      ),
-      Promise.all(servers.map((server) => observeListening(server, ports))),
-    ]);
-    const results = await dialAllConnections(ensemble, states.flat(), options);
-    const unableToListen = listeners
-      .filter(([, listener]) => !listener.ports)
-      .map(([{ name }]) => `${name}: ${CANNOT_LISTEN}`);
-    return {
-      problems: [...localProblems.flat(), ...results.flatMap(({ problems }) => problems)],
-      untried: [...unableToListen, ...results.flatMap(({ untried }) => untried)],
-    };
+    const ownPortTests = Promise.all(
+      listeners.map(([server, listener]) => testOwnPorts(server, listener.ports)),
+    );
+    const [ownResults, targets] = await Promise.all([ownPortTests, observeTargets(ensemble, ports)]);
+    const dialResults = await dialAllConnections(ensemble, targets, options);
+    return mergeResults([...ownResults, ...dialResults]);
   } finally {
     await Promise.all(listeners.map(([, listener]) => listener.release()));
   }
@@ -87,62 +89,69 @@ async function testBeforeInstallation(
 
 /** Tests only the client ports, on which the servers themselves listen. */
 async function testRunningServers(ensemble: Ensemble, options: Options): Promise<TriedPorts> {
-  const ports = listClientPorts(ensemble);
-  const states = await Promise.all(ensemble.servers.map((server) => observeListening(server, ports)));
-  const results = await dialAllConnections(ensemble, states.flat(), options);
+  const targets = await observeTargets(ensemble, listClientPorts(ensemble));
+  return mergeResults(await dialAllConnections(ensemble, targets, options));
+}
+
+function mergeResults(results: readonly TriedPorts[]): TriedPorts {
   return {
     problems: results.flatMap(({ problems }) => problems),
     untried: results.flatMap(({ untried }) => untried),
   };
 }
 
-/** Dials the client ports from the witnesses and the consumers, and the quorum ports from the other members. */
+/** Dials the client ports from the old hosts and the consumers, and the quorum ports from the other members. */
 function dialAllConnections(
   ensemble: Ensemble,
-  states: readonly PortState[],
-  { clients = [], witnesses = [], installation }: Options,
+  targets: readonly Target[],
+  { clients = [], oldHosts = [], installation }: Options,
 ): Promise<TriedPorts[]> {
-  const selectPort = (number: number) => states.filter(({ port }) => port === number);
-  const quorumPorts = states.filter(
+  const selectTargets = (number: number) => targets.filter(({ port }) => port === number);
+  const quorumTargets = targets.filter(
     ({ port }) => port === installation?.peerPort || port === installation?.electionPort,
   );
   const selectOtherMembersPorts = (host: Host) =>
-    quorumPorts.filter(({ server }) => server.name !== host.name);
+    quorumTargets.filter(({ server }) => server.name !== host.name);
   return Promise.all([
-    dialFromWitnesses(witnesses, selectPort(ensemble.clientPort)),
-    ...clients.map(({ host, port }) => dialFromHost(host, selectPort(port), consumerCannotReachProblem)),
+    dialFromOldHosts(oldHosts, selectTargets(ensemble.clientPort)),
+    ...clients.map(({ host, port }) => dialFromHost(host, selectTargets(port), consumerCannotReachProblem)),
     ...ensemble.servers.map(({ host }) =>
       dialFromHost(host, selectOtherMembersPorts(host), peerPortsClosedProblem),
     ),
   ]);
 }
 
-const CANNOT_LISTEN =
-  "a firewall that rejects connections was not ruled out, since there is no Python to listen with";
-
-/** The state of a port as seen from its own host. Unreachable hosts are reported elsewhere. */
-interface PortState {
+/** A port to dial, and whether its own host has found it open. */
+interface Target {
   readonly server: Server;
   readonly port: number;
   readonly isOpen: boolean;
 }
 
-async function observeListening(server: Server, ports: readonly number[]): Promise<PortState[]> {
+async function observeTargets({ servers }: Ensemble, ports: readonly number[]): Promise<Target[]> {
+  const targetsByServer = await Promise.all(servers.map((server) => observeListening(server, ports)));
+  return targetsByServer.flat();
+}
+
+/** Leaves out a port that could not be probed. Other checks report an unreachable host. */
+async function observeListening(server: Server, ports: readonly number[]): Promise<Target[]> {
   const probes = await requestEach(ports, (port) => probePort({ host: server.host, port }));
   return probes
     .filter(([, { kind }]) => kind !== "untried")
     .map(([port, { kind }]) => ({ server, port, isOpen: kind === "open" }));
 }
 
-type FailedDials = readonly (PortProbeResult & { readonly to: string })[];
+type FailedDial = PortProbeResult & { readonly to: string };
+
+type FailedDials = readonly FailedDial[];
 
 async function dialFromHost(
   host: Host,
-  ports: readonly PortState[],
+  targets: readonly Target[],
   toProblem: (where: string, failedDials: FailedDials) => Problem,
 ): Promise<TriedPorts> {
   const dials = await Promise.all(
-    ports.map(async ({ server: { address }, port, isOpen }) => {
+    targets.map(async ({ server: { address }, port, isOpen }) => {
       const probe = await probePort({ host, port, address });
       // A refused connection is a failure only if something listens on the port. Otherwise it shows that the host is
       // reachable.
@@ -159,8 +168,8 @@ async function dialFromHost(
 }
 
 /** Passes if one of the hosts reaches all the ports. Otherwise reports the first host that failed. */
-async function dialFromWitnesses(hosts: readonly Host[], ports: readonly PortState[]): Promise<TriedPorts> {
-  const results = await Promise.all(hosts.map((host) => dialFromHost(host, ports, targetCutOffProblem)));
+async function dialFromOldHosts(hosts: readonly Host[], targets: readonly Target[]): Promise<TriedPorts> {
+  const results = await Promise.all(hosts.map((host) => dialFromHost(host, targets, targetCutOffProblem)));
   const success = results.find(({ problems, untried }) => problems.length + untried.length === 0);
   const failure = results.find(({ problems }) => problems.length > 0);
   return success ?? failure ?? { problems: [], untried: results.flatMap(({ untried }) => untried) };
@@ -168,25 +177,30 @@ async function dialFromWitnesses(hosts: readonly Host[], ports: readonly PortSta
 
 /**
  * Checks that a host's sshd can connect to the host's own ports, because this tool reaches a server through that sshd.
+ * @param ports the ports of the temporary listeners. Undefined if the host could not open any
  */
-async function checkSshdReachesOwnPorts(server: Server, ports: readonly number[]): Promise<Problem[]> {
+async function testOwnPorts(server: Server, ports: readonly number[] | undefined): Promise<TriedPorts> {
+  if (!ports) return { problems: [], untried: [`${server.name}: ${CANNOT_LISTEN}`] };
+  const dials = await Promise.all(ports.map((port) => dialOwnPort(server, port)));
+  const failedDials = dials.filter((dial) => dial !== undefined);
+  const problems = failedDials.length > 0 ? [ownPortsClosedProblem(server.host.name, failedDials)] : [];
+  return { problems, untried: [] };
+}
+
+/** @returns undefined if there is nothing for the user to fix */
+async function dialOwnPort(server: Server, port: number): Promise<FailedDial | undefined> {
   const { host, ensemble } = server;
-  const dials = ports.map(async (port) => {
-    try {
-      (await host.dial(port)).destroy();
-      return [];
-    } catch (error) {
-      if (!(error instanceof DialFailed)) throw error;
-      // A move's own firewall rule keeps clients out of this port until a later cutover, which is not the user's to
-      // fix.
-      if (listClientPorts(ensemble).includes(port) && (await isClosedByMove(server))) return [];
-      return [
-        { kind: error.kind, reason: error.reason.replace(/^.*?: /, ""), to: formatEndpoint({ host, port }) },
-      ];
-    }
-  });
-  const failedDials = (await Promise.all(dials)).flat();
-  return failedDials.length > 0 ? [ownPortsClosedProblem(host.name, failedDials)] : [];
+  try {
+    (await host.dial(port)).destroy();
+    return undefined;
+  } catch (error) {
+    if (!(error instanceof DialFailed)) throw error;
+    // A move's own firewall rule may keep clients out of this port until a later cutover.
+    if (listClientPorts(ensemble).includes(port) && (await isClosedByMove(server))) return undefined;
+    // The reason reads "cannot connect to ADDRESS from the host: CAUSE". The problem's message names the address itself.
+    const cause = error.reason.replace(/^.*?: /, "");
+    return { kind: error.kind, reason: cause, to: formatEndpoint({ host, port }) };
+  }
 }
 
 /**

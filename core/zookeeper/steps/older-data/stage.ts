@@ -2,6 +2,9 @@
  * The first step of a restart on older data. It _stages_ the data: it writes one snapshot without sessions to every host,
  * beside `version-2`, where ZooKeeper ignores the file. The snapshot comes from the most advanced surviving server, or from
  * the user's backup file. The next step, in `exchange.ts`, moves it into `version-2`.
+ *
+ * A server refuses a client that has seen a higher zxid than its own, and clients have seen writes that this data lacks.
+ * So the data restarts in a new, much higher epoch. This step's result is the first zxid of that epoch.
  */
 import { z } from "zod";
 import { filterConcurrently } from "../../../engine/concurrently";
@@ -24,6 +27,13 @@ import {
 import { namesParam } from "../definition/params";
 import { keepOrRaiseEpoch, olderDataSchema, type OlderData } from "./older-data";
 
+/**
+ * This step reads four fields of `olderDataSchema`:
+ * - `restores`: the id of the user's backup file. Absent if the data comes from a surviving server.
+ * - `donors`: the surviving servers whose files may be used.
+ * - `zxid`: the last transaction in the data, as found when the plan was made.
+ * - `epoch`: the new epoch that the plan has chosen.
+ */
 const stageParams = olderDataSchema.extend({
   /** The servers that restart. */
   servers: namesParam,
@@ -67,14 +77,16 @@ async function stageData(context: Context) {
   const { ensemble, params } = context;
   const hosts = ensemble.selectServers(params.servers).servers.map(({ host }) => host);
   const write: Write = (bytes) => stageSnapshot(hosts, ensemble, bytes);
-  const hasBackupFile = params.restores !== undefined;
-  const lastZxid = hasBackupFile ? await copyBackupFile(context, write) : await copySurvivor(context, write);
-  const epoch = keepOrRaiseEpoch(BigInt(params.epoch), lastZxid);
+  const copyData = params.restores === undefined ? copySurvivor : copyBackupFile;
+  const lastCopiedZxid = await copyData(context, write);
+  // If the run is starting over, the servers may have served in the planned epoch already. The epoch is then raised.
+  const epoch = keepOrRaiseEpoch(BigInt(params.epoch), lastCopiedZxid);
   // The epoch is the upper half of a zxid.
-  return { zxid: String(epoch << 32n) };
+  const firstZxidOfNewEpoch = epoch << 32n;
+  return { zxid: String(firstZxidOfNewEpoch) };
 }
 
-/** @returns the last zxid in the file */
+/** Stages the user's backup file, which has no sessions. @returns its last zxid, which the plan has recorded */
 async function copyBackupFile({ runtime, params }: Context, write: Write): Promise<bigint> {
   const { restoreFrom } = runtime.installed();
   if (!restoreFrom) throw new Error("a restore was planned without restoreFrom");
@@ -82,18 +94,19 @@ async function copyBackupFile({ runtime, params }: Context, write: Write): Promi
   return BigInt(params.zxid);
 }
 
-/** Stages the newest tree that a surviving server has. @returns its last zxid */
+/** Stages the newest tree that a surviving server has. `exportTree` leaves out the sessions. @returns its last zxid */
 async function copySurvivor({ ensemble, params, run, log }: Context, write: Write): Promise<bigint> {
-  // If this run is starting over, some servers have exchanged their data already. They may have served clients since, so
-  // they are candidates too.
+  // If this run is starting over, `exchange.ts` has already set aside the old data of some servers, and given them the
+  // staged data. They may have served clients since, so they are candidates too.
   const { servers } = ensemble.selectServers(params.servers);
   const exchanged = await filterConcurrently(servers, (server) => hasSetDataAside(server, run));
   const donors = new Set([...params.donors, ...exchanged.map(({ name }) => name)]);
 
+  // `allowsBareSnapshot` also accepts a server that has lost all its logs, and has only a snapshot.
   const request = { write, log, membership: params.membership, allowsBareSnapshot: true };
   const { server, zxid } = await exportTree(ensemble.selectServers([...donors]), request);
-  const plannedZxid = BigInt(params.zxid);
-  if (zxid < plannedZxid) throw new Refusal([donorLostProblem(server, zxid, plannedZxid)]);
+  const plannedLastZxid = BigInt(params.zxid);
+  if (zxid < plannedLastZxid) throw new Refusal([donorLostProblem(server, zxid, plannedLastZxid)]);
   return zxid;
 }
 

@@ -1,6 +1,14 @@
 /**
  * Reads the transactions that follow one snapshot of the donor, the server whose files a move copies, and proves that none
- * is missing. The result is the changes that they make to the snapshot, which `merge-files.ts` then applies.
+ * is missing. The result is the changes that they make to the snapshot, which `merge-files.ts` then applies. That
+ * snapshot is called the _base_.
+ *
+ * 1. Wait until the logs reach the zxid that the donor reports now. A snapshot is written while transactions go on, and
+ *    may reflect any transaction up to that zxid.
+ * 2. Seek to the base's zxid in the first log, to save time.
+ * 3. Scan the logs, and collect the changes.
+ * 4. Check that the zxids lead from the base to the reported zxid without a gap.
+ * 5. Check the end of each epoch with the other voters, because a log that is missing there leaves no gap in the zxids.
  */
 import { Refusal } from "../../../engine/errors";
 import type { LogFacts } from "../../protocol/files/chain-logs";
@@ -50,7 +58,7 @@ interface ReadLogs {
 }
 
 /** What is known before the logs are read, and stays the same in every attempt. */
-interface Reading {
+interface LogSource {
   readonly donor: Server;
   readonly base: BaseSnapshot;
   readonly baseZxid: bigint;
@@ -66,32 +74,36 @@ interface Reading {
 /** The logs after a snapshot have a gap or are damaged. */
 export class BrokenLogsRefusal extends Refusal {}
 
-/** Broken logs are read again, because the end of a log that is being written can look damaged for a moment. */
 const MAX_LOG_READS = 3;
 
-/**
- * Reads the logs after the base. A snapshot is written while transactions go on, and may reflect any of them until it is
- * complete. The logs must therefore reach the zxid that the donor reports now.
- */
+/** @throws BrokenLogsRefusal if the logs look broken in every attempt */
 export async function readLogChanges(
   donor: Server,
   base: BaseSnapshot,
   options: MergeOptions,
 ): Promise<ReadLogs> {
+  // 1. Wait for the logs.
   const [reportedZxid, childCounter] = await Promise.all([
     awaitLogsReachReportedZxid(donor),
     readChildCounter(donor),
   ]);
   const sessions = await readBaseSessions(donor, base);
   const baseZxid = base === NO_SNAPSHOT ? 0n : parseFileZxid(base.name);
-  const reading = { donor, base, baseZxid, sessions, reportedZxid, childCounter, options };
+  return readLogsWithRetries({ donor, base, baseZxid, sessions, reportedZxid, childCounter, options });
+}
+
+/**
+ * Intact logs can look broken for two reasons, so steps 2 to 5 are repeated:
+ * - The end of a log that is being written can look damaged for a moment.
+ * - Data inside a znode can look like a record, and mislead the seek. So only the first attempt seeks.
+ */
+async function readLogsWithRetries(source: LogSource): Promise<ReadLogs> {
   for (let attempt = 1; ; attempt++) {
     try {
-      // To save time, the first attempt searches the first log for the base's zxid. Data inside a znode can look like a
-      // record and mislead that search, so later attempts read the whole log.
-      return await readLogsOnce(reading, { seeks: attempt === 1 });
+      return await readLogsOnce(source, { seeks: attempt === 1 });
     } catch (error) {
-      if (!(error instanceof BrokenLogsRefusal) || attempt === MAX_LOG_READS) throw error;
+      const mayRetry = error instanceof BrokenLogsRefusal && attempt < MAX_LOG_READS;
+      if (!mayRetry) throw error;
     }
   }
 }
@@ -102,18 +114,22 @@ async function readBaseSessions(donor: Server, base: BaseSnapshot): Promise<Iter
   return readSessionIds(base.name, streamSnapshot(donor, base, ignoreProgress));
 }
 
-async function readLogsOnce(reading: Reading, { seeks }: { readonly seeks: boolean }): Promise<ReadLogs> {
-  const { donor, baseZxid, sessions, childCounter, options } = reading;
+async function readLogsOnce(source: LogSource, { seeks }: { readonly seeks: boolean }): Promise<ReadLogs> {
+  const { donor, baseZxid, sessions, childCounter, options } = source;
   const files = await listServerFiles(donor.host, donor.ensemble);
-  const names = selectLogsToReplay(files.logs, baseZxid);
-  const firstLog = files.logs.find(({ name }) => name === names[0]);
-  const start = seeks ? await seekPastBase(reading, firstLog) : undefined;
+  const namesToReplay = selectLogsToReplay(files.logs, baseZxid);
+
+  // 2. Seek.
+  const firstLog = files.logs.find(({ name }) => name === namesToReplay[0]);
+  const start = seeks ? await seekPastBase(source, firstLog) : undefined;
 
   const changes = new LogChanges(baseZxid, { ...options, childCounter, snapshotSessions: new Set(sessions) });
   try {
-    const scannedLogs = await scanLogsInto(changes, reading, { names, start });
-    const fileSet = requireUnbrokenLogs(reading, scannedLogs, files.snapshots);
-    // A log that is missing at the end of an epoch leaves no gap in the zxids, so the other voters are asked about those.
+    // 3. Scan.
+    const scannedLogs = await scanLogsInto(changes, source, { names: namesToReplay, start });
+    // 4. Check for gaps.
+    const fileSet = requireUnbrokenLogs(source, scannedLogs, files.snapshots);
+    // 5. Check the ends of the epochs.
     await requireEpochsComplete(donor, fileSet.epochEnds);
     return { changes, last: findLastRecord(fileSet, scannedLogs), notes: fileSet.notes };
   } catch (error) {
@@ -127,7 +143,7 @@ async function readLogsOnce(reading: Reading, { seeks }: { readonly seeks: boole
  * @returns the position from which to read that log, or undefined to read all of it
  */
 async function seekPastBase(
-  { donor: { host, ensemble }, baseZxid }: Reading,
+  { donor: { host, ensemble }, baseZxid }: LogSource,
   firstLog: NamedFile | undefined,
 ): Promise<LogPosition | undefined> {
   if (!firstLog || parseFileZxid(firstLog.name) >= baseZxid) return undefined;
@@ -137,11 +153,11 @@ async function seekPastBase(
 /** Adds the transactions in the logs to `changes`. @returns what was found in each log, including any damage */
 async function scanLogsInto(
   changes: LogChanges,
-  { donor, base }: Reading,
+  { donor, base }: LogSource,
   { names, start }: { readonly names: readonly string[]; readonly start: LogPosition | undefined },
 ): Promise<LogFacts[]> {
-  // The transaction whose zxid names the snapshot is added first. If it is a multi, the snapshot of a 3.4 server may hold
-  // only a part of it (ZOOKEEPER-3127).
+  // The scan adds only the transactions after the base's zxid. The transaction with exactly that zxid is read separately,
+  // because if it is a multi, the snapshot of a 3.4 server may hold only a part of it (ZOOKEEPER-3127).
   if (base !== NO_SNAPSHOT) await applySnapshotTxn(donor, base, changes);
   const logFiles = { dataLogDir: donor.ensemble.dataLogDir, names, start };
   return drainGenerator(streamLogs(donor.host, logFiles, (payload, file) => changes.add(file, payload)));
@@ -149,10 +165,12 @@ async function scanLogsInto(
 
 /**
  * `chooseFileSet` picks a snapshot and validates the logs after it. It is offered only the base here, so it just validates.
+ * @param allSnapshots every snapshot in the directory, including any that are newer than the base and could not be used
+ * @returns the logs that form the chain, in order, and the zxids at which epochs end
  * @throws BrokenLogsRefusal unless the logs lead from the base to the reported zxid without a gap
  */
 function requireUnbrokenLogs(
-  { donor, base, baseZxid, reportedZxid, options }: Reading,
+  { donor, base, baseZxid, reportedZxid, options }: LogSource,
   logs: readonly LogFacts[],
   allSnapshots: readonly NamedFile[],
 ): FileSet {
@@ -171,6 +189,7 @@ function requireUnbrokenLogs(
   return choice.set;
 }
 
+/** The file set tells which log ends the chain. The scan's result for that log (`verdict`) has the offset of its last record. */
 function findLastRecord(fileSet: FileSet, scannedLogs: readonly LogFacts[]): RecordPosition | undefined {
   const lastLogName = fileSet.logs.at(-1)?.name;
   const lastLog = scannedLogs.find(({ name }) => name === lastLogName);

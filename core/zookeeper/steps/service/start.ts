@@ -3,8 +3,17 @@
  * server that runs. The server counts as started when it answers. `await-quorum.ts` waits for a quorum once all servers
  * are started.
  *
- * A planner names the purpose of the start, such as `replica`. `start-purpose.ts` lists the purposes, and the flags
- * that store each.
+ * A planner names the purpose of the start. The journal stores the purpose as flags (`start-purpose.ts`):
+ *
+ * | flag            | set for                                      | effect                                                    |
+ * | --------------- | -------------------------------------------- | --------------------------------------------------------- |
+ * | `isReplicating` | the destination of a live move               | the server must have the seed, and expires no znodes      |
+ * | `opens`         | a server that clients may use from now on    | removes a firewall rule that an earlier move has left     |
+ * | `servesOthers`  | a server with clients unrelated to this run  | an undo leaves the server running, instead of stopping it |
+ * | `ownFiles`      | a rollback that copies nothing               | changes the description, and marks the plan               |
+ * | `withoutData`   | an empty member, which syncs from the others | changes the description                                   |
+ *
+ * `opens` together with `servesOthers` is a _hand-back_, which returns a server of an existing target to its owner.
  */
 import { listSteps, type Observation, type Plan, type Step } from "../../../engine/step";
 import type { Ensemble, Server } from "../../server/ensemble";
@@ -66,7 +75,7 @@ function describeStart({ ownFiles, withoutData }: StartParams): string {
 async function observeStart(context: Context): Promise<Observation<never>> {
   const started = await observeStarted(context.server);
   if (!started.done) return started;
-  if (await isHandedBackDisabled(context)) return { done: false, found: "runs, but is disabled" };
+  if (await isDisabledAtHandBack(context)) return { done: false, found: "runs, but is disabled" };
   if (await isReplicaWithoutSeed(context)) return { done: false, found: "runs without the copied data" };
   return started;
 }
@@ -76,7 +85,7 @@ async function observeStart(context: Context): Promise<Observation<never>> {
  * server that is handed back to its owner must not stay like that, so the step is applied although the server runs,
  * which only enables it.
  */
-async function isHandedBackDisabled({ server, params }: Context): Promise<boolean> {
+async function isDisabledAtHandBack({ server, params }: Context): Promise<boolean> {
   if (!isHandBack(params)) return false;
   return server.isDisabled();
 }
@@ -98,6 +107,7 @@ async function isReplicaWithoutSeed({
 
 function startServer({ server, params: { isReplicating, opens }, resultIfAny }: Context): Promise<void> {
   return server.start({
+    // Whether to remove the firewall rule that keeps clients out.
     opens,
     // While it replicates, the server must not delete container or TTL znodes by its own clock.
     suspendsExpiry: isReplicating && resultIfAny(seed)?.hasExpiring,

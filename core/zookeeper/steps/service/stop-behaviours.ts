@@ -1,5 +1,9 @@
 /**
- * How the step that stops a server (`stop.ts`) is applied and observed, for each purpose of the stop.
+ * How the step that stops a server (`stop.ts`) is applied and observed, for each purpose of the stop:
+ * - `abandon`: the server must accept no more writes, so it is also disabled.
+ * - `retire`: the same for a server of `from` once the move is committed, with some cleaning up.
+ * - `replace`: the plan gives the server new data.
+ * - `plain`: the plan starts the server again as it is.
  *
  * The purpose `replace` is the first of four steps, which together give a server new data:
  *
@@ -26,11 +30,11 @@ interface Behaviour {
 }
 
 export const STOP_BEHAVIOURS: Readonly<Record<StopPurpose, Behaviour>> = {
-  abandon: { apply: stopAndDisable, observe: (context) => observeDisabled(context, { quick: false }) },
+  abandon: { apply: stopAndDisable, observe: (context) => observeDisabled(context, { timeoutFor: "step" }) },
   // The commit has just killed a retired server, and consumers are waiting.
-  retire: { apply: retireServer, observe: (context) => observeDisabled(context, { quick: true }) },
-  replace: { apply: stopTemporarily, observe: observeReadyForNewData },
-  plain: { apply: stopTemporarily, observe: ({ server }) => server.observeStopped("step") },
+  retire: { apply: retireServer, observe: (context) => observeDisabled(context, { timeoutFor: "cutover" }) },
+  replace: { apply: stopUntilNextStart, observe: observeReadyForNewData },
+  plain: { apply: stopUntilNextStart, observe: ({ server }) => server.observeStopped("step") },
 };
 
 /** Does not wait for the end of the stop command (`detach`), which shortens the write pause. */
@@ -40,14 +44,14 @@ async function stopAndDisable({ server }: Context): Promise<void> {
 
 async function retireServer(context: Context): Promise<void> {
   await stopAndDisable(context);
-  // The earlier move to this server kept clients out with a firewall rule. That rule is still there if that move's
-  // commit never reached this host, so remove it.
+  // In a rollback, this server was the destination of the migration, and a firewall rule kept clients out until the
+  // migration's commit. If that commit never reached this host, the rule is still there, so remove it.
   await discardClosedState(context.server);
 }
 
-async function stopTemporarily({ server, run }: Context): Promise<void> {
+async function stopUntilNextStart({ server, run }: Context): Promise<void> {
   // If this run has backed up the server's own data already, it is starting over, and the server holds its earlier copy.
-  // The server is then disabled, so that no supervisor restarts it on that copy.
+  // The server is then disabled, so that no supervisor restarts it on that copy. Without a backup, it is only stopped.
   const holdsEarlierCopy = await hasBackup(server, run);
   await server.stop({ disable: holdsEarlierCopy });
 }
@@ -55,22 +59,19 @@ async function stopTemporarily({ server, run }: Context): Promise<void> {
 /**
  * The step is done if the server is both stopped and disabled. The exception is a server that cannot be disabled, as on
  * a read-only disk. That must not block a rollback, so it is enough that this process has just tried.
- * @param options.quick whether to wait only briefly for an address of the server that neither accepts nor refuses a
- *   connection
+ * @param options.timeoutFor chooses how long to wait for an address that neither accepts nor refuses a connection: the
+ *   usual time of a `step`, or the short time of a `cutover`
  */
 async function observeDisabled(
   { server, applied, log }: Context,
-  { quick }: { readonly quick: boolean },
+  { timeoutFor }: { readonly timeoutFor: "step" | "cutover" },
 ): Promise<Observation<never>> {
-  const [stopped, isDisabled] = await Promise.all([
-    server.observeStopped(quick ? "cutover" : "step"),
-    server.isDisabled(),
-  ]);
+  const [stopped, isDisabled] = await Promise.all([server.observeStopped(timeoutFor), server.isDisabled()]);
   if (!stopped.done) return stopped;
-  if (isDisabled) return { ...stopped, done: true };
+  if (isDisabled) return stopped;
   if (!applied) return { done: false, found: "stopped but not disabled, and may have run since" };
   log("stopped, but could not be disabled: make sure that nobody starts it");
-  return { ...stopped, done: true };
+  return stopped;
 }
 
 /**

@@ -31,13 +31,7 @@ interface BackUpParams {
 
 type Context = StepContext<BackUpParams> & { readonly server: Server };
 
-/**
- * Reads the clients' writes on a server, which is the step's own server or another voter.
- *
- * Each voter runs its own backup step or undo concurrently, so another voter may no longer hold the files in question.
- * It has then passed this same check before it replaced them, or it never had them. The answer for such a voter is
- * therefore `ABSENT`.
- */
+/** Reads the clients' writes on the step's own server, or on another voter. */
 type ReadWrites = (member: Server) => Promise<Writes>;
 
 /** For the files that the server had before this run. It may have accepted writes since the move was planned. */
@@ -45,10 +39,18 @@ export async function requireNoWritesInOwnData({ server, run, params }: Context)
   const zxid = params.unchangedSince;
   // A server that was stopped when the move was planned is not checked again.
   if (zxid === undefined) return;
-  await requireNoClientWrites(server, async (member) => {
-    const holdsOwnData = !(await hasBackup(member, run));
-    return holdsOwnData ? readServerWrites(member, { zxid }) : ABSENT;
-  });
+  await requireNoClientWrites(server, (member) => readWritesInOwnData(member, run, zxid));
+}
+
+/**
+ * The answer for a voter that does not hold the files in question. The voters run their steps concurrently, so another
+ * voter may have replaced its files already, after passing this same check. Or it has not received them yet.
+ */
+const NOTHING_TO_PROTECT = ABSENT;
+
+async function readWritesInOwnData(member: Server, run: Context["run"], zxid: string): Promise<Writes> {
+  const holdsOwnData = !(await hasBackup(member, run));
+  return holdsOwnData ? readServerWrites(member, { zxid }) : NOTHING_TO_PROTECT;
 }
 
 /** For files that hold this run's copy. In a live move, any write there that the relay has not made is a client's. */
@@ -58,10 +60,12 @@ export async function requireNoWritesInCopy(context: Context): Promise<void> {
   // The cutover has proved that the logs of both ensembles hold the same writes, and the destination stays closed until
   // the commit.
   if (hasCutOver(context)) return;
-  await requireNoClientWrites(context.server, async (member) => {
-    const holdsCopy = await hasBackup(member, context.run);
-    return holdsCopy ? readClientWritesOnReplica(member) : ABSENT;
-  });
+  await requireNoClientWrites(context.server, (member) => readWritesInCopy(member, context.run));
+}
+
+async function readWritesInCopy(member: Server, run: Context["run"]): Promise<Writes> {
+  const holdsCopy = await hasBackup(member, run);
+  return holdsCopy ? readClientWritesOnReplica(member) : NOTHING_TO_PROTECT;
 }
 
 /** The cutover of a live move stores its result under the id of the step `tail`. */
@@ -72,13 +76,16 @@ function hasCutOver(context: Context): boolean {
 /** @throws Refusal if the server's files have client writes, or if too few voters can rule out such writes */
 async function requireNoClientWrites(server: Server, readWrites: ReadWrites): Promise<void> {
   const writes = await readWrites(server);
-  if (writes.state === "absent") return;
-  if (writes.state === "known")
+  const hasNoWrites = writes.state === "absent";
+  if (hasNoWrites) return;
+  const hasClientWrites = writes.state === "known";
+  if (hasClientWrites)
     throw buildRefusal(
       server,
       `these files are about to be replaced, but have writes of clients that the other ensemble does not have: ${formatWriteList(writes.value)}.`,
     );
-  if (await canOtherVotersTell(server, readWrites)) return;
+  // This server's logs are inconclusive.
+  if (await isEveryWriteGuardedElsewhere(server, readWrites)) return;
   throw buildRefusal(
     server,
     "these files are about to be replaced, but it is unknown whether clients have written. " +
@@ -91,12 +98,13 @@ async function requireNoClientWrites(server: Server, readWrites: ReadWrites): Pr
  * write is therefore in a conclusive log. What that log shows does not matter here, because a voter that has client
  * writes protects them by refusing its own step.
  */
-async function canOtherVotersTell(server: Server, readWrites: ReadWrites): Promise<boolean> {
+async function isEveryWriteGuardedElsewhere(server: Server, readWrites: ReadWrites): Promise<boolean> {
   const { voters } = server.ensemble;
   const others = voters.servers.filter(({ name }) => name !== server.name);
   // A host that does not answer is inconclusive. With `RETHROW_FAILED`, a failure on a working host is thrown instead.
   const answers = await askEach(others, (voter) => hasConclusiveLogs(voter, readWrites), RETHROW_FAILED);
   const voterCount = voters.servers.length + voters.lost.length;
+  // This server and the lost voters were not asked, and so count as inconclusive.
   const inconclusiveCount = voterCount - selectConfirmed(answers).length;
   return inconclusiveCount < voters.quorum;
 }
@@ -108,7 +116,8 @@ async function hasConclusiveLogs(voter: Server, readWrites: ReadWrites): Promise
   for (let attempt = 1; attempt <= MAX_READS; attempt++) {
     try {
       const writes = await readWrites(voter);
-      if (writes.state !== "unknown") return true;
+      const isConclusive = writes.state !== "unknown";
+      if (isConclusive) return true;
     } catch (error) {
       if (!(error instanceof CommandFailed)) throw error;
     }
