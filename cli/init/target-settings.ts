@@ -7,7 +7,10 @@ import type { PlainObject } from "../../core/configuration/connections";
 import type { Problem } from "../../core/engine/errors";
 import type { Hosts } from "../../core/host/contract";
 import { checkOtherInstallations } from "../../core/migration/ownership/installation-conflicts";
-import { findOwnedInstallations, type OtherInstallation } from "../../core/migration/ownership/other-stacks";
+import {
+  findInstallationsOfAnyOwner,
+  type OtherInstallation,
+} from "../../core/migration/ownership/other-stacks";
 import { recommendConnectionLimit } from "../../core/migration/preflight/forwarding/connection-limits";
 import { compareSettings } from "../../core/migration/preflight/settings/compare-settings";
 import { ensembleSchema, type EnsembleArgs } from "../../core/zookeeper/config/args";
@@ -92,7 +95,7 @@ function buildTargetArgs(
 /** Lists the ensembles that other stacks have installed on the machines. */
 async function listInstallations(machines: readonly Machine[]): Promise<readonly OtherInstallation[]> {
   const { others: installations, failures } = await withHosts(machines, (getHost) =>
-    findOwnedInstallations(machines.map(({ name }) => getHost(name))),
+    findInstallationsOfAnyOwner(machines.map(({ name }) => getHost(name))),
   );
   const [failure] = failures.values();
   if (failure) throw failure.error;

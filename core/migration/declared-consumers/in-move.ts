@@ -1,9 +1,9 @@
 /**
- * Asks a consumer's driver what a planned move means for it: whether it may run, how it is described, and whether the
- * consumer is stopped. Works from the state that `observe.ts` has returned, and contacts no host. An *offline* plan is
- * made from the arguments alone, so its consumers have no observed facts.
+ * Asks a consumer's driver what a planned move means for that consumer: whether the move may run, how the preview
+ * describes it, and whether the consumer is stopped or keeps working. The answers follow from the consumer's state,
+ * which `observe.ts` has read before. No host is contacted.
  */
-import type { ConsumerArgs, ConsumerHistory, ConsumerMove, ConsumerState } from "../../consumers/driver";
+import type { ConsumerArgs, ConsumerMove, ConsumerState } from "../../consumers/driver";
 import { getConsumerDriver } from "../../consumers/drivers";
 import { checkConsumerPortAvailable, selectPlainOrTlsEnsembles } from "../../consumers/secure";
 import type { Problem } from "../../engine/errors";
@@ -11,7 +11,6 @@ import type { Route } from "../../engine/route";
 import type { MigrationArgs } from "../inputs/args";
 import { getMoveEnsembles } from "../inputs/sides";
 import { warnOfDownHosts } from "../state/deferred-hosts";
-import type { History } from "../state/history";
 
 /** Builds the input from which a driver plans its steps. */
 export function buildConsumerMove(args: MigrationArgs, state: ConsumerState, route: Route): ConsumerMove {
@@ -19,20 +18,23 @@ export function buildConsumerMove(args: MigrationArgs, state: ConsumerState, rou
 }
 
 /**
- * Runs the driver's checks. Returns no problems for an offline plan, which has no observed facts.
- * @param options.healthMatters true before a migration, which should start only with a consumer that works. False for a
- *   rollback or a repointing, which may have to rescue a broken or fenced consumer, and so is refused for as little as
- *   possible
+ * Why a consumer is checked, which decides how strict the check is.
+ * - `migration`: the consumer must be healthy, and both ensembles must have the kind of port that it uses (plain or TLS).
+ * - `rescue`: neither is required. A rollback or a repointing may be the only way to get a broken or fenced consumer
+ *   working again, so it is refused for as few reasons as possible.
  */
+type CheckPurpose = "migration" | "rescue";
+
+/** Runs the driver's checks. A consumer of an offline plan has no observed facts, and so has no problems. */
 export function checkConsumer(
   { facts, ...move }: ConsumerMove,
-  { healthMatters }: { readonly healthMatters: boolean },
+  { purpose }: { readonly purpose: CheckPurpose },
 ): Problem[] {
   if (!facts) return [];
-  // That both ensembles have the consumer's kind of port, plain or TLS, is part of what a migration requires in
-  // advance. A rescue is not refused for it.
-  const portProblems = healthMatters ? checkConsumerPortAvailable(move) : [];
-  return [...portProblems, ...getConsumerDriver(move.consumer).check({ ...move, facts }, healthMatters)];
+  const isStrict = purpose === "migration";
+  const portProblems = isStrict ? checkConsumerPortAvailable(move) : [];
+  const driverProblems = getConsumerDriver(move.consumer).check({ ...move, facts }, isStrict);
+  return [...portProblems, ...driverProblems];
 }
 
 /** Returns the driver's texts for the preview, with an empty list for each that it leaves out. */
@@ -60,51 +62,15 @@ export function isStoppedDuringMove(move: ConsumerMove): boolean {
   return driverStages.some(({ phase }) => phase === "fence");
 }
 
-/** Lists the subtrees that the consumers replace on the destination of a move that copies nothing. */
-export function listRebuiltRoots(consumers: readonly ConsumerState[]): string[] {
-  return consumers.flatMap(({ facts }) => facts?.rebuiltPaths ?? []);
-}
-
-// The consumers' states for offline plans.
-
-/** Returns the consumers with nothing but their arguments. */
-export function listOfflineConsumers({ consumers }: Pick<MigrationArgs, "consumers">): ConsumerState[] {
-  return consumers.map((consumer) => ({ consumer }));
-}
-
 /**
- * Returns the consumers for the rollback plan that is shown after a migration, in its report and outputs. That plan
- * assumes that every consumer has been repointed to the target. The drivers look up what earlier steps have found in
- * `history`.
- */
-export function listConsumersOnTarget(
-  { consumers }: Pick<MigrationArgs, "consumers">,
-  { findLastResult }: History,
-): ConsumerState[] {
-  const past: ConsumerHistory = {
-    precedingMove: { kind: "none" },
-    placement: { on: "target" },
-    hasRunningWriters: true,
-    knowsOnlySource: false,
-    deferredHosts: [],
-    findLastResult,
-  };
-  return consumers.map((consumer) => ({ consumer, past }));
-}
-
-/**
- * Returns a consumer for the rollback plan that the preview shows before a migration, when no step has found anything
- * yet. The observed facts will be out of date after the move. So they are passed as `earlierFacts`, from which a driver
- * takes only what the move does not change.
- */
-export function predictStateAfterMove({ consumer, facts }: ConsumerState): ConsumerState {
-  return { consumer, earlierFacts: facts };
-}
-
-/**
- * Whether the consumer's program continues its session after reconnecting. The driver of any other program has `listSessions`,
- * so that the cutover can end the sessions that the program would leave behind.
+ * Whether the consumer's program continues its ZooKeeper session after reconnecting. A program that opens a new session
+ * instead leaves its old session behind. Its driver therefore has `listSessions`, so that the cutover can end that session.
  */
 export function resumesSessions(consumer: ConsumerArgs): boolean {
   return getConsumerDriver(consumer).listSessions === undefined;
+}
+
+/** Lists the subtrees that the consumers replace on the destination of a move that copies nothing. */
+export function listRebuiltRoots(consumers: readonly ConsumerState[]): string[] {
+  return consumers.flatMap(({ facts }) => facts?.rebuiltPaths ?? []);
 }

@@ -7,5 +7,6 @@ export * from "./driver-context";
 export * from "./hosts";
 export * from "./in-move";
 export * from "./observe";
+export * from "./offline-states";
 export * from "./trusted-commands";
 export * from "./ttl-restart";

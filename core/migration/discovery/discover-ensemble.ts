@@ -3,11 +3,12 @@
  * - `service`: whether systemd or zkServer.sh runs the servers.
  * - `inherited`: the settings that the ensemble takes over from the old servers, whose hosts are in the argument
  *   `inheritFrom`.
- * - `origin`: the version and the members of the first installation.
+ * - `origin`: the version and the members of the first installation. That version decides the defaults of some
+ *   settings, so that an upgrade does not change them. Those members are part of a migration's id.
  * - `installedIds`: the server ids of the current members.
  *
- * The first three must never change, so they are discovered once, and saved on the ensemble's hosts before anything is
- * installed.
+ * The first three must not change once a host is installed. So they are discovered once, and saved on the ensemble's hosts
+ * just before the first installation. The server ids are read from zoo.cfg every time.
  */
 import { askEach, listEvidence, RETHROW_FAILED, type Answers } from "../../engine/ask";
 import { prefetch } from "../../engine/observation";
@@ -44,6 +45,7 @@ export async function discoverEnsemble(written: WrittenEnsemble): Promise<Ensemb
   const addressRecord = await readRecordCopy(written);
   // The option `migration` names a directory on the hosts. An ensemble has such a directory too, under its own id.
   const options = { migration: getEnsembleId(written), hosts: [written.hosts], addressRecord };
+  // Like `withRuntime`, `observeHosts` opens the hosts for a callback. It also caches reads, so that each is made once.
   const discovered = await observeHosts(options, (runtime) =>
     discoverEnsembleValues(runtime, written, addressRecord),
   );
@@ -55,34 +57,50 @@ export function discoverEnsembleWithoutSource(written: WrittenEnsemble): Promise
   return discoverEnsemble({ ...written, inheritFrom: undefined });
 }
 
-/** Discovers the values that the header lists, on hosts that are already open. */
+/** Discovers the four values that the header lists, for a caller that has opened the hosts already. */
 export async function discoverEnsembleValues(
   runtime: Connections,
   written: WrittenEnsemble,
   addressRecord: AddressRecord | undefined,
 ): Promise<DiscoveredEnsemble> {
-  // This only warms up the cache of reads while the saved values are fetched. The result is the same without it.
-  prefetch(() => askWhatIsInstalled(runtime, written));
-  const saved = await readDiscovered(
-    [getEnsembleHosts(runtime, written)],
-    getEnsembleId(written),
-    discoveredEnsembleSchema,
-  );
-  const answers = saved
-    ? await askWithoutWaitingForDownHosts(written, addressRecord)
-    : await askWhatIsInstalled(runtime, written);
-  const installations = listEvidence(answers);
+  const { saved, answers } = await readSavedAndInstalled(runtime, written, addressRecord);
+  const hostInspections = listEvidence(answers);
 
   // Case 1: some host is installed. The ensemble keeps its current service, and inherits nothing new.
   const installedHosts = listInstalledHosts(answers, written);
   if (installedHosts.length > 0) return loadOrDeriveInstalledValues(written, installedHosts, saved);
 
   // Case 2: an installation has saved its values, and was interrupted before it had configured a host.
-  const hasEveryHostAnswered = installations.length === answers.length;
-  if (saved) return resumeFirstInstallation(saved, { hasEveryHostAnswered });
+  if (saved) {
+    // A host that has not answered may be installed after all, so the saved values must stay as they are.
+    const hasEveryHostAnswered = hostInspections.length === answers.length;
+    if (!hasEveryHostAnswered) return saved;
+    // Nothing is installed, so the user may still choose another version, which then becomes the origin.
+    return { ...saved, origin: undefined };
+  }
 
   // Case 3: nothing has happened yet.
-  return discoverForFirstInstallation(written, installations);
+  return discoverForFirstInstallation(written, hostInspections);
+}
+
+interface SavedAndInstalled {
+  /** Undefined if no installation has saved its values yet. */
+  readonly saved: DiscoveredEnsemble | undefined;
+  /** For each host, what is installed there (possibly nothing), or why the host has not answered. */
+  readonly answers: Answers<Host, HostInstallation>;
+}
+
+async function readSavedAndInstalled(
+  runtime: Connections,
+  written: WrittenEnsemble,
+  addressRecord: AddressRecord | undefined,
+): Promise<SavedAndInstalled> {
+  // Start the read of the last line early, so that it overlaps with the read of the saved values. Its result is cached.
+  prefetch(() => askWhatIsInstalled(runtime, written));
+  const hosts = getEnsembleHosts(runtime, written);
+  const saved = await readDiscovered([hosts], getEnsembleId(written), discoveredEnsembleSchema);
+  if (saved) return { saved, answers: await askWithoutWaitingForDownHosts(written, addressRecord) };
+  return { saved: undefined, answers: await askWhatIsInstalled(runtime, written) };
 }
 
 function askWhatIsInstalled(
@@ -109,22 +127,11 @@ function askWithoutWaitingForDownHosts(
   return withRuntime(options, (runtime) => askWhatIsInstalled(runtime, written));
 }
 
-/**
- * As long as nothing is installed, the user may still choose another release, whose own defaults then apply. So the
- * saved origin is dropped, unless a host that has not answered may be installed after all.
- */
-function resumeFirstInstallation(
-  saved: DiscoveredEnsemble,
-  { hasEveryHostAnswered }: { readonly hasEveryHostAnswered: boolean },
-): DiscoveredEnsemble {
-  return hasEveryHostAnswered ? { ...saved, origin: undefined } : saved;
-}
-
 async function discoverForFirstInstallation(
   { inheritFrom }: WrittenEnsemble,
-  installations: readonly HostInstallation[],
+  hostInspections: readonly HostInstallation[],
 ): Promise<DiscoveredEnsemble> {
-  const service = installations.every(({ runsSystemd }) => runsSystemd) ? "systemd" : "zkServer";
+  const service = hostInspections.every(({ runsSystemd }) => runsSystemd) ? "systemd" : "zkServer";
   return { service, inherited: inheritFrom ? await findInheritedSettings(inheritFrom) : {} };
 }
 

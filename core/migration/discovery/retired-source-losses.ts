@@ -9,8 +9,9 @@
  *    `sourceRetired`), and finalizes. The journal on the remaining hosts still shows the data on the target.
  *
  * Such a rollback may have left two signs, and there is a check for each:
- * - The remaining journal shows the beginning of a rollback, but no end: {@link checkInterruptedRollback}.
- * - Pulumi's state says that the source is active: {@link checkRetiringSourceWithData}.
+ * - The remaining journal shows a rollback that has begun, but not ended. Only the retired hosts know whether it went
+ *   on, or whether a second rollback followed while the target's hosts were off. See {@link checkInterruptedRollback}.
+ * - Pulumi's state says that the source is active. See {@link checkRetiringSourceWithData}.
  */
 import type { Loss } from "../../engine/consent";
 import { defineProblem, type Problem } from "../../engine/errors";
@@ -22,73 +23,82 @@ import type { MigrationContext } from "../state/context";
 import type { History } from "../state/history";
 
 /**
- * Finalizing first undoes an interrupted rollback, which would reopen the target. Only the retired hosts know how far
- * that rollback has really got, so this check goes by whether the target serves.
+ * Finalizing would undo the interrupted rollback, and so declare the target's data to be current. That is refused if the
+ * target does not serve, and needs consent if it does.
  */
 export async function checkInterruptedRollback({
   runtime,
   args,
   history,
 }: MigrationContext): Promise<Problem[]> {
-  const rollback = findRollbackToUndo(history);
+  const rollback = findInterruptedRollback(history);
   if (!rollback || !isHalfOfSourceRetired(args)) return [];
   const { retiredHosts = [] } = args;
 
-  // If the target does not serve, the rollback may have fenced it and switched to the source. No consent reopens it
-  // then.
+  // A target that does not serve may have been fenced by the rollback, which has then switched to the source.
   const doesTargetServe = await hasServingQuorum(runtime.ensemble("target"));
   if (!doesTargetServe) return [targetMayBeFencedProblem(retiredHosts)];
 
-  // The target serves, so this rollback has not committed. But the target's hosts may have been switched off for a
-  // while, and a second rollback may have started the source meanwhile. The user must give up what clients may have
-  // written there.
-  const loss = describeRetiredWrites(retiredHosts, rollback.id);
+  // The target serves, so this rollback has not committed. But a second rollback may have, unseen by the target's hosts.
+  const loss = buildRetiredWritesLoss(retiredHosts, rollback.id);
   if (runtime.consent.accepts(loss)) return [];
   return [rollbackUnknownProblem(retiredHosts, runtime.consent.offer(loss))];
 }
 
-function findRollbackToUndo(history: History): Run | undefined {
+function findInterruptedRollback(history: History): Run | undefined {
+  // `pendingMove` is the move that still has steps to run or to undo.
   const { pendingMove } = history;
   if (!pendingMove) return undefined;
   const { to, standby } = pendingMove.plan.operation;
   // A standby for a rollback only copies data, and never makes the source serve.
   if (to !== "source" || standby) return undefined;
-  // An undo that had to skip unreachable hosts leaves its rollback pending, although the clients are back on the
-  // target.
+  // If the rollback was undone while some hosts were down, it stays pending until those hosts are cleaned up too. Its
+  // outcome is known nevertheless: the clients are back on the target.
   const areClientsBackOnTarget = history.isSettledOn("target");
   return areClientsBackOnTarget ? undefined : pendingMove;
 }
 
-/**
- * Refuses to retire the source without consent to the loss of its writes, if the last successful `pulumi up` has left
- * the data on the source.
- * @param storedOnSource the arguments of that `pulumi up`, unvalidated. Undefined if it has left the data on the target
- */
+/** What Pulumi's state has recorded about the last successful `pulumi up`, if that has left the data on the source. */
+interface LastUpOnSource {
+  /** The consent tokens that were set then, unvalidated. */
+  readonly acceptLoss: unknown;
+}
+
+/** Asks for consent to lose the source's writes, if the last successful `pulumi up` has left the data on the source. */
 export function checkRetiringSourceWithData(
   { runtime, args, history }: MigrationContext,
-  storedOnSource: { readonly acceptLoss: unknown } | undefined,
+  lastUpOnSource: LastUpOnSource | undefined,
 ): Problem[] {
-  if (!storedOnSource || !isHalfOfSourceRetired(args)) return [];
+  if (!lastUpOnSource || !isHalfOfSourceRetired(args)) return [];
   const { retiredHosts = [] } = args;
-  // A consent token is a hash of the loss's fields, including `evidence`. A token must not fit a later loss, as it
-  // could here:
-  // 1. The user puts token A for this loss into `acceptLoss`, but then gets the old hosts back.
-  // 2. The user rolls back once more, with A still set, and the target's hosts miss that rollback too.
-  // 3. The old hosts are lost again. The remaining journal looks as before, so A would accept the loss of the new
-  // writes.
-  // The `acceptLoss` of the last `pulumi up` contains A in step 3 but not in step 1, so hashing it yields a new token
-  // B.
-  const loss = {
-    ...describeRetiredWrites(retiredHosts, history.lastMoveId),
-    evidence: storedOnSource.acceptLoss,
-  };
+  const loss = withFreshToken(buildRetiredWritesLoss(retiredHosts, history.lastMoveId), lastUpOnSource);
   if (runtime.consent.accepts(loss)) return [];
   return [retiredWithDataProblem(retiredHosts, runtime.consent.offer(loss))];
 }
 
-function describeRetiredWrites(hosts: readonly string[], run: string | undefined): Loss {
-  const outcome = `without any writes that only ${hosts.join(", ")} have, and you vouch that these hosts stay off`;
-  return { kind: "retired-source", continues: "target", run, hosts, zxid: undefined, outcome };
+/**
+ * Makes sure that a token which was already set during the last `pulumi up` does not accept this loss. A token is a hash
+ * of the loss, so including the earlier tokens in the loss always yields a new token.
+ *
+ * This matters if the user sets a token, gets the old hosts back after all, rolls back again, and loses them again. The
+ * remaining journal then looks as it did the first time, although newer writes are at stake.
+ */
+function withFreshToken(loss: Loss, { acceptLoss }: LastUpOnSource): Loss {
+  return { ...loss, evidence: acceptLoss };
+}
+
+function buildRetiredWritesLoss(hosts: readonly string[], run: string | undefined): Loss {
+  return {
+    kind: "retired-source",
+    // The side whose data is served afterwards.
+    continues: "target",
+    run,
+    hosts,
+    // The lost writes cannot be read, so their zxid is unknown.
+    zxid: undefined,
+    // Completes the sentence "The target would continue …".
+    outcome: `without any writes that only ${hosts.join(", ")} have, and you vouch that these hosts stay off`,
+  };
 }
 
 const rollbackUnknownProblem = defineProblem(

@@ -4,9 +4,11 @@
  * that the unreachable ones are gone for good. These *retired* hosts are then left out of the plan, and out of the
  * quorum of the journal and its lock.
  *
- * {@link addRetiredHosts} finds these hosts, and refuses to retire them in two cases:
- * 1. Something still answers at the client port of one of them.
- * 2. They are at least half of the source, and the journal on the remaining hosts does not show the migration as
+ * {@link addRetiredHosts} finds the unreachable old hosts, and refuses to go on in four cases:
+ * 1. The new hosts could not test the client port of such a host.
+ * 2. Something still answers at that port.
+ * 3. The user has not set `sourceRetired`. This is the usual refusal.
+ * 4. The hosts are at least half of the source, and the journal on the remaining hosts does not show the migration as
  *    complete.
  *
  * Half of the source or more may also have taken part in a rollback that the remaining hosts have missed.
@@ -20,12 +22,13 @@ import {
   selectConfirmed,
   selectUnknown,
   type Answer,
+  type Answers,
 } from "../../engine/ask";
 import { defineProblem, Refusal, type Problem } from "../../engine/errors";
 import { advise, moveOption, OR, repair, SAME_COMMAND, unset, UP } from "../../engine/remedy";
 import { reportUnknown } from "../../engine/unknown-answers";
 import { pingScript } from "../../host/reachable";
-import { listServerNames } from "../../zookeeper/server/ensemble";
+import { listServerNames, type Server } from "../../zookeeper/server/ensemble";
 import { acceptsConnectionFromAny } from "../../zookeeper/server/probe-without-login";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { isHalfOfSourceRetired, type MigrationArgs } from "../inputs/args";
@@ -50,55 +53,68 @@ export async function addRetiredHosts(args: MigrationArgs): Promise<MigrationArg
   if (!isFinalizing || areRetiredHostsKnown) return args;
 
   const source = { ...args.source, hosts: shortenConnectTimeouts(args.source.hosts) };
-  return withMigrationRuntime({ ...args, source }, async (runtime) => {
-    const { unreachableHosts, obstacles } = await probeOldHosts(runtime, args);
-    const argsAfterRetiring = { ...args, retiredHosts: unreachableHosts };
-    if (obstacles.length > 0) {
-      // If it is also too early to finalize, say so now. Nobody should give up an old host only to learn that
-      // afterwards.
-      const tooEarly = await checkNotTooEarlyToFinalize(argsAfterRetiring);
-      throw new Refusal([...obstacles, ...tooEarly]);
-    }
-    if (isHalfOfSourceRetired(argsAfterRetiring)) {
-      const problems = await checkRemainingHostsShowMigration(argsAfterRetiring);
-      if (problems.length > 0) throw new Refusal(problems);
-    }
-    return argsAfterRetiring;
-  });
+  return withMigrationRuntime({ ...args, source }, (runtime) => retireUnreachableHosts(runtime, args));
 }
 
-/**
- * Returns the old hosts that do not answer over SSH, and the obstacles to retiring them. There are none if their client ports are
- * known to be silent, and the user has set `sourceRetired`.
- */
-async function probeOldHosts(
-  runtime: RuntimeContext,
-  args: MigrationArgs,
-): Promise<{ unreachableHosts: string[]; obstacles: Problem[] }> {
-  const { servers } = runtime.ensemble("source");
-  const pings = await askEach(servers, ({ host }) => host.query(pingScript, {}), RETHROW_FAILED);
-  const unreachableServers = selectUnknown(pings);
-  const unreachableHosts = listServerNames({ servers: unreachableServers });
+async function retireUnreachableHosts(runtime: RuntimeContext, args: MigrationArgs): Promise<MigrationArgs> {
+  const probe = await probeOldHosts(runtime);
+  const obstacles = listObstacles(probe, args);
+  // The checks below read the journal without the unreachable hosts, as finalizing would.
+  const argsIfRetired = { ...args, retiredHosts: listServerNames({ servers: probe.unreachableServers }) };
+  if (obstacles.length > 0) {
+    // If it is also too early to finalize, say so now. Nobody should give up an old host only to learn that afterwards.
+    const tooEarly = await checkNotTooEarlyToFinalize(argsIfRetired);
+    throw new Refusal([...obstacles, ...tooEarly]);
+  }
+  if (isHalfOfSourceRetired(argsIfRetired)) {
+    const problems = await checkRemainingHostsShowMigration(argsIfRetired);
+    if (problems.length > 0) throw new Refusal(problems);
+  }
+  return argsIfRetired;
+}
 
-  // The new hosts try the client port of each unreachable host.
+interface OldHostsProbe {
+  /** The result of the SSH login to each old host. */
+  readonly logins: Answers<Server, unknown>;
+  /** The servers whose login has failed. */
+  readonly unreachableServers: readonly Server[];
+  /** For each unreachable server, whether its client port accepts a connection from one of the new hosts. */
+  readonly clientPorts: Answers<Server, boolean>;
+}
+
+async function probeOldHosts(runtime: RuntimeContext): Promise<OldHostsProbe> {
+  const { servers } = runtime.ensemble("source");
+  const logins = await askEach(servers, ({ host }) => host.query(pingScript, {}), RETHROW_FAILED);
+  const unreachableServers = selectUnknown(logins);
+
   const newHosts = runtime.ensemble("target").servers.map(({ host }) => host);
-  const probes = await askEach(unreachableServers, ({ address, endpoint: { port } }) =>
+  const clientPorts = await askEach(unreachableServers, ({ address, endpoint: { port } }) =>
     acceptsConnectionFromAny(newHosts, { address, port }),
   );
-  const stillAnswering = listServerNames({ servers: selectConfirmed(probes) });
+  return { logins, unreachableServers, clientPorts };
+}
 
-  const obstacles = reportUnknown(probes, "its client port");
-  if (stillAnswering.length > 0) {
-    obstacles.push(stillAnswersProblem(stillAnswering));
-  } else if (unreachableServers.length > 0 && !args.sourceRetired) {
-    // A host that is slow, or refuses the login, is not gone, so its own failure is reported too.
-    const failuresOfHostsThatAreUp = pings.filter(([, ping]) => ping.state === "unknown" && !mayBeDown(ping));
-    obstacles.push(
-      ...reportUnknown(failuresOfHostsThatAreUp, "this old host"),
-      unreachableProblem(unreachableHosts),
-    );
-  }
-  return { unreachableHosts, obstacles };
+/** Returns the problems of cases 1 to 3 in the header. */
+function listObstacles(
+  { logins, unreachableServers, clientPorts }: OldHostsProbe,
+  args: MigrationArgs,
+): Problem[] {
+  const untestedPorts = reportUnknown(clientPorts, "its client port");
+
+  const stillAnswering = listServerNames({ servers: selectConfirmed(clientPorts) });
+  if (stillAnswering.length > 0) return [...untestedPorts, stillAnswersProblem(stillAnswering)];
+
+  const lacksDeclaration = unreachableServers.length > 0 && !args.sourceRetired;
+  if (!lacksDeclaration) return untestedPorts;
+  // A host that is slow, or refuses the login, is not gone, so its own failure is reported too.
+  const failuresOfHostsThatAreUp = logins.filter(
+    ([, login]) => login.state === "unknown" && !mayBeDown(login),
+  );
+  return [
+    ...untestedPorts,
+    ...reportUnknown(failuresOfHostsThatAreUp, "this old host"),
+    unreachableProblem(listServerNames({ servers: unreachableServers })),
+  ];
 }
 
 /** Reports in advance what finalizing would be refused for later, such as an unfinished move or repointing. */
@@ -121,13 +137,20 @@ async function checkRemainingHostsShowMigration(args: MigrationArgs): Promise<Pr
   const isAlreadyFinalized = readSituation(recorded.value).state === "finalized";
   if (isAlreadyFinalized) return [];
 
-  // If an interrupted move leaves the data on the target, finalizing first finishes or undoes it. Assume that it has
-  // done so.
-  const history = predictHistoryIfSourceRetired(recorded.value, toGoal(args));
-  if (findServingSide(history) === "source") return [cutoverUnrecordedProblem(retiredHosts)];
-  return listUnsettledConsumers({ args, history }).map((name) =>
-    repointingUnrecordedProblem(name, retiredHosts),
-  );
+  const history = predictHistoryAfterRecovery(recorded.value, args);
+  const isDataOnSource = findServingSide(history) === "source";
+  if (isDataOnSource) return [cutoverUnrecordedProblem(retiredHosts)];
+  const consumersNotRepointed = listUnsettledConsumers({ args, history });
+  return consumersNotRepointed.map((name) => repointingUnrecordedProblem(name, retiredHosts));
+}
+
+/**
+ * If a move was interrupted while the target has the data, finalizing first finishes or undoes that move. Returns the
+ * history as it will be afterwards.
+ */
+function predictHistoryAfterRecovery(history: History, args: MigrationArgs): History {
+  const requestedState = toGoal(args);
+  return predictHistoryIfSourceRetired(history, requestedState);
 }
 
 /**

@@ -1,11 +1,11 @@
 /**
- * Keeps the values that `discover.ts` has found for a migration, because a move stops the source's servers, which
- * cannot be inspected afterwards. The values are kept in two places:
- * - On the hosts of both ensembles (`journal/discovered.ts`), from before the first move until `pulumi destroy`.
- * - In a cache in this process, so that a repointing does not have to read the hosts during the write pause.
+ * Saves the values that `discover.ts` has found for a migration, such as the source's data directory. A move stops the
+ * source's servers, which cannot be inspected afterwards. So the values are kept in a file on the hosts of both
+ * ensembles, from just before the first move until `pulumi destroy`.
  *
- * Neither place is named by the journal's id, because that id is computed from these values. `ids.ts` has the ids that
- * are used instead.
+ * The file has an id of its own, because the journal's id is computed from the values in it (`ids.ts`). Saving and
+ * deleting the file also updates this process's copy of the values (`cache.ts`), and the files by which the target's
+ * machines are recognized (`address-files.ts`).
  */
 import { z } from "zod";
 import type { Connections } from "../../host/contract";
@@ -17,11 +17,11 @@ import {
   discoveredTargetSchema,
 } from "../../zookeeper/discovery/discovered-values";
 import type { MigrationArgs, WrittenMigration } from "../inputs/args";
-import { getProcessState, type Discovery } from "../session/process-state";
+import type { Discovery } from "../session/process-state";
+import { deleteAddressFiles, saveAddressFiles } from "./address-files";
+import { cacheDiscovery, dropCachedDiscovery, findCachedDiscovery } from "./cache";
 import { getEnsembleHosts } from "./ensemble-hosts";
-import { deleteIdentifyingFiles, writeIdentifyingFiles } from "./identifying-file";
-import { getCacheKey, getSavedValuesId } from "./ids";
-import { deleteRecordCopy, saveRecordCopy } from "./recorded-addresses";
+import { getSavedValuesId } from "./ids";
 
 /**
  * The fields that are saved on the hosts. Parsing the completed arguments with this schema drops all their other
@@ -32,30 +32,34 @@ export const savedValuesSchema = z.object({
   target: discoveredTargetSchema,
 });
 
-// The values on the hosts.
-
-/** Saves and caches the discovered values. Called before a migration, once the preflight checks have validated them. */
+/** Called before a migration, once the preflight checks have validated the values. */
 export async function saveMigrationDiscovery(runtime: Connections, args: MigrationArgs): Promise<void> {
   const { source, target } = args;
   const predecessors = getPredecessors(args);
   const saved = savedValuesSchema.parse({ source, target });
-  await writeDiscovered(
-    getEnsembleHosts(runtime, source, target),
-    getSavedValuesId(args, predecessors),
-    saved,
-  );
+  const hosts = getEnsembleHosts(runtime, source, target);
+  await writeDiscovered(hosts, getSavedValuesId(args, predecessors), saved);
   await saveAddressFiles(runtime, args);
 
-  // Two values are never saved, because each discovery finds them anew: `predecessors`, and the address record's list
-  // of the IP addresses that have moved to another host. The cache takes the place of a discovery, so it needs both.
-  const completeTarget = { ...saved.target, addressRecord: target.addressRecord, predecessors };
   const journalId = runtime.migration;
-  cacheDiscovery(args, journalId, { ...saved, target: completeTarget });
+  cacheDiscovery(args, journalId, addUnsavedValues(saved, args));
 }
 
 /**
- * Saves the values again if discovery has added some (`missing-host-values.ts`). They include the supervisor that runs
- * a host's server, which cannot be discovered any more once that server is stopped.
+ * The schema drops two values that every discovery finds anew. The cache replaces a discovery, so it needs them back:
+ * - `predecessors`, the number of earlier migrations between the same hosts.
+ * - The list of IP addresses that have moved to another host. That list is the only part of `addressRecord` that is not
+ *   saved, so the complete record replaces the saved record.
+ */
+function addUnsavedValues(saved: Discovery, args: MigrationArgs): Discovery {
+  const { addressRecord } = args.target;
+  return { ...saved, target: { ...saved.target, addressRecord, predecessors: getPredecessors(args) } };
+}
+
+/**
+ * Saves the values again if discovery has had to add some, for example for a host that was renamed. Discovery then sets
+ * `isAmended` on the values that it caches (`missing-host-values.ts`). What it has added, such as the systemd unit that
+ * runs the host's server, could not be discovered again once a move has stopped that server.
  */
 export async function saveAmendedDiscovery(runtime: Connections, args: MigrationArgs): Promise<void> {
   if (findCachedDiscovery(args)?.isAmended) await saveMigrationDiscovery(runtime, args);
@@ -89,39 +93,4 @@ export async function deleteMigrationDiscovery(runtime: Connections, args: Migra
 /** Only migrations to an existing target are numbered (`series.ts`). */
 function getPredecessors({ target }: MigrationArgs): number | undefined {
   return isManaged(target) ? undefined : target.predecessors;
-}
-
-/**
- * Writes the extra files with which the target's hosts are recognized after DNS names or IP addresses have been moved.
- */
-function saveAddressFiles(runtime: Connections, args: MigrationArgs): Promise<void> {
-  const { source, target } = args;
-  return isManaged(target) ? saveRecordCopy(runtime, source, target) : writeIdentifyingFiles(runtime, args);
-}
-
-/** Removes what {@link saveAddressFiles} has written. Finalizing does this too. */
-export function deleteAddressFiles(runtime: Connections, args: MigrationArgs): Promise<void> {
-  const { source, target } = args;
-  return isManaged(target)
-    ? deleteRecordCopy(runtime, source, target)
-    : deleteIdentifyingFiles(runtime, args);
-}
-
-// The cache in this process.
-
-export function findCachedDiscovery(args: WrittenMigration): Discovery | undefined {
-  return getProcessState().discoveries.get(getCacheKey(args))?.discovery;
-}
-
-/** @param journalId the id by which {@link dropCachedDiscovery} finds the entry */
-export function cacheDiscovery(args: WrittenMigration, journalId: string, discovery: Discovery): void {
-  getProcessState().discoveries.set(getCacheKey(args), { journalId, discovery });
-}
-
-/** Makes the next `discoverMigration` of this process consult the hosts, after a move may have been undone. */
-export function dropCachedDiscovery(journalId: string): void {
-  const { discoveries } = getProcessState();
-  for (const [cacheKey, entry] of discoveries) {
-    if (entry.journalId === journalId) discoveries.delete(cacheKey);
-  }
 }

@@ -16,7 +16,7 @@ import { start } from "../../zookeeper/steps/service/start";
 import { findServingSide, type History } from "../state/history";
 import { readSituation } from "../state/situation";
 import type { FoundMigration } from "./found-migrations";
-import { isMember, isSourceOf } from "./recorded-ensembles";
+import { isMemberByNameOrAddress, isSourceOf } from "./recorded-ensembles";
 
 /** Whether the ensemble is the source of a migration that has stopped it, and that can still be rolled back. */
 export function isAbandonedByMigration(ensemble: EnsembleArgs, migration: FoundMigration): boolean {
@@ -50,7 +50,9 @@ export function isAbandonedByRollback(ensemble: EnsembleArgs, history: History):
   const starts = listSteps(rollback.plan).filter(({ kind }) => kind === start.kind);
   if (starts.length === 0) return false;
   // Any other rollback starts one of the two ensembles, and stops the other.
-  const wasStartedByRollback = starts.some(({ host }) => isMember(ensemble, rollback.plan, host));
+  const wasStartedByRollback = starts.some(({ host }) =>
+    isMemberByNameOrAddress(ensemble, rollback.plan, host),
+  );
   return !wasStartedByRollback;
 }
 

@@ -1,29 +1,20 @@
 /**
  * Finds the ensembles that other stacks have installed on some hosts, so that no stack reconfigures another's servers.
- * `installation-conflicts.ts` decides which of them are in the way. The search has two rounds:
- * 1. On all hosts, read which Pulumi resource *owns* each ensemble there (`owner-entries.ts`).
- * 2. On each host, read the owners' installed releases. A release's zoo.cfg shows whether the ensemble is still
- *    installed, and which directories and ports it needs even while it is stopped.
+ * `installation-conflicts.ts` decides which of them are in the way.
  *
- * An owner is identified by its *instance token*, which is kept in its Pulumi state. Its URN is not enough, because a
- * resource's replacement has the same URN.
+ * An ensemble's journal records which Pulumi resource *owns* the ensemble, and each of its hosts has a *copy* of that
+ * journal. A host that was down during a change of owner has an outdated copy. So the search has two rounds:
+ * 1. Read the journal copies on all hosts, which together tell each ensemble's current owner.
+ * 2. On each host, read the releases that these owners have installed. A release's zoo.cfg shows whether the ensemble is
+ *    still installed, and which directories and ports it needs even while it is stopped.
  */
 import { askEach, listEvidence, type Answer, type Answers, type FailedRequest } from "../../engine/ask";
 import { getStackName, type Owner } from "../../engine/journal";
 import type { Host } from "../../host/contract";
-import {
-  getEnsembleId,
-  getReleaseDirectory,
-  getVersion,
-  type WrittenEnsemble,
-} from "../../zookeeper/config/args";
+import type { WrittenEnsemble } from "../../zookeeper/config/args";
 import { readReleases, type InstalledRelease } from "./installed-releases";
-import {
-  findLatestOwner,
-  listAddressesWithOwner,
-  readJournalCopies,
-  type JournalCopy,
-} from "./owner-entries";
+import { findLatestOwner, readJournalCopies, type JournalCopy } from "./owner-entries";
+import { findOwnerlessRelease } from "./ownerless-release";
 
 export interface OtherInstallation extends Omit<InstalledRelease, "home" | "members"> {
   /** The owner as `takeOverFrom` names it: `project/stack@TOKEN`, or {@link UNKNOWN_OWNER}. */
@@ -39,9 +30,9 @@ const SHOWN_TOKEN_LENGTH = 8;
 /** The resource that wants to install or change an ensemble on the hosts. */
 interface Claimant {
   readonly args: WrittenEnsemble;
-  /** The resource's URNs and its instance token. A resource that is not created yet has no token. */
+  /** `instance` is the *instance token* in the resource's Pulumi state. A resource that is not created yet has none. */
   readonly caller: { readonly urns?: readonly string[]; readonly instance?: string };
-  /** Set for an existing resource whose token is not at hand, as in the provider's `check`. Its URN then has to do. */
+  /** See {@link isClaimant}. */
   readonly treatsSameUrnAsOwn?: boolean;
 }
 
@@ -51,45 +42,48 @@ interface SearchResult {
   readonly failures: Map<string, FailedRequest>;
 }
 
-/**
- * Lists every installation on the hosts that has an owner. For a stack that does not exist yet, and so owns none of
- * them.
- */
-export function findOwnedInstallations(hosts: readonly Host[]): Promise<SearchResult> {
-  return searchHosts(hosts, (host, copies) => readInstallations(host, listOwnedEnsembles(host, copies)));
+/** Lists every installation that has an owner. For `init`, whose stack does not exist yet, and so owns none of them. */
+export async function findInstallationsOfAnyOwner(hosts: readonly Host[]): Promise<SearchResult> {
+  const journals = await readJournals(hosts);
+  const installations = await askEach(journals.reachedHosts, (host) =>
+    readInstallations(host, listOwnedEnsembles(host, journals.copies)),
+  );
+  return toSearchResult(journals, installations);
 }
 
 /**
- * Lists the installations that have another owner than the claimant, and those without an owner that it would
+ * Lists the installations that have another owner than the claimant, and those without an owner that the claimant would
  * reconfigure.
  */
-export function findOtherInstallations(hosts: readonly Host[], claimant: Claimant): Promise<SearchResult> {
-  return searchHosts(hosts, async (host, copies) => {
-    const ensemblesOfOthers = listOwnedEnsembles(host, copies).filter(
-      ({ owner }) => !isClaimant(owner, claimant),
-    );
-    const owned = await readInstallations(host, ensemblesOfOthers);
-    const ownerless = await findOwnerless(host, copies, claimant.args);
-    return [...owned, ...ownerless];
-  });
+export async function findOtherInstallations(
+  hosts: readonly Host[],
+  claimant: Claimant,
+): Promise<SearchResult> {
+  const journals = await readJournals(hosts);
+  const installations = await askEach(journals.reachedHosts, (host) =>
+    findOthersOnHost(host, journals.copies, claimant),
+  );
+  return toSearchResult(journals, installations);
 }
 
-/**
- * Runs the two rounds of the header. The second round, `searchHost`, skips the hosts that the first could not reach.
- */
-async function searchHosts(
-  hosts: readonly Host[],
-  searchHost: (host: Host, copies: readonly JournalCopy[]) => Promise<OtherInstallation[]>,
-): Promise<SearchResult> {
-  const journalAnswers = await askEach(hosts, readJournalCopies);
-  const copies = listEvidence(journalAnswers).flat();
+/** The result of the first round. */
+interface Journals {
+  /** The copies from all hosts. */
+  readonly copies: readonly JournalCopy[];
+  /** The hosts that are worth asking in the second round. */
+  readonly reachedHosts: readonly Host[];
+  readonly failures: readonly HostFailure[];
+}
 
-  const reachedHosts = journalAnswers.filter(([, answer]) => wasHostReached(answer)).map(([host]) => host);
-  const installationAnswers = await askEach(reachedHosts, (host) => searchHost(host, copies));
+type HostFailure = [hostName: string, failure: FailedRequest];
 
-  // If both rounds have failed on a host, the failure of the first round is the one that is kept.
-  const failures = new Map([...listFailures(installationAnswers), ...listFailures(journalAnswers)]);
-  return { others: listEvidence(installationAnswers).flat(), failures };
+async function readJournals(hosts: readonly Host[]): Promise<Journals> {
+  const answers = await askEach(hosts, readJournalCopies);
+  return {
+    copies: listEvidence(answers).flat(),
+    reachedHosts: answers.filter(([, answer]) => wasHostReached(answer)).map(([host]) => host),
+    failures: listFailures(answers),
+  };
 }
 
 /** The cause `failed` means that the host is up, and only the command has failed there. */
@@ -97,12 +91,32 @@ function wasHostReached(answer: Answer<unknown>): boolean {
   return answer.state === "known" || answer.cause === "failed";
 }
 
-function listFailures(answers: Answers<Host, unknown>): [hostName: string, FailedRequest][] {
-  const failures: [string, FailedRequest][] = [];
+function listFailures(answers: Answers<Host, unknown>): HostFailure[] {
+  const failures: HostFailure[] = [];
   for (const [{ name }, answer] of answers) {
     if (answer.state === "unknown") failures.push([name, answer]);
   }
   return failures;
+}
+
+function toSearchResult(journals: Journals, installations: Answers<Host, OtherInstallation[]>): SearchResult {
+  // If both rounds have failed on a host, the failure of the first round is kept, because it comes last here.
+  const failures = new Map([...listFailures(installations), ...journals.failures]);
+  return { others: listEvidence(installations).flat(), failures };
+}
+
+async function findOthersOnHost(
+  host: Host,
+  allCopies: readonly JournalCopy[],
+  claimant: Claimant,
+): Promise<OtherInstallation[]> {
+  const ensemblesOfOthers = listOwnedEnsembles(host, allCopies).filter(
+    ({ owner }) => !isClaimant(owner, claimant),
+  );
+  const installationsOfOthers = await readInstallations(host, ensemblesOfOthers);
+  const ownerless = await findOwnerlessRelease(host, allCopies, claimant.args);
+  if (!ownerless) return installationsOfOthers;
+  return [...installationsOfOthers, { ...ownerless, owner: UNKNOWN_OWNER }];
 }
 
 interface OwnedEnsemble {
@@ -111,6 +125,7 @@ interface OwnedEnsemble {
   readonly installDir: string;
 }
 
+/** Lists the ensembles whose journal is on this host, each with the newest owner that any host records for it. */
 function listOwnedEnsembles(host: Host, allCopies: readonly JournalCopy[]): OwnedEnsemble[] {
   const ensembles: OwnedEnsemble[] = [];
   for (const copy of allCopies.filter((candidate) => candidate.host === host)) {
@@ -121,6 +136,13 @@ function listOwnedEnsembles(host: Host, allCopies: readonly JournalCopy[]): Owne
   return ensembles;
 }
 
+/**
+ * Whether the recorded owner is the claimant itself. Normally they must have the same instance token, because a URN is
+ * shared by a resource and its replacement. The same URN is enough in two cases, in which the claimant lacks its token:
+ * - `isInstalling`: a first installation was killed. It has recorded its token on the hosts, but not in Pulumi's state,
+ *   and the same command must be able to resume it.
+ * - `treatsSameUrnAsOwn`: the resource exists, but its token is not at hand, as in the provider's `check`.
+ */
 function isClaimant(
   owner: Owner,
   { caller: { urns = [], instance }, treatsSameUrnAsOwn }: Claimant,
@@ -129,8 +151,6 @@ function isClaimant(
   const { by: ownerUrns, isInstalling } = owner;
   const hasSameUrn = urns.some((urn) => ownerUrns.includes(urn));
   if (!hasSameUrn) return false;
-  // A first installation that was killed has recorded its token on the hosts, but never in Pulumi's state. The same
-  // command must be able to resume that installation, so the URN is enough in that case too.
   return Boolean(isInstalling || treatsSameUrnAsOwn);
 }
 
@@ -151,33 +171,4 @@ async function readInstallations(
 /** Returns `project/stack@TOKEN`. */
 function formatOwner({ by: [urn = ""], instance = "" }: Owner): string {
   return `${getStackName(urn)}@${instance.slice(0, SHOWN_TOKEN_LENGTH)}`;
-}
-
-/** Finds a release on the host that installing `args` would reconfigure, and whose owner is recorded nowhere. */
-async function findOwnerless(
-  host: Host,
-  copies: readonly JournalCopy[],
-  args: WrittenEnsemble,
-): Promise<OtherInstallation[]> {
-  // The installation would change whatever is in its directory, so an owner of any ensemble in that directory counts.
-  // The hosts are listed by address, because that is how a zoo.cfg names the members.
-  const addressesWithOwner = listAddressesWithOwner(copies, args.installDir);
-  if (addressesWithOwner.includes(host.address)) return [];
-
-  const release = await findAffectedRelease(host, args);
-  if (!release) return [];
-  // This host may merely have lost its journal. The owner is still known if another member in its zoo.cfg records one.
-  const doesPeerRecordOwner = release.members.some((address) => addressesWithOwner.includes(address));
-  return doesPeerRecordOwner ? [] : [{ ...release, owner: UNKNOWN_OWNER }];
-}
-
-/**
- * Finds a release of the same ensemble, or else one of another ensemble in the directory that `args` would be installed
- * into.
- */
-async function findAffectedRelease(host: Host, args: WrittenEnsemble): Promise<InstalledRelease | undefined> {
-  const directory = getReleaseDirectory({ ...args, version: getVersion(args) });
-  const releases = await readReleases(host, args.installDir);
-  const ofSameEnsemble = releases.find(({ id }) => id === getEnsembleId(args));
-  return ofSameEnsemble ?? releases.find(({ home }) => home === directory);
 }

@@ -1,12 +1,12 @@
 /**
- * Tells whether a migration that was found on our hosts (`found-migrations.ts`) is about one of our ensembles. It may
- * belong to another stack, whose arguments we do not have, so the answer comes from three fields of its plans:
+ * Tells whether a migration whose journal was found on our hosts (`found-migrations.ts`) is about one of our ensembles,
+ * and whether a host in its plan is one of our members. The migration may belong to another stack, whose arguments we do
+ * not have. So the answers come from three fields of its plans:
  * - `endpoints`: the `address:port` of the servers on each side.
- * - `places`: the ports and directories of both sides as JSON values, under keys such as `target.dataDir`.
+ * - `places`: the ports and directories of both sides as JSON texts, under keys such as `target.dataDir`.
  * - `members`: the address of each host that the plan names.
  *
- * A source is recognized by its endpoints, because another stack may know its directory by another path. A managed
- * target is recognized by its port and directory, because its members may have changed since. Pure.
+ * Pure.
  */
 import type { ActiveSide } from "../../engine/operation";
 import type { Plan } from "../../engine/step";
@@ -42,13 +42,22 @@ function findLastPlanWithPlaces({ history }: FoundJournal): Plan | undefined {
   return history.runs.findLast(({ plan }) => plan.places)?.plan;
 }
 
-function isTargetOf({ places }: Plan, { clientPort, dataDir }: EnsembleIdentity): boolean {
+/**
+ * A managed target is recognized by its port and directory. Its hosts are not compared, because its members may have
+ * changed since, and because the journal was found on our hosts in the first place.
+ */
+function isTargetOf(plan: Plan, { clientPort, dataDir }: EnsembleIdentity): boolean {
+  const recorded = readRecordedPlaces(plan, "target");
   return (
-    places?.["target.clientPort"] === JSON.stringify(clientPort) &&
-    places["target.dataDir"] === JSON.stringify(dataDir)
+    recorded.clientPortJson === JSON.stringify(clientPort) && recorded.dataDirJson === JSON.stringify(dataDir)
   );
 }
 
+function readRecordedPlaces({ places }: Plan, side: ActiveSide) {
+  return { clientPortJson: places?.[`${side}.clientPort`], dataDirJson: places?.[`${side}.dataDir`] };
+}
+
+/** A source is recognized by its endpoints, because another stack may know its directory by another path. */
 export function isSourceOf(journal: FoundJournal, ensemble: EnsembleIdentity): boolean {
   const { source } = listRecordedEndpoints(journal, ensemble.hosts);
   return listEndpoints(ensemble).some((endpoint) => source.includes(endpoint));
@@ -61,7 +70,9 @@ export function isSourceOf(journal: FoundJournal, ensemble: EnsembleIdentity): b
 export function listRecordedEndpoints(journal: FoundJournal, ourHosts: Hosts): Record<ActiveSide, string[]> {
   const plan = findLastPlanWithPlaces(journal);
   if (!plan) return { source: [], target: [] };
-  // Nothing tells on which side the host of an alias is, so each alias is added to both sides.
+  // Nothing tells on which side the host of an alias is, so each alias is added to both sides. If both have the same
+  // port, a target's host thus passes for a source's too. That errs on the side of caution: a false match can make us
+  // refuse an operation or leave servers stopped, whereas a missed match could let two stacks use the same servers.
   const aliases = listAliases(journal, plan, ourHosts);
   return {
     source: listEndpointsOfSide(plan, "source", aliases),
@@ -83,27 +94,25 @@ function listAliases({ hosts: hostsWithJournal }: FoundJournal, plan: Plan, ourH
     .filter((address) => !recordedAddresses.includes(address));
 }
 
-function listEndpointsOfSide(
-  { endpoints, places }: Plan,
-  side: ActiveSide,
-  aliases: readonly string[],
-): string[] {
-  const recorded = endpoints?.[side] ?? [];
-  const port = places?.[`${side}.clientPort`];
+function listEndpointsOfSide(plan: Plan, side: ActiveSide, aliases: readonly string[]): string[] {
+  const recorded = plan.endpoints?.[side] ?? [];
+  // The JSON text of a number is just its digits, such as `2181`, so it can be used as it is.
+  const { clientPortJson: port } = readRecordedPlaces(plan, side);
   if (port === undefined) return [...recorded];
   return [...recorded, ...aliases.map((address) => joinHostAndPort(address, port))];
 }
 
-/** Whether a host in a plan is a member of the ensemble, because it has the name or the address of one. */
-export function isMember(ensemble: EnsembleIdentity, plan: Plan, hostNameInPlan: string): boolean {
-  return hostNameInPlan in ensemble.hosts || hasMemberAddress(ensemble, plan, hostNameInPlan);
+/** The lenient test of whether a host in a plan is a member of the ensemble. Its name or its address may have changed since. */
+export function isMemberByNameOrAddress(
+  ensemble: EnsembleIdentity,
+  plan: Plan,
+  hostNameInPlan: string,
+): boolean {
+  return hostNameInPlan in ensemble.hosts || isMemberByAddress(ensemble, plan, hostNameInPlan);
 }
 
-/**
- * Like {@link isMember}, but ignores the name. Use it if a false match is harmful, as another stack may use the same
- * names.
- */
-export function hasMemberAddress(
+/** The strict test, for when a false match is harmful: another stack may use our host names for other machines. */
+export function isMemberByAddress(
   { hosts }: EnsembleIdentity,
   { members }: Plan,
   hostNameInPlan: string,

@@ -1,12 +1,16 @@
 /**
  * Tells a `ZooKeeperEnsemble` whether it has to leave its servers to an unfinished move. A move stops servers, replaces
  * their data and starts them again. If the move is interrupted, the ensemble's resource finds stopped servers, and must
- * not "repair" them. The answers come from the journal of a migration that was found on the ensemble's hosts. Pure.
+ * not "repair" them. It asks two questions:
  *
- * That migration may belong to another stack, which has its own names for the hosts. So there are two ways to tell
- * whether a step of its plan concerns one of our members. `isMember` accepts the same name or the same address.
- * `hasMemberAddress` accepts only the same address, for a question in which a namesake on another machine would do
- * harm.
+ * | function            | is asked before the resource | the ensemble is         | yes means                             |
+ * | ------------------- | ---------------------------- | ----------------------- | ------------------------------------- |
+ * | `isStoppedByMove`   | starts stopped servers       | either side of the move | the servers must stay stopped         |
+ * | `awaitsStartByMove` | chooses how to apply a change | the move's destination | the move will start the servers later |
+ *
+ * The answers come from the steps in the journal of a migration that was found on the ensemble's hosts. That migration
+ * may belong to another stack, which has its own names for the hosts, so each test says how it recognizes our members.
+ * A step that has been undone no longer counts among the `begunSteps`. Pure.
  */
 import type { Run } from "../../engine/journal";
 import { listSteps, type Step } from "../../engine/step";
@@ -18,64 +22,62 @@ import { stop } from "../../zookeeper/steps/service/stop";
 import { backUpData } from "../../zookeeper/steps/undo/back-up-data";
 import type { History } from "../state/history";
 import type { FoundMigration } from "./found-migrations";
-import { hasMemberAddress, isMember } from "./recorded-ensembles";
+import { isMemberByAddress, isMemberByNameOrAddress } from "./recorded-ensembles";
 
-/**
- * Whether an unfinished move or standby keeps servers of the ensemble from serving. The ensemble then starts none of
- * them.
- */
+/** Whether an unfinished move or standby keeps servers of the ensemble from serving. */
 export function isStoppedByMove(ensemble: EnsembleArgs, migration: FoundMigration): boolean {
   const { history } = migration;
-  const moveOrStandby = history.unfinishedMove?.run;
-  if (!moveOrStandby) return false;
+  const move = history.unfinishedMove?.run;
+  if (!move) return false;
 
-  // A member whose files the move has replaced has a copy of the other ensemble's data, until an undo restores its own
-  // files. The ensemble's resource would take that copy for its real data, and conclude that the other members have
-  // lost theirs.
-  if (hasBegunReplacingFiles(ensemble, moveOrStandby, migration)) return true;
+  // Until an undo restores a member's own files, the member may have a copy of the other ensemble's data. The resource
+  // would take that copy for its real data, and conclude that the other members have lost theirs.
+  if (hasBegunReplacingFiles(ensemble, move, migration)) return true;
 
-  const hasBegunOnMember = (stepKind: string) =>
-    moveOrStandby.begunSteps.some(
-      ({ kind, host }) => kind === stepKind && isMember(ensemble, moveOrStandby.plan, host),
-    );
-  // A server that the undo could not reach still has the copy, behind a closed client port. If the other members were
-  // started, it would pass the copy on to them, and they would serve it to clients.
-  if (isUndoneExceptOnSomeHosts(history)) return hasBegunOnMember(closePort.kind);
+  // A match by name alone is accepted from here on, because a false match only leaves stopped servers stopped.
+  const isOurHost = (host: string) => isMemberByNameOrAddress(ensemble, move.plan, host);
+  if (isUndoneExceptOnSomeHosts(history)) {
+    // The undo has reversed the stops. But a member that it could not reach still has the copy, behind the client port
+    // that the move has closed. (The test above misses that member while it is down, as its journal cannot be read.) If
+    // the other members were started, it would pass the copy on to them, and they would serve it to clients.
+    return hasStep(move.begunSteps, closePort.kind, isOurHost);
+  }
   // The move is under way, and may have stopped a server, or armed the fence that freezes it.
-  return hasBegunOnMember(stop.kind) || hasBegunOnMember(arm.kind);
+  return hasStep(move.begunSteps, stop.kind, isOurHost) || hasStep(move.begunSteps, arm.kind, isOurHost);
 }
 
-/**
- * A move backs up a server's files before it replaces them. The server is recognized by its name here, and a namesake
- * on another machine is ruled out because our host of that name would not have the migration's journal.
- */
+/** A move backs up a server's files just before it replaces them, so the backup marks the beginning. */
 function hasBegunReplacingFiles(
   ensemble: EnsembleArgs,
   move: Run,
   { hosts: hostsWithJournal }: FoundMigration,
 ): boolean {
-  const backups = move.begunSteps.filter(({ kind }) => kind === backUpData.kind);
-  return backups.some(({ host }) => host in ensemble.hosts && hostsWithJournal.includes(host));
+  // If the plan meant another machine of the same name, our host would not have the migration's journal.
+  const isOurHost = (host: string) => host in ensemble.hosts && hostsWithJournal.includes(host);
+  return hasStep(move.begunSteps, backUpData.kind, isOurHost);
 }
 
-/**
- * Whether the ensemble is the destination of an unfinished move that replaces its data, and has not got its servers
- * running. The ensemble's resource then does not start them to apply a change.
- */
+/** Whether the ensemble is the destination of an unfinished move that replaces its data, and has yet to start its servers. */
 export function awaitsStartByMove(ensemble: EnsembleArgs, { history }: FoundMigration): boolean {
-  // `pendingMove` is the unfinished move, unless that is a standby which waits to be continued.
+  // Unlike `unfinishedMove`, `pendingMove` leaves out a standby that waits to be continued.
   const move = history.pendingMove;
   if (!move) return false;
-  const hasStepOnMember = (steps: readonly Step[], stepKind: string) =>
-    steps.some(({ kind, host }) => kind === stepKind && hasMemberAddress(ensemble, move.plan, host));
+  // Only the address counts here. If the destination merely had our host names, we would wait for a start that never comes.
+  const isOurHost = (host: string) => isMemberByAddress(ensemble, move.plan, host);
 
-  const replacesData = hasStepOnMember(listSteps(move.plan), backUpData.kind);
-  if (!replacesData) return false;
-  // An undo stops the servers that the move had started, and takes the data away again, so they wait for the next
-  // attempt.
+  const replacesOurData = hasStep(listSteps(move.plan), backUpData.kind, isOurHost);
+  if (!replacesOurData) return false;
+  // An undo stops the servers that the move had started, and takes the data away again, so they wait for the next attempt.
   if (isUndoneExceptOnSomeHosts(history)) return true;
-  const hasStartedMember = hasStepOnMember(move.begunSteps, start.kind);
-  return !hasStartedMember;
+  return !hasStep(move.begunSteps, start.kind, isOurHost);
+}
+
+function hasStep(
+  steps: readonly Step[],
+  kind: string,
+  isOurHost: (hostNameInPlan: string) => boolean,
+): boolean {
+  return steps.some((step) => step.kind === kind && isOurHost(step.host));
 }
 
 /** Whether the undo of a move has ended, except on hosts of its destination that were unreachable. */

@@ -24,18 +24,27 @@ export function planPartialMigration(move: DataMove, facts: MigrationFacts, clai
 
 /**
  * Plans a move of subtrees, or of no data, in either direction.
- * @param silent servers that are not serving although a quorum is. The move skips them.
+ * @param notServing servers that are not serving although a quorum is. The move skips them.
  */
 export function planPartialMove(
   { route, from, to, excluded, rebuilt, consumerFence }: DataMove,
-  silent?: ReadonlySet<string>,
+  notServing?: ReadonlySet<string>,
 ): Plan {
   const target = route.to === "target" ? to : from;
   // An existing target belongs to somebody else, and only lends the subtrees that are copied or rebuilt there.
   const borrowed = target.managed ? [] : (route.roots ?? rebuilt);
   const operation = createMoveOperation(route.to);
   const roots = route.roots ?? [];
-  const plan = planTreeMove({ operation, from, to, silent, roots, excluded, borrowed, fence: consumerFence });
+  const plan = planTreeMove({
+    operation,
+    from,
+    to,
+    notServing,
+    roots,
+    excluded,
+    borrowed,
+    fence: consumerFence,
+  });
   return { ...plan, route };
 }
 

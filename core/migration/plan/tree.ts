@@ -6,7 +6,11 @@
  * the difference, and verifies that both sides are equal. The bulk copy only shortens the pause; correctness depends on
  * the final copy alone.
  *
- * The rollback is the same plan with the sides swapped. Pure.
+ * The rollback is the same plan with the sides swapped.
+ *
+ * On a target that somebody else has installed, other applications may later write below the same roots, and their znodes
+ * must never be deleted as ours. So whenever we or our consumers have finished writing there, the plan records the
+ * target's zxid as the *write bound*. A znode that was last written up to that zxid is ours. Pure.
  */
 import type { Move } from "../../engine/operation";
 import type { Plan, Stage, Step } from "../../engine/step";
@@ -15,7 +19,7 @@ import { recordWriteBoundStep } from "../../zookeeper/steps/custody/own-znodes";
 import { awaitQuorumStep } from "../../zookeeper/steps/service/await-quorum";
 import { backUpDataStep } from "../../zookeeper/steps/tree/back-up-data";
 import { copyBulkStep } from "../../zookeeper/steps/tree/copy-bulk";
-import { verifyCopyStep } from "../../zookeeper/steps/tree/verify-copy";
+import { copyRestAndVerifyStep } from "../../zookeeper/steps/tree/verify-copy";
 import { getMemberAddresses } from "../inputs/sides";
 import { getSourceTraits } from "../inputs/traits";
 
@@ -24,16 +28,12 @@ export interface TreeMoveArgs {
   readonly from: Ensemble;
   readonly to: Ensemble;
   /** The names of servers that are not serving although a quorum is. The move skips them. @default none */
-  readonly silent?: ReadonlySet<string>;
+  readonly notServing?: ReadonlySet<string>;
   /** Paths on the servers, without any chroot. Empty if a consumer rebuilds what it needs. */
   readonly roots: readonly string[];
   /** Subtrees that are ignored on both sides, such as the znodes where clients queue for a lock. */
   readonly excluded: readonly string[];
-  /**
-   * The roots that the migration uses on a target that somebody else has installed. The plan records the zxid of its
-   * last write below them, so that later writes of others can be told from its own.
-   * @default none
-   */
+  /** The roots that the migration uses on a target that somebody else has installed. @default none */
   readonly borrowed?: readonly string[];
   /** The consumers' stages: checks that run before anything is copied, and steps that stop the consumers. */
   readonly fence: { readonly check: readonly Stage[]; readonly stop: readonly Stage[] };
@@ -68,33 +68,45 @@ function planCopy(move: TreeMoveArgs, from: Ensemble, to: Ensemble): Stage[] {
     // Back up the destination's subtrees, and copy the bulk while the consumers still write.
     { phase: "prepare", steps: [backUpDataStep(subtrees)] },
     { phase: "prepare", steps: [copyBulkStep(subtrees)] },
-    { phase: "prepare", steps: planRecordingOwnWrites(move, to, "record zxid after bulk") },
+    ...planBoundAfterCopy(move, to, { phase: "prepare", stepId: "record zxid after bulk" }),
 
     // Stop the consumers, copy the difference, and verify that both sides are equal.
     ...move.fence.stop,
-    { phase: "copy", steps: planRecordingOwnWrites(move, from, "record zxid before copy") },
-    { phase: "copy", steps: [verifyCopyStep(subtrees)] },
-    { phase: "copy", steps: planRecordingOwnWrites(move, to, "record zxid after copy") },
+    ...planBoundAfterConsumersStop(move, from),
+    { phase: "copy", steps: [copyRestAndVerifyStep(subtrees)] },
+    ...planBoundAfterCopy(move, to, { phase: "copy", stepId: "record zxid after copy" }),
   ];
 }
 
 /** For a consumer that rebuilds its own data. */
 function planStopWithoutCopy(move: TreeMoveArgs, from: Ensemble): Stage[] {
-  return [
-    ...move.fence.stop,
-    { phase: "copy", steps: planRecordingOwnWrites(move, from, "record zxid before copy") },
-  ];
+  return [...move.fence.stop, ...planBoundAfterConsumersStop(move, from)];
 }
 
-function selectServing({ silent }: TreeMoveArgs, ensemble: Ensemble): Ensemble {
-  return ensemble.selectServers(listServerNames(ensemble).filter((name) => !silent?.has(name)));
+/** In a migration, it is the copy that writes to the target. */
+function planBoundAfterCopy(
+  move: TreeMoveArgs,
+  to: Ensemble,
+  { phase, stepId }: { readonly phase: Stage["phase"]; readonly stepId: string },
+): Stage[] {
+  const isMigration = to.side === "target";
+  return isMigration ? [{ phase, steps: planWriteBound(move, to, stepId) }] : [];
 }
 
-/** On an existing target, records the zxid at which this migration's writes end, to tell them from later writes of others. */
-function planRecordingOwnWrites({ borrowed = [] }: TreeMoveArgs, ensemble: Ensemble, stepId: string): Step[] {
-  const isExistingTarget = ensemble.side === "target" && borrowed.length > 0;
-  if (!isExistingTarget || ensemble.servers.length === 0) return [];
-  return [recordWriteBoundStep(ensemble, borrowed, stepId)];
+/** In a rollback, it is our consumers that have been writing to the target, until they are stopped. */
+function planBoundAfterConsumersStop(move: TreeMoveArgs, from: Ensemble): Stage[] {
+  const isRollback = from.side === "target";
+  return isRollback ? [{ phase: "copy", steps: planWriteBound(move, from, "record zxid before copy") }] : [];
+}
+
+function planWriteBound({ borrowed = [] }: TreeMoveArgs, target: Ensemble, stepId: string): Step[] {
+  const hasBorrowedRoots = borrowed.length > 0;
+  if (!hasBorrowedRoots || target.servers.length === 0) return [];
+  return [recordWriteBoundStep(target, borrowed, stepId)];
+}
+
+function selectServing({ notServing }: TreeMoveArgs, ensemble: Ensemble): Ensemble {
+  return ensemble.selectServers(listServerNames(ensemble).filter((name) => !notServing?.has(name)));
 }
 
 /** Such as `copy /kafka from zk1, zk2 to zk4, zk5, without zk3, not serving`. */
@@ -102,18 +114,18 @@ function formatCopyTitle(move: TreeMoveArgs): string {
   const { roots, from, to } = move;
   const origin = formatServers(selectServing(move, from));
   const destination = formatServers(selectServing(move, to));
-  const skipped = formatSkippedServers(move, [...from.servers, ...to.servers]);
-  return `copy ${roots.join(", ")} from ${origin} to ${destination}${skipped}`;
+  const suffix = formatNotServing(move, [...from.servers, ...to.servers]);
+  return `copy ${roots.join(", ")} from ${origin} to ${destination}${suffix}`;
 }
 
 function formatTitleWithoutCopy(move: TreeMoveArgs): string {
   const { from, to } = move;
   const destination = formatServers(selectServing(move, to));
-  return `move no data from ${formatServers(from)} to ${destination}${formatSkippedServers(move, to.servers)}`;
+  return `move no data from ${formatServers(from)} to ${destination}${formatNotServing(move, to.servers)}`;
 }
 
 /** The end of a title, which is empty if all of these servers serve. */
-function formatSkippedServers({ silent }: TreeMoveArgs, servers: Ensemble["servers"]): string {
-  const skipped = servers.filter(({ name }) => silent?.has(name));
-  return skipped.length === 0 ? "" : `, without ${formatServers({ servers: skipped })}, not serving`;
+function formatNotServing({ notServing }: TreeMoveArgs, servers: Ensemble["servers"]): string {
+  const omitted = servers.filter(({ name }) => notServing?.has(name));
+  return omitted.length === 0 ? "" : `, without ${formatServers({ servers: omitted })}, not serving`;
 }

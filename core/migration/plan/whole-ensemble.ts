@@ -1,6 +1,11 @@
 /**
- * The entry to the plans that copy the whole ensemble. Converts the arguments and observed facts into the form that the steps
- * take, and calls `live.ts` or `snapshot.ts`. The *donor* is the server whose files are copied, normally the leader.
+ * The entry to the plans that copy the whole ensemble. The planners `live.ts` and `snapshot.ts` need two things:
+ * - `MoveArgs`, which says what the user wants. `toMoveArgs` selects it from a `DataMove`, the fuller description that
+ *   the planners of all strategies are given.
+ * - `MoveFacts`, which says what was found on the hosts: the donor, the reachable servers, and so on.
+ *
+ * This file builds both for a real migration and for an offline plan, and passes them to `planMove`. A real rollback must
+ * cope with hosts that are down, so `prepare/observe-rollback.ts` builds its facts and calls `planMove` itself.
  */
 import type { ConsumerArgs } from "../../consumers/driver";
 import type { Plan } from "../../engine/step";
@@ -11,6 +16,7 @@ import {
   type EarlierMoveFacts,
   type MoveArgs,
   type MoveFacts,
+  type ReachableHosts,
 } from "../../zookeeper/steps/definition/move";
 import type { MigrationFacts } from "../preflight/facts";
 import type { ClosableSides } from "../preflight/network/closable";
@@ -19,77 +25,71 @@ import { planLiveMove } from "./live";
 import { computeSnapshotLeaseSeconds } from "./pause-limit";
 import { planSnapshotMove } from "./snapshot";
 
-/** Plans a move in either direction. The route decides, because a live rollback may have fallen back to a snapshot. */
-export function planMove(move: MoveArgs, facts: MoveFacts): Plan {
-  return isLiveMove(move) ? planLiveMove(move, facts) : planSnapshotMove(move, facts);
-}
-
 /**
  * Plans the migration from facts that have passed the checks.
  * @param closable whether a firewall rule can keep clients out of each side
  */
 export function planWholeEnsembleMigration(
-  move: DataMove,
+  dataMove: DataMove,
   { sourceFacts, clients, earlierMoves }: MigrationFacts & { readonly earlierMoves?: EarlierMoveFacts },
   closable: ClosableSides | undefined,
 ): Plan {
-  const { chosen } = chooseMigrationDonor(sourceFacts);
-  if (!chosen) throw new Error("a source without a leader should have been refused");
-  return planHealthyMove(
-    { ...move, clients },
-    {
-      ...chosen,
-      ...earlierMoves,
-      leaseSeconds: computeSnapshotLeaseSeconds(move.args, sourceFacts),
-      isDestinationClosable: closable?.target,
-      isOriginClosable: closable?.source,
-    },
-  );
+  const donorFacts: Donor | undefined = chooseMigrationDonor(sourceFacts).chosen;
+  if (!donorFacts) throw new Error("a source without a leader should have been refused");
+  const facts: MoveFacts = {
+    // Which server's files are copied, and whether that server is the leader.
+    ...donorFacts,
+    // What the journal says about earlier moves, such as whether the target still has their copy of the data.
+    ...earlierMoves,
+    leaseSeconds: computeSnapshotLeaseSeconds(dataMove.args, sourceFacts),
+    isDestinationClosable: closable?.target,
+    isOriginClosable: closable?.source,
+    ...assumeAllHostsReachable(dataMove),
+  };
+  return planMove(toMoveArgs({ ...dataMove, clients }), facts);
 }
 
 /** Plans a move without contacting a host, as if the first server were the leader. See `offline.ts`. */
-export function planWholeEnsembleOffline(move: DataMove): Plan {
-  return planHealthyMove(move, {
-    donor: getFirstServerName(move.from),
+export function planWholeEnsembleOffline(dataMove: DataMove): Plan {
+  const facts: MoveFacts = {
+    donor: getFirstServerName(dataMove.from),
     donorDescription: "or whichever leads then",
     donorLeads: true,
-    leaseSeconds: computeSnapshotLeaseSeconds(move.args),
-  });
+    leaseSeconds: computeSnapshotLeaseSeconds(dataMove.args),
+    ...assumeAllHostsReachable(dataMove),
+  };
+  return planMove(toMoveArgs(dataMove), facts);
 }
 
-/** Selects what the steps of a move need from its arguments and consumers. */
-export function toMoveArgs(move: DataMove): MoveArgs {
-  const { route, from, to, args, consumerFence, clients } = move;
-  // The clients that the destination's hosts have been forwarding keep their sessions too.
+/** Plans a move in either direction. The route decides, because a live rollback may have fallen back to a snapshot. */
+export function planMove(moveArgs: MoveArgs, facts: MoveFacts): Plan {
+  return isLiveMove(moveArgs) ? planLiveMove(moveArgs, facts) : planSnapshotMove(moveArgs, facts);
+}
+
+export function toMoveArgs(dataMove: DataMove): MoveArgs {
+  const { route, from, to, args, consumerFence, clients } = dataMove;
+  // Either this move forwards the clients of `from`, or the hosts of `to` may be forwarding theirs since an earlier move.
   const hasForwardedClients = route.forwards || to.mayForward;
-  const hasOtherClients = args.acceptForeignClients || hasForwardedClients;
+  // Forwarded clients, and undeclared clients that the user has accepted, carry on with the sessions that they have.
+  const keepsOtherSessions = args.acceptForeignClients || hasForwardedClients;
   return {
     route,
     from,
     to,
     consumerFence: [...consumerFence.check, ...consumerFence.stop],
-    forwardedConsumers: move.forwardedConsumers,
-    resumeChecks: move.resumeChecks,
-    hasForwardedClients: hasForwardedClients || undefined,
+    forwardedConsumers: dataMove.forwardedConsumers,
+    resumeChecks: dataMove.resumeChecks,
+    // This flag is stored in a step's params, where it is either `true` or absent.
+    hasForwardedClients: hasForwardedClients ? true : undefined,
     makeZnodesPersistent: args.makeZnodesPersistent,
-    keepsOtherSessions: hasOtherClients,
+    keepsOtherSessions,
     consumerAddresses: clients?.consumerAndWriterAddresses,
     writerAddresses: args.consumers.flatMap(({ writers }: ConsumerArgs) => writers?.addresses ?? []),
   };
 }
 
-/** Plans a move between two ensembles whose hosts can all be reached. */
-function planHealthyMove(
-  move: DataMove,
-  facts: Donor &
-    Pick<MoveFacts, "leaseSeconds" | "isDestinationClosable" | "isOriginClosable"> &
-    EarlierMoveFacts,
-): Plan {
-  return planMove(toMoveArgs(move), {
-    ...facts,
-    reachableFrom: listServerNames(move.from),
-    reachableTo: listServerNames(move.to),
-  });
+function assumeAllHostsReachable({ from, to }: DataMove): ReachableHosts {
+  return { reachableFrom: listServerNames(from), reachableTo: listServerNames(to) };
 }
 
 function getFirstServerName({ servers: [first] }: Ensemble): string {

@@ -37,7 +37,7 @@ import { checkRollbackPython } from "./hosts/check-python";
 import { checkServerIdsExist } from "./hosts/data-directories";
 import { checkAllMembersStoppable, checkTargetMembers } from "./members/stoppable";
 import { checkStrayServers } from "./members/stray-servers";
-import { checkConsentToEmptySource, checkDataLoss, checkTargetCanBeFenced } from "./rollback-losses";
+import { checkSourceMajorityLoss, checkTargetCanBeFenced, checkTargetDataLoss } from "./rollback-losses";
 import { runChecks, type Check } from "./run-checks";
 import { toDisableRemedy } from "./split-brain/disable-remedy";
 import { checkOverwrittenWrites } from "./split-brain/overwritten-writes";
@@ -76,9 +76,7 @@ const EVERY_ROLLBACK: readonly Check<ChosenRollback>[] = [
   ({ args, route, clients }) =>
     clients && !route.forwards ? checkForeignClients(args, clients, "target") : [],
   ({ args, route, consumers }) =>
-    consumers.flatMap((state) =>
-      checkConsumer(buildConsumerMove(args, state, route), { healthMatters: false }),
-    ),
+    consumers.flatMap((state) => checkConsumer(buildConsumerMove(args, state, route), { purpose: "rescue" })),
   ({ args, consumers }) => checkCommandHostsUp(args, consumers),
   ({ args, route, consumers, clients }) =>
     consumers.flatMap((state) =>
@@ -91,8 +89,8 @@ const EVERY_ROLLBACK: readonly Check<ChosenRollback>[] = [
 /** A rollback must work on damaged ensembles, so nothing here requires them to be healthy. */
 const WHOLE_ENSEMBLE_ROLLBACK: readonly Check<ObservedRollback>[] = [
   checkTargetCanBeFenced,
-  checkDataLoss,
-  checkConsentToEmptySource,
+  checkTargetDataLoss,
+  checkSourceMajorityLoss,
   (rollback) => checkRollbackPython(rollback, rollback.reachable, rollback.ensembles.target),
   ({ source, reachable }) => checkQuorumReachable(source, reachable),
   ({ history, source, reachable }) => checkStrayServers(history, source, reachable),

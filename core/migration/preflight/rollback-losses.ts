@@ -2,11 +2,15 @@
  * Refuses a rollback that would lose data, unless the operator has accepted that very loss. `rollback-checks.ts` runs
  * these checks.
  *
- * A rollback normally copies the files of one target server, the *donor*. If no server has a complete set, the source can only
- * restart on its *own files*. That can mean two losses, each of which needs its own consent:
- * 1. The target's data is given up: every write after the *last kept write*, which is the newest one in the source's
- *    files.
- * 2. If most of the source's servers have lost their files too, even writes from before the migration may be gone.
+ * A rollback normally copies the files of one target server, the *donor*. If no server has a complete set, the source can
+ * only restart on its *own files*. That can mean two losses, each with its own consent and its own section below:
+ * - The target's data: every write after the *last kept write*, which is the newest write in the source's files.
+ * - The source's majority: if most of its servers have lost their files too, even writes from before the migration may
+ *   be gone.
+ *
+ * A rollback must also stop the target. If SSH does not reach a quorum of the target's hosts, there are two cases:
+ * - The hosts seem to be down. The consent to lose the target's data then includes the promise that they stay off.
+ * - The hosts seem to be up, so their servers may accept writes. That is refused, and no consent helps.
  *
  * The operator consents with a token, which is a hash of every field of a `Loss` except its `outcome`
  * (`engine/consent.ts`). So these fields serve to tell one loss from another, and a token stops applying when one of
@@ -24,73 +28,26 @@ import { hasTransactionsOrPartialCopy } from "../../zookeeper/server/member-data
 import { addLossOffer, checkNoEmptyMajority } from "../../zookeeper/server/start-checks";
 import { checkNoUnfencedQuorum } from "../../zookeeper/steps/fence/unfenced-quorum";
 import { stageOlderData } from "../../zookeeper/steps/older-data/stage";
-import { tail } from "../../zookeeper/steps/tail/tail";
 import { listSeenNames, type ObservedRollback } from "./facts";
 import { findWriteBaseline } from "./split-brain/writes-in-original-files";
 
 /** The part of a rollback's facts that decides what it loses. */
 type LossFacts = Omit<ObservedRollback, "reachable" | "usesStandby">;
 
-/** Returns the donor's problems. If there is no donor, asks for consent to the first loss. */
-export async function checkDataLoss(facts: LossFacts): Promise<readonly Problem[]> {
+// The loss of the target's data.
+
+/** Without a donor, asks for consent to lose the target's data. With a donor, passes on the problems of choosing it. */
+export async function checkTargetDataLoss(facts: LossFacts): Promise<readonly Problem[]> {
   const { runtime, donor, source } = facts;
-  if (!restartsOnOwnFiles(facts)) return donor.problems;
+  if (hasDonor(facts)) return donor.problems;
   const { servers } = source.withHosts(runtime).selectServers(listSourceServersWithData(facts));
   const lastKeptWrite = await findLastKeptWrite(servers);
   return checkConsentToLoseTarget(facts, lastKeptWrite);
 }
 
-/** Asks for consent to the second loss, if the source must restart on its own files and a majority lacks them. */
-export function checkConsentToEmptySource(facts: LossFacts): Problem[] {
-  if (!restartsOnOwnFiles(facts)) return [];
-  const { runtime, source, members: sourceMembers, history } = facts;
-  // The source's files should reach up to the last transaction that the migration has copied from them.
-  const lastCopiedZxid = toZxid(findWriteBaseline(history, "source")?.zxid);
-  const emptyMajorityProblems = checkNoEmptyMajority(source, sourceMembers, lastCopiedZxid);
-  if (emptyMajorityProblems.length === 0) return [];
-
-  const loss = describeSourceLoss(facts, lastCopiedZxid);
-  if (runtime.consent.accepts(loss)) return [];
-  return emptyMajorityProblems.map((problem) => addLossOffer(problem, runtime.consent.offer(loss)));
-}
-
-/** Refuses to open the source beside a target that still runs on hosts which SSH does not reach. */
-export function checkTargetCanBeFenced({ runtime, source, ensembles }: LossFacts): Promise<Problem[]> {
-  const reachable = listSeenNames(ensembles.target);
-  return checkNoUnfencedQuorum(
-    { from: runtime.ensemble("target"), to: source.withHosts(runtime) },
-    reachable,
-  );
-}
-
-/**
- * Whether an interrupted restart of the source on its own files may be finished: the operator has accepted every loss, and
- * the target can be fenced.
- */
-export async function mayRestartOnOwnFiles(facts: LossFacts, interrupted: Run): Promise<boolean> {
-  // Take the last kept write from the plan instead of the hosts, because the run may have replaced their logs already.
-  // That is safe, since the run itself refuses data that is older than it was planned for.
-  const lastKeptWrite = stageOlderData.findParams(interrupted.plan)?.lastWrite;
-  const unacceptedLosses = [
-    ...checkConsentToLoseTarget(facts, lastKeptWrite),
-    ...checkConsentToEmptySource(facts),
-  ];
-  if (unacceptedLosses.length > 0) return false;
-  return (await checkTargetCanBeFenced(facts)).length === 0;
-}
-
-/** Whether no server of the target has the files to be a donor. */
-function restartsOnOwnFiles({ donor }: LossFacts): boolean {
-  return !donor.chosen;
-}
-
-function listSourceServersWithData({ members: sourceMembers }: LossFacts): string[] {
-  return listServerNames({ servers: sourceMembers.filter(hasTransactionsOrPartialCopy) });
-}
-
 function checkConsentToLoseTarget(facts: LossFacts, lastKeptWrite: LoggedWrite | undefined): Problem[] {
   const { runtime, donor } = facts;
-  const loss = describeTargetLoss(facts, lastKeptWrite);
+  const loss = buildTargetDataLoss(facts, lastKeptWrite);
   if (runtime.consent.accepts(loss)) return [];
   return [
     ...donor.problems,
@@ -104,9 +61,9 @@ function checkConsentToLoseTarget(facts: LossFacts, lastKeptWrite: LoggedWrite |
   ];
 }
 
-function describeTargetLoss(facts: LossFacts, lastKeptWrite: LoggedWrite | undefined): Loss {
+function buildTargetDataLoss(facts: LossFacts, lastKeptWrite: LoggedWrite | undefined): Loss {
   const { runtime, history, ensembles } = facts;
-  const cutoverZxid = toZxid(tail.findResult(history.findLastMoveTo("target"))?.lastZxid);
+  const cutoverZxid = findCutoverZxid(history);
   const target = runtime.ensemble("target");
   const lostWrites: Loss = {
     kind: "whole-target",
@@ -119,7 +76,7 @@ function describeTargetLoss(facts: LossFacts, lastKeptWrite: LoggedWrite | undef
     evidence: lastKeptWrite?.zxid,
     outcome: describeOwnFiles(facts, lastKeptWrite),
   };
-  // If a quorum of the target cannot be stopped either, the consent has to cover that too.
+  // If a quorum of the target is unreachable, add the promise that those hosts stay off.
   return addUnfencedQuorum(lostWrites, target, ensembles.target);
 }
 
@@ -135,7 +92,23 @@ function describeOwnFiles({ history }: LossFacts, lastKeptWrite: LoggedWrite | u
   return `with its own files. Every write since the cutover of ${migration} would be lost, unless a standby or an unfinished rollback has copied it`;
 }
 
-function describeSourceLoss(facts: LossFacts, lastCopiedZxid: bigint | undefined): Loss {
+// The loss of the source's majority.
+
+/** Asks for consent if the source must restart on its own files, and a majority of its servers lacks them. */
+export function checkSourceMajorityLoss(facts: LossFacts): Problem[] {
+  if (hasDonor(facts)) return [];
+  const { runtime, source, members: sourceMembers, history } = facts;
+  // The source's files should reach up to the cutover.
+  const cutoverZxid = findCutoverZxid(history);
+  const emptyMajorityProblems = checkNoEmptyMajority(source, sourceMembers, cutoverZxid);
+  if (emptyMajorityProblems.length === 0) return [];
+
+  const loss = buildSourceMajorityLoss(facts, cutoverZxid);
+  if (runtime.consent.accepts(loss)) return [];
+  return emptyMajorityProblems.map((problem) => addLossOffer(problem, runtime.consent.offer(loss)));
+}
+
+function buildSourceMajorityLoss(facts: LossFacts, cutoverZxid: bigint | undefined): Loss {
   const survivors = listSourceServersWithData(facts);
   const outcome =
     survivors.length > 0
@@ -146,12 +119,51 @@ function describeSourceLoss(facts: LossFacts, lastCopiedZxid: bigint | undefined
     continues: "source",
     run: facts.history.lastMoveId,
     hosts: listServerNames(facts.source).filter((name) => !survivors.includes(name)),
-    zxid: lastCopiedZxid,
+    zxid: cutoverZxid,
     outcome,
   };
 }
 
-/** The journal stores zxids as strings. */
-function toZxid(stored: string | undefined): bigint | undefined {
+// The target that cannot be stopped.
+
+/** Refuses to open the source beside a target that still runs on hosts which SSH does not reach. */
+export function checkTargetCanBeFenced({ runtime, source, ensembles }: LossFacts): Promise<Problem[]> {
+  const reachable = listSeenNames(ensembles.target);
+  return checkNoUnfencedQuorum(
+    { from: runtime.ensemble("target"), to: source.withHosts(runtime) },
+    reachable,
+  );
+}
+
+// All three checks together, and what they share.
+
+/**
+ * Whether an interrupted restart of the source on its own files may be finished: the operator has accepted every loss, and
+ * the target can be fenced.
+ */
+export async function mayFinishInterruptedRestart(facts: LossFacts, interrupted: Run): Promise<boolean> {
+  // The plan's step `stageOlderData` records the last kept write. The hosts cannot tell it any more, because the run may
+  // have replaced their logs already.
+  // That is safe, since the run itself refuses data that is older than it was planned for.
+  const lastKeptWrite = stageOlderData.findParams(interrupted.plan)?.lastWrite;
+  const unacceptedLosses = [
+    ...checkConsentToLoseTarget(facts, lastKeptWrite),
+    ...checkSourceMajorityLoss(facts),
+  ];
+  if (unacceptedLosses.length > 0) return false;
+  return (await checkTargetCanBeFenced(facts)).length === 0;
+}
+
+function hasDonor({ donor }: LossFacts): boolean {
+  return Boolean(donor.chosen);
+}
+
+function listSourceServersWithData({ members: sourceMembers }: LossFacts): string[] {
+  return listServerNames({ servers: sourceMembers.filter(hasTransactionsOrPartialCopy) });
+}
+
+/** Returns the source's last zxid at the last migration's cutover, or undefined if the journal does not record it. */
+function findCutoverZxid(history: LossFacts["history"]): bigint | undefined {
+  const stored = findWriteBaseline(history, "source")?.zxid;
   return stored === undefined ? undefined : BigInt(stored);
 }

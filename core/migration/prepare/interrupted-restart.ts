@@ -24,7 +24,7 @@ import { stop } from "../../zookeeper/steps/service/stop";
 import { predictDestinationLoss } from "../../zookeeper/steps/undo/undo-guard";
 import { getRecordedEnsemble } from "../inputs/sides";
 import { findDataBaseline } from "../preflight/data/data-baseline";
-import { mayRestartOnOwnFiles } from "../preflight/rollback-losses";
+import { mayFinishInterruptedRestart } from "../preflight/rollback-losses";
 import type { MigrationContext } from "../state/context";
 import { listMemberData } from "./surviving-data";
 
@@ -103,7 +103,7 @@ function isLossStillAccepted(
     members: listMemberData(sourceFacts),
     donor: donorChoice,
   };
-  return mayRestartOnOwnFiles(rollbackFacts, run);
+  return mayFinishInterruptedRestart(rollbackFacts, run);
 }
 
 function createUnfinishedRollbackError(): MigrationError {

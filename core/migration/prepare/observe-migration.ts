@@ -91,7 +91,7 @@ async function observeConsumersOnceReconnected(
  * not solve. So this looks for problems that go away when the driver is told to ignore the consumer's health.
  */
 function hasHealthProblems(move: ConsumerMove): boolean {
-  const allProblems = checkConsumer(move, { healthMatters: true });
-  const problemsApartFromHealth = checkConsumer(move, { healthMatters: false });
+  const allProblems = checkConsumer(move, { purpose: "migration" });
+  const problemsApartFromHealth = checkConsumer(move, { purpose: "rescue" });
   return allProblems.length !== problemsApartFromHealth.length;
 }

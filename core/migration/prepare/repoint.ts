@@ -38,7 +38,7 @@ export async function planRepoint(
   const observed = { ...(await observeConsumerDeferringDownHosts(context, consumer, operation)), staleHosts };
   const route = chooseRepointRoute(migration, history, { to, reviewed });
   const problems = [
-    ...checkConsumer(buildConsumerMove(migration, observed, route), { healthMatters: false }),
+    ...checkConsumer(buildConsumerMove(migration, observed, route), { purpose: "rescue" }),
     ...checkAllHostsUpForOlderData(observed),
   ];
   if (!isRepointed(history.getConsumerState(consumer.name)))

@@ -107,7 +107,7 @@ async function planFollowing(
   const staleHosts = hosts.filter((host) => interruptedHosts.includes(host) || hasStaleFile(move, host));
 
   // Ill health is no reason to refuse, because a consumer that is not repointed would be left with servers that are gone.
-  const driverProblems = checkConsumer({ ...move, staleHosts }, { healthMatters: false });
+  const driverProblems = checkConsumer({ ...move, staleHosts }, { purpose: "rescue" });
   requireNoProblems([...driverProblems, ...(await checkUsesEnsemble(runtime, roster, move))]);
 
   const stages =

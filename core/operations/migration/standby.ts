@@ -18,7 +18,7 @@ import { MigrationError } from "../../engine/errors";
 import { getOppositeSide, type ActiveSide } from "../../engine/operation";
 import { LockHeld, LockLost } from "../../journal/lock-errors";
 import { outranks, type LockHolder } from "../../journal/lock-rank";
-import { dropCachedDiscovery } from "../../migration/discovery/saved-values";
+import { dropCachedDiscovery } from "../../migration/discovery/cache";
 import type { MigrationArgs } from "../../migration/inputs/args";
 import { getMigrationId } from "../../migration/inputs/migration-id";
 import { findLockHolder, groupJournalHosts, parseOwner } from "../../migration/session/lock-holder";

@@ -14,7 +14,7 @@ import { RunFailedError } from "../../engine/advice";
 import { ask, assumeIfUnknown, isConfirmed } from "../../engine/ask";
 import { MigrationError } from "../../engine/errors";
 import { listConsumerEndpoints } from "../../migration/declared-consumers";
-import { findForwardingOutage } from "../../migration/preflight/forwarding/drift";
+import { findForwardingOutage } from "../../migration/preflight/forwarding/outage";
 import type { RepointRequest } from "../../migration/prepare/repoint";
 import type { Session } from "../../migration/session/session";
 import type { History } from "../../migration/state/history";

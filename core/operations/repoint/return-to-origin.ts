@@ -9,7 +9,7 @@ import type { MigrationError } from "../../engine/errors";
 import { StepFailed, StepHadNoEffect } from "../../engine/execute";
 import { getOppositeSide } from "../../engine/operation";
 import { advise, SAME_COMMAND } from "../../engine/remedy";
-import { dropCachedDiscovery } from "../../migration/discovery/saved-values";
+import { dropCachedDiscovery } from "../../migration/discovery/cache";
 import { recordFailedWrites } from "../../migration/session/failed-writes";
 import type { Session } from "../../migration/session/session";
 import { isRebuildingOnTarget } from "../../migration/state/begun-writes";

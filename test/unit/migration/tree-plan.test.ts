@@ -16,8 +16,8 @@ const move = {
 } as const;
 
 test("servers that do not serve are left out of the steps, and are named in the title", () => {
-  const silent = new Set(["zk-old1", "zk-new1"]);
-  const plan = planTreeMove({ ...move, roots: ["/pegasus/lab"], silent });
+  const notServing = new Set(["zk-old1", "zk-new1"]);
+  const plan = planTreeMove({ ...move, roots: ["/pegasus/lab"], notServing });
   expect(plan.title).toBe(
     "copy /pegasus/lab from zk-old2, zk-old3 to zk-new2, zk-new3, without zk-old1, zk-new1, not serving",
   );
@@ -28,8 +28,8 @@ test("servers that do not serve are left out of the steps, and are named in the 
 });
 
 test("if nothing is copied, no server of the old ensemble has to be serving", () => {
-  const silent = new Set(["zk-old1", "zk-old2", "zk-old3"]);
-  expect(planTreeMove({ ...move, roots: [], silent }).title).toBe(
+  const notServing = new Set(["zk-old1", "zk-old2", "zk-old3"]);
+  expect(planTreeMove({ ...move, roots: [], notServing }).title).toBe(
     "move no data from zk-old1, zk-old2, zk-old3 to zk-new1, zk-new2, zk-new3",
   );
 });

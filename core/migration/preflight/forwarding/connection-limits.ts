@@ -3,12 +3,12 @@
  *
  * ZooKeeper applies that limit to each client address. But all clients that one host forwards arrive from that host's
  * address, and so have to share it. The proxy on the forwarding host divides it like this:
- * - All clients together get at most the destination's limit (`total`).
- * - One client address gets at most half of that, so that it cannot lock the others out.
- * - One client address also keeps the limit that it had on the forwarding host's own server (`perAddress`).
+ * - All clients together get at most the destination's limit.
+ * - One client address gets at most half of that, its *share*, so that it cannot lock the others out.
+ * - One client address also keeps the limit that it had on the forwarding host's own server.
  *
  * For example, if both ensembles have the default of 60, one old host forwards 60 connections in all, and 30 for one
- * address. A limit of 0 means none.
+ * address.
  *
  * So a limit can be too low in two ways. If the current connections do not fit, the move is refused. If they fit, but
  * one address could open fewer connections than before, the preview warns.
@@ -27,14 +27,39 @@ import type { Client } from "../../../zookeeper/observation/clients";
 import type { EnsemblePair } from "../../../zookeeper/server/ensemble";
 import { getConnectionLimits } from "../../../zookeeper/server/forwarding-pairs";
 
-/** One client address gets at most the destination's limit divided by this. */
-const SHARE_DIVISOR = 2;
+// The arithmetic.
+
+/** The value of `maxClientCnxns` that switches the limit off. */
+const UNLIMITED = 0;
+
+function getShareOfOneAddress(destinationLimit: number): number {
+  return Math.ceil(destinationLimit / 2);
+}
 
 /**
- * The advised limit, as a multiple of the current connections. If all came from one address, twice as many would barely
- * do.
+ * Returns the destination's limit at which one address's share is as large as the source's limit. The source's limit
+ * counts only up to ZooKeeper's default of 60, so that a generous limit such as 2000 need not be doubled. For an unlimited
+ * source the result is 0, which every limit reaches.
  */
-const HEADROOM_FACTOR = 3;
+function getLimitForCappedShare(sourceLimit: number): number {
+  return 2 * Math.min(sourceLimit, DEFAULT_MAX_CLIENT_CONNECTIONS);
+}
+
+/**
+ * Returns a destination's limit that suits the current connections. They may all come from one address, whose share is
+ * half of the limit. So twice their number is the bare minimum, and three times leaves room for more.
+ */
+function getLimitForCurrentClients(clients: readonly Client[]): number {
+  return 3 * clients.length;
+}
+
+/** Tests both the total and each address's share. The clients' old limit is not tested, because they are within it now. */
+function fitsThroughOneProxy(clients: readonly Client[], destinationLimit: number): boolean {
+  const addresses = clients.map(({ peer }) => peer.address);
+  return findReachedLimits(addresses, { perAddress: UNLIMITED, total: destinationLimit }).length === 0;
+}
+
+// The checks.
 
 /**
  * Checks the target's limit before a migration. Assumes the worst case, in which all clients reconnect through one old
@@ -75,17 +100,18 @@ export function checkSourceConnectionLimit(move: EnsemblePair, clients: readonly
 }
 
 /**
- * Warns before a migration if one forwarded client address would get fewer connections than the source allows it now.
+ * Warns before a migration if the share of one client address is smaller than both the source's limit and the default of 60.
+ * There is no warning if either ensemble is unlimited.
  */
 export function warnOfSharedConnectionLimit(move: EnsemblePair, target: TargetArgs): ComparedWarning[] {
+  // The proxy takes its limit for one address from the source, and its total from the target.
   const { perAddress: sourceLimit, total: targetLimit } = getConnectionLimits(move);
-  const limitForFullShare = getLimitForFullShare(sourceLimit);
-  const isUnlimited = targetLimit === 0;
-  if (isUnlimited || targetLimit >= limitForFullShare) return [];
+  const sufficientLimit = getLimitForCappedShare(sourceLimit);
+  if (targetLimit === UNLIMITED || targetLimit >= sufficientLimit) return [];
 
-  const shareOfOneAddress = Math.ceil(targetLimit / SHARE_DIVISOR);
+  const shareOfOneAddress = getShareOfOneAddress(targetLimit);
   // A value below the source's limit would only lead to another warning, about a lowered setting.
-  const advised = Math.max(sourceLimit, limitForFullShare);
+  const advised = Math.max(sourceLimit, sufficientLimit);
   return [
     `maxClientCnxns is ${sourceLimit} on the old servers, and ${targetLimit} on the new ones. The clients that an old host forwards share that limit, ` +
       `and one address gets at most ${shareOfOneAddress} of its connections. To make room, ${formatSettingAdvice(target, "maxClientCnxns", advised)}`,
@@ -94,27 +120,7 @@ export function warnOfSharedConnectionLimit(move: EnsemblePair, target: TargetAr
 
 /** Returns a `maxClientCnxns` for a new target that is too low in neither of the two ways. */
 export function recommendConnectionLimit(clients: readonly Client[], sourceLimit: number): number {
-  return Math.max(getLimitForCurrentClients(clients), getLimitForFullShare(sourceLimit));
-}
-
-/** The destination's limit at which the current connections fit through one proxy, with room for more. */
-function getLimitForCurrentClients(clients: readonly Client[]): number {
-  return HEADROOM_FACTOR * clients.length;
-}
-
-/**
- * The destination's limit at which one address can still open as many connections as the source allows. A source's
- * limit counts only up to ZooKeeper's default, so that a generous limit such as 2000 need not be doubled.
- */
-function getLimitForFullShare(sourceLimit: number): number {
-  const connectionsOfOneAddress = Math.min(sourceLimit, DEFAULT_MAX_CLIENT_CONNECTIONS);
-  return SHARE_DIVISOR * connectionsOfOneAddress;
-}
-
-function fitsThroughOneProxy(clients: readonly Client[], total: number): boolean {
-  const addresses = clients.map(({ peer }) => peer.address);
-  // A `perAddress` of 0 means no limit, so only the destination's limit is tested.
-  return findReachedLimits(addresses, { perAddress: 0, total }).length === 0;
+  return Math.max(getLimitForCurrentClients(clients), getLimitForCappedShare(sourceLimit));
 }
 
 /** Such as `the source's assumed maxClientCnxns of 60`. */

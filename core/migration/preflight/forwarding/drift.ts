@@ -1,16 +1,15 @@
 /**
- * Observes whether the forwarding that a live move has left behind is still in place, and still leads to a server. After such a
- * move, the hosts of the stopped ensemble proxy their client port to the other one. `repair.ts` decides whether missing
- * forwarding may be restored.
+ * Compares the forwarding that each host has with the forwarding that it should have. After a live move, the hosts of the
+ * stopped ensemble should proxy their client port to the other ensemble, and no other host should. A reboot or a reload of
+ * the firewall may have removed the forwarding since, and a replaced member may have made it outdated. `repair.ts`
+ * decides whether missing forwarding may be restored.
  */
 import { askEach, RETHROW_FAILED, selectConfirmed } from "../../../engine/ask";
 import type { Problem } from "../../../engine/errors";
 import { observeOnce, prefetch } from "../../../engine/observation";
-import { findReachable, reportFailureUnlessDown } from "../../../host/reachable";
-import { hasLeader } from "../../../zookeeper/protocol/srvr";
-import { probePort } from "../../../zookeeper/protocol/try-port";
-import { listServerNames, type EnsemblePair, type Server } from "../../../zookeeper/server/ensemble";
-import { buildForwardingSpec, getForwardingDestination } from "../../../zookeeper/server/forwarding-pairs";
+import { reportFailureUnlessDown } from "../../../host/reachable";
+import type { EnsemblePair, Server } from "../../../zookeeper/server/ensemble";
+import { buildForwardingSpec } from "../../../zookeeper/server/forwarding-pairs";
 import { isForwardingOutdated, readForwardingState } from "../../../zookeeper/server/forwarding-rules";
 import type { MigrationContext } from "../../state/context";
 import { findForwardingPair } from "../../state/forwarding";
@@ -26,68 +25,49 @@ export interface ForwardingDrift {
   readonly unobserved: readonly Problem[];
 }
 
-/** Compares the reachable hosts with a settled migration. Never contacts the hosts of a finalized one. */
+/** What was found for one server. "not needed" means that it rightly does not forward. */
+type Verdict = "intact" | "missing" | "unwanted" | "not needed";
+
+/** Leaves out the hosts that are down. Never contacts the hosts of a finalized migration. */
 export async function findForwardingDrift(context: MigrationContext): Promise<ForwardingDrift> {
   const { runtime, history } = context;
   const hasForwarded = !history.finalized && history.runs.some(({ plan }) => plan.route?.forwards);
   if (!hasForwarded) return { kept: [], missing: [], unwanted: [], unobserved: [] };
-  // The hosts of `move.from` should forward. Without such a move, no host should.
-  const move = findForwardingPair(context);
+
+  const wanted = findForwardingPair(context);
   const servers = [...runtime.ensemble("source").servers, ...runtime.ensemble("target").servers];
-  const classify = (server: Server) =>
-    move?.from.side === server.ensemble.side ? classifyForwarder(server, move) : classifyNonForwarder(server);
-  const answers = await observeOnce(() => askEach(servers, classify, RETHROW_FAILED));
+  const classifyAll = () => askEach(servers, (server) => classifyServer(server, wanted), RETHROW_FAILED);
+  // Within `observeOnce`, reads are cached, so that a read which is repeated costs no second round trip.
+  const answers = await observeOnce(classifyAll);
   const failures = await Promise.all(
     answers.map(([{ host }, answer]) => reportFailureUnlessDown(host, "its forwarding", answer)),
   );
   const select = (verdict: Verdict) => selectConfirmed(answers, (observed) => observed === verdict);
   return {
-    kept: select("kept"),
+    kept: select("intact"),
     missing: select("missing"),
     unwanted: select("unwanted"),
     unobserved: failures.flat(),
   };
 }
 
-/**
- * Detects that none of the forwarded addresses leads to a server any more.
- * @returns the hosts that are down or cut off, or none as long as one address works
- */
-export async function findForwardingOutage(context: Omit<MigrationContext, "args">): Promise<string[]> {
-  const move = findForwardingPair(context);
-  if (!move) return [];
-  const [reachable, statuses] = await Promise.all([
-    findReachable(move.from.servers.map(({ host }) => host)),
-    move.to.status({ quick: true }),
-  ]);
-  const serving = listServerNames({ servers: statuses.filter(hasLeader) });
-  const isHostDown = (name: string) => !reachable.has(name) && !serving.includes(name);
-  // A forwarded address needs its own host, the server that it leads to, and a working link between the two.
-  const listBlockingHosts = async ({ name, host }: Server) => {
-    const { name: destination, address } = getForwardingDestination(move, name);
-    const down = [name, destination].filter(isHostDown);
-    if (down.length > 0) return down;
-    const { kind } = await probePort({ host, address, port: move.to.clientPort });
-    return kind === "unanswered" ? [name] : [];
-  };
-  const blockingHostsByAddress = await Promise.all(move.from.servers.map(listBlockingHosts));
-  const isEveryAddressBlocked = blockingHostsByAddress.every((hosts) => hosts.length > 0);
-  return isEveryAddressBlocked ? [...new Set(blockingHostsByAddress.flat())] : [];
+/** @param wanted the hosts of `wanted.from` should forward to `wanted.to`. Undefined if no host should forward */
+function classifyServer(server: Server, wanted: EnsemblePair | undefined): Promise<Verdict> {
+  const shouldForward = wanted !== undefined && wanted.from.side === server.ensemble.side;
+  return shouldForward ? classifyForwarder(server, wanted) : classifyNonForwarder(server);
 }
 
-type Verdict = "kept" | "missing" | "unwanted" | "not needed";
+async function classifyForwarder({ name, endpoint }: Server, wanted: EnsemblePair): Promise<Verdict> {
+  const destinations = wanted.to.servers.map(({ address }) => address);
+  const isOutdated = async () => isForwardingOutdated(buildForwardingSpec(wanted, name), destinations);
+  // Start this read now, so that it shares a round trip with the next. The call further down gets the cached result.
+  prefetch(isOutdated);
+  // A host reports "kept" if it forwards, and also runs the process that restores the rules after a firewall reload.
+  const isComplete = (await readForwardingState(endpoint)) === "kept";
+  if (!isComplete) return "missing";
+  return (await isOutdated()) ? "missing" : "intact";
+}
 
-/** For a server whose host should not forward. */
 async function classifyNonForwarder({ endpoint }: Server): Promise<Verdict> {
   return (await readForwardingState(endpoint)) === "none" ? "not needed" : "unwanted";
-}
-
-/** For a server whose host should forward to `move.to`. */
-async function classifyForwarder({ name, endpoint }: Server, move: EnsemblePair): Promise<Verdict> {
-  const destinations = move.to.servers.map(({ address }) => address);
-  const isOutdated = async () => isForwardingOutdated(buildForwardingSpec(move, name), destinations);
-  // Begin the second read now, so that both share one round trip.
-  prefetch(isOutdated);
-  if ((await readForwardingState(endpoint)) !== "kept") return "missing";
-  return (await isOutdated()) ? "missing" : "kept";
 }

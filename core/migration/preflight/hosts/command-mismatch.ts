@@ -9,15 +9,22 @@
  * | `systemctl`       | the server's process belongs to one of the units that it names                          |
  * | `zkServer.sh`     | the script would read a zoo.cfg with the running server's `dataDir`, and can find Java  |
  *
- * Any other command is accepted unchecked.
+ * `parseControlCommand` recognizes only these three programs, and any other command is accepted unchecked. It splits the
+ * `words` of `sudo -n systemctl stop zk` into the `prefix` (`sudo -n`), the `program` (`systemctl`) and its `args`
+ * (`stop zk`).
+ *
+ * Two of the tests run a part of the user's command. They are skipped if the prefix may enter a container, as
+ * `docker exec` does, because the answer would then be about the container's pids and files.
  */
 import { posix } from "node:path";
 import type { Host } from "../../../host/contract";
 import { defineScript } from "../../../host/script";
 import { resolveProcessPath } from "../../../zookeeper/discovery/read-config-files";
-import { parseControlCommand, runsOnHost, type ControlCommand } from "./control-command";
+import { parseControlCommand, runsOutsideContainer, type ControlCommand } from "./control-command";
 
-/** `args` are the units. */
+// A script's parameter `args` becomes its positional arguments, `"$@"`.
+
+/** Tells whether the process is outside all of the systemd units in `args`. */
 export const checkUnitsScript = defineScript<{ pid: number; args: readonly string[] }>(
   __dirname,
   "scripts/check-units.sh",
@@ -67,6 +74,7 @@ export async function explainCommandMismatch(
   if (!command) return undefined;
   if (command.program.endsWith("supervisorctl")) return explainSupervisorctlMismatch(server, command);
   if (command.program.endsWith("systemctl")) return explainSystemctlMismatch(server, command);
+  // The parser accepts only one other program.
   return explainZkServerMismatch(server, command);
 }
 
@@ -75,25 +83,20 @@ async function explainSupervisorctlMismatch(
   command: ControlCommand,
 ): Promise<string | undefined> {
   const verbIndex = command.words.findIndex((word) => ["start", "stop", "restart"].includes(word));
-  if (verbIndex === -1 || !runsOnHost(command)) return undefined;
-  const answer = await host.query(checkSupervisorctlScript, {
-    pid,
-    args: command.words.with(verbIndex, "pid"),
-  });
-  if (answer === undefined) return undefined;
-  return `but that supervisord reports "${answer}" instead of pid ${pid}`;
+  if (verbIndex === -1 || !runsOutsideContainer(command)) return undefined;
+  const pidCommand = command.words.with(verbIndex, "pid");
+  const wrongAnswer = await host.query(checkSupervisorctlScript, { pid, args: pidCommand });
+  if (wrongAnswer === undefined) return undefined;
+  return `but that supervisord reports "${wrongAnswer}" instead of pid ${pid}`;
 }
 
-/**
- * Unlike the other two, this test runs no part of the user's command. Its script skips a server in a container by
- * itself.
- */
 async function explainSystemctlMismatch(
   { host, pid }: RunningServer,
   { args }: ControlCommand,
 ): Promise<string | undefined> {
   // The first word that is no option is the verb.
   const [, ...units] = args.filter((arg) => !arg.startsWith("-"));
+  // The script passes a server that runs in a container without testing it.
   const { isOutside } = await host.query(checkUnitsScript, { pid, args: units });
   return isOutside ? `while pid ${pid} does not run in ${units.join(", ")}` : undefined;
 }
@@ -104,7 +107,7 @@ async function explainZkServerMismatch(
 ): Promise<string | undefined> {
   const { path, isFullPathGiven } = locateZkServerConfig(command);
   if (configPath === undefined || !path.startsWith("/")) return undefined;
-  const canLookForJava = runsOnHost(command) && command.program.startsWith("/");
+  const canLookForJava = runsOutsideContainer(command) && command.program.startsWith("/");
   const mismatch = await host.query(compareConfigScript, {
     config: path,
     configSeenByServer: resolveProcessPath(pid, path),

@@ -46,7 +46,7 @@ export function parseControlCommand(text: string): ControlCommand | undefined {
  * Whether the program runs on the host itself: directly, or through `sudo` or `runuser`. Behind any other prefix, such
  * as `docker exec`, its answers would be about other files and pids.
  */
-export function runsOnHost({ prefix }: ControlCommand): boolean {
+export function runsOutsideContainer({ prefix }: ControlCommand): boolean {
   const [wrapper] = prefix;
   if (wrapper === undefined) return true;
   const changesOnlyUser = wrapper === "runuser" || wrapper === "sudo";

@@ -39,8 +39,8 @@ function checkNoClientIsCutOff({ args, route, clients }: ObservedMigration): Pro
 function checkConsumers({ args, route, consumers, unsettled }: ObservedMigration): Problem[] {
   return consumers.flatMap((state) => {
     // An unsettled consumer still awaits its repointing after a rollback, and is not expected to be healthy.
-    const healthMatters = !unsettled.has(state.consumer.name);
-    return checkConsumer(buildConsumerMove(args, state, route), { healthMatters });
+    const purpose = unsettled.has(state.consumer.name) ? "rescue" : "migration";
+    return checkConsumer(buildConsumerMove(args, state, route), { purpose });
   });
 }
 

@@ -9,7 +9,7 @@ import type { ActiveSide, Move } from "../../../engine/operation";
 import { showProgress } from "../../../engine/progress";
 import { buildTimeline, formatTimeline, type PhaseSpan } from "../../../engine/timeline";
 import { CannotUndo } from "../../../engine/undo";
-import { dropCachedDiscovery } from "../../../migration/discovery/saved-values";
+import { dropCachedDiscovery } from "../../../migration/discovery/cache";
 import type { ReviewedChoices } from "../../../migration/inputs/route";
 import { planDeferred } from "../../../migration/prepare/deferred";
 import { toGoal } from "../../../migration/prepare/goal";

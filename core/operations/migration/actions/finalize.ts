@@ -2,7 +2,7 @@
 import { runOrSkip } from "../../../engine/ask";
 import type { Run } from "../../../engine/journal";
 import { listSteps } from "../../../engine/step";
-import { deleteAddressFiles } from "../../../migration/discovery/saved-values";
+import { deleteAddressFiles } from "../../../migration/discovery/address-files";
 import { prepareFinalize } from "../../../migration/prepare/finalize";
 import type { MigrationSession } from "../../../migration/session/open";
 import { removeCopiedRoots } from "../../../zookeeper/steps/finalize/remove-copied-roots";

@@ -1,6 +1,6 @@
 /** The work that follows a move or the last repointing, once no writer is waiting: repairs, and the final verification. */
 import type { Plan } from "../../../engine/step";
-import { dropCachedDiscovery } from "../../../migration/discovery/saved-values";
+import { dropCachedDiscovery } from "../../../migration/discovery/cache";
 import { planDeferred } from "../../../migration/prepare/deferred";
 import { planMaintenance } from "../../../migration/prepare/maintenance";
 import type { MigrationSession } from "../../../migration/session/open";

@@ -18,7 +18,7 @@ import type { TreeCopySpec, TreePart } from "./tree-clients";
 
 const MAX_NAMED_DIFFERENCES = 5;
 
-export function verifyCopyStep({ excluded, ...part }: TreePart): Step {
+export function copyRestAndVerifyStep({ excluded, ...part }: TreePart): Step {
   return verifyCopy.step(part, { params: { excluded: [...excluded] } });
 }
 
