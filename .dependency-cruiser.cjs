@@ -147,7 +147,7 @@ module.exports = {
       severity: "error",
       from: {
         path: "^core/",
-        pathNot: "^core/zookeeper/(protocol/|server/(remote-server|query-server|probe-addresses)\\.ts$)",
+        pathNot: "^core/zookeeper/(protocol/|server/(remote-server|query-server|probe-endpoint)\\.ts$)",
       },
       to: {
         path: "^core/zookeeper/(server/query-server|protocol/four-letter-words/ask|protocol/client/(connect|session))\\.ts$",

@@ -7,7 +7,7 @@ import { isMap } from "../arguments/schema-lookup";
 import { formatFinding, formatHostList, type Problem } from "../engine/errors";
 import { groupBy } from "../engine/group-by";
 import { joinHostAndPort } from "../host/host-and-port";
-import { hostKeyUnknownProblem } from "../host/ssh/host-key";
+import { hostKeyUnknownProblem } from "../host/ssh/host-key-errors";
 import { checkConnection } from "../host/ssh/login";
 import type { PlainObject } from "./connections";
 import { DEFAULT_SSH_PORT } from "./known-hosts";

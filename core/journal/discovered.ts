@@ -6,30 +6,38 @@
  * agree.
  */
 import type { z } from "zod";
-import { ask, askEach, listEvidence, RETHROW_FAILED, type Answers } from "../engine/ask";
+import { ask, askEach, RETHROW_FAILED } from "../engine/ask";
 import { CommandFailed } from "../engine/errors";
 import { parseJson } from "../engine/json";
 import type { Host } from "../host/contract";
-import { requireAnyAnswer } from "../host/reachable";
 import { removePath } from "../host/safe-paths";
+import { readMajorityText } from "./majority-file";
 import { createMigrationDirectory, getMigrationDirectory } from "./state-directory";
 
 export const getDiscoveredPath = (id: string) => `${getMigrationDirectory(id)}/discovered.json`;
 
-/** Skips hosts that do not answer. A command may also fail on up to half of the hosts, as it does on a full disk. */
+/**
+ * Writes the file to every host. There are three kinds of failure:
+ * - A host that does not answer is skipped.
+ * - A command that fails on a working host, as on a full disk, is tolerated on up to half of the hosts.
+ * - Any other error is thrown.
+ */
 export async function writeDiscovered(hosts: readonly Host[], id: string, value: object): Promise<void> {
   const writeToHost = async (host: Host) => {
     await createMigrationDirectory(host, id);
     await host.writeFile(getDiscoveredPath(id), `${JSON.stringify(value)}\n`, { mode: "0600" });
   };
-  // With RETHROW_FAILED, `ask` tolerates a host that does not answer, and rejects if a working host fails to write.
-  const outcomes = await Promise.allSettled(hosts.map((host) => ask(writeToHost(host), RETHROW_FAILED)));
-  const failures = outcomes.filter((outcome) => outcome.status === "rejected");
+  const writeUnlessSilent = (host: Host) => ask(writeToHost(host), RETHROW_FAILED);
+  const outcomes = await Promise.allSettled(hosts.map(writeUnlessSilent));
 
-  const [firstFailure] = failures;
-  if (firstFailure && failures.length > hosts.length / 2) throw firstFailure.reason;
-  const unexpectedFailure = failures.find(({ reason }) => !(reason instanceof CommandFailed));
-  if (unexpectedFailure) throw unexpectedFailure.reason;
+  const errors = outcomes
+    .filter((outcome) => outcome.status === "rejected")
+    .map(({ reason }): unknown => reason);
+  const haveMostHostsFailed = errors.length > hosts.length / 2;
+  const intolerableErrors = haveMostHostsFailed
+    ? errors
+    : errors.filter((error) => !(error instanceof CommandFailed));
+  if (intolerableErrors.length > 0) throw intolerableErrors[0];
 }
 
 /** Leaves the file on hosts that are down. */
@@ -38,12 +46,7 @@ export async function removeDiscovered(hosts: readonly Host[], id: string): Prom
 }
 
 /**
- * Reads the file on all hosts. A majority is counted within each ensemble, because one ensemble may have no file yet, or may be
- * gone. The result is whichever comes first:
- * - Early: more than half of all hosts of one ensemble have returned the same file. Hosts that are down then cost no time.
- * - Final: all reads have ended. The first ensemble decides in which most of the hosts that answered have the same file.
- *
- * @param ensembles the hosts of each ensemble
+ * @param ensembles the hosts of each ensemble. A majority within one ensemble is enough (`majority-file.ts`).
  * @returns undefined if no file has a majority, or if it does not fit the schema
  * @throws MigrationError if too few hosts can read it
  */
@@ -52,79 +55,6 @@ export async function readDiscovered<T>(
   id: string,
   schema: z.ZodType<T>,
 ): Promise<T | undefined> {
-  const path = getDiscoveredPath(id);
-  const reads = ensembles.map((hosts) => readOnEnsemble(hosts, path));
-  const earlyTexts = reads.map(({ earlyText }) => earlyText);
-  const text = await Promise.race([...earlyTexts, chooseFinalText(reads, path)]);
+  const text = await readMajorityText(ensembles, getDiscoveredPath(id));
   return text === undefined ? undefined : parseJson(schema, text);
-}
-
-/** The file's text on one host, or undefined if that host has no file or an empty one. */
-type Copy = string | undefined;
-
-interface HostRead {
-  readonly host: Host;
-  readonly copy: Promise<Copy>;
-}
-
-interface EnsembleRead {
-  /** Resolves once most of all the ensemble's hosts have returned the same file. Stays pending if that never happens. */
-  readonly earlyText: Promise<string>;
-  /** Settles once every host has answered or failed. */
-  readonly answers: Promise<Answers<Host, Copy>>;
-}
-
-function readOnEnsemble(hosts: readonly Host[], path: string): EnsembleRead {
-  const reads = hosts.map((host) => ({ host, copy: readCopy(host, path) }));
-  return {
-    earlyText: waitForMajorityOfAll(reads),
-    answers: collectAnswers(reads),
-  };
-}
-
-async function readCopy(host: Host, path: string): Promise<Copy> {
-  const text = String((await host.readFile(path)) ?? "");
-  return text === "" ? undefined : text;
-}
-
-function waitForMajorityOfAll(reads: readonly HostRead[]): Promise<string> {
-  return new Promise((resolve) => {
-    const copies: Copy[] = [];
-    const countCopy = (copy: Copy) => {
-      copies.push(copy);
-      const text = findMajorityText(copies, reads.length);
-      if (text !== undefined) resolve(text);
-    };
-    // A failed read is only a missing vote here. `collectAnswers` deals with the failure.
-    for (const { copy } of reads) copy.then(countCopy, () => undefined);
-  });
-}
-
-/** A minority may decide if the other hosts are down, but not if they are up and fail to read the file. */
-async function collectAnswers(reads: readonly HostRead[]): Promise<Answers<Host, Copy>> {
-  const answers = await Promise.all(reads.map(async ({ host, copy }) => [host, await ask(copy)] as const));
-  const haveMostAnswered = listEvidence(answers).length > answers.length / 2;
-  if (haveMostAnswered) return answers;
-  for (const [, answer] of answers) {
-    if (answer.state === "unknown" && answer.cause === "failed") throw answer.error;
-  }
-  return answers;
-}
-
-async function chooseFinalText(reads: readonly EnsembleRead[], path: string): Promise<string | undefined> {
-  const answersByEnsemble = await Promise.all(reads.map(({ answers }) => answers));
-  await requireAnyAnswer(answersByEnsemble.flat(), path);
-  return answersByEnsemble.map(findMajorityOfAnswered).find((text) => text !== undefined);
-}
-
-function findMajorityOfAnswered(answers: Answers<Host, Copy>): string | undefined {
-  const copies = listEvidence(answers);
-  return findMajorityText(copies, copies.length);
-}
-
-/** Returns the text that more than half of `hostCount` hosts have, if there is one. */
-function findMajorityText(copies: readonly Copy[], hostCount: number): string | undefined {
-  const texts = copies.filter((copy) => copy !== undefined);
-  const countHosts = (text: string) => texts.filter((other) => other === text).length;
-  return texts.find((text) => countHosts(text) > hostCount / 2);
 }

@@ -1,10 +1,15 @@
-/** Explains why the journal could not be read or written on a quorum of the hosts, and what the operator can do about it. */
+/**
+ * Explains why the journal could not be read or written on a quorum of the hosts, and what the operator can do about it.
+ *
+ * The advice is built with `advise` templates. Their placeholders do no work: each renders as some words, such as "pulumi up" for
+ * `UP`, and tags the text with the action that it describes, so that tests can carry the advice out.
+ */
 import type { Outcomes } from "../engine/enough";
 import { MigrationError, Refusal } from "../engine/errors";
 import {
   advise,
+  appendAlternative,
   moveOption,
-  OR,
   repair,
   restoreAddresses,
   SAME_COMMAND,
@@ -18,6 +23,7 @@ import { adviseUnrecordedNames } from "./unrecorded-names";
 /** Too few hosts could read or write the journal. */
 export class JournalUnavailable extends MigrationError {}
 
+/** `unrecordedName` is the DNS name by which a host was dialled, if no IP address is on record for it. */
 type NamedHost = Pick<Host, "name" | "unrecordedName">;
 
 interface FailedAccess {
@@ -38,32 +44,47 @@ export function explainUnavailableJournal(failed: FailedAccess): Error {
   const hosts = [...failed.sourceHosts, ...failed.targetHosts];
   const hostNames = hosts.map((host) => host.name);
   const reasons = hosts.flatMap((host) => failures.get(host)?.message ?? []);
-  const failedHosts = hosts.filter((host) => failures.has(host));
-  // The second and third part are alternatives. Each is a whole sentence with a space before it, or empty.
-  const advice = advise`${adviseBringingHostsBack(failed)}${adviseRetiringSource(failed)}${adviseUnrecordedNames(failedHosts)}`;
   return new JournalUnavailable(
     "journal-without-majority",
     `cannot ${failed.access} the journal on a majority of ${hostNames.join(", ")}: ${reasons.join("; ")}.`,
-    { advice },
+    { advice: adviseOnFailedAccess(failed) },
   );
+}
+
+/** Offers up to three alternatives: bring the hosts back, declare the source retired, or correct the DNS records. */
+function adviseOnFailedAccess(failed: FailedAccess): Advice {
+  let advice = adviseBringingHostsBack(failed);
+  if (maySourceBeRetired(failed)) advice = appendAlternative(advice, adviseRetiringSource());
+
+  // A host that was dialled by name may only seem to be down, because its DNS record has changed. Without such hosts, this is empty.
+  const failedHosts = [...failed.sourceHosts, ...failed.targetHosts].filter((host) =>
+    failed.outcomes.failures.has(host),
+  );
+  const dnsAlternatives = adviseUnrecordedNames(failedHosts);
+  return advise`${advice}${dnsAlternatives}`;
 }
 
 function adviseBringingHostsBack({ sourceHosts, outcomes: { failures } }: FailedAccess): Advice {
   const failedNames = [...failures.keys()].map(({ name }) => name);
-  const theHosts = repair(failedNames, "the hosts");
   const isSourceHostMissing = sourceHosts.some((host) => failures.has(host));
-  if (!isSourceHostMissing) return advise`Bring ${theHosts} back and run ${SAME_COMMAND} again.`;
-  // A source host's address may have been given to a machine that is down too, and so cannot be recognized as another.
-  return advise`Bring ${theHosts} back, ${restoreAddresses("each at its own address")}, and run ${SAME_COMMAND} again.`;
+  if (!isSourceHostMissing)
+    return advise`Bring ${repair(failedNames, "the hosts")} back and run ${SAME_COMMAND} again.`;
+  // After a migration, operators sometimes move the old hosts' IP addresses to the new hosts. If such a new host is down, no host key
+  // reveals that the address has moved, so the advice has to mention the addresses.
+  return advise`Bring ${repair(failedNames, "the hosts")} back, ${restoreAddresses("each at its own address")},
+    and run ${SAME_COMMAND} again.`;
 }
 
 /**
- * If the target is up, the source's hosts may have been shut down on purpose. That is offered only for a failed read, because
- * a run that writes has just read the journal on a quorum.
+ * If the target is up, the source's hosts may have been shut down on purpose. That cannot explain a failed write, because a run that
+ * writes has just read the journal on a quorum.
  */
-function adviseRetiringSource({ access, targetHosts, outcomes: { results } }: FailedAccess): Advice {
+function maySourceBeRetired({ access, targetHosts, outcomes: { results } }: FailedAccess): boolean {
   const isTargetUp = targetHosts.filter((host) => results.has(host)).length > targetHosts.length / 2;
-  if (access !== "read" || !isTargetUp) return advise``;
-  return advise` ${OR}If they were retired after the migration, set ${moveOption("sourceRetired", true)}
+  return access === "read" && isTargetUp;
+}
+
+function adviseRetiringSource(): Advice {
+  return advise`If they were retired after the migration, set ${moveOption("sourceRetired", true)}
     and ${setting("finalized", true)}, and run ${UP}.`;
 }

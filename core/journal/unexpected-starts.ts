@@ -10,25 +10,60 @@ import { z } from "zod";
 import type { Connections } from "../host/contract";
 import { createMigrationDirectory, getMigrationDirectory } from "./state-directory";
 
-const unexpectedStartsSchema = z.object({
-  /** The id of the move that first stopped the server. A record from an earlier move is no longer valid. */
-  since: z.string(),
-  /** The ensembles that the server connected to, in words or as addresses, oldest first. */
-  on: z.array(z.string()),
-  /** Whether the server's writes to those ensembles have been dealt with, by copying or discarding them. */
-  settled: z.boolean(),
-});
-
-export type UnexpectedStarts = z.infer<typeof unexpectedStartsSchema>;
-
 /** A consumer's server that has to stay stopped. */
 export interface StoppedConsumerServer {
   readonly host: string;
-  /** Name of the consumer. */
+  /** The name of the consumer. */
   readonly consumer: string;
-  /** Id of the move that stopped it; absent if it is not known to be stopped. */
-  readonly since?: string;
+  /** The id of the move that first stopped the server. Undefined if it is not known to be stopped. */
+  readonly stoppedByMove: string | undefined;
 }
+
+/**
+ * The server's writes to an ensemble are _settled_ once they have been copied or given up. The record has two states:
+ *
+ * | `isSettled` | `ensembles`                                                                                  |
+ * | ----------- | -------------------------------------------------------------------------------------------- |
+ * | false       | the ensembles with unsettled writes                                                          |
+ * | true        | the ensembles that were settled last. They are kept so that a step can still report them     |
+ */
+export interface UnexpectedStarts {
+  /** Oldest first. Each is a connect string, such as `10.0.0.1:2181,10.0.0.2:2181`, or the word `unknown`. */
+  readonly ensembles: readonly string[];
+  readonly isSettled: boolean;
+}
+
+/**
+ * Records a start on the server's host. Call this before stopping the server.
+ * @param ensemble the ensemble that the server is connected to
+ */
+export async function recordUnexpectedStart(
+  connections: Connections,
+  server: StoppedConsumerServer,
+  ensemble: string,
+): Promise<void> {
+  const earlier = await readUnexpectedStarts(connections, server);
+  const stillUnsettled = earlier && !earlier.isSettled ? earlier.ensembles : [];
+  const ensembles = [...new Set([...stillUnsettled, ensemble])];
+  await writeUnexpectedStarts(connections, server, { ensembles, isSettled: false });
+}
+
+/** Settles the ensembles that `shouldSettle` selects. Call this once the server's writes to them are copied or given up. */
+export async function settleUnexpectedStarts(
+  connections: Connections,
+  server: StoppedConsumerServer,
+  shouldSettle: (ensemble: string) => boolean,
+): Promise<void> {
+  const starts = await readUnexpectedStarts(connections, server);
+  if (!starts) return;
+  const remaining = starts.ensembles.filter((ensemble) => !shouldSettle(ensemble));
+  if (remaining.length > 0)
+    await writeUnexpectedStarts(connections, server, { ...starts, ensembles: remaining });
+  else await writeUnexpectedStarts(connections, server, { ...starts, isSettled: true });
+}
+
+/** The file has the same data under other names: `since` is the stopping move's id, and `on` lists the ensembles. */
+const fileSchema = z.object({ since: z.string(), on: z.array(z.string()), settled: z.boolean() });
 
 /** Returns undefined if the server has not started since the move that stopped it. */
 export async function readUnexpectedStarts(
@@ -37,53 +72,24 @@ export async function readUnexpectedStarts(
 ): Promise<UnexpectedStarts | undefined> {
   const file = await connections.host(server.host).readFile(getRecordPath(connections, server));
   if (!file) return undefined;
-  const starts = unexpectedStartsSchema.parse(JSON.parse(file.toString("utf8")));
-  return starts.since === getStoppingMoveId(server) ? starts : undefined;
-}
-
-/**
- * Records the start on the server's host. Call this before stopping the server.
- * @param ensemble the ensemble that the server is connected to
- */
-export async function recordUnexpectedStart(
-  connections: Connections,
-  server: StoppedConsumerServer,
-  ensemble: string,
-): Promise<void> {
-  const before = await readUnexpectedStarts(connections, server);
-  // Ensembles whose writes have been dealt with are dropped from the record, and the others are kept.
-  const unsettled = before && !before.settled ? before.on : [];
-  await writeUnexpectedStarts(connections, server, {
-    since: getStoppingMoveId(server),
-    on: [...new Set([...unsettled, ensemble])],
-    settled: false,
-  });
-}
-
-/**
- * Marks the ensembles that `isSettled` selects as dealt with. Call this once the server's writes to them are copied or
- * discarded.
- */
-export async function settleUnexpectedStarts(
-  connections: Connections,
-  server: StoppedConsumerServer,
-  isSettled: (ensemble: string) => boolean,
-): Promise<void> {
-  const starts = await readUnexpectedStarts(connections, server);
-  if (!starts) return;
-  const unsettled = starts.on.filter((ensemble) => !isSettled(ensemble));
-  const updated = unsettled.length === 0 ? { ...starts, settled: true } : { ...starts, on: unsettled };
-  await writeUnexpectedStarts(connections, server, updated);
+  const stored = fileSchema.parse(JSON.parse(file.toString("utf8")));
+  const isFromAnotherMove = stored.since !== getStoppingMoveId(server);
+  return isFromAnotherMove ? undefined : { ensembles: stored.on, isSettled: stored.settled };
 }
 
 async function writeUnexpectedStarts(
   connections: Connections,
   server: StoppedConsumerServer,
-  starts: UnexpectedStarts,
+  { ensembles, isSettled }: UnexpectedStarts,
 ): Promise<void> {
+  const stored: z.input<typeof fileSchema> = {
+    since: getStoppingMoveId(server),
+    on: [...ensembles],
+    settled: isSettled,
+  };
   const host = connections.host(server.host);
   await createMigrationDirectory(host, connections.migration);
-  await host.writeFile(getRecordPath(connections, server), `${JSON.stringify(starts)}\n`, { mode: "0600" });
+  await host.writeFile(getRecordPath(connections, server), `${JSON.stringify(stored)}\n`, { mode: "0600" });
 }
 
 function getRecordPath(connections: Connections, { consumer }: StoppedConsumerServer): string {
@@ -91,6 +97,6 @@ function getRecordPath(connections: Connections, { consumer }: StoppedConsumerSe
 }
 
 /** An unknown move has the empty id, so its record matches only while the move is still unknown. */
-function getStoppingMoveId({ since }: StoppedConsumerServer): string {
-  return since ?? "";
+function getStoppingMoveId({ stoppedByMove }: StoppedConsumerServer): string {
+  return stoppedByMove ?? "";
 }

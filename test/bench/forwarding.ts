@@ -8,7 +8,7 @@ import { Command, InvalidArgumentError } from "commander";
 import { createDirectDialler } from "../../core/host/direct";
 import { openHost } from "../../core/host/ssh";
 import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
-import { prepareForwarding, redirectForwarding } from "../../core/zookeeper/server/forwarding-rules";
+import { prepareForwarding, beginForwarding } from "../../core/zookeeper/server/forwarding-rules";
 import { buildLabArguments } from "../lab/arguments";
 import { PUBLISHED_PROCEDURE_VERSION } from "../lab/assets";
 import { bootLab } from "../lab/lab";
@@ -60,7 +60,7 @@ async function benchForwarding(options: Options): Promise<void> {
     const pairs = [[ZK_CLIENT_PORT, ZK_CLIENT_PORT]] as const;
     const forwarding = { host, port: ZK_CLIENT_PORT, toAddress: destination.spec.address, pairs };
     await prepareForwarding(forwarding);
-    await redirectForwarding(forwarding).finally(() => host.close());
+    await beginForwarding(forwarding).finally(() => host.close());
 
     // The first round only warms up the server's JVM.
     await measureRate(destination.spec.address, options);

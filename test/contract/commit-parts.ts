@@ -4,7 +4,7 @@ import { commitRequest } from "../../core/zookeeper/server/fence/requests";
 import { finishDeferredWork } from "../../core/zookeeper/server/fence/agent";
 import { openRequest } from "../../core/zookeeper/server/fence/open";
 import {
-  toBeginForwardingParams,
+  toDestinationParams,
   toForwardingScriptParams,
   type Forwarding,
 } from "../../core/zookeeper/server/forwarding-rules";
@@ -12,13 +12,13 @@ import { toOpenPortParams } from "../../core/zookeeper/server/port-rule";
 
 const attempt = "0123456789abcdef";
 
-export function beginForwarding(forwarding: Forwarding): Promise<void> {
+export function beginForwardingByCommit(forwarding: Forwarding): Promise<void> {
   const { host, port } = forwarding;
   return host.exec(commitRequest, {
     port,
     attempt,
     clientPorts: [],
-    forwarding: toBeginForwardingParams(forwarding),
+    forwarding: toDestinationParams(forwarding),
   });
 }
 

@@ -11,7 +11,7 @@ import { computeExpectedTree } from "../../core/zookeeper/protocol/files/expecte
 import { summarizeSnapshot } from "../../core/zookeeper/protocol/files/rewrite-snapshot";
 import { Relay } from "../../core/zookeeper/relay/relay";
 import type { Server } from "../../core/zookeeper/server/ensemble";
-import { getChildCounter } from "../../core/zookeeper/server/ensemble-settings";
+import { getChildCounter } from "../../core/zookeeper/server/child-counter";
 import { mergeAndDistribute } from "../../core/zookeeper/steps/seed/merge-files";
 import { writeSeedSnapshot } from "../lab/seed";
 import { Random } from "../workload/random";
@@ -126,7 +126,7 @@ test.each(VERSIONS)(
         onNode: ({ path, stat }) => void (stats[path] = { ...stat, doubledCversion: stat.cversion << 1 }),
       });
       expect(stats).toMatchObject(Object.fromEntries(served.flat()));
-      const childCounter = getChildCounter({ version });
+      const childCounter = getChildCounter(version);
       const expected = await computeExpectedTree(
         base,
         { ...summary, childCounter },

@@ -3,7 +3,7 @@
  */
 import { execFileSync } from "node:child_process";
 import { mkdirSync } from "node:fs";
-import { NO_LOG_DIR } from "../../core/zookeeper/protocol/files/file-name";
+import { INVALID_LOG_DIR } from "../../core/zookeeper/protocol/files/file-name";
 import { disableServer, enableServer } from "../../core/zookeeper/server/disable";
 import { createShellHost } from "../unit/shell";
 import { startZooKeeper, type Version } from "./zookeeper";
@@ -31,7 +31,7 @@ test.each<Version>(["3.4.14", "3.7.1"])(
       await disableServer(host, { dataDir, dataLogDir: dataDir, alone: true });
     };
     expect(await tryStartServerAfterSetup(version, disable)).toMatch(
-      new RegExp(`did not start:.*${NO_LOG_DIR}`, "s"),
+      new RegExp(`did not start:.*${INVALID_LOG_DIR}`, "s"),
     );
     const disableAndEnable = async (dataDir: string) => {
       await disable(dataDir);
@@ -50,7 +50,7 @@ test.each<Version>(["3.4.14", "3.7.1"])(
       execFileSync("sh", ["-c", job], { cwd: `${dataDir}/version-2`, stdio: "ignore" });
     };
     expect(await tryStartServerAfterSetup(version, disableAndPurge)).toMatch(
-      new RegExp(`did not start:.*${NO_LOG_DIR}`, "s"),
+      new RegExp(`did not start:.*${INVALID_LOG_DIR}`, "s"),
     );
   },
 );

@@ -113,7 +113,7 @@ function patchAgent(code: string, prefixes: Readonly<Record<string, string>> = {
   machine.editRequest = (request) => ({
     ...appendToAgent(
       request,
-      `import fence_store, files, server_processes, signal\n${STALL_BEFORE}\n${code}`,
+      `import connections, fence_store, files, server_processes, signal\n${STALL_BEFORE}\n${code}`,
     ),
     params: JSON.parse(JSON.stringify(request.params), (key, value: unknown) =>
       Object.hasOwn(prefixes, key) ? `${prefixes[key]}\n${String(value)}` : value,
@@ -276,9 +276,9 @@ describe.each(PYTHONS)("on $name", (python) => {
         patchAgent("files.DataDirectories.disable = lambda *_: False", { disable: STALL_IN_SHELL }),
       "the firewall": () =>
         patchAgent(
-          "library = network.load_libnftables()\nnetwork.load_libnftables = lambda: stall_before(library)",
+          "library = nft.load_libnftables()\nlibrary.run = stall_before(library.run)\nnft.load_libnftables = lambda: library",
         ),
-      "the firewall, in a script": () => patchAgent("network.ctypes = None", { block: STALL_IN_SHELL }),
+      "the firewall, in a script": () => patchAgent("nft.ctypes = None", { block: STALL_IN_SHELL }),
     };
     type Stall = keyof typeof STALLS;
 
@@ -393,7 +393,7 @@ describe.each(PYTHONS)("on $name", (python) => {
 
   test("a pin that a failing nft has not blocked is released although nft keeps failing", async () => {
     const fault = "nft() { return 1; }";
-    patchAgent("network.load_libnftables = lambda: None", {
+    patchAgent("nft.load_libnftables = lambda: None", {
       block: fault,
       unblock: fault,
       unblockApplied: fault,
@@ -593,7 +593,7 @@ system.subprocess.Popen = record`);
   });
 
   test("a port that nftables fails to open stays known as closed", async () => {
-    patchAgent("network.Nftables.prepare = lambda _: lambda _: False", {
+    patchAgent("nft.Nftables.prepare = lambda _: lambda _: False", {
       removeRules: "nft() { return 1; }",
       removeRulesAfterPolicies: "nft() { return 1; }",
     });
@@ -604,7 +604,7 @@ system.subprocess.Popen = record`);
 
   test("the kill is not deferred if the kernel cannot reset connections", async () => {
     // The kernel rejects this unknown request, as it does SOCK_DESTROY without CONFIG_INET_DIAG_DESTROY.
-    patchAgent("DEFER_SECONDS = 600\nnetwork.SOCK_DESTROY = 99");
+    patchAgent("DEFER_SECONDS = 600\nconnections.SOCK_DESTROY = 99");
     await startServer();
     const client = await connectClient();
     const attempt = await armAndFreeze();
@@ -728,7 +728,7 @@ describe.each([
 ])("without libnftables, with $tool", ({ toolset, list }) => {
   test("a pin cuts the server off, and its release removes the rules", async () => {
     await startHost(toolset);
-    patchAgent("network.ctypes = None");
+    patchAgent("nft.ctypes = None");
     await startServer();
     const attempt = await armAndFreeze();
     await pinServer(server, attempt);

@@ -19,7 +19,13 @@ import {
 } from "../../core/zookeeper/server/forwarding-rules";
 import { closeClientPort } from "../../core/zookeeper/server/port-rule";
 import { pollUntil } from "../lab/wait";
-import { appendToAgent, beginForwarding, openPort, resetConnections, stopDiverting } from "./commit-parts";
+import {
+  appendToAgent,
+  beginForwardingByCommit,
+  openPort,
+  resetConnections,
+  stopDiverting,
+} from "./commit-parts";
 import {
   buildIptablesToolset,
   connectHosts,
@@ -49,7 +55,7 @@ const HOSTS = [
     ...WITH_NFTABLES,
     tool: "an nft that is started in advance",
     toolset: { ...NFTABLES, python: PYTHON_2 },
-    patch: "network.ctypes = None",
+    patch: "nft.ctypes = None",
   },
   {
     tool: "iptables",
@@ -157,7 +163,7 @@ describe.each(HOSTS)("with $tool", ({ toolset, calico, listOurs, patch }) => {
     async (_, order) => {
       const [pid] = await Promise.all([startServer(from, "from"), startServer(to, "to")]);
       const [earlier, forwarding] = [await prepare(to, FROM), await prepare(from, TO)];
-      await beginForwarding(earlier);
+      await beginForwardingByCommit(earlier);
       await closeClientPort(to.host, { port: PORT });
       const greet = (address: string) =>
         run(client, `timeout 10 bash -c 'head -c 2 </dev/tcp/${address}/${PORT}'`);
@@ -174,7 +180,7 @@ describe.each(HOSTS)("with $tool", ({ toolset, calico, listOurs, patch }) => {
         pin: () => applyRules(from.host, PIN),
         "stop diverting": () => stopDiverting(earlier),
         open: () => openPort(to.host, PORT, () => ask("before the deferred work")),
-        forward: () => beginForwarding(forwarding),
+        forward: () => beginForwardingByCommit(forwarding),
         reset: () => resetConnections(from.host, PORT),
         kill: () => run(from, `kill -s KILL ${pid}`),
       };

@@ -18,17 +18,17 @@ import {
   prepareForwarding,
   readForwardedClients,
   readForwardingState,
-  redirectForwarding,
+  beginForwarding,
   removeForwarding,
   startForwardingKeeper,
   stopForwarding,
-  toBeginForwardingParams,
+  toDestinationParams,
   toForwardingScriptParams,
   type Forwarding,
 } from "../../core/zookeeper/server/forwarding-rules";
 import { closeClientPort, isPortClosed, openClientPort } from "../../core/zookeeper/server/port-rule";
 import { pollUntil } from "../lab/wait";
-import { beginForwarding, resetConnections, stopDiverting } from "./commit-parts";
+import { beginForwardingByCommit, resetConnections, stopDiverting } from "./commit-parts";
 import { connectHosts, startNamespaceHost, type NamespaceHost, type Toolset } from "./namespace-host";
 import { PYTHON_3 } from "./pythons";
 
@@ -145,7 +145,7 @@ export function testForwarding(getToolset: () => Toolset | Promise<Toolset>): vo
     async (toPort, outcome) => {
       run(old, "install -D /dev/null /var/lib/pulumi-zookeeper/forward-2181/stopped");
       const trial = { ...tryForwardingScript, parse: ({ stdout }: { stdout: string }) => stdout };
-      const params = toBeginForwardingParams({ ...forwarding, pairs: [[2181, toPort]] });
+      const params = toDestinationParams({ ...forwarding, pairs: [[2181, toPort]] });
       expect(await old.host.exec(trial, params)).toBe(outcome);
       expect(old.run(DESCRIBE_HOST).stdout).toBe(untouched);
     },
@@ -188,8 +188,8 @@ export function testForwarding(getToolset: () => Toolset | Promise<Toolset>): vo
 
   test("remote and local clients are forwarded past a closed port, except at the reserved address", async () => {
     await closeClientPort(old.host, { port: 2181 });
-    await beginForwarding(forwarding);
-    await beginForwarding(forwarding);
+    await beginForwardingByCommit(forwarding);
+    await beginForwardingByCommit(forwarding);
     expect([
       readGreeting(client, OLD),
       readGreeting(client, OLD, STOPPED_PORT),
@@ -206,7 +206,7 @@ export function testForwarding(getToolset: () => Toolset | Promise<Toolset>): vo
   });
 
   test("an address of the host itself is refused as the destination, and the forwarding goes on", async () => {
-    await expect(redirectForwarding({ ...forwarding, toAddress: SECOND_OLD })).rejects.toThrow(
+    await expect(beginForwarding({ ...forwarding, toAddress: SECOND_OLD })).rejects.toThrow(
       `${SECOND_OLD} is an address of this host`,
     );
     expect(readGreeting(client, OLD)).toBe(FORWARDED);
@@ -330,7 +330,7 @@ export function testForwarding(getToolset: () => Toolset | Promise<Toolset>): vo
       [{ perAddress: 10, total: 10 }, "5 true"],
       [undefined, "20 true"],
     ] as const) {
-      await redirectForwarding({ ...forwarding, limits });
+      await beginForwarding({ ...forwarding, limits });
       await pollUntil(`the leak ends with "${expected}"`, async () => {
         const found = run(client, `${process.execPath} -e '${leak}'`);
         return found === expected ? undefined : found;
@@ -414,7 +414,7 @@ export function testForwarding(getToolset: () => Toolset | Promise<Toolset>): vo
     run(old, `mount --bind /bin/false ${python}`);
     try {
       await expect(startForwardingKeeper(forwarding)).rejects.toThrow("exit code 1");
-      await expect(redirectForwarding({ ...forwarding, toAddress: CLIENT })).rejects.toThrow("exit code 1");
+      await expect(beginForwarding({ ...forwarding, toAddress: CLIENT })).rejects.toThrow("exit code 1");
       expect([await connection.isOpen(), readGreeting(client, OLD)]).toEqual([true, FORWARDED]);
     } finally {
       run(old, `umount --lazy ${python}`);
@@ -470,9 +470,9 @@ export function testForwarding(getToolset: () => Toolset | Promise<Toolset>): vo
   });
 
   test("a redirection reaches the new destination", async () => {
-    await redirectForwarding({ ...forwarding, toAddress: CLIENT, pairs: [[2181, 2181]] });
+    await beginForwarding({ ...forwarding, toAddress: CLIENT, pairs: [[2181, 2181]] });
     expect(readGreeting(client, OLD)).toBe(`client sees ${OLD}`);
-    await redirectForwarding(forwarding);
+    await beginForwarding(forwarding);
     await startForwardingKeeper(forwarding);
     await waitUntilForwarded();
   });
@@ -502,7 +502,7 @@ export function testForwarding(getToolset: () => Toolset | Promise<Toolset>): vo
   });
 
   test("forwarding can begin without the preparation, for the declared address alone", async () => {
-    await beginForwarding(forwarding);
+    await beginForwardingByCommit(forwarding);
     expect([
       readGreeting(client, OLD),
       readGreeting(client, SECOND_OLD),
@@ -520,7 +520,7 @@ export function testForwarding(getToolset: () => Toolset | Promise<Toolset>): vo
   });
 
   test("rules that outlive our files, as saved ones do, are found by name and removed", async () => {
-    await beginForwarding(forwarding);
+    await beginForwardingByCommit(forwarding);
     run(old, `kill -s KILL ${PROXY_PID} && rm -r ${RUN_DIRECTORY} /var/lib/pulumi-zookeeper/forward-2181`);
     expect(await readForwardingState(forwarding)).toBe("unkept");
     await removeForwarding(forwarding);

@@ -11,7 +11,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { dirname } from "node:path";
-import { rewriteFile } from "../../core/journal/originals";
+import { rewriteFile } from "../../core/journal/edited-file";
 import { checkReplaceable } from "../../core/journal/replaceable";
 import type { Host } from "../../core/host/contract";
 import { createShellHost } from "../unit/shell";

@@ -20,7 +20,8 @@ import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
 import { loadConfigFiles, type ConfigFile } from "../../core/consumers/config-files";
 import { STATE_DIRECTORY } from "../../core/journal/state-directory";
-import { saveOriginal, readEditedFile, rewriteFile } from "../../core/journal/originals";
+import { saveOriginal } from "../../core/journal/originals";
+import { readEditedFile, rewriteFile } from "../../core/journal/edited-file";
 import { checkReplaceable } from "../../core/journal/replaceable";
 import { resolveProcessPath } from "../../core/zookeeper/discovery/read-config-files";
 import { cleanSourceStep, cleanSource } from "../../core/zookeeper/steps/finalize/clean-source";
@@ -34,7 +35,7 @@ import {
   isDisabled,
   RENAMED_MYID,
 } from "../../core/zookeeper/server/disable";
-import { NO_LOG, NO_LOG_DIR } from "../../core/zookeeper/protocol/files/file-name";
+import { INVALID_LOG, INVALID_LOG_DIR } from "../../core/zookeeper/protocol/files/file-name";
 import { configure } from "../../core/zookeeper/steps/install/configure";
 import { savePreviousFile } from "../../core/zookeeper/steps/install/previous-files";
 import { backUpVersionDirs } from "../../core/zookeeper/server/data/backup";
@@ -326,8 +327,8 @@ describe("a data directory", () => {
   test.each([
     ["version-2/.no-log", "file"],
     ["version-2/.no-log", "directory"],
-    [`version-2/${NO_LOG}`, "directory"],
-    [`version-2/${NO_LOG_DIR}`, "directory"],
+    [`version-2/${INVALID_LOG}`, "directory"],
+    [`version-2/${INVALID_LOG_DIR}`, "directory"],
     [RENAMED_MYID, "directory"],
   ])("is disabled and enabled although %s is a link to root's %s", async (name, kind) => {
     makeServiceUserDirectory(join(home, "version-2"));

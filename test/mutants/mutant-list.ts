@@ -152,7 +152,7 @@ const MEMBER_MUTANTS: readonly Mutant[] = [
     name: "a new member's id is not recorded",
     file: "core/operations/ensemble/server-ids.ts",
     text: "renderIdRecords(idRecords,",
-    instead: "renderIdRecords(idRecords.filter(({ isIssued }) => !isIssued),",
+    instead: 'renderIdRecords(idRecords.filter(({ status }) => status !== "issued"),',
     caughtBy: "test/unit/model/ensemble-changes.test.ts",
     title: "abandoned addition",
   },
@@ -1112,9 +1112,9 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "the watchdog does not check again under the lock, and thaws a pinned server",
     file: "core/zookeeper/server/fence/fence.py",
-    text: '        with self.store.lock_state():\n            state = self.store.load()\n            if state in (None, "pinned"',
+    text: "        with self.store.lock_state():\n            state = self.store.load()\n            if state not in STATES_WITH_LEASE",
     instead:
-      '        state = self.store.load()\n        with self.store.lock_state():\n            if state in (None, "pinned"',
+      "        state = self.store.load()\n        with self.store.lock_state():\n            if state not in STATES_WITH_LEASE",
     caughtBy: FENCE_TESTS,
     title: "waiting for the lock",
   },
@@ -1129,8 +1129,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a pin keeps the watchdogs' lock while it waits for the disk",
     file: "core/zookeeper/server/fence/pin.py",
-    text: '                self.store.save("pinning")\n',
-    instead: '                self.store.save("pinning")\n                self.disable_server()\n',
+    text: '        self.store.save("pinning")\n',
+    instead: '        self.store.save("pinning")\n        self.disable_server()\n',
     caughtBy: FENCE_TESTS,
     title: "waits for the disk, and",
   },
@@ -1185,7 +1185,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "the kill is deferred although the connections were not reset",
     file: "core/zookeeper/server/fence/fence_requests.py",
-    text: "if are_reset:",
+    text: "if are_connections_reset:",
     instead: "if True:",
     caughtBy: FENCE_TESTS,
     title: "cannot reset connections",
@@ -1193,8 +1193,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a release revives a committed server",
     file: "core/zookeeper/server/fence/fence.py",
-    text: 'if state == "committed":\n                self.server.kill()',
-    instead: 'if state == "committed":\n                pass',
+    text: "self.server.kill()\n        return self.server.was_running_when_armed()",
+    instead: "return self.server.was_running_when_armed()",
     caughtBy: FENCE_TESTS,
     title: "no release revives",
   },

@@ -66,7 +66,7 @@ async function collectHostsLists(
   const [loaded, listOfPastAutoRestart, unexpectedStarts] = await Promise.all([
     observeLoadedConfig(host, port, repointing),
     readAutoRestartHostsList(meta),
-    readUnexpectedStarts(runtime, { host: name, consumer, since: stoppingMoveId }),
+    readUnexpectedStarts(runtime, { host: name, consumer, stoppedByMove: stoppingMoveId }),
   ]);
 
   const hostsLists: string[] = [];
@@ -74,8 +74,8 @@ async function collectHostsLists(
   if (loaded) hostsLists.push(loaded.hostsList);
   if (listOfPastAutoRestart !== undefined) hostsLists.push(listOfPastAutoRestart);
   // An earlier run has found the meta running with these lists, and has stopped it again. They count until the meta's
-  // writes have been copied or given up (`settled`).
-  if (unexpectedStarts && !unexpectedStarts.settled) hostsLists.push(...unexpectedStarts.on);
+  // writes have been copied or given up (`isSettled`).
+  if (unexpectedStarts && !unexpectedStarts.isSettled) hostsLists.push(...unexpectedStarts.ensembles);
   return hostsLists;
 }
 

@@ -4,7 +4,7 @@
  * may write host names or list only some of the servers.
  */
 import type { Host } from "../../host/contract";
-import { findSidesInServerList, type NamedSides } from "../../journal/originals";
+import { findSidesInServerList, type NamedSides } from "../../journal/named-sides";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { isRollback, type ConsumerAndEnsembles } from "../driver";
 import type { PegasusArgs } from "./args";

@@ -5,7 +5,8 @@
  */
 import { lookUpServers } from "../../host/addresses";
 import type { EditedFile } from "../../journal/in-place";
-import { findSidesInServerList, readOriginal } from "../../journal/originals";
+import { findSidesInServerList } from "../../journal/named-sides";
+import { readOriginal } from "../../journal/originals";
 import { readZooKeeperSettings } from "./config";
 import { parseHostsList } from "./hosts-list";
 

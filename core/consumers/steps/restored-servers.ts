@@ -8,7 +8,7 @@
  */
 import { requestEach } from "../../engine/concurrently";
 import { lookUpServers } from "../../host/addresses";
-import type { NamedSides } from "../../journal/originals";
+import type { NamedSides } from "../../journal/named-sides";
 import type { Ensemble, EnsemblePair } from "../../zookeeper/server/ensemble";
 import { ignoreEditError, type ConfigFile, type HostScope, type ServerLists } from "../config-files";
 import { createServerClassifier } from "../connections";

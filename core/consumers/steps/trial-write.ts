@@ -2,7 +2,7 @@
  * The step that rewrites each configuration file of one host with its current content, using the same mechanism as the later
  * edit (`config-file.ts`). A file that cannot be replaced is thus detected before any writer is paused.
  */
-import { rewriteFile } from "../../journal/originals";
+import { rewriteFile } from "../../journal/edited-file";
 import { createAlwaysApplyObserver } from "../../zookeeper/steps/definition/define-step";
 import { loadConfigFiles } from "../config-files";
 import { createConsumerStepDefiner } from "../define-step";

@@ -9,8 +9,9 @@ import { HostUnreachable } from "../../engine/errors";
 import type { Connection } from "../contract";
 import { joinHostAndPort } from "../host-and-port";
 import { returnToPool, takeFromPool } from "./connection-pool";
-import { dialRecordedHost, dialSsh, type RecordedHost } from "./dial";
+import { dialSsh } from "./dial";
 import { DialPolicy } from "./dial-policy";
+import { dialRecordedHost, type RecordedHost } from "./dial-recorded-host";
 import { SshLink } from "./link";
 import type { DialContext, SshTransport } from "./transport";
 

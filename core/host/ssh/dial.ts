@@ -3,13 +3,16 @@
  *
  * A host that does not answer is tried `dialErrorLimit` times, which `dial-policy.ts` chooses unless the user has. A wrong host
  * key or a refused login is never tried again, because that could lock the account.
+ *
+ * There are two SSH clients: the library ssh2, and the system's OpenSSH for logins that ssh2 cannot do (`choose-client.ts`). OpenSSH
+ * handles jump hosts by itself. With ssh2, a jump host is dialled like any other host, so {@link dialWithSsh2} calls itself for it, and
+ * each jump host gets retries of its own.
  */
 import type { Duplex } from "node:stream";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Client } from "ssh2";
-import { HostUnreachable, LoginFailed } from "../../engine/errors";
+import { HostUnreachable } from "../../engine/errors";
 import { LoginTooSlow, type Connection } from "../contract";
-import { isDirectConnection, lookUpLocally } from "../local-lookup";
 import { useSuitableClient } from "./choose-client";
 import { getLoginQueue, openSshLoginQueue } from "./login-queue";
 import { logInWithOpenSsh } from "./openssh/login";
@@ -30,7 +33,7 @@ const MAX_DROPPED_LOGINS = 4;
 const FIRST_RETRY_DELAY_MS = 250;
 const MAX_RETRY_DELAY_MS = 5000;
 
-/** Connects and logs in. Rejects with {@link LoginFailed} (host key) or {@link HostUnreachable}. */
+/** Connects and logs in. Rejects with `LoginFailed` (host key) or {@link HostUnreachable}. */
 export function dialSsh(connection: Connection, context: DialContext): Promise<SshTransport> {
   return useSuitableClient(connection, {
     withSsh2: async () => toSsh2Transport(await dialWithSsh2(connection, context)),
@@ -41,44 +44,11 @@ export function dialSsh(connection: Connection, context: DialContext): Promise<S
   });
 }
 
-/** What a migration has recorded about a host that is declared by name, because operators may change DNS records later. */
-export interface RecordedHost {
-  /** The IP address that the name had at the first move. */
-  readonly address: string;
-  /** Whether the connection has a host key that no other declared machine has. */
-  readonly hasUniqueKey: boolean;
-}
-
-/**
- * Connects to the machine that `connection.host` named at the first move, although the name may lead elsewhere by now.
- *
- * The recorded address is the safe choice, but this operator may have another view of the DNS than the one who recorded
- * it. So if the host key identifies the machine, the name is tried first, once. If that shows another key or gets no
- * answer, the recorded address is dialled.
- */
-export async function dialRecordedHost(
-  connection: Connection,
-  { address, hasUniqueKey }: RecordedHost,
-  context: DialContext,
-): Promise<SshTransport> {
-  const dialRecorded = () => dialSsh({ ...connection, host: address }, context);
-  if (!hasUniqueKey) return dialRecorded();
-  if (isDirectConnection(connection) && (await lookUpLocally(connection.host)).includes(address))
-    return dialSsh(connection, context);
-  try {
-    return await dialSsh({ ...connection, dialErrorLimit: 1 }, context);
-  } catch (error) {
-    const hasWrongKey = error instanceof LoginFailed;
-    const isUnreachable = error instanceof HostUnreachable && error.failureCause === "unreachable";
-    // Another attempt after a refused login could lock the account.
-    if (!hasWrongKey && !isUnreachable) throw error;
-    return dialRecorded();
-  }
-}
-
 /** Like {@link dialSsh}, but never falls back to OpenSSH. */
 export function dialWithSsh2(connection: Connection, context: DialContext): Promise<Ssh2Connection> {
-  return retryLogin(connection, context, () => dialOnce(connection, context));
+  const { proxy } = connection;
+  if (!proxy) return retryLogin(connection, context, () => logInDirectly(connection, context));
+  return retryLogin(connection, context, () => logInThroughJumpHost(connection, proxy, context));
 }
 
 async function retryLogin<Result>(
@@ -86,16 +56,18 @@ async function retryLogin<Result>(
   context: DialContext,
   logIn: () => Promise<Result>,
 ): Promise<Result> {
-  const { dialErrorLimit = 1 } = connection;
-  let droppedLogins = 0;
+  const maxCountedFailures = Math.max(1, connection.dialErrorLimit ?? 1);
+  let countedFailures = 0;
+  let excusedFailures = 0;
   for (let attempt = 1; ; attempt++) {
     try {
       return await logIn();
     } catch (error) {
       if (!(error instanceof ConnectFailed)) throw error;
-      if (error instanceof LoginDropped && droppedLogins < MAX_DROPPED_LOGINS) droppedLogins++;
-      const isLastAttempt = attempt - droppedLogins >= Math.max(1, dialErrorLimit);
-      if (isLastAttempt || context.signal.aborted)
+      const isExcused = error instanceof LoginDropped && excusedFailures < MAX_DROPPED_LOGINS;
+      if (isExcused) excusedFailures++;
+      else countedFailures++;
+      if (countedFailures >= maxCountedFailures || context.signal.aborted)
         throw createUnreachableError(connection, context, { attempts: attempt, failure: error });
     }
     const delayMs = Math.min(MAX_RETRY_DELAY_MS, FIRST_RETRY_DELAY_MS * 2 ** (attempt - 1));
@@ -103,25 +75,31 @@ async function retryLogin<Result>(
   }
 }
 
-async function dialOnce(connection: Connection, context: DialContext): Promise<Ssh2Connection> {
-  const { proxy, dialErrorLimit } = connection;
-  const queue = getLoginQueue(connection);
-  if (!proxy) {
-    const client = await queue.run(context, () => logInWithSsh2(connection, context));
-    return { client, through: [] };
-  }
+/** Logins wait in a queue, because sshd drops connections if too many log in at the same time. */
+async function logInDirectly(connection: Connection, context: DialContext): Promise<Ssh2Connection> {
+  const client = await getLoginQueue(connection).run(context, () => logInWithSsh2(connection, context));
+  return { client, through: [] };
+}
 
+async function logInThroughJumpHost(
+  connection: Connection,
+  jumpHost: Connection,
+  context: DialContext,
+): Promise<Ssh2Connection> {
+  const queue = getLoginQueue(connection);
   const jump = await dialWithSsh2(
-    { ...proxy, dialErrorLimit: proxy.dialErrorLimit ?? dialErrorLimit },
+    { ...jumpHost, dialErrorLimit: jumpHost.dialErrorLimit ?? connection.dialErrorLimit },
     { ...context, where: `${context.where}.proxy` },
   );
-  // The jump host may drop the connection while this login waits in the queue.
-  for (const client of [jump.client, ...jump.through]) client.on("error", () => {});
+  // `through` has the jump host's own jump hosts.
+  const jumpClients = [jump.client, ...jump.through];
+  // A jump host may drop its connection while this login waits in the queue. Without a listener, that would end our process.
+  for (const client of jumpClients) client.on("error", () => {});
   try {
     const logIn = async () => logInWithSsh2(connection, context, await openTunnel(jump.client, connection));
     return { client: await queue.run(context, logIn), through: [...jump.through, jump.client] };
   } catch (error) {
-    for (const client of [jump.client, ...jump.through]) client.destroy();
+    for (const client of jumpClients) client.destroy();
     throw error;
   }
 }

@@ -1,22 +1,9 @@
 /**
- * Checks that the host that answers is the right one. Its public key is compared before any password is sent. Otherwise
- * an attacker in between could read the password.
+ * Parses, formats and compares the public keys of SSH hosts. The logins use these to make sure that the right host answers, before
+ * they send any password. `host-key-errors.ts` has the messages for a missing or wrong key.
  */
 import { createHash } from "node:crypto";
-import { isIP } from "node:net";
 import type { ServerHostKeyAlgorithm } from "ssh2";
-import { defineProblem, LoginFailed, type Problem } from "../../engine/errors";
-import {
-  advise,
-  moveOption,
-  OR,
-  restoreAddresses,
-  restoreNames,
-  setting,
-  type Advice,
-} from "../../engine/remedy";
-import { HostIsAnother, type Connection } from "../contract";
-import type { DialContext } from "./transport";
 
 export interface HostKey {
   /** For example `ssh-ed25519`. */
@@ -38,49 +25,9 @@ export function formatHostKey(blob: Buffer): string {
   return `${readKeyType(blob)} ${blob.toString("base64")}`;
 }
 
-/**
- * Validates `connection.hostKey`, without connecting.
- * @param where the path of the connection in the arguments
- */
-export function checkHostKey(connection: Connection, where: string): Problem[] {
-  if (connection.insecureIgnoreHostKey) return [];
-  if (connection.hostKey === undefined) return [hostKeyUnknownProblem(`${where}.hostKey`, connection.host)];
-  if (parseHostKey(connection.hostKey)) return [];
-  return [
-    {
-      code: "host-key-invalid",
-      where: `${where}.hostKey`,
-      found: "text that is not a public key",
-      expected: "the type and the public key, without a host name, for example ssh-ed25519 AAAA…",
-      fix:
-        "Set it to the line in /etc/ssh/ssh_host_ed25519_key.pub on the host. " +
-        `Or run \`${formatKeyscanCommand(connection)}\`, compare the key with that file, and leave out the host name before ssh-ed25519.`,
-    },
-  ];
-}
-
-/** @param host absent for the hosts of a stack's configuration, which `host-keys` finds by itself */
-export const hostKeyUnknownProblem = defineProblem("host-key-unknown", (where: string, host?: string) => ({
-  where,
-  message: "no host key is known. Each host needs its public key in ~/.ssh/known_hosts, or as its hostKey.",
-  fix: `Run \`pulumi-zookeeper host-keys${host === undefined ? "" : ` ${host}`}\`. It prints the keys, and says how to compare them.`,
-}));
-
-/** Explains a key other than the expected one. A key of another declared host must never be accepted. */
-export function createHostKeyError(connection: Connection, context: KeyContext, shown: Buffer): LoginFailed {
-  for (const [otherHost, key] of Object.entries(context.otherHostKeys ?? {})) {
-    if (isSameHostKey(key, formatHostKey(shown)))
-      return createHostIsAnotherError(connection, context, otherHost);
-  }
-  return new LoginFailed(context.name, hostKeyMismatchProblem(connection, context.where, shown));
-}
-
-export function createHostIsAnotherError(
-  connection: Connection,
-  context: KeyContext,
-  shownHost: string,
-): HostIsAnother {
-  return new HostIsAnother(context.name, hostIsAnotherProblem(connection, context, shownHost), shownHost);
+/** Formats a key's fingerprint as `ssh-keygen -l` does: `SHA256:…`. */
+export function formatFingerprint(blob: Buffer): string {
+  return `SHA256:${createHash("sha256").update(blob).digest("base64").replace(/=+$/, "")}`;
 }
 
 /** Compares two keys as {@link parseHostKey} reads them, without their comments. */
@@ -89,49 +36,10 @@ export function isSameHostKey(first = "", second = ""): boolean {
   return a !== undefined && b !== undefined && a.blob.equals(b.blob);
 }
 
-type KeyContext = Pick<DialContext, "name" | "where" | "otherHostKeys">;
-
-const hostIsAnotherProblem = defineProblem(
-  "host-is-another",
-  ({ host }: Connection, { name, where }: KeyContext, owner: string) => ({
-    where: `${where}.host`,
-    message: `${host} shows the host key of ${owner}, so it leads to that machine and not to ${name}.`,
-    ...(isIP(host) === 0 ? adviseRestoringName(name) : adviseRestoringAddress(name, host)),
-  }),
-);
-
-function adviseRestoringName(name: string): Advice {
-  return advise`Leave hostKey as it is. If a DNS record was changed, ${restoreNames("change it back")}.
-    ${OR}Or set connection.host to the IP address of ${name}.
-    Keep the name as its address only if a migration has begun to move with that name, and is neither finalized nor destroyed.`;
-}
-
-function adviseRestoringAddress(name: string, address: string): Advice {
-  return advise`Leave hostKey as it is. If the address has moved, ${restoreAddresses(`move it back to ${name}`)}, which a rollback needs.
-    ${OR}Or set connection.host to another IP address of ${name}. If a migration has begun to move with ${address}, keep that as its address.
-    ${OR}If it is an old host that is gone for good, set ${moveOption("sourceRetired", true)} and ${setting("finalized", true)}.`;
-}
-
-export const hostKeyMismatchProblem = defineProblem(
-  "host-key-mismatch",
-  (connection: Connection, where: string, shown: Buffer) => {
-    const expected = parseHostKey(connection.hostKey ?? "");
-    return {
-      where: `${where}.hostKey`,
-      message:
-        `${connection.host} shows ${readKeyType(shown)} ${formatFingerprint(shown)}, ` +
-        `${expected ? `but the known key is ${expected.type} ${formatFingerprint(expected.blob)}` : "and no host key is known"}.`,
-      fix:
-        "Check the address first: another machine may answer there, as after a change of its DNS record. No password was sent. If the host was reinstalled, compare the key with " +
-        "`ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub` on the host's console. If it is the same, set " +
-        `hostKey to what \`${formatKeyscanCommand(connection)}\` prints after the host name.`,
-    };
-  },
-);
-
-/** Formats a key's fingerprint as `ssh-keygen -l` does: `SHA256:…`. */
-export function formatFingerprint(blob: Buffer): string {
-  return `SHA256:${createHash("sha256").update(blob).digest("base64").replace(/=+$/, "")}`;
+/** A key in wire form begins with its type, as a string with a 32-bit length. */
+export function readKeyType(blob: Buffer): string {
+  if (blob.length < 4) return "";
+  return blob.toString("latin1", 4, 4 + blob.readUInt32BE(0));
 }
 
 /**
@@ -155,13 +63,3 @@ const ALGORITHMS: readonly ServerHostKeyAlgorithm[] = [
   "rsa-sha2-256",
   "ssh-rsa",
 ];
-
-function formatKeyscanCommand(connection: Connection): string {
-  return `ssh-keyscan -t ed25519 -p ${connection.port ?? 22} ${connection.host}`;
-}
-
-/** A key in wire form begins with its type, as a string with a 32-bit length. */
-function readKeyType(blob: Buffer): string {
-  if (blob.length < 4) return "";
-  return blob.toString("latin1", 4, 4 + blob.readUInt32BE(0));
-}

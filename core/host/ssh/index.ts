@@ -15,7 +15,7 @@ import { dialWhileLocked } from "../lock-rules";
 import { ChannelSocket } from "./channel-socket";
 import { CommandRunner } from "./command-runner";
 import { HostConnection } from "./connection";
-import type { RecordedHost } from "./dial";
+import type { RecordedHost } from "./dial-recorded-host";
 import type { ExecContext } from "./exec-context";
 import { FileAccess } from "./file-access";
 import { SshHostLock } from "./host-lock";

@@ -9,11 +9,12 @@ import type { Problem } from "../../engine/errors";
 import type { Connection } from "../contract";
 import { resolveLocalPath } from "../local-path";
 import { findAgentSocket, findPrivateKeyDefect, listAuthMethods, tryReadKeyFile } from "./auth-methods";
-import { checkHostKey, listHostKeyAlgorithms } from "./host-key";
+import { listHostKeyAlgorithms } from "./host-key";
+import { checkHostKeyArgument } from "./host-key-errors";
 
 /** All problems about a connection and its jump hosts; `where` is for example `hosts.zk1.connection`. */
 export function checkConnection(connection: Connection, where: string): Problem[] {
-  const problems = [...checkHostKey(connection, where), ...checkCredentials(connection, where)];
+  const problems = [...checkHostKeyArgument(connection, where), ...checkCredentials(connection, where)];
   if (connection.proxy) problems.push(...checkConnection(connection.proxy, `${where}.proxy`));
   return problems;
 }

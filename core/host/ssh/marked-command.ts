@@ -4,12 +4,7 @@
  * This file renders the shell text that prints such a result.
  *
  * A command never gets the shell's own output. It may start a program of another user, which could keep that descriptor open and
- * forge the results of later commands. So both of its streams pass through new pipes, which are read to their ends. The text
- * uses three descriptors, none of which the command inherits:
- *
- * - 3 is the shell's own output.
- * - 4 carries the command's exit code out of a pipeline, whose own exit code would be that of `cat`.
- * - 9 holds the host lock.
+ * forge the results of later commands. So both of its streams pass through new pipes, which are read to their ends.
  */
 import type { HostLock } from "./exec-context";
 import { renderHostLockCheck } from "./frame";
@@ -19,34 +14,43 @@ export const PARTS_PER_RESULT = 3;
 
 /**
  * Returns shell text that runs a command, under the host lock if one is given, and prints its result. The text is one compound
- * command, so the shell runs nothing if only a part arrives.
+ * command, so the shell runs nothing if only a part arrives. With indentation, it reads:
+ *
+ * ```sh
+ * {
+ *   stderr_text=$(
+ *     exec 2>&1 </dev/null                # All standard error from here on is captured.
+ *     code=$(
+ *       {
+ *         { ISOLATED_COMMAND; echo $? >&4; } | cat >&3   # Standard output goes to descriptor 3, and the exit code to 4,
+ *       } 4>&1                                           # which is captured. The pipeline's own code would be that of `cat`.
+ *     )
+ *     exit "${code:-1}"                   # Ends only the outer $(…). The code is missing if the pipeline was killed.
+ *   )
+ *   printf 'MARK%sMARK%sMARK' "$?" "$stderr_text"        # $? comes from that `exit`.
+ * } 3>&1                                  # Descriptor 3 is the shell's own output.
+ * ```
  */
 export function renderMarkedCommand(command: string, mark: string, hostLock: HostLock | undefined): string {
-  const isolated = isolate(command, hostLock);
-  const relayed = relayStdout(isolated);
-  return printResult(relayed, mark);
+  const isolatedCommand = renderIsolatedCommand(command, hostLock);
+  const lines = [
+    "{",
+    "stderr_text=$(exec 2>&1 </dev/null",
+    `code=$({ { ${isolatedCommand}; echo $? >&4; } | cat >&3; } 4>&1)`,
+    'exit "${code:-1}")',
+    `printf '${mark}%s${mark}%s${mark}' "$?" "$stderr_text"`,
+    "} 3>&1",
+  ];
+  return `${lines.join("\n")}\n`;
 }
 
-/** Runs the command in a subshell that holds the host lock, and closes our three descriptors for it. */
-function isolate(command: string, hostLock: HostLock | undefined): string {
-  const lockCheck = hostLock ? renderHostLockCheck(hostLock.args) : "";
-  return `(${lockCheck}\n${command} 9>&-; exit $?) 3>&- 4>&-`;
-}
-
-/** Passes the command's standard output through `cat` to descriptor 3, and then exits with the command's code. */
-function relayStdout(command: string): string {
-  const withCodeOn4 = `{ ${command}; echo $? >&4; }`;
-  const pipeline = `${withCodeOn4} | cat >&3`;
-  const collectCode = `code=$({ ${pipeline}; } 4>&1)`;
-  // The code is missing if the pipeline was killed.
-  const exitWithCode = 'exit "${code:-1}"';
-  return `${collectCode}\n${exitWithCode}`;
-}
-
-/** Collects the command's standard error, and prints the rest of the result once its standard output has been printed. */
-function printResult(command: string, mark: string): string {
-  const collectStderr = `stderr_text=$(exec 2>&1 </dev/null\n${command})`;
-  // After an assignment, `$?` is the exit code of its `$(…)`, and so that of the command.
-  const printCodeAndStderr = `printf '${mark}%s${mark}%s${mark}' "$?" "$stderr_text"`;
-  return `{\n${collectStderr}\n${printCodeAndStderr}\n} 3>&1\n`;
+/**
+ * Runs the command in a subshell, so that it inherits none of our descriptors:
+ * - 3 and 4 are closed for the whole subshell.
+ * - 9 is where the subshell holds the host lock, so it is closed only for the command. Without `exit $?`, a shell could replace the
+ *   subshell with its last command, which would release the lock too early.
+ */
+function renderIsolatedCommand(command: string, hostLock: HostLock | undefined): string {
+  const takeLock = hostLock ? renderHostLockCheck(hostLock.args) : "";
+  return `(${takeLock}\n${command} 9>&-; exit $?) 3>&- 4>&-`;
 }

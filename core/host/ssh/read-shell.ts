@@ -2,24 +2,24 @@
  * One shell process that waits on a host for scripts that only read, and the queue of those reads. `run-read.ts` creates the
  * shells, and is their supervisor: it decides what becomes of the queue when a read stalls or fails.
  *
- * The life of a read:
- * 1. `run` adds it to the queue.
- * 2. At the end of the tick, all new commands are written to the shell at once, so that they share one round trip.
- * 3. The shell runs them in order, so each result belongs to the first read in the queue.
+ * `run` adds a read to the queue, and its command to the outbox, which sends it shortly. The shell runs the commands in order, so
+ * the first read in the queue is the _running_ one, and the next result belongs to it.
  *
- * The shell is `starting`, then alternates between `busy` and `idle`, and has finally `ended`: because it was idle for too long,
- * because a read has timed out or printed too much, or because its process or connection is gone.
+ * The shell is `starting`, and then `busy` while the queue has a read, and `idle` otherwise. It ends in one of three ways:
+ *
+ * | cause                                                             | method            | the reads in the queue |
+ * | ----------------------------------------------------------------- | ----------------- | ---------------------- |
+ * | it was idle for too long, or is idle and retired                  | `endIdleShell`    | there are none         |
+ * | the running read times out or prints too much, or the shell exits | `failRunningRead` | go to the supervisor   |
+ * | the shell does not start, or its connection is lost               | `failAllReads`    | are rejected           |
  */
-import { setImmediate } from "node:timers/promises";
 import { CommandFailed } from "../../engine/errors";
 import type { ShellText } from "../contract";
 import { Deadline } from "../deadline";
 import { createOutputMark } from "../output";
-import { quote } from "../quote";
+import { CommandOutbox } from "./command-outbox";
 import type { ExecContext } from "./exec-context";
-import { renderMarkedCommand } from "./marked-command";
 import { createCommandTimeoutError, type RemoteProgram } from "./program";
-import { reportRequest } from "./requests";
 import { ResultReader, type ReadResult } from "./result-reader";
 import { createOutputLimitError } from "./run";
 import { startProgram } from "./start-program";
@@ -46,6 +46,7 @@ export interface Read extends ShellText {
 
 export interface PendingRead extends Read {
   readonly context: ExecContext;
+  /** The supervisor passes a promise if it runs the read again in another shell. */
   readonly resolve: (result: ReadResult | Promise<ReadResult>) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -67,28 +68,25 @@ export class ReadShell {
   private state: ShellState = { kind: "starting" };
   /** The timers of the current state. */
   private timers: NodeJS.Timeout[] = [];
-  private isRetired = false;
+  private idleTimeoutMs = IDLE_TIMEOUT_MS;
   private readonly createdAt = performance.now();
   private readonly hostName: string;
-  private readonly started: Promise<RemoteProgram>;
-
-  private readonly mark = createOutputMark();
-  private readonly renderer = new CommandRenderer(this.mark);
-  private readonly results = new ResultReader(this.mark);
   /** The reads without a result, in order. */
   private readonly queue: PendingRead[] = [];
-  /** The commands that wait for the end of this tick. */
-  private readonly outbox: { readonly scriptName: string; readonly text: string }[] = [];
-  private hasSentCommands = false;
+  private readonly outbox: CommandOutbox;
+  private readonly results: ResultReader;
 
   constructor(
     context: ExecContext,
     private readonly supervisor: ReadShellSupervisor,
   ) {
     this.hostName = context.connection.name;
+    const mark = createOutputMark();
+    this.results = new ResultReader(mark);
     // The shell itself takes no host lock, because it may serve several runs. Each command takes that of its own read.
-    this.started = this.start({ ...context, hostLock: undefined });
-    this.started.catch((error: unknown) => this.failAllReads(error));
+    const started = this.start({ ...context, hostLock: undefined });
+    started.catch((error: unknown) => this.failAllReads(error));
+    this.outbox = new CommandOutbox(this.hostName, started, mark);
   }
 
   /** Whether the shell may be given another read. */
@@ -96,25 +94,23 @@ export class ReadShell {
     const { state } = this;
     const now = performance.now();
     const isStalled = state.kind === "busy" && now - state.readBeganAt > STALL_MS;
-    return state.kind !== "ended" && !isStalled && now - this.createdAt < MAX_REUSE_AGE_MS;
+    const isTooOld = now - this.createdAt >= MAX_REUSE_AGE_MS;
+    return state.kind !== "ended" && !isStalled && !isTooOld;
   }
 
   /** Ends the shell as soon as it is idle. */
   retire(): void {
-    this.isRetired = true;
+    this.idleTimeoutMs = 0;
+    // A shell that is idle already needs a new timer, with that timeout.
     if (this.state.kind === "idle") this.becomeIdle(this.state.program);
   }
 
   run(context: ExecContext, read: Read): Promise<ReadResult> {
     return new Promise((resolve, reject) => {
-      const text = this.renderer.render(context, read);
+      this.outbox.add(read, context.hostLock);
       this.queue.push({ ...read, context, resolve, reject });
+      // A shell that is starting or busy will turn to this read by itself.
       if (this.state.kind === "idle") this.turnToNextRead(this.state.program);
-
-      this.outbox.push({ scriptName: read.name, text });
-      const isFirstOfTick = this.outbox.length === 1;
-      // Sending fails only if the shell does not start, and the constructor passes that error to every read.
-      if (isFirstOfTick) this.sendOutboxAfterTick().catch(() => undefined);
     });
   }
 
@@ -128,16 +124,6 @@ export class ReadShell {
     );
     this.turnToNextRead(program);
     return program;
-  }
-
-  private async sendOutboxAfterTick(): Promise<void> {
-    const [program] = await Promise.all([this.started, setImmediate()]);
-    if (this.state.kind === "ended") return;
-    const commands = this.outbox.splice(0);
-    const scriptNames = commands.map(({ scriptName }) => scriptName);
-    reportRequest(this.hostName, scriptNames, { opensSession: !this.hasSentCommands });
-    this.hasSentCommands = true;
-    program.write(commands.map(({ text }) => text).join(""));
   }
 
   private receive(program: RemoteProgram, chunk: Buffer): void {
@@ -162,6 +148,7 @@ export class ReadShell {
   private becomeBusy(program: RemoteProgram, { description, timeoutMs }: PendingRead): void {
     const onTimeout = () =>
       this.failRunningRead(createCommandTimeoutError(this.hostName, description, timeoutMs));
+    // `isUsable` keeps new reads away from a stalled shell. This timer is for the reads that are in the queue already.
     const onStall = () => this.supervisor.onStall(this.queue.slice(1));
     program.setIdle(false);
     this.enterState({ kind: "busy", program, readBeganAt: performance.now() }, [
@@ -171,19 +158,21 @@ export class ReadShell {
   }
 
   private becomeIdle(program: RemoteProgram): void {
-    const endShell = () => {
-      this.enterState({ kind: "ended" });
-      program.finish().catch(() => undefined);
-    };
-    const idleTimeoutMs = this.isRetired ? 0 : IDLE_TIMEOUT_MS;
     program.setIdle(true);
-    this.enterState({ kind: "idle", program }, [setTimeout(endShell, idleTimeoutMs).unref()]);
+    const idleTimer = setTimeout(() => this.endIdleShell(program), this.idleTimeoutMs).unref();
+    this.enterState({ kind: "idle", program }, [idleTimer]);
   }
 
   private enterState(state: ShellState, timers: NodeJS.Timeout[] = []): void {
     for (const timer of this.timers) clearTimeout(timer);
     this.state = state;
     this.timers = timers;
+    if (state.kind === "ended") this.outbox.close();
+  }
+
+  private endIdleShell(program: RemoteProgram): void {
+    this.enterState({ kind: "ended" });
+    program.finish().catch(() => undefined);
   }
 
   /** The shell's process has exited, which counts as a failure of the running read, if there is one. */
@@ -206,27 +195,10 @@ export class ReadShell {
     for (const { reject } of this.queue.splice(0)) reject(error);
   }
 
+  /** Ends the shell without waiting for its process. */
   private abandon(): void {
     const { state } = this;
     if (state.kind === "busy" || state.kind === "idle") state.program.abandon();
     this.enterState({ kind: "ended" });
-  }
-}
-
-/** Renders the commands for one shell. Each script is sent only once, and is then kept in a variable of that shell. */
-class CommandRenderer {
-  private readonly variablesByScript = new Map<string, string>();
-
-  constructor(private readonly mark: string) {}
-
-  render({ hostLock }: ExecContext, { text, args }: Read): string {
-    // Quoting may throw, so it comes before the script counts as sent.
-    const quotedText = quote(text);
-    const quotedArgs = args.map(quote).join(" ");
-    const existingVariable = this.variablesByScript.get(text);
-    const variable = existingVariable ?? `pulumi_zookeeper_script_${this.variablesByScript.size}`;
-    this.variablesByScript.set(text, variable);
-    const command = renderMarkedCommand(`sh -c "$${variable}" sh ${quotedArgs}`, this.mark, hostLock);
-    return existingVariable ? command : `${variable}=${quotedText}\n${command}`;
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Splits the output of a read shell into results, each of which reads `STDOUT mark EXIT_CODE mark STDERR mark`
+ * Splits the output of a waiting shell into results, each of which reads `STDOUT mark EXIT_CODE mark STDERR mark`
  * (`marked-command.ts`). A _part_ is the text between two marks. It may be a whole file, so its chunks are joined only once,
  * when its mark arrives.
  */

@@ -4,7 +4,8 @@ import { Client } from "ssh2";
 import { HostUnreachable } from "../../engine/errors";
 import type { Connection } from "../contract";
 import { findAgentSocket, listAuthMethods } from "./auth-methods";
-import { createHostKeyError, parseHostKey } from "./host-key";
+import { parseHostKey } from "./host-key";
+import { createHostKeyError } from "./host-key-errors";
 import { buildLoginConfig } from "./login";
 import {
   ConnectFailed,

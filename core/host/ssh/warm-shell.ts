@@ -4,6 +4,8 @@
  *
  * The scripts that are requested in the same tick form a _batch_, which shares one round trip and runs in sequence. Each script is
  * answered as soon as it has ended, so that an urgent script can be sent together with a slow one.
+ *
+ * The base class, `Coprocess`, starts the shell on the host, replaces it when it is old, and sends one batch at a time.
  */
 import { setImmediate } from "node:timers/promises";
 import { CommandFailed } from "../../engine/errors";
@@ -12,8 +14,9 @@ import { createOutputMark } from "../output";
 import { abbreviateCommand, quote } from "../quote";
 import { Coprocess } from "./coprocess";
 import type { ExecContext, HostLock } from "./exec-context";
-import { PARTS_PER_RESULT, renderMarkedCommand } from "./marked-command";
+import { renderMarkedCommand } from "./marked-command";
 import { reportRequest } from "./requests";
+import { ResultReader } from "./result-reader";
 
 interface Request {
   /** The script's file name. */
@@ -35,27 +38,33 @@ interface PendingRequest extends Request {
 export const MAX_TIMEOUT_MS = 120_000;
 /** How long a batch may take, in addition to the longest time limit in it. */
 const BATCH_TIMEOUT_MS = 30_000;
-/** An upper bound for a shell's age when a batch begins. `Coprocess` replaces older shells a little earlier than this. */
-const MAX_AGE_AT_BATCH_MS = 30_000;
+/** An older shell is replaced before the next batch. */
+const MAX_REUSE_AGE_MS = 25_000;
+const LIFE_MARGIN_MS = 5_000;
+/** The host kills the shell after this time, in case the network is cut. It suffices for the longest batch in the oldest shell. */
+const LIFE_MS = MAX_REUSE_AGE_MS + BATCH_TIMEOUT_MS + MAX_TIMEOUT_MS + LIFE_MARGIN_MS;
 
+/** The program on the host is a plain shell, which runs whatever it reads. */
+const PROGRAM_TEXT = "exec sh";
 /** Without SHLVL, each bash that the shell starts would take itself for the login shell, and read the start-up files again. */
-const FIRST_COMMAND = "export SHLVL=1";
+const FIRST_INPUT_LINE = "export SHLVL=1";
 
 export class WarmShell extends Coprocess {
-  protected override readonly lifeSeconds = (MAX_AGE_AT_BATCH_MS + BATCH_TIMEOUT_MS + MAX_TIMEOUT_MS) / 1000;
-  private lastBatch: "none" | "unfinished" | "answered" = "none";
+  protected override readonly lifeSeconds = LIFE_MS / 1000;
+  protected override readonly maxReuseAgeMs = MAX_REUSE_AGE_MS;
+  private hasAnsweredLastBatch = false;
   private readonly nextBatch: PendingRequest[] = [];
 
   constructor(private readonly context: ExecContext) {
-    super(context, "exec sh", FIRST_COMMAND);
+    super(context, PROGRAM_TEXT, FIRST_INPUT_LINE);
   }
 
   /**
-   * Whether callers should use the shell now: it has answered its last batch. So it is not free before {@link putIntoService},
-   * nor while a batch runs, nor after a batch that has timed out or lost its connection.
+   * Whether callers should use the shell now. It is not free before {@link putIntoService}, nor while a batch runs, nor after a
+   * batch that has timed out or lost its connection. It stays free until the end of the tick, so that more scripts can join a batch.
    */
   get isFree(): boolean {
-    return this.lastBatch === "answered";
+    return this.hasAnsweredLastBatch;
   }
 
   /** Runs a trivial command, which shows that the shell works, and makes it free. */
@@ -91,7 +100,7 @@ export class WarmShell extends Coprocess {
   }
 
   private async sendBatch(requests: readonly PendingRequest[]): Promise<void> {
-    this.lastBatch = "unfinished";
+    this.hasAnsweredLastBatch = false;
     await Promise.all(requests.flatMap(({ hostLock }) => hostLock?.acquire() ?? []));
 
     const mark = createOutputMark();
@@ -99,12 +108,21 @@ export class WarmShell extends Coprocess {
     const scriptNames = requests.map(({ name }) => name);
     reportRequest(this.context.connection.name, scriptNames);
 
-    const response = new BatchResponse(requests, mark);
+    const unanswered = [...requests];
+    const reader = new ResultReader(mark);
+    // Answers requests as their results arrive. Returning a value ends `sendRequest`, so the batch's final results are returned instead.
+    const receiveChunk = (chunk: Buffer) => {
+      const results = readNewResults(reader, chunk);
+      if (results.length >= unanswered.length) return results;
+      answerOldest(unanswered, results);
+      return undefined;
+    };
     const timeoutMs = BATCH_TIMEOUT_MS + Math.max(...requests.map((request) => request.timeoutMs ?? 0));
-    await this.sendRequest(Buffer.from(text), (chunk) => response.receive(chunk), timeoutMs);
+    const finalResults = await this.sendRequest(Buffer.from(text), receiveChunk, timeoutMs);
+
     // The shell becomes free before the last request is answered, so that its caller can use the shell again at once.
-    this.lastBatch = "answered";
-    response.answerEndedRequests();
+    this.hasAnsweredLastBatch = true;
+    answerOldest(unanswered, finalResults);
   }
 }
 
@@ -114,45 +132,16 @@ function renderRequest({ argv, hostLock, stdin, timeoutMs }: Request, mark: stri
   return renderMarkedCommand(`${input}${limit}${argv.map(quote).join(" ")}`, mark, hostLock);
 }
 
-/** Collects the shell's output for one batch, whose results come in the order of the requests. */
-class BatchResponse {
-  private output = Buffer.alloc(0);
-  private results: RunResult[] = [];
-  private answeredCount = 0;
-
-  constructor(
-    private readonly requests: readonly PendingRequest[],
-    private readonly mark: string,
-  ) {}
-
-  /**
-   * Answers requests as their results arrive, except for the chunk that completes the batch.
-   * @returns undefined while more output is expected, as `Coprocess.sendRequest` requires
-   */
-  receive(chunk: Buffer): "complete" | undefined {
-    this.output = Buffer.concat([this.output, chunk]);
-    this.results = parseCompleteResults(this.output.toString("utf8"), this.mark);
-    if (this.results.length >= this.requests.length) return "complete";
-    this.answerEndedRequests();
-    return undefined;
-  }
-
-  answerEndedRequests(): void {
-    for (const result of this.results.slice(this.answeredCount)) {
-      this.requests[this.answeredCount]?.resolve(result);
-      this.answeredCount++;
-    }
-  }
+/** Returns the results that this chunk of the shell's output completes. */
+function readNewResults(reader: ResultReader, chunk: Buffer): RunResult[] {
+  reader.push(chunk);
+  const results: RunResult[] = [];
+  for (let result = reader.takeResult(); result; result = reader.takeResult())
+    results.push({ ...result, stdout: result.stdout.toString("utf8") });
+  return results;
 }
 
-/** Returns the results of the scripts that have ended so far. */
-function parseCompleteResults(output: string, mark: string): RunResult[] {
-  // The text after the last mark is incomplete.
-  const parts = output.split(mark).slice(0, -1);
-  const results: RunResult[] = [];
-  while (parts.length >= PARTS_PER_RESULT) {
-    const [stdout = "", code, stderr = ""] = parts.splice(0, PARTS_PER_RESULT);
-    results.push({ code: Number(code), stdout, stderr });
-  }
-  return results;
+/** Results come in the order of the requests. The answered requests are removed from the list. */
+function answerOldest(unanswered: PendingRequest[], results: readonly RunResult[]): void {
+  for (const result of results) unanswered.shift()?.resolve(result);
 }

@@ -21,7 +21,7 @@ import type { Problem } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import { advise, OR, setting } from "../../engine/remedy";
 import { addUnfencedQuorum } from "../../zookeeper/observation/donor";
-import type { LoggedWrite } from "../../zookeeper/server/data/changes-after";
+import type { LoggedWrite } from "../../zookeeper/server/data/logged-writes";
 import { listServerNames } from "../../zookeeper/server/ensemble";
 import { describeKeptWrites, findLastKeptWrite } from "../../zookeeper/server/kept-writes";
 import { hasTransactionsOrPartialCopy } from "../../zookeeper/server/member-data";

@@ -18,7 +18,8 @@ import type { Host, HostArgs, Hosts } from "../../host/contract";
 import { createLostHost } from "../../host/lost-host";
 import { shareReads } from "../../host/shared-reads";
 import { openHost } from "../../host/ssh";
-import { createHostIsAnotherError, isSameHostKey } from "../../host/ssh/host-key";
+import { isSameHostKey } from "../../host/ssh/host-key";
+import { createHostIsAnotherError } from "../../host/ssh/host-key-errors";
 
 /**
  * How often a run redials a consumer's host that it can do without. The number is low, because the consumer's writers

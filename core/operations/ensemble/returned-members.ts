@@ -34,7 +34,7 @@ export async function selectLostHosts(
   previousHosts: Hosts,
 ): Promise<Hosts> {
   const records = await withQuickEnsembleRuntime(args, (runtime) => readAllIdRecords(runtime, args));
-  const lostAddresses = records.filter(({ wasLost }) => wasLost).map(({ address }) => address);
+  const lostAddresses = records.filter(({ status }) => status === "lost").map(({ address }) => address);
   const lostHosts = new Map<string, Hosts[string]>();
   for (const hosts of [knownLostHosts, previousHosts]) {
     for (const [name, { connection }] of Object.entries(hosts)) {
@@ -82,7 +82,7 @@ function belongsToThisEnsemble(
   records: readonly IdRecord[],
 ): boolean {
   if (!isManaged) return false;
-  const addressesNeverLost = records.filter(({ wasLost }) => !wasLost).map(({ address }) => address);
+  const addressesNeverLost = records.filter(({ status }) => status !== "lost").map(({ address }) => address);
   return voters.some(({ address }) => isMember(args, address) || addressesNeverLost.includes(address));
 }
 

@@ -5,7 +5,7 @@
  * a removal.
  *
  * A member is _lost_ if its host is unreachable when the member leaves. Its server could not be disabled, and so may start again
- * with its id. Its record says `wasLost`, so that `status` and later updates look out for that server.
+ * with its id. Its record says `lost`, so that `status` and later updates look out for that server.
  */
 import { runOrSkip } from "../../engine/ask";
 import { gatherOrRefuse } from "../../engine/errors";
@@ -71,10 +71,10 @@ function addMemberRecords(
   { installedIds, hosts }: EnsembleArgs,
   { lost }: { readonly lost: readonly string[] },
 ): IdRecord[] {
-  const memberRecords = Object.entries(installedIds ?? {}).map(([name, id]) => ({
+  const memberRecords = Object.entries(installedIds ?? {}).map(([name, id]): IdRecord => ({
     id,
     address: getHostAddress(hosts, name),
-    wasLost: lost.includes(name),
+    status: lost.includes(name) ? "lost" : "reserved",
   }));
   return mergeIdRecords([...storedRecords, ...memberRecords]);
 }

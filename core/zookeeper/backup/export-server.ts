@@ -18,7 +18,7 @@ import type { ChildCounter } from "../protocol/files/child-counter";
 import { formatZxid } from "../protocol/files/file-name";
 import { LogChanges } from "../protocol/files/log-changes";
 import { CannotMergeError } from "../protocol/files/znode-changes";
-import { readChildCounter } from "../server/donor-files";
+import { readChildCounter } from "../server/child-counter";
 import type { Server } from "../server/ensemble";
 import { requireEpochsComplete } from "../server/epoch-ends";
 import { describeCoveredRanges } from "./covered-ranges";

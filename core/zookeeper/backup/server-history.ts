@@ -4,8 +4,9 @@ import { defineProblem, Refusal } from "../../engine/errors";
 import { isStartOfHistory } from "../protocol/files/choose-file-set";
 import { parseFileZxid } from "../protocol/files/file-name";
 import { listServerFiles, type DataFiles, type NamedFile } from "../server/data/data-directory";
-import { awaitLogsReachReportedZxid, isSnapshotUnfinished } from "../server/donor-files";
 import type { Server } from "../server/ensemble";
+import { awaitLogsReachReportedZxid } from "../server/server-logs";
+import { isSnapshotUnfinished } from "../server/server-snapshots";
 
 export interface ServerHistory extends DataFiles {
   readonly server: Server;

@@ -20,7 +20,7 @@ import { rewriteTree } from "../protocol/files/rewrite-snapshot";
 import type { SnapshotVisitor } from "../protocol/files/snapshot";
 import type { RewriteResult } from "../protocol/files/snapshot-rewriter";
 import type { TreeSummary } from "../protocol/files/tree-summary";
-import { streamSnapshot } from "../server/donor-files";
+import { streamSnapshot } from "../server/server-snapshots";
 import type { Server } from "../server/ensemble";
 import { requireProofPossible, startExactnessProof } from "./exactness-proof";
 import type { Replay } from "./read-replay";

@@ -7,7 +7,7 @@
  * purged, JMX is off, and an empty server cannot form an ensemble of its own during a migration.
  */
 import { quote } from "../../host/quote";
-import { NO_LOG_DIR, VERSION_DIR } from "../protocol/files/file-name";
+import { INVALID_LOG_DIR, VERSION_DIR } from "../protocol/files/file-name";
 import { assignServerIds, getHostAddress, getReleaseDirectory, type EnsembleArgs } from "./args";
 import { NO_PORT } from "./client-ports";
 import { buildGcLogFlags, listUnmergedFlags } from "./jvm-flags";
@@ -209,7 +209,7 @@ function renderSystemdUnit(args: EnsembleArgs): string {
     `RequiresMountsFor=${[args.installDir, args.dataDir, args.dataLogDir, args.logDir].join(" ")}`,
     // A migration keeps a server from starting with this fake log (server/disable.ts). The server would exit at once,
     // and systemd would restart it for ever.
-    `ConditionPathExists=!${args.dataLogDir}/${VERSION_DIR}/${NO_LOG_DIR}`,
+    `ConditionPathExists=!${args.dataLogDir}/${VERSION_DIR}/${INVALID_LOG_DIR}`,
     "",
     "[Service]",
     `User=${args.runAs}`,

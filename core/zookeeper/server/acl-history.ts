@@ -1,7 +1,12 @@
 /**
  * Reads which znodes of a server have which ACL, for the checks of ACLs in `acl-loss.ts` and in the preflight. The server may be
- * running. `AclHistory.read` replays the ACL changes in its logs, and `scanSnapshot` then visits the znodes of its newest
- * snapshot that those logs have left alone.
+ * running. Its znodes are read in two parts:
+ *
+ * 1. `AclHistory.read` replays the logs since the newest snapshot. A znode that they create, delete or give an ACL is _changed_.
+ * 2. `scanSnapshot` visits the snapshot's other znodes, which are _unchanged_.
+ *
+ * A server keeps each distinct ACL once, in a table, and counts the znodes that use it. It adds an entry whenever a znode gets an
+ * ACL that no other znode has. The replay keeps the same counts for the changed znodes, to find those moments.
  */
 import { parseFileZxid } from "../protocol/files/file-name";
 import type { Bytes } from "../protocol/files/jute-stream";
@@ -11,14 +16,18 @@ import { OpCode } from "../protocol/files/txn-types";
 import { decompressSnapshot } from "../protocol/files/unpack";
 import type { ZnodeView } from "../protocol/files/znode";
 import { getDataFilePath } from "./data/data-directory";
-import { findNewestCompleteSnapshot, walkServerLogs } from "./donor-files";
 import type { Server } from "./ensemble";
+import { walkServerLogs } from "./server-logs";
+import { findNewestCompleteSnapshot } from "./server-snapshots";
 
 /** An encoded ACL list as a Latin-1 string, so that it can be a key. */
 export type AclList = string;
 
-/** A transaction that gave a znode an ACL that no other znode in the logs had at that moment. */
-export interface FirstAclUse {
+/**
+ * A transaction that gave a znode an ACL which no other changed znode had at that moment. Unless an unchanged znode has that ACL,
+ * the server then added it to its table. The same ACL is introduced again if it returns after its last use has ended.
+ */
+export interface AclIntroduction {
   readonly acl: AclList;
   readonly path: string;
   readonly zxid: bigint;
@@ -27,7 +36,7 @@ export interface FirstAclUse {
 }
 
 interface SnapshotScan {
-  /** Receives each znode whose ACL the logs leave as it is. */
+  /** Receives each unchanged znode. */
   readonly onUnchanged: (znode: ZnodeView, acl: AclList) => void;
   /** Receives each znode whose ACL is missing from the snapshot's table. */
   readonly onMissingAcl?: (znode: ZnodeView) => void;
@@ -40,17 +49,13 @@ const NO_ACL_KEY = -1;
 
 /** The ACLs that a server's logs have set since its newest snapshot. */
 export class AclHistory {
-  /** Oldest first. The snapshot may have some of these ACLs already. */
-  readonly firstUses: FirstAclUse[] = [];
-  /** The ACL of each znode that the logs create or give an ACL, or undefined once they have deleted the znode. */
+  /** Oldest first. */
+  readonly introductions: AclIntroduction[] = [];
+  /** The ACL of each changed znode, by its path. The value is undefined if the logs have deleted the znode. */
   readonly changed = new Map<string, AclList | undefined>();
   /** How many of the znodes in `changed` have each ACL. */
   private readonly useCounts = new Map<AclList, number>();
-  /** The paths of the ephemerals that each session has created, some of which may have another owner by now. */
-  private readonly ephemerals = new Map<bigint, string[]>();
-  /** The session that owns each znode that the logs create, or 0 if the znode is not ephemeral. */
-  private readonly owners = new Map<string, bigint>();
-  private readonly closedSessions = new Set<bigint>();
+  private readonly ephemerals = new EphemeralTracker();
 
   private constructor(
     private readonly server: Server,
@@ -98,43 +103,80 @@ export class AclHistory {
   private isUnchanged(znode: ZnodeView): boolean {
     // A snapshot stores the root under an empty path.
     if (this.changed.has(znode.path || "/")) return false;
-    return znode.kind !== "ephemeral" || !this.closedSessions.has(znode.stat.ephemeralOwner);
+    const wasDeletedWithSession =
+      znode.kind === "ephemeral" && this.ephemerals.isSessionClosed(znode.stat.ephemeralOwner);
+    return !wasDeletedWithSession;
   }
 
+  /** Replays one transaction. */
   private apply(txn: Txn, file: string): void {
     if (txn.type === OpCode.closeSession) {
-      this.closedSessions.add(txn.clientId);
-      for (const path of this.ephemerals.get(txn.clientId) ?? [])
-        if (this.owners.get(path) === txn.clientId) this.removeAcl(path);
-      this.ephemerals.delete(txn.clientId);
+      for (const path of this.ephemerals.closeSession(txn.clientId)) this.markDeleted(path);
     }
     for (const change of listTxnChanges(file, txn)) {
-      if (change.kind === "setData") continue;
-      this.removeAcl(change.path);
-      if (change.kind === "delete") continue;
-      this.addAcl(change.path, change.acl.toString("latin1"), txn);
-      if (change.kind === "create") this.recordOwner(change.path, change.ephemeralOwner);
+      switch (change.kind) {
+        case "create":
+          this.setAcl(change.path, change.acl.toString("latin1"), txn);
+          this.ephemerals.recordCreation(change.path, change.ephemeralOwner);
+          break;
+        case "setACL":
+          this.setAcl(change.path, change.acl.toString("latin1"), txn);
+          break;
+        case "delete":
+          this.markDeleted(change.path);
+          break;
+        case "setData":
+          break;
+      }
     }
   }
 
-  private recordOwner(path: string, owner: bigint): void {
-    this.owners.set(path, owner);
-    if (owner === 0n) return;
-    const paths = this.ephemerals.get(owner) ?? [];
-    paths.push(path);
-    this.ephemerals.set(owner, paths);
-  }
-
-  private addAcl(path: string, acl: AclList, { zxid, time }: Txn): void {
+  private setAcl(path: string, acl: AclList, { zxid, time }: Txn): void {
+    this.uncountCurrentAcl(path);
     const uses = this.useCounts.get(acl) ?? 0;
-    if (uses === 0) this.firstUses.push({ acl, path, zxid, timeMs: Number(time) });
+    if (uses === 0) this.introductions.push({ acl, path, zxid, timeMs: Number(time) });
     this.useCounts.set(acl, uses + 1);
     this.changed.set(path, acl);
   }
 
-  private removeAcl(path: string): void {
+  private markDeleted(path: string): void {
+    this.uncountCurrentAcl(path);
+    this.changed.set(path, undefined);
+  }
+
+  private uncountCurrentAcl(path: string): void {
     const acl = this.changed.get(path);
     if (acl !== undefined) this.useCounts.set(acl, (this.useCounts.get(acl) ?? 1) - 1);
-    this.changed.set(path, undefined);
+  }
+}
+
+/** The `ephemeralOwner` of an ordinary znode. */
+const NO_OWNER = 0n;
+
+/** Closing a session deletes its ephemeral znodes without a `delete` in the log. This class works out which znodes those are. */
+class EphemeralTracker {
+  private readonly createdPathsBySession = new Map<bigint, string[]>();
+  private readonly latestOwnerByPath = new Map<string, bigint>();
+  private readonly closedSessions = new Set<bigint>();
+
+  recordCreation(path: string, owner: bigint): void {
+    this.latestOwnerByPath.set(path, owner);
+    if (owner === NO_OWNER) return;
+    const paths = this.createdPathsBySession.get(owner) ?? [];
+    paths.push(path);
+    this.createdPathsBySession.set(owner, paths);
+  }
+
+  /** Returns the ephemerals that the session has created in the logs, except for paths that somebody else has created since. */
+  closeSession(session: bigint): string[] {
+    const createdPaths = this.createdPathsBySession.get(session) ?? [];
+    this.createdPathsBySession.delete(session);
+    this.closedSessions.add(session);
+    return createdPaths.filter((path) => this.latestOwnerByPath.get(path) === session);
+  }
+
+  /** For an ephemeral in the snapshot, whose creation the logs do not have. */
+  isSessionClosed(session: bigint): boolean {
+    return this.closedSessions.has(session);
   }
 }

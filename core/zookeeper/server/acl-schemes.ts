@@ -6,8 +6,9 @@ import { parseAclSchemes } from "../protocol/files/tree-summary";
 import { listTxnChanges } from "../protocol/files/txn";
 import { decompressSnapshot } from "../protocol/files/unpack";
 import { getDataFilePath } from "./data/data-directory";
-import { findNewestCompleteSnapshot, walkServerLogs } from "./donor-files";
 import type { Server } from "./ensemble";
+import { walkServerLogs } from "./server-logs";
+import { findNewestCompleteSnapshot } from "./server-snapshots";
 
 /**
  * Reads the ACL table at the head of the newest snapshot, and the logs after that snapshot. A scheme that is no longer

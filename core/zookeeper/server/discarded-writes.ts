@@ -7,7 +7,7 @@ import type { Loss } from "../../engine/consent";
 import { getOppositeSide, type ActiveSide } from "../../engine/operation";
 import { formatZxid } from "../protocol/files/file-name";
 import { maxZxid } from "../protocol/files/zxid-order";
-import { findLastChangeAfter } from "./data/changes-after";
+import { findLastWriteAfter } from "./data/logged-writes";
 import type { Ensemble, Server } from "./ensemble";
 
 /**
@@ -22,9 +22,11 @@ export async function describeDiscardedWrites(
   afterZxid: string | undefined,
   run: string | undefined,
 ): Promise<Loss> {
-  const findLastWrite = async ({ host, ensemble }: Server) =>
-    findLastChangeAfter(host, ensemble, BigInt(afterZxid ?? 0));
-  const answers = await askEach(abandoned.servers, findLastWrite, RETHROW_FAILED);
+  const findLastWriteZxid = async ({ host, ensemble }: Server) => {
+    const write = await findLastWriteAfter(host, ensemble, BigInt(afterZxid ?? 0));
+    return write && BigInt(write.zxid);
+  };
+  const answers = await askEach(abandoned.servers, findLastWriteZxid, RETHROW_FAILED);
   const unreadHosts = selectUnknown(answers).map(({ name }) => name);
   const highestZxid = maxZxid(listEvidence(answers));
   const lastWriteZxid = highestZxid > 0n ? highestZxid : undefined;

@@ -20,7 +20,7 @@ import type { ServerPort } from "../discovery/process";
 import type { ZooKeeperClient } from "../protocol/client";
 import type { Answer, FourLetterWord } from "../protocol/four-letter-words";
 import type { LateAnswer, SrvrAnswer } from "../protocol/srvr";
-import { EnsembleSettings, type EnsembleTraits, type PlainSettings } from "./ensemble-settings";
+import { ObjectWithSettings, type EnsembleSettings, type EnsembleTraits } from "./ensemble-settings";
 import type {
   QuorumAddress,
   ServerConnectOptions,
@@ -84,7 +84,7 @@ export interface Server extends Member {
 }
 
 /** What an {@link Ensemble} is built from. */
-export interface EnsembleSpec extends PlainSettings {
+export interface EnsembleSpec extends EnsembleSettings {
   readonly servers: readonly Member[];
   /** See {@link Ensemble.lost}. @default none */
   readonly lost?: readonly Member[];
@@ -95,7 +95,7 @@ export interface EnsembleSpec extends PlainSettings {
 /** Creates the servers of an ensemble. Tests pass a factory of fakes. */
 export type ServerFactory = (member: Member, ensemble: Ensemble, hosts: HostsByName) => Server;
 
-export class Ensemble extends EnsembleSettings {
+export class Ensemble extends ObjectWithSettings {
   readonly servers: readonly Server[];
   /**
    * The members that the user has declared lost. They are not in `servers`, so nothing is done to them. They count as

@@ -6,8 +6,8 @@
 import { ask, isConfirmed, RETHROW_FAILED } from "../../engine/ask";
 import { defineProblem, Refusal } from "../../engine/errors";
 import { formatZxid } from "../protocol/files/file-name";
-import { findLoggedTxn } from "./donor-files";
 import type { Server } from "./ensemble";
+import { findLoggedTxn } from "./server-logs";
 
 /**
  * Asks the other voters whether they have logged the transaction that would follow the end of each epoch.

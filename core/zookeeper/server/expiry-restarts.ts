@@ -10,36 +10,12 @@
  * 2. Shortly before the cutover, the followers resume it. That is harmless while they follow, because only a leader deletes.
  * 3. After the cutover, the leader and any remaining servers resume it.
  */
-import { ask, askEach, isConfirmed, RETHROW_FAILED, selectConfirmed } from "../../engine/ask";
 import type { HandlerContext } from "../../engine/step";
-import { defineScript } from "../../host/script";
-import { SUSPENDED_EXPIRY } from "../config/expiry-flag";
 import { hasLeader } from "../protocol/srvr";
 import { restartUnlessAclsAtRisk } from "./acl-loss";
-import { formatServers, listServerNames, type Ensemble, type Server, type ServerStatus } from "./ensemble";
-import { readZnodeExpiryMode, type Expiry } from "./expiry";
+import { formatServers, type Ensemble, type Server, type ServerStatus } from "./ensemble";
+import type { Expiry } from "./expiry";
 import { awaitAllServersJoined, findLeader, waitForLeader } from "./quorum";
-
-/**
- * Lists the servers that must be restarted to keep the expiry suspended: those without the flag, for example after a
- * reboot, and a leader that has used half of its interval. The other half is left for the cutover.
- * @param hasExpiring whether the tree is known to have containers or TTL znodes
- */
-export async function listServersAboutToExpire(ensemble: Ensemble, hasExpiring: boolean): Promise<Server[]> {
-  const modes = await askEach(ensemble.servers, readZnodeExpiryMode, RETHROW_FAILED);
-  const flagged = selectConfirmed(modes, (mode) => mode === "suspended");
-  // Servers get the flag only for a tree with such znodes, so a server that has the flag proves that there are some.
-  if (!hasExpiring && flagged.length === 0) return [];
-  const unflagged = selectConfirmed(modes, (mode) => mode === "normal");
-  const leader = await findLeader(ensemble);
-  if (!leader || !flagged.includes(leader)) return unflagged;
-  const termAge = await ask(
-    leader.host.query(readTermAgeScript, { dataDir: ensemble.dataDir }),
-    RETHROW_FAILED,
-  );
-  const isLeaderDue = isConfirmed(termAge, (ageMs) => ageMs >= SUSPENDED_EXPIRY.intervalMs / 2);
-  return isLeaderDue ? [...unflagged, leader] : unflagged;
-}
 
 interface ExpiryRestarts {
   readonly servers: readonly Server[];
@@ -56,8 +32,8 @@ interface ExpiryRestarts {
 type Reporter = Pick<HandlerContext<unknown>, "log" | "warn">;
 
 /**
- * Restarts these servers one at a time, the leader last, so that there is only one election. If one of them must not be restarted
- * now, the remaining restarts are postponed, with a warning.
+ * Restarts these servers one at a time, the leader last, so that there is only one election. If a restart would endanger the
+ * quorum, or the server's ACLs (`acl-loss.ts`), that restart and the remaining ones are postponed, with a warning.
  */
 export async function restartWithExpiryMode(
   ensemble: Ensemble,
@@ -66,59 +42,60 @@ export async function restartWithExpiryMode(
 ): Promise<void> {
   if (restarts.servers.length > 0) await waitForLeader(ensemble);
   // Only the members that serve now are waited for, so that a server that is cut off from its peers does not hold up the others.
-  const servingStatuses = (await ensemble.status()).filter(hasLeader);
-  const servingMembers = ensemble.selectServers(listServerNames({ servers: servingStatuses }));
+  const servingMembers = await selectServingMembers(ensemble);
 
   let pending = restarts.servers;
   while (isNotEmpty(pending)) {
     const leader = await findLeader(servingMembers);
-    const follower = pending.find(({ name }) => name !== leader?.name);
-    const next = follower ?? pending[0];
-    // If there is no leader before the restart, the servers may have none to join afterwards.
-    const membersToAwait = leader ? servingMembers : undefined;
-    const obstacle = await restartUnlessRisky(next, { ...restarts, ensemble, membersToAwait }, reporter);
-    if (obstacle) return reporter.warn(describePostponement(pending, obstacle, restarts));
-    pending = pending.filter((server) => server !== next);
+    const server = pickFollowerFirst(pending, leader);
+    const restart = async () => {
+      await killAndStart(server, restarts.wanted, reporter.log);
+      // If there was no leader before the restart, the servers may have none to join afterwards.
+      if (leader) await awaitAllServersJoined(servingMembers);
+    };
+
+    const quorumRisk = await findQuorumRisk(ensemble, restarts.wanted);
+    if (quorumRisk) return reporter.warn(describePostponement(pending, quorumRisk, restarts));
+
+    // Without clients, the caller has paused the replication, so no transaction arrives during the restart.
+    const isPaused = !restarts.hasClients;
+    const outcome = await restartUnlessAclsAtRisk(server, restart, { isPaused, warn: reporter.warn });
+    if (!outcome.restarted) return reporter.warn(describePostponement(pending, outcome.reason, restarts));
+
+    pending = pending.filter((other) => other !== server);
   }
 }
 
-function isNotEmpty(servers: readonly Server[]): servers is readonly [Server, ...Server[]] {
+async function selectServingMembers(ensemble: Ensemble): Promise<Ensemble> {
+  const statuses = await ensemble.status();
+  return ensemble.selectServers(statuses.filter(hasLeader).map(({ name }) => name));
+}
+
+type NonEmptyServers = readonly [Server, ...Server[]];
+
+function isNotEmpty(servers: readonly Server[]): servers is NonEmptyServers {
   return servers.length > 0;
 }
 
-interface SingleRestart extends ExpiryRestarts {
-  readonly ensemble: Ensemble;
-  /** The members that must have joined a leader again before the restart is complete. */
-  readonly membersToAwait?: Ensemble;
+function pickFollowerFirst(pending: NonEmptyServers, leader: Server | undefined): Server {
+  return pending.find(({ name }) => name !== leader?.name) ?? pending[0];
 }
 
-/** @returns why the server was not restarted, or undefined if it was */
-async function restartUnlessRisky(
-  server: Server,
-  { ensemble, wanted, hasClients, membersToAwait }: SingleRestart,
-  { log, warn }: Reporter,
-): Promise<string | undefined> {
-  // Losing the quorum causes an election. While expiry is being resumed, a server that is back to normal may win it, and would
-  // delete znodes too early if the cutover is still to come. While expiry is being suspended, there are no clients, and the
-  // restart is needed to protect the copy.
-  const resumesExpiry = wanted === "normal";
-  if (resumesExpiry && !(await canRestartOneAndKeepQuorum(ensemble)))
-    return "it would cost the quorum. That lasts until the other servers are back";
+/** Returns why one restart must wait for the sake of the quorum, or undefined if it need not. */
+async function findQuorumRisk(ensemble: Ensemble, wanted: Expiry): Promise<string | undefined> {
+  // A restart that suspends the expiry is urgent, because it protects the copy. It may cost the quorum, since no client is there yet.
+  if (wanted === "suspended") return undefined;
 
-  const restart = async () => {
-    await killAndStart(server, wanted, log);
-    if (membersToAwait) await awaitAllServersJoined(membersToAwait);
-  };
-  // A restart can also damage the server's ACLs (`acl-loss.ts`).
-  return restartUnlessAclsAtRisk(server, restart, { isPaused: !hasClients, warn });
-}
-
-/** Whether a quorum remains while one server restarts. With one or two voters, it is enough that all of them serve. */
-async function canRestartOneAndKeepQuorum(ensemble: Ensemble): Promise<boolean> {
+  // A restart that resumes the expiry can wait. If it cost the quorum before the cutover, a server in the normal mode could win
+  // the election, and delete znodes too early. After the cutover, clients would see an outage.
   const voters = (await ensemble.status()).filter((status) => !isObserver(status));
   const { quorum } = ensemble.selectServers(voters.map(({ name }) => name));
   const servingCount = voters.filter(hasLeader).length;
-  return servingCount > quorum || servingCount === voters.length;
+  const canSpareOneVoter = servingCount > quorum;
+  // An ensemble of one or two voters can never spare one. If all voters serve, waiting would gain nothing.
+  const areAllVotersServing = servingCount === voters.length;
+  if (canSpareOneVoter || areAllVotersServing) return undefined;
+  return "it would cost the quorum. That lasts until the other servers are back";
 }
 
 function isObserver({ server, answer }: ServerStatus): boolean {
@@ -141,10 +118,10 @@ async function killAndStart(server: Server, expiry: Expiry, log: (line: string) 
 
 function describePostponement(
   postponed: readonly Server[],
-  obstacle: string,
+  reason: string,
   { wanted, hasClients }: ExpiryRestarts,
 ): string {
-  const finding = `the restart of ${formatServers({ servers: postponed })} is postponed, because ${obstacle}.`;
+  const finding = `the restart of ${formatServers({ servers: postponed })} is postponed, because ${reason}.`;
   const advice = hasClients ? " Run pulumi up after that." : "";
   return `${finding} ${POSTPONEMENT_EFFECTS[wanted]}${advice}`;
 }
@@ -154,9 +131,3 @@ const POSTPONEMENT_EFFECTS: Readonly<Record<Expiry, string>> = {
   suspended:
     "If their leader deletes a container or TTL znode before the cutover, the data must be copied again.",
 };
-
-/** Returns an upper bound for the milliseconds since the leader was elected. */
-export const readTermAgeScript = defineScript<{ dataDir: string }>(
-  __dirname,
-  "scripts/read-term-age.sh",
-).returning(({ stdout }) => Number(stdout) * 1000);

@@ -3,6 +3,17 @@
  * that knows only that host's ensemble reconnects through that host and keeps its session. Firewall rules divert the port to a
  * proxy on the host, and a process called the keeper repairs both (`host/firewall/forwarding`).
  *
+ * A forwarding goes through these stages. The last column is what {@link readForwardingState} then reports:
+ *
+ * | function             | effect                                                                       | state                     |
+ * | -------------------- | ---------------------------------------------------------------------------- | ------------------------- |
+ * | `prepareForwarding`  | starts the keeper and the proxy, but diverts nothing yet                     | `left`                    |
+ * | `beginForwarding`    | diverts new connections. In a cutover, the agent does this at the commit     | `kept`, or else `unkept`  |
+ * | `stopForwarding`     | ends the diversion and the established connections                           | `left`                    |
+ * | `removeForwarding`   | removes the keeper and the files too                                         | `none`                    |
+ *
+ * `left` means that parts are on the host but nothing is diverted. `unkept` means that a part is missing, such as the keeper.
+ *
  * This tool reaches the host's own server at {@link RESERVED_ADDRESS}, a loopback address that is not forwarded.
  */
 import { ask } from "../../engine/ask";
@@ -56,7 +67,7 @@ export async function prepareForwarding(forwarding: Forwarding): Promise<void> {
   const ownPorts = forwarding.pairs.map(([port]) => port);
   const endpoints = await listServerEndpoints(forwarding.host, ownPorts);
   await forwarding.host.exec(prepareForwardingScript, {
-    ...toBeginForwardingParams(forwarding),
+    ...toDestinationParams(forwarding),
     listeningOn: endpoints.join(" "),
   });
   await startForwardingKeeper(forwarding);
@@ -78,24 +89,18 @@ async function listServerEndpoints(host: Host, ownPorts: number[]): Promise<stri
   return [...endpoints];
 }
 
-/** Forwards new connections from now on. Replaces a recorded destination that differs, which ends its connections. */
-export async function redirectForwarding(forwarding: Forwarding): Promise<void> {
-  await forwarding.host.exec(beginForwardingScript, toBeginForwardingParams(forwarding));
+/** Starts the keeper, which restores the proxy and the rules, and replaces a proxy that hangs. The host must have a destination on record. */
+export async function startForwardingKeeper({ host, port }: Endpoint<Host>): Promise<void> {
+  const params = toForwardingScriptParams(port);
+  await host.exec(startKeeperScript, params, { stdin: renderKeeper(params) });
 }
 
 /**
- * Starts the keeper, a process that restores the proxy and the rules, and replaces a proxy that hangs. The forwarding
- * must have been prepared or begun.
+ * Forwards new connections from now on, and sets up whatever has not been prepared. If the host forwards to another destination,
+ * that is replaced, which ends its connections.
  */
-export async function startForwardingKeeper({ host, port }: Endpoint<Host>): Promise<void> {
-  await host.exec(startKeeperScript, toForwardingScriptParams(port), {
-    stdin: renderKeeper(toForwardingScriptParams(port)),
-  });
-}
-
-/** Stops forwarding new connections, and ends the established ones. */
-export async function stopForwarding({ host, port }: Endpoint<Host>): Promise<void> {
-  await host.exec(stopForwardingScript, toForwardingScriptParams(port));
+export async function beginForwarding(forwarding: Forwarding): Promise<void> {
+  await forwarding.host.exec(beginForwardingScript, toDestinationParams(forwarding));
 }
 
 /** Makes the proxy close its connections within a second. It goes on forwarding new ones. */
@@ -103,40 +108,35 @@ export async function closeForwardedConnections({ host, port }: Endpoint<Host>):
   await host.exec(closeForwardedConnectionsScript, toForwardingScriptParams(port));
 }
 
+/** Stops forwarding new connections, and ends the established ones. */
+export async function stopForwarding({ host, port }: Endpoint<Host>): Promise<void> {
+  await host.exec(stopForwardingScript, toForwardingScriptParams(port));
+}
+
 /** Removes the forwarding together with its keeper and its state files. */
 export async function removeForwarding({ host, port }: Endpoint<Host>): Promise<void> {
   await host.exec(removeForwardingScript, toForwardingScriptParams(port));
 }
 
+/**
+ * Forwards a spare port, so that a check before a move can try whether this host is able to forward. The trial ends when the handle
+ * is released or this process dies.
+ */
+export function forwardTemporarily(forwarding: Forwarding): Promise<HeldProcess> {
+  return forwarding.host.spawn(tryForwardingScript, {
+    ...toDestinationParams(forwarding),
+    // The trial's files are in /run, so that not even a crash of the host leaves any behind.
+    stateFolder: "/run/pulumi-zookeeper",
+    // The trial is reached over loopback, because the host's firewall need not admit anyone to the spare port.
+    ownAddress: "127.0.0.1",
+  });
+}
+
+// Observing a forwarding.
+
 export function readForwardingState({ host, port }: Endpoint<Host>): Promise<ForwardingState> {
   return host.query(readForwardingStateScript, toForwardingScriptParams(port));
 }
-
-/** Whether the host is set to forward to an address other than these, or with other limits. */
-export async function isForwardingOutdated(
-  { host, port, limits = NO_LIMITS }: Forwarding,
-  addresses: readonly string[],
-): Promise<boolean> {
-  // `settings.sh` writes these files, with the destination resolved to an IP address.
-  const [destination, recordedLimits] = await Promise.all(
-    ["destination", "limits"].map((name) => host.readFile(getStateFile(port, name))),
-  );
-  if (recordedLimits && String(recordedLimits).trim() !== formatLimits(limits)) return true;
-  if (!destination) return false;
-  const [address = ""] = String(destination).split(" ");
-  return ![...(await resolveNames(host, addresses)).values()].flat().includes(address);
-}
-
-/** The file in which a host records the firewall mark of its forwarding, unless that is the default. */
-export function getMarkFile(port: number): string {
-  return getStateFile(port, "mark");
-}
-
-function getStateFile(port: number, name: string): string {
-  return `${STATE_DIRECTORY}/forward-${port}/${name}`;
-}
-
-const NO_LIMITS: ConnectionLimits = { perAddress: 0, total: 0 };
 
 /** Whether the host is set to forward, be it with a running keeper (`kept`) or without one (`unkept`). */
 export function isForwardingActive(state: ForwardingState): boolean {
@@ -149,25 +149,56 @@ export async function mayBeForwarded(endpoint: Endpoint<Host>): Promise<boolean>
   return state.state === "unknown" || isForwardingActive(state.value);
 }
 
-/** Forwards one port of 127.0.0.1 for a trial, until the handle is released or this process dies. */
-export function forwardTemporarily(forwarding: Forwarding): Promise<HeldProcess> {
-  return forwarding.host.spawn(tryForwardingScript, {
-    ...toBeginForwardingParams(forwarding),
-    stateFolder: "/run/pulumi-zookeeper",
-    ownAddress: "127.0.0.1",
-  });
-}
-
 /** Lists the clients that the host has forwarded. The list is cleared when the proxy restarts. */
 export function readForwardedClients({ host, port }: Endpoint<Host>): Promise<ProxyClients> {
   return host.query(listForwardedClientsScript, toForwardingScriptParams(port));
 }
 
+/** Whether the host is set to forward with other limits than the wanted ones, or to none of the accepted destinations. */
+export async function isForwardingOutdated(
+  { host, port, limits: wantedLimits = NO_LIMITS }: Pick<Forwarding, "host" | "port" | "limits">,
+  acceptedDestinations: readonly string[],
+): Promise<boolean> {
+  const recorded = await readRecordedSettings({ host, port });
+  if (recorded.limits !== undefined && recorded.limits !== formatLimits(wantedLimits)) return true;
+  if (recorded.ipAddress === undefined) return false;
+  const ipAddressesByName = await resolveNames(host, acceptedDestinations);
+  const acceptedIpAddresses = [...ipAddressesByName.values()].flat();
+  return !acceptedIpAddresses.includes(recorded.ipAddress);
+}
+
+/** Reads two of the files that `host/firewall/forwarding/settings.sh` writes. A value is absent if its file is missing. */
+async function readRecordedSettings({
+  host,
+  port,
+}: Endpoint<Host>): Promise<{ ipAddress?: string; limits?: string }> {
+  const [destinationFile, limitsFile] = await Promise.all([
+    host.readFile(getStateFile(port, "destination")), // such as `10.0.0.7 2181:2181`
+    host.readFile(getStateFile(port, "limits")), // such as `60 1000`
+  ]);
+  return { ipAddress: destinationFile?.toString().split(" ")[0], limits: limitsFile?.toString().trim() };
+}
+
+/** The file in which a host records the firewall mark of its forwarding, unless that is the default. */
+export function getMarkFile(port: number): string {
+  return getStateFile(port, "mark");
+}
+
+function getStateFile(port: number, name: string): string {
+  return `${STATE_DIRECTORY}/forward-${port}/${name}`;
+}
+
+// The parameters of the scripts.
+
+const NO_LIMITS: ConnectionLimits = { perAddress: 0, total: 0 };
+
+/** What every script needs to find the forwarding of a port. */
 export function toForwardingScriptParams(port: number): ForwardingParams {
   return { port, stateFolder: STATE_DIRECTORY, reservedAddress: RESERVED_ADDRESS, ...getProxyParams() };
 }
 
-export function toBeginForwardingParams(forwarding: Forwarding): DestinationParams {
+/** Adds where the connections go, for the scripts that set a forwarding up. */
+export function toDestinationParams(forwarding: Forwarding): DestinationParams {
   const { host, port, toAddress, pairs, limits = NO_LIMITS, mark } = forwarding;
   return {
     ...toForwardingScriptParams(port),

@@ -1,6 +1,10 @@
 /**
- * Records which hosts have had which server ids in an ensemble that this package installs, so that no id is given to a second
- * host while a former member may still vote with it. Each host stores a copy, which outlives the ensemble's removal.
+ * ZooKeeper counts votes by server id, whatever the address. So in an ensemble that this package installs, an id belongs to one
+ * address for ever, and this file reads and renders the records of that. Every host that has ever had an id has a record, the
+ * current members too, although the file on the hosts is called `former-members.json`.
+ *
+ * Each host stores a copy of all records, which outlives the ensemble's removal. A host that has left, or was down, keeps an outdated
+ * copy. So each write has a higher _revision_ than any before, and the record with the highest revision counts.
  */
 import { z } from "zod";
 import { askEach, listEvidence, RETHROW_FAILED } from "../../engine/ask";
@@ -9,55 +13,37 @@ import type { Host } from "../../host/contract";
 import { requireAnyAnswer } from "../../host/reachable";
 import { getMigrationDirectory } from "../../journal/state-directory";
 
-/** An id that was given to a host. No other address ever gets it. */
 export interface IdRecord {
   readonly id: number;
   readonly address: string;
-  /** Whether its host was unreachable when it left, so that its server could not be kept from starting again. */
-  readonly wasLost: boolean;
   /**
-   * Set for a host that is added to an installed ensemble. It is recorded before the host gets the id, and cleared when
-   * the host leaves the ensemble. It stays set if the addition is abandoned.
+   * - `reserved`: the host got the id at the first installation, or it was reachable when it left, so its server was disabled.
+   * - `issued`: the host was to be added to the installed ensemble. This is recorded before the host gets the id, and stays until
+   *   the host leaves. It also stays if the addition is abandoned.
+   * - `lost`: the host was unreachable when it left, so its server could not be kept from starting again.
    */
-  readonly isIssued?: true;
+  readonly status: "reserved" | "issued" | "lost";
 }
 
 /** Whether the host may have a server that starts with the recorded id, even if it is no member. */
-export function mayUseId({ wasLost, isIssued }: IdRecord): boolean {
-  return wasLost || isIssued === true;
+export function mayUseId({ status }: IdRecord): boolean {
+  return status === "issued" || status === "lost";
+}
+
+/** Merges the records of the reachable hosts. */
+export async function readIdRecords(hosts: readonly Host[], ensembleId: string): Promise<IdRecord[]> {
+  const stored = await readStoredRecords(hosts, ensembleId);
+  return mergeIdRecords(stored.toSorted(compareOldestFirst).map(fromStoredRecord));
 }
 
 /** Keeps the last record of each id and address. */
 export function mergeIdRecords(records: readonly IdRecord[]): IdRecord[] {
-  return [...new Map(records.map((record) => [`${record.id} ${record.address}`, record])).values()];
+  const lastRecords = new Map<string, IdRecord>();
+  for (const record of records) lastRecords.set(`${record.id} ${record.address}`, record);
+  return [...lastRecords.values()];
 }
 
-const idRecordsSchema = z.array(
-  z.object({
-    id: z.int().min(1).max(255),
-    address: z.string().regex(/^[\w.:%-]+$/),
-    wasLost: z.boolean(),
-    isIssued: z.literal(true).optional(),
-    /** Grows with each write. A host that has left keeps an outdated copy, which must not override the others. */
-    revision: z.int().min(0),
-  }),
-);
-
-/** Merges the records of the reachable hosts. */
-export async function readIdRecords(hosts: readonly Host[], ensembleId: string): Promise<IdRecord[]> {
-  const oldestFirst = (await readStoredRecords(hosts, ensembleId)).sort(compareByAge);
-  return mergeIdRecords(oldestFirst.map(({ revision: _revision, ...record }) => record));
-}
-
-type StoredRecord = z.output<typeof idRecordsSchema>[number];
-
-/** Within one revision, the record that issues an id counts as the older one, because a host leaves after it was added. */
-function compareByAge(a: StoredRecord, b: StoredRecord): number {
-  if (a.revision !== b.revision) return a.revision - b.revision;
-  return Number(!a.isIssued) - Number(!b.isIssued);
-}
-
-/** Returns the file to write to each host, whose records supersede those on the hosts. */
+/** Returns the file to write to each host. It has the next revision, so that its records supersede those on the hosts. */
 export async function renderIdRecords(
   records: readonly IdRecord[],
   hosts: readonly Host[],
@@ -65,16 +51,49 @@ export async function renderIdRecords(
 ): Promise<{ path: string; text: string }> {
   const stored = await readStoredRecords(hosts, ensembleId);
   const revision = Math.max(0, ...stored.map((record) => record.revision)) + 1;
-  const text = `${JSON.stringify(records.map((record) => ({ ...record, revision })))}\n`;
+  const text = `${JSON.stringify(records.map((record) => toStoredRecord(record, revision)))}\n`;
   return { path: getIdRecordsPath(ensembleId), text };
-}
-
-async function readStoredRecords(hosts: readonly Host[], ensembleId: string) {
-  const files = await askEach(hosts, (host) => host.readFile(getIdRecordsPath(ensembleId)), RETHROW_FAILED);
-  await requireAnyAnswer(files, "its record of server ids");
-  return listEvidence(files).flatMap((file) => parseJson(idRecordsSchema, String(file ?? "[]")) ?? []);
 }
 
 export function getIdRecordsPath(ensembleId: string): string {
   return `${getMigrationDirectory(ensembleId)}/former-members.json`;
+}
+
+/** The file is a list of these. It stores the status as two flags, of which at most one is set. */
+const storedRecordSchema = z.object({
+  id: z.int().min(1).max(255),
+  address: z.string().regex(/^[\w.:%-]+$/),
+  wasLost: z.boolean(),
+  isIssued: z.literal(true).optional(),
+  revision: z.int().min(0),
+});
+const fileSchema = z.array(storedRecordSchema);
+
+type StoredRecord = z.output<typeof storedRecordSchema>;
+
+/** Returns the records of all copies together. A missing or invalid file has none. */
+async function readStoredRecords(hosts: readonly Host[], ensembleId: string): Promise<StoredRecord[]> {
+  const files = await askEach(hosts, (host) => host.readFile(getIdRecordsPath(ensembleId)), RETHROW_FAILED);
+  await requireAnyAnswer(files, "its record of server ids");
+  return listEvidence(files).flatMap((file) => parseJson(fileSchema, String(file ?? "[]")) ?? []);
+}
+
+/**
+ * Two writes get the same revision if the second cannot reach any host that has the first. An `issued` record then counts as the
+ * older one, because a host is added before it leaves.
+ */
+function compareOldestFirst(a: StoredRecord, b: StoredRecord): number {
+  if (a.revision !== b.revision) return a.revision - b.revision;
+  if (a.isIssued === b.isIssued) return 0;
+  return a.isIssued ? -1 : 1;
+}
+
+function fromStoredRecord({ id, address, wasLost, isIssued }: StoredRecord): IdRecord {
+  if (wasLost) return { id, address, status: "lost" };
+  return { id, address, status: isIssued ? "issued" : "reserved" };
+}
+
+function toStoredRecord({ id, address, status }: IdRecord, revision: number): StoredRecord {
+  if (status === "issued") return { id, address, wasLost: false, isIssued: true, revision };
+  return { id, address, wasLost: status === "lost", revision };
 }

@@ -1,6 +1,6 @@
 /** Finds up to which time a server's files have the clients' writes, so that an operator can weigh a loss without knowing zxids. */
 import { askEach, listEvidence } from "../../engine/ask";
-import { findLastWrite, type LoggedWrite } from "./data/changes-after";
+import { findLastRecentWrite, type LoggedWrite } from "./data/logged-writes";
 import type { Server } from "./ensemble";
 
 /**
@@ -10,7 +10,7 @@ import type { Server } from "./ensemble";
  * @returns undefined if no write could be read
  */
 export async function findLastKeptWrite(servers: readonly Server[]): Promise<LoggedWrite | undefined> {
-  const answers = await askEach(servers, ({ host, ensemble }) => findLastWrite(host, ensemble));
+  const answers = await askEach(servers, ({ host, ensemble }) => findLastRecentWrite(host, ensemble));
   const writes = listEvidence(answers).filter((write) => write !== undefined);
   return writes.toSorted((a, b) => Number(BigInt(a.zxid) - BigInt(b.zxid))).at(-1);
 }

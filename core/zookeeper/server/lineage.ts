@@ -2,15 +2,13 @@
  * Decides whether servers still hold the data that a move gave them, or have lost their files and restarted empty. Pure.
  *
  * A zxid cannot show that: every election raises the epoch, so an ensemble that has restarted empty soon passes any recorded
- * zxid. The names of the files can, because a move leaves a server with one snapshot, the seed, and nothing older.
- * For the seed `snapshot.100000050`:
+ * zxid. The names of the files can, because a move leaves a server with one snapshot, the seed, and nothing older. A server with
+ * an older file has therefore _restarted empty_. That is harmless if a leader with the data has _refilled_ it since, by sending
+ * it a snapshot. Two questions are answered here, from different evidence:
  *
- * | a server's files                              | conclusion                                                               |
- * | --------------------------------------------- | ------------------------------------------------------------------------ |
- * | snapshot.100000050, log.200000001             | It has kept its data.                                                    |
- * | snapshot.0, log.300000001                     | It has restarted empty, and has built another tree.                      |
- * | snapshot.0, snapshot.200000009, log.20000000a | It has restarted empty, but a leader has refilled it with a snapshot.    |
- * | snapshot.0, log.300000001, snapshot.300000070 | It has restarted empty. The last snapshot may be its own, or a leader's. |
+ * - {@link servesOtherTree} accuses a whole ensemble that is serving. It says yes only if the files prove the loss.
+ * - {@link isEmptiedAndNotRefilled} vets one server, which may be stopped, before its files are used. It says yes unless the files
+ *   prove the refill.
  */
 import { parseFileZxid } from "../protocol/files/file-name";
 import { getZxidCounter } from "../protocol/files/zxid-order";
@@ -18,14 +16,16 @@ import type { DataFiles, NamedFile } from "./data/data-directory";
 
 /** What an ensemble is known to have held. */
 export interface DataBaseline {
-  /** The last zxid that it is known to have acknowledged. */
+  /** The last transaction that it is known to have acknowledged to a client. */
   readonly zxid?: bigint;
   /** Absent unless a whole-ensemble move has given the ensemble its data. Nothing can be concluded then. */
   readonly seed?: Seed;
 }
 
 interface Seed {
+  /** The zxid in the snapshot's name. */
   readonly zxid: bigint;
+  /** The number of znodes in the snapshot. */
   readonly znodes: number;
 }
 
@@ -59,50 +59,60 @@ export function servesOtherTree(
 
 type ServedTree = "other tree" | "refilled" | "other tree or refilled" | "unknown";
 
-/** Judges what a voter that has restarted empty serves now. */
+/**
+ * Judges what a voter that has restarted empty serves now. For the seed `snapshot.100000050`:
+ *
+ * | the voter's files                             | result                 | because                                             |
+ * | --------------------------------------------- | ---------------------- | --------------------------------------------------- |
+ * | snapshot.0, log.300000001                     | other tree             | its only snapshot is older than the seed            |
+ * | snapshot.0, snapshot.200000009, log.20000000a | refilled               | no log leads to the new snapshot, so it was sent    |
+ * | snapshot.0, log.300000001, snapshot.300000070 | other tree or refilled | the new snapshot may be its own, or a leader's      |
+ * | no snapshot                                   | unknown                | there is no snapshot to compare with the seed       |
+ */
 function classifyServedTree({ nodeCount, snapshots, logs }: VoterFiles, seed: Seed): ServedTree {
-  if (nodeCount === undefined) return "unknown";
-  if (isEmptyTree(nodeCount, seed)) return "other tree";
+  const isServing = nodeCount !== undefined;
+  if (!isServing) return "unknown";
+  if (hasLostAllZnodes(nodeCount, seed)) return "other tree";
   if (snapshots.length === 0) return "unknown";
 
   // A leader with the data would have sent a snapshot that is at least as new as the seed.
-  const laterSnapshot = snapshots.find((snapshot) => getZxid(snapshot) >= seed.zxid);
-  if (!laterSnapshot) return "other tree";
-  // A log from before that snapshot holds writes to the empty tree, so the voter may have taken the snapshot of that tree.
-  const hasEarlierLog = logs.some((log) => getZxid(log) <= getZxid(laterSnapshot));
+  const newSnapshot = snapshots.find((snapshot) => getZxid(snapshot) >= seed.zxid);
+  if (!newSnapshot) return "other tree";
+  // An earlier log shows that the voter has written to its empty tree. It may then have made the snapshot itself, of those writes.
+  const hasEarlierLog = logs.some((log) => getZxid(log) <= getZxid(newSnapshot));
   return hasEarlierLog ? "other tree or refilled" : "refilled";
 }
 
-/** `srvr` counts the root twice, /zookeeper, /zookeeper/quota and, since 3.5, /zookeeper/config. */
+/** For an empty tree, `srvr` counts the root twice, /zookeeper, /zookeeper/quota and, since 3.5, /zookeeper/config. */
 const MAX_EMPTY_NODE_COUNT = 5;
 
-/** The seed may itself be that small, so a tree with more nodes than the seed does not count as empty. */
-function isEmptyTree(nodeCount: number, seed: Seed): boolean {
-  return nodeCount <= MAX_EMPTY_NODE_COUNT && nodeCount <= seed.znodes;
-}
-
-/** A {@link DataBaseline} of which only the zxids need to be known. */
-interface BaselineZxids {
-  readonly zxid?: bigint;
-  readonly seed?: { readonly zxid: bigint };
+/**
+ * An empty tree is no loss if the seed was empty too. Since `srvr` counts the root twice, a server that serves a seed of 4 znodes
+ * unchanged reports 5. Only a count of 4 or less would show that something is missing.
+ */
+function hasLostAllZnodes(nodeCount: number, seed: Seed): boolean {
+  const isEmpty = nodeCount <= MAX_EMPTY_NODE_COUNT;
+  const isSmallerThanSeed = nodeCount <= seed.znodes;
+  return isEmpty && isSmallerThanSeed;
 }
 
 /**
- * Whether one server, running or not, has restarted empty, and its files do not prove that a leader has refilled it.
+ * Whether one server, running or not, has restarted empty, and its files do not prove that a leader has refilled it. A stopped
+ * server has no node count, so the proof is that its files reach the baseline.
  * @param lastZxid the last transaction in those files
  */
 export function isEmptiedAndNotRefilled(
   files: DataFiles,
   lastZxid: bigint,
-  baseline: BaselineZxids,
+  baseline: Pick<DataBaseline, "zxid"> & { readonly seed?: Pick<Seed, "zxid"> },
 ): boolean {
   const { seed, zxid: acknowledgedZxid = 0n } = baseline;
   if (!seed || !hasRestartedEmpty(files, seed.zxid)) return false;
-  const hasLaterSnapshot = files.snapshots.some((snapshot) => getZxid(snapshot) >= seed.zxid);
+  const hasNewSnapshot = files.snapshots.some((snapshot) => getZxid(snapshot) >= seed.zxid);
   const reachesAcknowledgedZxid = lastZxid >= acknowledgedZxid;
   // A counter of 0 only marks the beginning of an epoch. An empty ensemble reaches such a zxid by elections alone.
   const endsWithTransaction = getZxidCounter(lastZxid) > 0n;
-  const isRefilled = hasLaterSnapshot && reachesAcknowledgedZxid && endsWithTransaction;
+  const isRefilled = hasNewSnapshot && reachesAcknowledgedZxid && endsWithTransaction;
   return !isRefilled;
 }
 

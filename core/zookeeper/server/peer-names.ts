@@ -1,18 +1,19 @@
 /**
  * Checks the names in a server's `server.N` lines, which ZooKeeper resolves by itself. If one leads to the other ensemble, the
  * server votes in that ensemble's election, under the id of one of its members. That can happen once DNS records are moved to
- * the new hosts, so each name is compared with the addresses that were recorded for it at the first move.
+ * the new hosts, so each name is compared with the addresses that it had at the first move, which the
+ * migration has saved (`host.recordedAddresses`).
  *
  * Here, a _name_ is a host as it is written in such a line or in a member's `address`, and an _address_ is what a name
  * resolves to.
  */
 import { defineProblem, type Problem } from "../../engine/errors";
-import { advise, OR, pinNames, restoreNames, SAME_COMMAND } from "../../engine/remedy";
+import { advise, OR, pinNames, restoreNames, SAME_COMMAND, type Advice } from "../../engine/remedy";
 import { findInHostsFile, isLoopback, lookUpNames, selectPreferredAddress } from "../../host/addresses";
 import { checkUnlessDown } from "../../host/reachable";
 import type { Ensemble, Server } from "./ensemble";
 
-/** Reports the servers that could not be started. Skips unreachable hosts, whose servers are checked when they start. */
+/** Reports the servers that must not be started. Skips unreachable hosts, whose servers are checked when they start. */
 export async function checkPeerNames({ servers }: Ensemble): Promise<Problem[]> {
   const checkServer = async (server: Server) => {
     const problem = await findPeerNameProblem(server);
@@ -24,49 +25,26 @@ export async function checkPeerNames({ servers }: Ensemble): Promise<Problem[]> 
   return (await Promise.all(problems)).flat();
 }
 
-/**
- * Reports names that lead outside the ensemble. A name that no longer resolves may be that of a dead member whose DNS
- * record was deleted, so such names count only if the remaining members cannot be a quorum. Does not contact a host for
- * which no name is recorded.
- */
+/** Reports why this server must not be started. Does not contact a host for which no addresses were saved. */
 export async function findPeerNameProblem(server: Server): Promise<Problem | undefined> {
   const { host, ensemble } = server;
-  const peerNames = ensemble.peerNames ?? listMemberNames(ensemble);
-  const recordedNames = peerNames.filter((name) => host.recordedAddresses?.[name]);
-  if (recordedNames.length === 0) return undefined;
+  const allNames = ensemble.peerNames ?? listMemberNames(ensemble);
+  const names = allNames.filter((name) => host.recordedAddresses?.[name]);
+  if (names.length === 0) return undefined;
 
   // The names are looked up on the host, but a server in a container does not read the host's /etc/hosts. A line that
   // was added there would make a name look right to us, while the server still resolves it wrongly.
   if (ensemble.inContainers) {
-    const inHostsFile = await findInHostsFile(host, recordedNames);
+    const inHostsFile = await findInHostsFile(host, names);
     const addedSinceMove = inHostsFile.filter((name) => !host.recordedHostsFile?.includes(name));
     if (addedSinceMove.length > 0) return peerNameHiddenProblem(server, addedSinceMove);
   }
-  const moved = await findMovedNames(server, recordedNames);
-  return moved.length > 0 ? peerNameMovedProblem(server, moved) : undefined;
-}
 
-async function findMovedNames({ host, ensemble }: Server, names: readonly string[]): Promise<MovedName[]> {
-  const recorded = host.recordedAddresses ?? {};
-  const current = await lookUpNames(host, names);
-  // A name without a record stands for itself.
-  const ensembleAddresses = [...names, ...listMemberNames(ensemble)].flatMap(
-    (name) => recorded[name] ?? name,
-  );
-  const isOutside = (address: string) => !isLoopback(address) && !ensembleAddresses.includes(address);
-
-  const unresolvedCount = names.filter((name) => !current[name]).length;
-  const dispensableVoters = ensemble.voters.servers.length + ensemble.lost.length - ensemble.quorum;
-  const isQuorumUnresolvable = unresolvedCount > dispensableVoters;
-  const leadsOutside = (name: string) => current[name]?.some(isOutside) ?? false;
-  const isMissingForQuorum = (name: string) => !current[name] && isQuorumUnresolvable;
-  return names
-    .filter((name) => leadsOutside(name) || isMissingForQuorum(name))
-    .map((name) => ({
-      name,
-      recordedAddresses: recorded[name] ?? [],
-      currentAddresses: current[name] ?? [],
-    }));
+  const peers = await lookUpPeers(server, names);
+  const leadingOutside = selectLeadingOutside(server, peers);
+  const missingForQuorum = selectMissingForQuorum(server, peers);
+  const wrongPeers = peers.filter((peer) => leadingOutside.includes(peer) || missingForQuorum.includes(peer));
+  return wrongPeers.length > 0 ? peerNameMovedProblem(server, wrongPeers) : undefined;
 }
 
 /** Lists the `address` of each member as it is written, without resolving it. */
@@ -74,36 +52,72 @@ function listMemberNames({ servers, lost }: Ensemble): string[] {
   return [...servers, ...lost].map(({ address }) => address);
 }
 
-/** A name that leads outside the ensemble, or that no longer resolves, in which case `currentAddresses` is empty. */
-interface MovedName {
+/** A name, as the server's host resolves it. */
+interface Peer {
   readonly name: string;
-  readonly recordedAddresses: readonly string[];
-  readonly currentAddresses: readonly string[];
+  readonly addressesAtFirstMove: readonly string[];
+  /** Undefined if the name no longer resolves. */
+  readonly addressesNow: readonly string[] | undefined;
 }
 
-const peerNameMovedProblem = defineProblem(
-  "peer-name-moved",
-  ({ name: host, ensemble: { side, inContainers } }: Server, moved: readonly MovedName[]) => {
-    const findings = moved.map(
-      ({ name, currentAddresses }) => `${name} to ${currentAddresses.join(" and ") || "no address"}`,
-    );
-    const lines = moved.map(
-      ({ name, recordedAddresses }) => `"${selectPreferredAddress(recordedAddresses)} ${name}"`,
-    );
-    const advice = inContainers
-      ? advise`${restoreNames("Change the DNS records back")}, and run ${SAME_COMMAND} again.
-          The server's container does not read the host's /etc/hosts.`
-      : advise`Add ${pinNames(host, `the lines ${lines.join(", ")} to /etc/hosts`)} there, and run ${SAME_COMMAND} again.
-          ${OR}Or ${restoreNames("change the DNS records back")}.`;
-    return {
-      where: host,
-      message:
-        `names in the server.N lines now lead outside the ${side}: ${findings.join(", ")}. ` +
-        "A server that is started there would not find its peers, and might vote in another ensemble's election.",
-      ...advice,
-    };
-  },
-);
+async function lookUpPeers({ host }: Server, names: readonly string[]): Promise<Peer[]> {
+  const addressesByName = await lookUpNames(host, names);
+  return names.map((name) => ({
+    name,
+    addressesAtFirstMove: host.recordedAddresses?.[name] ?? [],
+    addressesNow: addressesByName[name],
+  }));
+}
+
+/** Selects the names that now have an address which did not belong to the ensemble at the first move. */
+function selectLeadingOutside({ host, ensemble }: Server, peers: readonly Peer[]): Peer[] {
+  // A member without saved addresses is taken as it is written, which is right for an IP address.
+  const memberAddresses = listMemberNames(ensemble).flatMap((name) => host.recordedAddresses?.[name] ?? name);
+  const peerAddresses = peers.flatMap((peer) => peer.addressesAtFirstMove);
+  const ensembleAddresses = new Set([...memberAddresses, ...peerAddresses]);
+  const isOutside = (address: string) => !isLoopback(address) && !ensembleAddresses.has(address);
+  return peers.filter(({ addressesNow = [] }) => addressesNow.some(isOutside));
+}
+
+/**
+ * Selects the names that no longer resolve, but only if the other members are too few for a quorum. A single such name may just
+ * belong to a dead member whose DNS record was deleted.
+ */
+function selectMissingForQuorum({ ensemble }: Server, peers: readonly Peer[]): Peer[] {
+  const unresolved = peers.filter(({ addressesNow }) => !addressesNow);
+  const voterCount = ensemble.voters.servers.length + ensemble.lost.length;
+  const canReachQuorum = voterCount - unresolved.length >= ensemble.quorum;
+  return canReachQuorum ? [] : unresolved;
+}
+
+/** Covers both kinds of wrong name. One that no longer resolves is shown as leading to "no address". */
+const peerNameMovedProblem = defineProblem("peer-name-moved", (server: Server, peers: readonly Peer[]) => {
+  const findings = peers.map(
+    ({ name, addressesNow = [] }) => `${name} to ${addressesNow.join(" and ") || "no address"}`,
+  );
+  return {
+    where: server.name,
+    message:
+      `names in the server.N lines now lead outside the ${server.ensemble.side}: ${findings.join(", ")}. ` +
+      "A server that is started there would not find its peers, and might vote in another ensemble's election.",
+    ...adviseOnMovedNames(server, peers),
+  };
+});
+
+/**
+ * In an `advise` template, `restoreNames` and `pinNames` render the words that they are given, and `OR` renders nothing. They only
+ * tag the text with the actions and alternatives that it describes, so that tests can carry the advice out.
+ */
+function adviseOnMovedNames(server: Server, peers: readonly Peer[]): Advice {
+  if (server.ensemble.inContainers)
+    return advise`${restoreNames("Change the DNS records back")}, and run ${SAME_COMMAND} again.
+      The server's container does not read the host's /etc/hosts.`;
+
+  const lines = peers.map((peer) => `"${selectPreferredAddress(peer.addressesAtFirstMove)} ${peer.name}"`);
+  const linesToEtcHosts = pinNames(server.name, `the lines ${lines.join(", ")} to /etc/hosts`);
+  return advise`Add ${linesToEtcHosts} there, and run ${SAME_COMMAND} again.
+    ${OR}Or ${restoreNames("change the DNS records back")}.`;
+}
 
 const peerNameHiddenProblem = defineProblem(
   "peer-name-hidden",

@@ -8,7 +8,7 @@ import { isLoopback } from "../../host/addresses";
 import type { Endpoint, Host, HostsByName } from "../../host/contract";
 import { RESERVED_ADDRESS } from "../protocol/reserved-address";
 import { isForwardingActive, readForwardingState } from "./forwarding-rules";
-import { probeEndpoint, type ProbeReply } from "./query-server";
+import { probeEndpoint, type ProbeReply } from "./probe-endpoint";
 
 /** How long to wait for an address that stays silent. It is short, because writes may be paused meanwhile. */
 export const DEFAULT_PROBE_TIMEOUT_MS = 250;

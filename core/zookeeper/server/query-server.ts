@@ -3,8 +3,8 @@
  * receives a live copy. An answer of the kind `late` means that the server did not answer in time.
  */
 import { setTimeout as pause } from "node:timers/promises";
-import { HostUnreachable, MigrationError } from "../../engine/errors";
-import { DialFailed, formatEndpoint, type Dialler, type Endpoint, type Host } from "../../host/contract";
+import { HostUnreachable } from "../../engine/errors";
+import { DialFailed, type Dialler, type Endpoint, type Host } from "../../host/contract";
 import { isListening } from "../../host/sockets";
 import { parseSrvr, type Answer, type FourLetterWord } from "../protocol/four-letter-words";
 import { sendFourLetterWord, type AskOptions } from "../protocol/four-letter-words/ask";
@@ -20,13 +20,13 @@ const RETRY_INTERVAL_MS = 2000;
 const BUSY_SERVER_TIMEOUT_MS = 10_000;
 
 /** Sends `srvr` with a short timeout. Use it when clients are waiting and a silent server may be treated as down. */
-export async function querySrvrQuickly(server: Endpoint): Promise<SrvrAnswer> {
-  return toSrvrAnswer(await queryWithRetries(RETRY_INTERVAL_MS, server, "srvr"));
+export async function querySrvrQuickly(endpoint: Endpoint): Promise<SrvrAnswer> {
+  return toSrvrAnswer(await queryWithRetries(RETRY_INTERVAL_MS, endpoint, "srvr"));
 }
 
 /** Sends `srvr` with a long timeout. Use it when a slow server must not be mistaken for a stopped server. */
-export async function querySrvr(server: Endpoint): Promise<SrvrAnswer> {
-  return toSrvrAnswer(await queryWithRetries(BUSY_SERVER_TIMEOUT_MS, server, "srvr"));
+export async function querySrvr(endpoint: Endpoint): Promise<SrvrAnswer> {
+  return toSrvrAnswer(await queryWithRetries(BUSY_SERVER_TIMEOUT_MS, endpoint, "srvr"));
 }
 
 function toSrvrAnswer(answer: Answer | LateAnswer): SrvrAnswer {
@@ -37,8 +37,8 @@ function toSrvrAnswer(answer: Answer | LateAnswer): SrvrAnswer {
 }
 
 /** Sends a four-letter word, with a timeout that is long enough for a busy server. */
-export function queryFourLetterWord(server: Endpoint, word: FourLetterWord): Promise<Answer | LateAnswer> {
-  return queryWithRetries(BUSY_SERVER_TIMEOUT_MS, server, word);
+export function queryFourLetterWord(endpoint: Endpoint, word: FourLetterWord): Promise<Answer | LateAnswer> {
+  return queryWithRetries(BUSY_SERVER_TIMEOUT_MS, endpoint, word);
 }
 
 /**
@@ -47,115 +47,85 @@ export function queryFourLetterWord(server: Endpoint, word: FourLetterWord): Pro
  */
 async function queryWithRetries(
   totalTimeoutMs: number,
-  server: Endpoint,
+  endpoint: Endpoint,
   word: FourLetterWord,
 ): Promise<Answer | LateAnswer> {
-  const controller = new AbortController();
-  const pending: Promise<Answer | LateAnswer>[] = [];
+  const cleanUp = new AbortController();
+  const { signal } = cleanUp;
   try {
-    for (let timeoutMs = totalTimeoutMs; timeoutMs > 0; timeoutMs -= RETRY_INTERVAL_MS) {
-      const query = queryWithReservedAddressFallback(server, word, { timeoutMs, signal: controller.signal });
-      pending.push(mapTimeoutToLateAnswer(query));
-      const isLastQuery = timeoutMs <= RETRY_INTERVAL_MS;
-      if (isLastQuery) return await Promise.race(pending);
-
-      const retryTimer = pause(RETRY_INTERVAL_MS, undefined, { signal: controller.signal });
-      const answerBeforeRetry = await Promise.race([...pending, retryTimer]);
-      if (answerBeforeRetry) return answerBeforeRetry;
+    let timeLeftMs = totalTimeoutMs;
+    const queries = [queryOnce(endpoint, word, { timeoutMs: timeLeftMs, signal })];
+    while (timeLeftMs > RETRY_INTERVAL_MS) {
+      const answer = await Promise.race([...queries, pause(RETRY_INTERVAL_MS, undefined, { signal })]);
+      if (answer) return answer;
+      timeLeftMs -= RETRY_INTERVAL_MS;
+      queries.push(queryOnce(endpoint, word, { timeoutMs: timeLeftMs, signal }));
     }
-    return { kind: "late" };
+    return await Promise.race(queries);
   } finally {
-    controller.abort();
+    // Ends the queries that are still open, and the timer.
+    cleanUp.abort();
   }
 }
 
 /**
- * How long to wait at the reserved loopback address before suspecting that the host's firewall drops the connection.
+ * Asks at the endpoint's address. If the caller has named none and the host's own address refuses, our firewall rule may be the
+ * cause. The query is then repeated at {@link RESERVED_ADDRESS}, the loopback address that the rule leaves open for this tool.
  */
-const LOOPBACK_TIMEOUT_MS = 200;
-
-/**
- * Asks at the usual address first. If that refuses, our own firewall rule may be the cause, so the query is repeated at
- * {@link RESERVED_ADDRESS}, the loopback address that the rule leaves open for this tool.
- */
-async function queryWithReservedAddressFallback(
-  server: Endpoint,
+async function queryOnce(
+  endpoint: Endpoint,
   word: FourLetterWord,
   options: AskOptions,
-): Promise<Answer> {
-  const usualAnswer = await sendFourLetterWord(server, word, options);
-  const hasExplicitAddress = server.address !== undefined;
-  if (usualAnswer.kind !== "refused" || hasExplicitAddress) return usualAnswer;
-
-  const fallback = sendFourLetterWord({ ...server, address: RESERVED_ADDRESS }, word, options).catch(
-    (error: unknown) => {
-      // Keep the first answer if this connection fails, because sshd may forbid forwarding to the reserved address.
-      if (error instanceof DialFailed) return usualAnswer;
-      throw error;
-    },
-  );
-  const promptAnswer = await Promise.race([fallback, pause(LOOPBACK_TIMEOUT_MS, undefined, { ref: false })]);
-  if (promptAnswer) return promptAnswer;
-
-  // The reserved address is silent: either the server is slow, or the host's own firewall drops the connection. Go on
-  // waiting only if a process may be listening.
-  const { host, port } = server;
-  const isPortFree = canRunScripts(host) && !(await isListening({ host, port }));
-  return isPortFree ? usualAnswer : fallback;
-}
-
-function canRunScripts(host: Dialler): host is Host {
-  return "query" in host;
-}
-
-async function mapTimeoutToLateAnswer(pending: Promise<Answer>): Promise<Answer | LateAnswer> {
+): Promise<Answer | LateAnswer> {
   try {
-    return await pending;
+    const answer = await sendFourLetterWord(endpoint, word, options);
+    const mayBeOurRule = answer.kind === "refused" && endpoint.address === undefined;
+    return mayBeOurRule ? await queryReservedAddress(endpoint, word, options) : answer;
   } catch (error) {
-    // Treat a timeout as a slow server. If the host itself is lost, the next command on it will fail.
-    if (error instanceof HostUnreachable && !(error instanceof DialFailed)) return { kind: "late" };
+    // A timeout is taken for a slow server. If the host itself is lost, the next command on it will fail.
+    if (isTimeoutOrLostHost(error)) return { kind: "late" };
     throw error;
   }
 }
 
-/** The response from an address that accepted the connection. */
-export interface ProbeReply {
-  /** Where the query was sent, such as `10.0.0.11:2181, asked from zk-old2`. */
-  readonly at: string;
-  /** Whether the server sent any data, rather than only accepting the connection. */
-  readonly answers: boolean;
-  /** The last zxid, if the server serves. */
-  readonly zxid?: bigint;
+/** `DialFailed` is the one kind of `HostUnreachable` in which the host works, and reports that it cannot connect to the port. */
+function isTimeoutOrLostHost(error: unknown): boolean {
+  return error instanceof HostUnreachable && !(error instanceof DialFailed);
 }
 
-/**
- * Sends `srvr` once, and waits for the answer until `deadline` resolves.
- * @returns undefined if no connection was made
- */
-export async function probeEndpoint(
-  server: Endpoint,
-  deadline: Promise<unknown>,
-): Promise<ProbeReply | undefined> {
-  const { host } = server;
-  const at = `${formatEndpoint(server)}, asked from ${host.name}`;
-  // An address that accepts the connection counts even if it never answers, so `dial` is wrapped to notice that.
-  let connected = false;
-  const dial: typeof host.dial = async (port, address) => {
-    const socket = await host.dial(port, address);
-    connected = true;
-    return socket;
-  };
-  const controller = new AbortController();
-  const watched = { ...server, host: { name: host.name, address: host.address, dial } };
-  const pending = sendFourLetterWord(watched, "srvr", { signal: controller.signal }).catch(
-    (error: unknown) => {
-      if (error instanceof MigrationError) return undefined;
-      throw error;
-    },
+/** How long to wait at the reserved address before suspecting that the host's own firewall drops the connection. */
+const LOOPBACK_TIMEOUT_MS = 200;
+const REFUSED: Answer = { kind: "refused" };
+
+/** The host's own address has refused already. That stays the answer if the reserved address cannot be used. */
+async function queryReservedAddress(
+  endpoint: Endpoint,
+  word: FourLetterWord,
+  options: AskOptions,
+): Promise<Answer> {
+  const query = sendFourLetterWord({ ...endpoint, address: RESERVED_ADDRESS }, word, options).catch(
+    treatFailedDialAsRefusal,
   );
-  const answer = await Promise.race([pending, deadline.then(() => undefined)]);
-  controller.abort();
-  if (!connected) return undefined;
-  const zxid = answer?.kind === "answered" ? parseSrvr(answer.text).zxid : undefined;
-  return { at, answers: answer !== undefined && answer.kind !== "silent", zxid };
+  const promptAnswer = await Promise.race([query, pause(LOOPBACK_TIMEOUT_MS, undefined, { ref: false })]);
+  if (promptAnswer) return promptAnswer;
+
+  // Either the server is slow, or the connection is being dropped. Waiting is pointless if no process listens on the port.
+  if (await isKnownToHaveNoListener(endpoint)) return REFUSED;
+  return query;
+}
+
+/** sshd may forbid connections to the reserved address. */
+function treatFailedDialAsRefusal(error: unknown): Answer {
+  if (error instanceof DialFailed) return REFUSED;
+  throw error;
+}
+
+async function isKnownToHaveNoListener({ host, port }: Endpoint): Promise<boolean> {
+  if (!canRunScripts(host)) return false;
+  return !(await isListening({ host, port }));
+}
+
+/** A host that we are logged in to can run scripts. A direct TCP connection from the operator's machine cannot. */
+function canRunScripts(host: Dialler): host is Host {
+  return "query" in host;
 }

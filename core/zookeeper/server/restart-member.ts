@@ -1,20 +1,29 @@
 /**
- * Starts a server again that a step has stopped, as an undo does. The server may have lost its files in the meantime, and must
- * then not decide an election. So if it has no data, its peers are started with it, in the order of `start-order.ts`.
+ * Starts a server again that a step has stopped, as an undo does. A server that still has its data simply starts.
+ *
+ * A server that has lost its files must not decide an election, because the ensemble could then serve an empty tree. So the other
+ * members are started too, in this order (`start-order.ts` has the details):
+ *
+ * 1. Members without data that are running are stopped, unless there is a leader already.
+ * 2. The _first group_ starts together, and elects the leader. It consists of the members that have a transaction log, or if there
+ *    are none, of those with the newest snapshot.
+ * 3. The other members join one at a time.
+ *
+ * If a majority may have lost its data, the restart is refused after step 1.
  */
 import { askEach, listEvidence, RETHROW_FAILED } from "../../engine/ask";
-import { gatherOrRefuse, Refusal, type Problem } from "../../engine/errors";
+import { gatherOrRefuse, Refusal } from "../../engine/errors";
 import { createSerialQueue } from "../../engine/serial-queue";
 import type { Host } from "../../host/contract";
 import type { Ensemble, Server } from "./ensemble";
 import { hasAcknowledgedWrites, hasTransactions, observeMemberData, type MemberData } from "./member-data";
 import { awaitAllServersJoined } from "./quorum";
 import { checkNoEmptyMajority } from "./start-checks";
-import { computeStartOrder, listLateJoiners, listMembersToStopFirst } from "./start-order";
+import { computeStartOrder, listLateJoiners, listMembersToStopFirst, type StartOrder } from "./start-order";
 
 export interface RestartOptions {
-  /** The members that may be started with the server, including the server itself. They may be a part of the ensemble. */
-  readonly peers: Ensemble;
+  /** The members that may be started: the server itself, and all or some of the others. */
+  readonly startableMembers: Ensemble;
   /** A transaction that the ensemble is known to have reached. A member whose snapshot reaches it counts as having the data. */
   readonly expectedZxid?: bigint;
 }
@@ -27,63 +36,67 @@ export async function restartMember(server: Server, options: RestartOptions): Pr
   const member = await observeMemberData(server);
   const canStartAlone = member.isRunning || hasAcknowledgedWrites(member, options.expectedZxid);
   if (canStartAlone) return startUnlessAlreadyStarting(server);
-  await queueOrderedStart(() => startPeersInOrder(server.name, options));
+  await queueOrderedStart(() => startMembersInOrder(server, options));
 }
 
-/** Concurrent restarts take turns, because each one may start the same peers. */
+/** Concurrent restarts take turns, because each one may start the same members. */
 const queueOrderedStart = createSerialQueue();
 
-async function startPeersInOrder(serverName: string, { peers, expectedZxid }: RestartOptions): Promise<void> {
-  // Only the peers are started, but quorums are those of the whole ensemble, to which every server refers.
-  const wholeEnsemble = peers.server(serverName).ensemble;
-  const members = await observeReachablePeers(peers, serverName);
+async function startMembersInOrder(
+  { name, ensemble }: Server,
+  { startableMembers, expectedZxid }: RestartOptions,
+): Promise<void> {
+  const members = await observeReachableMembers(startableMembers, name);
   const order = computeStartOrder(members);
 
-  // 1. Members without data must not vote in the coming election.
-  await gatherOrRefuse(listMembersToStopFirst(order).map(({ name }) => wholeEnsemble.server(name).stop()));
+  // Step 1.
+  await gatherOrRefuse(listMembersToStopFirst(order).map((member) => ensemble.server(member.name).stop()));
 
-  // 2. Start the first group, or refuse.
-  const problems = checkMayStart(wholeEnsemble, members, expectedZxid);
+  const problems = mayServeEmptyTree(ensemble, members)
+    ? []
+    : checkNoEmptyMajority(ensemble, members, expectedZxid);
   if (problems.length > 0) {
-    // Members with data can do no harm. If nobody has a log, the first group consists of members that may lack data too.
-    const withData = order.first.filter((member) => hasAcknowledgedWrites(member, expectedZxid));
-    await startTogether(wholeEnsemble, withData);
+    // Even so, the members that have the data are started, because they can do no harm.
+    const membersWithData = order.first.filter((member) => hasAcknowledgedWrites(member, expectedZxid));
+    await startTogether(ensemble, membersWithData);
     throw new Refusal(problems);
   }
-  await startTogether(wholeEnsemble, order.first);
 
-  // 3. The others join one at a time.
-  for (const { name, membersToAwait } of listLateJoiners(wholeEnsemble, order)) {
-    if (membersToAwait) await awaitAllServersJoined(membersToAwait);
-    await startUnlessAlreadyStarting(wholeEnsemble.server(name));
-  }
+  // Steps 2 and 3.
+  await startTogether(ensemble, order.first);
+  await startOthersOneAtATime(ensemble, order);
 }
 
 /** @throws the failure of the server called `requiredName`, if it cannot be observed */
-async function observeReachablePeers(peers: Ensemble, requiredName: string): Promise<MemberData[]> {
-  const answers = await askEach(peers.servers, observeMemberData, RETHROW_FAILED);
-  for (const [peer, answer] of answers)
-    if (peer.name === requiredName && answer.state === "unknown") throw answer.error;
+async function observeReachableMembers({ servers }: Ensemble, requiredName: string): Promise<MemberData[]> {
+  const answers = await askEach(servers, observeMemberData, RETHROW_FAILED);
+  for (const [server, answer] of answers)
+    if (server.name === requiredName && answer.state === "unknown") throw answer.error;
   return listEvidence(answers);
 }
 
 /**
- * Refuses if a majority may have lost its data, unless the user has accepted that loss and all members are empty.
+ * Whether the operator has accepted for good that the data is lost, and every member is really empty.
  *
- * The user's consent is not enough if some member still has transactions. Its outdated sessions would come back to life, so it
- * may be started only by the steps that first end those sessions (`steps/older-data/`).
+ * Consent is not enough while some member has outdated transactions. Starting on those would revive old sessions, and a client
+ * could then keep a lock of which the ensemble knows nothing. Such data needs the steps in `steps/older-data/`, which first end
+ * every session.
  */
-function checkMayStart(
-  ensemble: Ensemble,
-  members: readonly MemberData[],
-  expectedZxid: bigint | undefined,
-): Problem[] {
-  const mayStartEmpty = ensemble.acceptedLoss === "final" && !members.some(hasTransactions);
-  return mayStartEmpty ? [] : checkNoEmptyMajority(ensemble, members, expectedZxid);
+function mayServeEmptyTree(ensemble: Ensemble, members: readonly MemberData[]): boolean {
+  const hasFinalConsent = ensemble.acceptedLoss === "final";
+  return hasFinalConsent && !members.some(hasTransactions);
 }
 
 async function startTogether(ensemble: Ensemble, members: readonly MemberData[]): Promise<void> {
   await gatherOrRefuse(members.map(({ name }) => startUnlessAlreadyStarting(ensemble.server(name))));
+}
+
+/** Before each start, waits until the members that run already have a leader, unless they are too few to elect one. */
+async function startOthersOneAtATime(ensemble: Ensemble, order: StartOrder): Promise<void> {
+  for (const { name, membersToAwait } of listLateJoiners(ensemble, order)) {
+    if (membersToAwait) await awaitAllServersJoined(membersToAwait);
+    await startUnlessAlreadyStarting(ensemble.server(name));
+  }
 }
 
 /**

@@ -33,7 +33,7 @@ export const observeStartScript = defineScript<{ dataDir: string; systemdUnit?: 
   hasUnitFailed: output.has("failed"),
 }));
 
-/** Watches one start of a server. `start-server.ts` asks it while it waits for the server to answer. */
+/** Watches one start of a server. `start-attempt.ts` asks it while it waits for the server to answer. */
 export class StartWatch {
   /** Every process of this start so far, whether it still runs or has exited. */
   private readonly seenPids = new Set<string>();

@@ -8,8 +8,8 @@ import { askEach, assumeIfUnknown, RETHROW_FAILED } from "../../engine/ask";
 import { formatTruncatedList } from "../../engine/errors";
 import { ABSENT, getKnownValue, knownFact, unknownFact, type Fact } from "../../engine/fact";
 import { parseFileZxid } from "../protocol/files/file-name";
-import { listChangesAfter, type WriteBaseline } from "./data/changes-after";
 import { listServerFiles } from "./data/data-directory";
+import { searchWritesAfter, type WriteBaseline } from "./data/logged-writes";
 import type { Ensemble, Server } from "./ensemble";
 
 /**
@@ -70,9 +70,9 @@ export async function readServerWrites(
   { host, ensemble }: Server,
   since: WriteBaseline | undefined,
 ): Promise<Writes> {
-  const writes = await listChangesAfter(host, ensemble, since);
-  if (!writes) return unknownFact("logs that are incomplete or damaged");
-  return writes.length > 0 ? knownFact(writes) : ABSENT;
+  const search = await searchWritesAfter(host, ensemble, since);
+  if (search.kind === "unknown") return unknownFact("logs that are incomplete or damaged");
+  return search.kind === "found" ? knownFact(search.examples) : ABSENT;
 }
 
 /**

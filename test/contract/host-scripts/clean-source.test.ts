@@ -10,7 +10,7 @@ import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { cleanSourceStep, listSourceDataScript } from "../../../core/zookeeper/steps/finalize/clean-source";
 import { reviewFinalize } from "../../../core/migration/preview/finalize-review";
-import { NO_LOG, NO_LOG_DIR } from "../../../core/zookeeper/protocol/files/file-name";
+import { INVALID_LOG, INVALID_LOG_DIR } from "../../../core/zookeeper/protocol/files/file-name";
 import { isDisabled, disableServer } from "../../../core/zookeeper/server/disable";
 import { toEnsemble } from "../../../core/zookeeper/server/build-ensemble";
 import { EXISTING_ENSEMBLE } from "../../unit/zookeeper/samples";
@@ -77,6 +77,6 @@ test("a standalone server still cannot start after cleanUpSource", async () => {
   await disableServer(host, server);
   await handler.apply(context);
   expect(await isDisabled(host, server)).toBe(true);
-  expect(readdirSync(join(dataDir, "version-2"))).toEqual([NO_LOG_DIR, NO_LOG]);
+  expect(readdirSync(join(dataDir, "version-2"))).toEqual([INVALID_LOG_DIR, INVALID_LOG]);
   expect(await handler.observe(context)).toMatchObject({ done: true });
 });

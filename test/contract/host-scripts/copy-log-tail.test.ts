@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { disableServer, isDisabled } from "../../../core/zookeeper/server/disable";
-import { NO_LOG, NO_LOG_DIR } from "../../../core/zookeeper/protocol/files/file-name";
+import { INVALID_LOG, INVALID_LOG_DIR } from "../../../core/zookeeper/protocol/files/file-name";
 import { copyLogTail } from "../../../core/zookeeper/steps/tail/copy-log-tail";
 import { createShellHost } from "../../unit/shell";
 import { encodeLog } from "../../unit/zookeeper/protocol/recorded";
@@ -38,7 +38,7 @@ test("keeps a server disabled and removes an earlier attempt's tail if the new t
     );
     await expect(copying).rejects.toThrow(/connection lost/);
     expect(await isDisabled(host, server)).toBe(true);
-    expect(readdirSync(join(dataDir, "version-2"))).toEqual([NO_LOG_DIR, NO_LOG]);
+    expect(readdirSync(join(dataDir, "version-2"))).toEqual([INVALID_LOG_DIR, INVALID_LOG]);
   } finally {
     rmSync(dataDir, { recursive: true });
   }

@@ -12,11 +12,11 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import {
-  NO_LOG,
-  NO_LOG_DIR,
+  INVALID_LOG,
+  INVALID_LOG_DIR,
   parseFileName,
   BACKUP_NAME_REGEX,
-  NO_LOG_PATTERN,
+  INVALID_LOG_PATTERN,
 } from "../../../core/zookeeper/protocol/files/file-name";
 import {
   isDisabled,
@@ -57,8 +57,8 @@ test("renames a member's myid to a name that explains itself, and restores it un
   expect(listDataDirEntries()).toEqual([
     "myid.stopped-by-pulumi-zookeeper.rename-to-myid-to-start",
     "version-2",
-    NO_LOG_DIR,
-    NO_LOG,
+    INVALID_LOG_DIR,
+    INVALID_LOG,
   ]);
   await enableServer(host, directories);
   await enableServer(host, directories);
@@ -80,7 +80,7 @@ test.each([
   await disableServer(serverHost, server);
   expect(await isDisabled(serverHost, server)).toBe(true);
   const logs = join(directories.dataLogDir, "version-2");
-  for (const notice of [NO_LOG, `${NO_LOG_DIR}/README`])
+  for (const notice of [INVALID_LOG, `${INVALID_LOG_DIR}/README`])
     expect(readFileSync(join(logs, notice), "utf8")).toContain(
       `${formatEnableCommand({ ...server, alone: true })}\n`,
     );
@@ -138,7 +138,7 @@ test.each([
   runCleanUpJob(job);
   expect(await isDisabled(host, server)).toBe(true);
   await disableServer(host, server);
-  expect(listDataDirEntries()).toEqual(["myid", "version-2", NO_LOG_DIR, NO_LOG]);
+  expect(listDataDirEntries()).toEqual(["myid", "version-2", INVALID_LOG_DIR, INVALID_LOG]);
 });
 
 test("a replicating server keeps only the link into /run, which also survives clean-up by age", async () => {
@@ -147,12 +147,12 @@ test("a replicating server keeps only the link into /run, which also survives cl
   await host.exec(enableServerScript, { dataDir, dataLogDir, record: dataDir, startPermit: "/run/mark" });
   runCleanUpJob(REMOVE_WHAT_IS_OLD_NEXT_YEAR);
   expect(await isDisabled(host, directories)).toBe(false);
-  expect(listDataDirEntries()).toEqual(["myid", "version-2", NO_LOG]);
+  expect(listDataDirEntries()).toEqual(["myid", "version-2", INVALID_LOG]);
 });
 
 test("the scripts use the same names as the TypeScript modules", () => {
   const library = readShellText(join(__dirname, "../../../core/zookeeper/server/scripts/disabled-state.sh"));
-  const names = { NO_LOG, NO_LOG_DIR, NO_LOG_PATTERN, BACKUP_NAME_REGEX, RENAMED_MYID };
+  const names = { INVALID_LOG, INVALID_LOG_DIR, INVALID_LOG_PATTERN, BACKUP_NAME_REGEX, RENAMED_MYID };
   const prints = Object.keys(names).map((name) => `echo "$${name}"`);
   const text = ["data_dir= data_log_dir=", library, ...prints].join("\n");
   expect(spawnSync("sh", ["-c", text], { encoding: "utf8" }).stdout.trim().split("\n")).toEqual(
@@ -161,7 +161,7 @@ test("the scripts use the same names as the TypeScript modules", () => {
 });
 
 test("an empty notice, which ZooKeeper skips, does not count, and is replaced", async () => {
-  const notice = join(directories.dataLogDir, "version-2", NO_LOG);
+  const notice = join(directories.dataLogDir, "version-2", INVALID_LOG);
   writeFileSync(notice, "");
   expect(await isDisabled(host, directories)).toBe(false);
 

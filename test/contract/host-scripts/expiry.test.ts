@@ -8,7 +8,7 @@ import { formatExpiryFlag } from "../../../core/zookeeper/config/expiry-flag";
 import { inspectLaunchScript } from "../../../core/zookeeper/discovery/inspect-launch";
 import { inspectProcessScript } from "../../../core/zookeeper/discovery/inspect-process";
 import type { Expiry } from "../../../core/zookeeper/server/expiry";
-import { startScript } from "../../../core/zookeeper/server/start-server";
+import { startScript } from "../../../core/zookeeper/server/start-attempt";
 import { createShellHost } from "../../unit/shell";
 
 const SCRIPTS = ["start.sh"];

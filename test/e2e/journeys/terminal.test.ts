@@ -9,7 +9,7 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { moveData } from "../../../core/operations/migration/move";
-import { NO_LOG } from "../../../core/zookeeper/protocol/files/file-name";
+import { INVALID_LOG } from "../../../core/zookeeper/protocol/files/file-name";
 import { buildLabArguments } from "../../lab/arguments";
 import { waitForWritableTables } from "../../lab/clickhouse";
 import { ZK_DATA_DIR, ZK_DATA_LOG_DIR } from "../../lab/layout";
@@ -260,7 +260,7 @@ test("finalizing can delete the source's data, and destroy then leaves the targe
 async function listSourceDataFiles(): Promise<string[]> {
   const find = ["find", ZK_DATA_DIR, ZK_DATA_LOG_DIR, "-type", "f", "-printf", "%f\\n"];
   const { stdout } = await stage.lab.host("zk-old1").exec(find);
-  return stdout.split("\n").filter((name) => /^(snapshot|log)\./.test(name) && name !== NO_LOG);
+  return stdout.split("\n").filter((name) => /^(snapshot|log)\./.test(name) && name !== INVALID_LOG);
 }
 
 /** Returns the pids of the dynamic provider and of the processes that launched it. */

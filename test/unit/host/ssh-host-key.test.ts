@@ -1,11 +1,6 @@
 /** Host keys: which texts we accept, and what the user reads when the key is missing or does not match. */
-import {
-  checkHostKey,
-  hostKeyMismatchProblem,
-  formatFingerprint,
-  listHostKeyAlgorithms,
-  parseHostKey,
-} from "../../../core/host/ssh/host-key";
+import { checkHostKeyArgument, hostKeyMismatchProblem } from "../../../core/host/ssh/host-key-errors";
+import { formatFingerprint, listHostKeyAlgorithms, parseHostKey } from "../../../core/host/ssh/host-key";
 
 // Made for this test with ssh-keygen; the fingerprint is what `ssh-keygen -l` printed for it.
 const KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIKboJXavAOJw9r/zIvuOrb7HsnZ5dhucOn5N9FwyLgPf";
@@ -28,14 +23,17 @@ test.each([
   [FINGERPRINT, "a fingerprint"],
 ])("rejects %j (%s)", (text) => {
   expect(parseHostKey(text)).toBeUndefined();
-  const [problem] = checkHostKey({ host: "10.0.0.1", port: 2222, hostKey: text }, "hosts.zk1.connection");
+  const [problem] = checkHostKeyArgument(
+    { host: "10.0.0.1", port: 2222, hostKey: text },
+    "hosts.zk1.connection",
+  );
   expect(problem?.where).toBe("hosts.zk1.connection.hostKey");
   expect(problem?.fix).toContain("ssh-keyscan -t ed25519 -p 2222 10.0.0.1");
 });
 
 test("accepts a valid key, and a missing key with insecureIgnoreHostKey", () => {
-  expect(checkHostKey({ host: "h", hostKey: KEY }, "x")).toEqual([]);
-  expect(checkHostKey({ host: "h", insecureIgnoreHostKey: true }, "x")).toEqual([]);
+  expect(checkHostKeyArgument({ host: "h", hostKey: KEY }, "x")).toEqual([]);
+  expect(checkHostKeyArgument({ host: "h", insecureIgnoreHostKey: true }, "x")).toEqual([]);
 });
 
 test("a mismatch shows both fingerprints", () => {

@@ -14,7 +14,7 @@ import { launchRestart } from "../../../core/consumers/pegasus/restart-command";
 import { fakeMeta, fakeRunningMeta } from "../pegasus/fake-meta";
 import { createPegasusStepContext } from "../pegasus/step-context";
 
-const SERVER = { host: "pg-meta1", consumer: "pegasus", since: "move-1" };
+const SERVER = { host: "pg-meta1", consumer: "pegasus", stoppedByMove: "move-1" };
 
 test("keeps each ensemble that the server used until its writes there are settled", async () => {
   const runtime = new FakeRuntime(["pg-meta1"]);
@@ -23,21 +23,27 @@ test("keeps each ensemble that the server used until its writes there are settle
   await recordUnexpectedStart(runtime, SERVER, "joined");
   await recordUnexpectedStart(runtime, SERVER, "left");
   expect(await readUnexpectedStarts(runtime, SERVER)).toMatchObject({
-    on: ["left", "joined"],
-    settled: false,
+    ensembles: ["left", "joined"],
+    isSettled: false,
   });
   await settleUnexpectedStarts(runtime, SERVER, (on) => on === "left");
-  expect(await readUnexpectedStarts(runtime, SERVER)).toMatchObject({ on: ["joined"], settled: false });
+  expect(await readUnexpectedStarts(runtime, SERVER)).toMatchObject({
+    ensembles: ["joined"],
+    isSettled: false,
+  });
   await settleUnexpectedStarts(runtime, SERVER, () => true);
-  expect(await readUnexpectedStarts(runtime, SERVER)).toMatchObject({ settled: true });
+  expect(await readUnexpectedStarts(runtime, SERVER)).toMatchObject({ isSettled: true });
   await recordUnexpectedStart(runtime, SERVER, "left");
-  expect(await readUnexpectedStarts(runtime, SERVER)).toMatchObject({ on: ["left"], settled: false });
+  expect(await readUnexpectedStarts(runtime, SERVER)).toMatchObject({
+    ensembles: ["left"],
+    isSettled: false,
+  });
 });
 
 test("ignores a record from an earlier move", async () => {
   const runtime = new FakeRuntime(["pg-meta1"]);
   await recordUnexpectedStart(runtime, SERVER, "left");
-  expect(await readUnexpectedStarts(runtime, { ...SERVER, since: "move-2" })).toBeUndefined();
+  expect(await readUnexpectedStarts(runtime, { ...SERVER, stoppedByMove: "move-2" })).toBeUndefined();
 });
 
 test("still reports the ensemble if the connection was lost while the server was being stopped", async () => {
@@ -51,7 +57,7 @@ test("still reports the ensemble if the connection was lost while the server was
   });
   const metas = [{ name: host.name, port: 34601, names: [] }];
   const context = createPegasusStepContext(runtime, ensureMetaIsDown.kind, {
-    params: { metas, comesBack: true, since: SERVER.since },
+    params: { metas, comesBack: true, since: SERVER.stoppedByMove },
   });
   await expect(ensureMetaIsDown.handler.apply(context)).rejects.toThrow("the connection is gone");
   expect(await ensureMetaIsDown.handler.observe(context)).toMatchObject({

@@ -74,10 +74,11 @@ jest.mock("../../../core/zookeeper/server/data/inspect-files", () => ({
   ...jest.requireActual<object>("../../../core/zookeeper/server/data/inspect-files"),
   checkFilesUsable: async () => ({ kind: "usable", lastZxid: 9n }),
 }));
-jest.mock("../../../core/zookeeper/server/data/changes-after", () => ({
-  listChangesAfter: async () => fake.writtenSince,
-  findLastWrite: async () => undefined,
-  findLastChangeAfter: async () => 100n + BigInt(fake.writtenSince.length),
+jest.mock("../../../core/zookeeper/server/data/logged-writes", () => ({
+  searchWritesAfter: async () =>
+    fake.writtenSince.length > 0 ? { kind: "found", examples: fake.writtenSince } : { kind: "none" },
+  findLastRecentWrite: async () => undefined,
+  findLastWriteAfter: async () => ({ zxid: String(100 + fake.writtenSince.length) }),
 }));
 
 /** The spare ports that a trial of the forwarding has opened. */

@@ -6,7 +6,7 @@ import { dirname } from "node:path";
 import { getFinalizedMarkFile } from "../../../core/journal/finalized-marks";
 import { STATE_DIRECTORY } from "../../../core/journal/state-directory";
 import { getEnsembleId } from "../../../core/zookeeper/config/args";
-import { NO_LOG, NO_LOG_DIR } from "../../../core/zookeeper/protocol/files/file-name";
+import { INVALID_LOG, INVALID_LOG_DIR } from "../../../core/zookeeper/protocol/files/file-name";
 import type { FenceState } from "../../../core/zookeeper/server/fence/fence";
 import { buildEnsembleArgs, buildHostArgs, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 import type { Tree, Txn } from "./data-files";
@@ -361,8 +361,8 @@ export function isPinned({ fence }: ServerMachine): boolean {
  * unreadable
  */
 export function isDisabled({ disk, side }: ServerMachine, { afterReboot = false } = {}): boolean {
-  const blocker = `${LAYOUTS[side].dataLogDir}/version-2/${NO_LOG}`;
-  if (disk.exists(`${LAYOUTS[side].dataLogDir}/version-2/${NO_LOG_DIR}`)) return true;
+  const blocker = `${LAYOUTS[side].dataLogDir}/version-2/${INVALID_LOG}`;
+  if (disk.exists(`${LAYOUTS[side].dataLogDir}/version-2/${INVALID_LOG_DIR}`)) return true;
   const entry = disk.stat(blocker);
   const isReadable = entry?.linkTo !== undefined && !afterReboot && disk.exists(blocker);
   return !disk.exists(`${LAYOUTS[side].dataDir}/myid`) || (entry !== undefined && !isReadable);

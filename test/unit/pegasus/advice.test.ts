@@ -64,7 +64,11 @@ test("once a meta has run on the target, allowIncompleteMetadata and active: sou
   const args = buildMigrationArgs({ consumers, strategy: { kind: "tree", roots: ["/p"] }, active: "source" });
   const context = { runtime: fake.runtime, args, history: buildHistoryAfterMove(args) };
   const since = context.history.lastMoveId;
-  await recordUnexpectedStart(fake.runtime, { host: "m1", consumer: "pegasus", since }, TARGET);
+  await recordUnexpectedStart(
+    fake.runtime,
+    { host: "m1", consumer: "pegasus", stoppedByMove: since },
+    TARGET,
+  );
 
   expect(await isTargetUnused(context)).toBe(false);
   const { plan } = await planRollback(context);

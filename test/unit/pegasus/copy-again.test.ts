@@ -53,7 +53,7 @@ test("two metas on two ensembles: nothing is copied, and both are named", async 
   const accepting = createStepContext({ m1: LEFT, m2: JOINED }, true);
   const { runtime } = accepting;
   for (const [host, on] of Object.entries({ m1: LEFT, m2: JOINED }))
-    await recordUnexpectedStart(runtime, { host, consumer: "pegasus", since: "move-1" }, on);
+    await recordUnexpectedStart(runtime, { host, consumer: "pegasus", stoppedByMove: "move-1" }, on);
   expect(await handler.apply(accepting)).toEqual({ leftBehind: ["m1"] });
   // If the run is killed before the repointing finishes, a rollback must still know that a meta ran on the destination.
   const metas = ["m1", "m2"].map((name) => ({ name, port: 34601 }));

@@ -102,9 +102,9 @@ test("after an interrupted repointing, keeps the earlier recorded level instead 
 
 test("refuses to overwrite the writes of a meta that ran on the destination until they are copied", async () => {
   const runtime = fakeBlindCluster(SOURCE);
-  const meta = { host: "pg-meta1", consumer: "pegasus", since: "move-1" };
+  const meta = { host: "pg-meta1", consumer: "pegasus", stoppedByMove: "move-1" };
   await recordUnexpectedStart(runtime, meta, `${TARGET}/chroot`);
-  const fenced = { since: meta.since };
+  const fenced = { since: meta.stoppedByMove };
   await expect(applyRecordStep(runtime, fenced)).rejects.toThrow(Refusal);
   // The unexpected start is irrelevant once the cluster is no longer fenced.
   expect(await applyRecordStep(runtime)).toMatchObject({ primary: "pg-meta1" });

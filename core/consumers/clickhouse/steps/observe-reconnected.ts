@@ -13,7 +13,7 @@
  */
 import { Refusal } from "../../../engine/errors";
 import type { Observation } from "../../../engine/step";
-import type { NamedSides } from "../../../journal/originals";
+import type { NamedSides } from "../../../journal/named-sides";
 import { namesEitherSide, observeEnsembleConnections } from "../../connections";
 import { observeUnlessDown } from "../../down-hosts";
 import { createNodeClassifier, formatNodes, type Node } from "../config-file";

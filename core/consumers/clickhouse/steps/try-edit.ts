@@ -5,7 +5,7 @@
  */
 import { Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
-import { readEditedFile, rewriteFile } from "../../../journal/originals";
+import { readEditedFile, rewriteFile } from "../../../journal/edited-file";
 import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import { nodesNotFoundProblem } from "../check-configuration";
 import { readConfiguration } from "../configuration";

@@ -119,7 +119,11 @@ async function giveUpWrites(context: CopyContext, { elsewhere }: UnsettledStarts
 async function settleStartsElsewhere({ consumer, to, runtime, params }: CopyContext): Promise<void> {
   const isElsewhere = (hostsList: string) => !hasSameServers(hostsList, to.connectString);
   const settleOnHost = (host: string) =>
-    settleUnexpectedStarts(runtime, { host, consumer: consumer.name, since: params.since }, isElsewhere);
+    settleUnexpectedStarts(
+      runtime,
+      { host, consumer: consumer.name, stoppedByMove: params.since },
+      isElsewhere,
+    );
   await Promise.all(listHostNames(consumer.metas).map(settleOnHost));
 }
 

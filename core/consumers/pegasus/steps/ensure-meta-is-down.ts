@@ -141,9 +141,9 @@ async function normalizeHostsList(context: DownContext, hostsList: string): Prom
 /** The result comes from the list on the host, so that it includes the starts that interrupted runs have found. */
 async function readRecordedStarts(context: DownContext): Promise<z.output<typeof result>> {
   const starts = await readUnexpectedStarts(context.runtime, toStoppedServer(context));
-  return starts ? { ranOn: starts.on, settled: starts.settled } : {};
+  return starts ? { ranOn: [...starts.ensembles], settled: starts.isSettled } : {};
 }
 
 function toStoppedServer({ host, consumer, params }: DownContext): StoppedConsumerServer {
-  return { host: host.name, consumer: consumer.name, since: params.since };
+  return { host: host.name, consumer: consumer.name, stoppedByMove: params.since };
 }

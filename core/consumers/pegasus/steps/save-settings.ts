@@ -11,7 +11,7 @@
  */
 import { DecisionRequiredError } from "../../../engine/advice";
 import type { Step } from "../../../engine/step";
-import { readEditedFile } from "../../../journal/originals";
+import { readEditedFile } from "../../../journal/edited-file";
 import { listServerNames } from "../../../zookeeper/server/ensemble";
 import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import { readLockPath } from "../config";

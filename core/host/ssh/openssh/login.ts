@@ -3,7 +3,8 @@ import { existsSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Connection, SystemSsh } from "../../contract";
 import { Deadline, formatMs } from "../../deadline";
-import { createHostKeyError, parseHostKey } from "../host-key";
+import { parseHostKey } from "../host-key";
+import { createHostKeyError } from "../host-key-errors";
 import {
   ConnectFailed,
   createLoginRefusedError,

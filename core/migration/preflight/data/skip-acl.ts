@@ -39,7 +39,9 @@ export async function checkAclsValid(move: ObservedMigration): Promise<Problem[]
   if (!sourceFacts.leader || !beginsToValidateAcls(move)) return [];
   const history = await AclHistory.read(source.server(sourceFacts.leader.name));
   if (!history) return [aclsUnreadableProblem(sourceFacts.leader.name)];
-  const unloadable = history.firstUses.filter(({ acl }) => judgeAcl(acl, args.target).kind === "unloadable");
+  const unloadable = history.introductions.filter(
+    ({ acl }) => judgeAcl(acl, args.target).kind === "unloadable",
+  );
   if (unloadable.length > 0)
     return [unloadableAclProblem(unloadable.map(({ path }) => JSON.stringify(path)))];
   const pathsByDefect = await findZnodesWithDefects(history, args.target);

@@ -35,7 +35,9 @@ async function listFormerMembers({ servers }: Ensemble, args: EnsembleArgs): Pro
   // but are not in the arguments.
   const hosts = servers.map(({ host }) => host);
   const records = await readIdRecords(hosts, getEnsembleId(args));
-  const suspects = records.filter((record) => record.wasLost || (record.isIssued && !isInArguments(record)));
+  const suspects = records.filter(
+    (record) => record.status === "lost" || (record.status === "issued" && !isInArguments(record)),
+  );
   if (suspects.length === 0) return [];
 
   // 2. A suspect may be a member after all, because the arguments are outdated after an interrupted change. So the servers'

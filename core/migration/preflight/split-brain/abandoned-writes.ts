@@ -18,7 +18,7 @@ import { ABSENT } from "../../../engine/fact";
 import type { Run } from "../../../engine/journal";
 import { getOppositeSide, type ActiveSide } from "../../../engine/operation";
 import { hasBackup } from "../../../zookeeper/server/data/backup";
-import type { WriteBaseline } from "../../../zookeeper/server/data/changes-after";
+import type { WriteBaseline } from "../../../zookeeper/server/data/logged-writes";
 import type { Ensemble, Server } from "../../../zookeeper/server/ensemble";
 import {
   collectWrites,

@@ -24,7 +24,7 @@
 import { ABSENT } from "../../../engine/fact";
 import type { Run } from "../../../engine/journal";
 import { maxZxid } from "../../../zookeeper/protocol/files/zxid-order";
-import type { WriteBaseline } from "../../../zookeeper/server/data/changes-after";
+import type { WriteBaseline } from "../../../zookeeper/server/data/logged-writes";
 import type { Server } from "../../../zookeeper/server/ensemble";
 import {
   readClientWritesOnReplica,

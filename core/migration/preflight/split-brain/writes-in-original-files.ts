@@ -6,7 +6,7 @@
 import type { Run } from "../../../engine/journal";
 import { getOppositeSide, type ActiveSide } from "../../../engine/operation";
 import { getEpoch } from "../../../zookeeper/protocol/files/zxid-order";
-import type { WriteBaseline } from "../../../zookeeper/server/data/changes-after";
+import type { WriteBaseline } from "../../../zookeeper/server/data/logged-writes";
 import type { Server } from "../../../zookeeper/server/ensemble";
 import { readServerWrites, type Writes } from "../../../zookeeper/server/writes-since";
 import { cutover } from "../../../zookeeper/steps/cutover/cutover";

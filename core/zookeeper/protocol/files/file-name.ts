@@ -30,11 +30,11 @@ const FILE_NAME_PATTERN = /^(snapshot|log)\.([0-9a-f]{1,16})(?:\.(gz|snappy))?$/
 /** The largest possible zxid, which no ensemble ever reaches. */
 const LARGEST_ZXID = (1n << 63n) - 1n;
 /** `log.7fffffffffffffff`: a marker file that we create to keep a server from starting. */
-export const NO_LOG = `log.${LARGEST_ZXID.toString(16)}`;
-/** `log.7ffffffffffffffe`: a directory with the same effect as {@link NO_LOG}. It survives jobs that delete log files. */
-export const NO_LOG_DIR = `log.${(LARGEST_ZXID - 1n).toString(16)}`;
-/** The shell pattern `log.7ffffffffffffff[ef]`, which matches {@link NO_LOG} and {@link NO_LOG_DIR}. */
-export const NO_LOG_PATTERN = `${NO_LOG.slice(0, -1)}[${NO_LOG_DIR.at(-1)}${NO_LOG.at(-1)}]`;
+export const INVALID_LOG = `log.${LARGEST_ZXID.toString(16)}`;
+/** `log.7ffffffffffffffe`: a directory with the same effect as {@link INVALID_LOG}. It survives jobs that delete log files. */
+export const INVALID_LOG_DIR = `log.${(LARGEST_ZXID - 1n).toString(16)}`;
+/** The shell pattern `log.7ffffffffffffff[ef]`, which matches {@link INVALID_LOG} and {@link INVALID_LOG_DIR}. */
+export const INVALID_LOG_PATTERN = `${INVALID_LOG.slice(0, -1)}[${INVALID_LOG_DIR.at(-1)}${INVALID_LOG.at(-1)}]`;
 
 /** @returns undefined for every name that no server writes: temporary files, backups, currentEpoch, … */
 export function parseFileName(name: string): FileName | undefined {

@@ -4,9 +4,9 @@
 
 VERSION_DIR=version-2
 # The invalid log and the directory with a log's name that keep a disabled server from starting (server/disable.ts).
-NO_LOG=log.7fffffffffffffff
-NO_LOG_DIR=log.7ffffffffffffffe
-NO_LOG_PATTERN='log.7ffffffffffffff[ef]'
+INVALID_LOG=log.7fffffffffffffff
+INVALID_LOG_DIR=log.7ffffffffffffffe
+INVALID_LOG_PATTERN='log.7ffffffffffffff[ef]'
 # A backup of version-2: `version-2.aside-RUN`, or `version-2.aside-RUN.2` for a later copy.
 BACKUP_NAME_REGEX='version-2[.]aside-[[:alnum:]-]+([.][0-9]+)?'
 
@@ -29,7 +29,7 @@ find_server_owner() {
 # Prints the `uid:gid` of each snapshot and log, beginning with the newest file.
 list_data_file_owners() {
   for searched_dir; do
-    find "$searched_dir" -maxdepth 1 -type f \( -name 'snapshot.*' -o -name 'log.*' \) ! -name "$NO_LOG_PATTERN" -printf '%T@ %U:%G\n'
+    find "$searched_dir" -maxdepth 1 -type f \( -name 'snapshot.*' -o -name 'log.*' \) ! -name "$INVALID_LOG_PATTERN" -printf '%T@ %U:%G\n'
   done | LC_ALL=C sort -rn | cut -d ' ' -f 2
 }
 

@@ -1,15 +1,14 @@
 /**
- * Validates the files on a server's disk: the snapshots from the newest backwards until one is complete, and then every
- * later log.
+ * Decides whether a server's whole tree can be rebuilt from the files on its disk. The server may be running.
+ *
+ * That takes a _whole_ snapshot, which is one that is neither truncated nor damaged, and logs that continue it without a gap. Logs
+ * alone will do if they begin with the very first transaction. This file reads and validates the snapshots and logs, and
+ * `chooseFileSet` applies that rule to the results.
  */
 import type { Host } from "../../../host/contract";
 import { BrokenFileError } from "../../protocol/files/broken-file";
-import {
-  chooseFileSet,
-  type DataFileListing,
-  type FileSet,
-  type SnapshotFacts,
-} from "../../protocol/files/choose-file-set";
+import type { LogFacts } from "../../protocol/files/chain-logs";
+import { chooseFileSet, type FileSet, type SnapshotFacts } from "../../protocol/files/choose-file-set";
 import { drainGenerator } from "../../protocol/files/drain";
 import { parseFileZxid } from "../../protocol/files/file-name";
 import { summarizeSnapshot } from "../../protocol/files/rewrite-snapshot";
@@ -28,41 +27,52 @@ export type FileUsability =
   | { readonly kind: "unusable"; readonly why: string };
 
 /**
- * Checks whether a complete tree can be rebuilt from a server's files. The server may be running.
- * @param listed the files that an earlier observation found on the server
+ * @param earlierListing what an earlier observation has found on the server, or undefined if it has listed nothing. This only serves
+ *   to skip a server without files. The files of any other server are listed anew.
  */
 export async function checkFilesUsable(
   host: Host,
   directories: DataDirectories,
-  listed: DataFiles | undefined,
+  earlierListing: DataFiles | undefined,
 ): Promise<FileUsability> {
-  if (!listed || (listed.snapshots.length === 0 && listed.logs.length === 0))
-    return { kind: "unusable", why: "no snapshot and no log" };
-  const chosen = chooseFileSet(await inspectDataFiles(host, directories), undefined);
-  if (chosen.ok) return { kind: "usable", lastZxid: chosen.set.lastZxid, set: chosen.set };
-  return {
-    kind: "unusable",
-    why: chosen.problems.map(({ where, found }) => `${where}: ${found}`).join("; "),
-  };
+  if (!hasAnyFile(earlierListing)) return { kind: "unusable", why: "no snapshot and no log" };
+
+  const snapshots = await validateSnapshotsUntilWhole(host, directories);
+  const logs = await validateLogsAfter(
+    host,
+    directories,
+    snapshots.find(({ whole }) => whole),
+  );
+  const where = `${host.name}:${directories.dataDir}`;
+
+  // The server is not asked how far it has got, so the logs need not reach any particular zxid.
+  const requiredZxid = undefined;
+  const choice = chooseFileSet({ where, snapshots, logs }, requiredZxid);
+  if (choice.ok) return { kind: "usable", lastZxid: choice.set.lastZxid, set: choice.set };
+  const reasons = choice.problems.map((problem) => `${problem.where}: ${problem.found}`);
+  return { kind: "unusable", why: reasons.join("; ") };
 }
 
-async function inspectDataFiles(host: Host, directories: DataDirectories): Promise<DataFileListing> {
-  const { dataDir, dataLogDir } = directories;
-  const snapshots: SnapshotFacts[] = [];
-  for (const { name } of (await listServerFiles(host, directories)).snapshots.toReversed()) {
-    snapshots.push(await validateRemoteSnapshot(host, dataDir, name));
-    if (snapshots.at(-1)?.whole) break;
+function hasAnyFile(listing: DataFiles | undefined): boolean {
+  return listing !== undefined && listing.snapshots.length + listing.logs.length > 0;
+}
+
+/** Reads the snapshots from the newest backwards, and stops after the first that is whole. */
+async function validateSnapshotsUntilWhole(
+  host: Host,
+  directories: DataDirectories,
+): Promise<SnapshotFacts[]> {
+  const { snapshots } = await listServerFiles(host, directories);
+  const results: SnapshotFacts[] = [];
+  for (const { name } of snapshots.toReversed()) {
+    const result = await validateSnapshot(host, directories.dataDir, name);
+    results.push(result);
+    if (result.whole) break;
   }
-  const after = parseFileZxid(snapshots.find(({ whole }) => whole)?.name ?? "");
-  // The logs are listed again, because the server may have started a new log while a large snapshot was being read.
-  const names = selectLogsToReplay((await listServerFiles(host, directories)).logs, after);
-  // Only the verdict on each log is needed, and not its records.
-  const ignoreRecord = () => {};
-  const logs = await drainGenerator(streamLogs(host, { dataLogDir, names, start: undefined }, ignoreRecord));
-  return { where: `${host.name}:${dataDir}`, snapshots, logs };
+  return results;
 }
 
-async function validateRemoteSnapshot(host: Host, dataDir: string, name: string): Promise<SnapshotFacts> {
+async function validateSnapshot(host: Host, dataDir: string, name: string): Promise<SnapshotFacts> {
   const source = (await host.readStream(getDataFilePath(dataDir, name))) as AsyncIterable<Buffer>;
   try {
     const { summary } = await summarizeSnapshot(name, decompressSnapshot(name, source));
@@ -71,4 +81,21 @@ async function validateRemoteSnapshot(host: Host, dataDir: string, name: string)
     if (!(error instanceof BrokenFileError)) throw error;
     return { name, whole: false, broken: error };
   }
+}
+
+const BEFORE_EVERY_ZXID = -1n;
+
+/** Reads the logs that follow the snapshot, or all logs if there is no snapshot. */
+async function validateLogsAfter(
+  host: Host,
+  directories: DataDirectories,
+  snapshot: SnapshotFacts | undefined,
+): Promise<LogFacts[]> {
+  // The files are listed again, because the server may have started a new log while a large snapshot was being read.
+  const { logs } = await listServerFiles(host, directories);
+  const names = selectLogsToReplay(logs, snapshot ? parseFileZxid(snapshot.name) : BEFORE_EVERY_ZXID);
+  const fromBeginning = { dataLogDir: directories.dataLogDir, names, start: undefined };
+  // Only the verdict on each log is needed, and not its records.
+  const ignoreRecord = () => {};
+  return drainGenerator(streamLogs(host, fromBeginning, ignoreRecord));
 }

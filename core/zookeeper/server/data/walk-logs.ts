@@ -18,11 +18,8 @@ interface Logs {
   /** All logs of the server, oldest first. */
   readonly logs: readonly NamedFile[];
   readonly after: bigint;
-  /**
-   * Where the transaction `after` ends in these logs, if that is known. Reading then begins there, and skips the
-   * earlier records.
-   */
-  readonly end?: LogPosition;
+  /** A position before which the logs have no transaction later than `after`. Reading begins there. @default their beginning */
+  readonly startAt?: LogPosition;
   /** Asked after each log, with the number of logs that were read. @default every log is read */
   readonly isDone?: (logs: number) => boolean;
 }
@@ -33,13 +30,13 @@ interface Logs {
  */
 export async function walkLogs(
   host: Host,
-  { dataLogDir, logs, after, end, isDone }: Logs,
+  { dataLogDir, logs, after, startAt, isDone }: Logs,
   visit: (txn: Txn, file: string, payload: Buffer) => void,
 ): Promise<boolean> {
   let isIntact = true;
   for (const [index, name] of selectLogsToReplay(logs, after).entries()) {
     const [read] = await drainGenerator(
-      streamLogs(host, { dataLogDir, names: [name], start: end }, (payload, file) => {
+      streamLogs(host, { dataLogDir, names: [name], start: startAt }, (payload, file) => {
         const txn = parseTxn(payload);
         if (txn.zxid > after) visit(txn, file, payload);
       }),

@@ -4,7 +4,7 @@
 import { createHash } from "node:crypto";
 import type { Host } from "../../../host/contract";
 import { defineScript } from "../../../host/script";
-import { NO_LOG_PATTERN, type FileName } from "../../protocol/files/file-name";
+import { INVALID_LOG_PATTERN, type FileName } from "../../protocol/files/file-name";
 import { getDataFilePath, getVersionDir } from "./data-directory";
 import { tee } from "./tee";
 
@@ -80,7 +80,7 @@ export async function removeEarlierCopy(
   folder: string,
   kind: FileName["kind"],
 ): Promise<void> {
-  const params = { versionDir: getVersionDir(folder), kind, keepPattern: NO_LOG_PATTERN };
+  const params = { versionDir: getVersionDir(folder), kind, keepPattern: INVALID_LOG_PATTERN };
   await Promise.all(hosts.map((host) => host.exec(removeEarlierCopyScript, params)));
 }
 

@@ -16,7 +16,7 @@ import select
 import sys
 
 import fence_requests
-import network
+import nft
 import open_request
 import system
 
@@ -83,7 +83,7 @@ class Context(object):
 
     def get_nftables(self):
         if self.nftables is None:
-            self.nftables = network.Nftables()
+            self.nftables = nft.Nftables()
         return self.nftables
 
 

@@ -11,7 +11,9 @@ import { defineResidentProgram } from "../../../host/resident";
 const MODULES = [
   "system",
   "files",
-  "network",
+  "nft",
+  "forwarding",
+  "connections",
   "fence_store",
   "server_processes",
   "pin",

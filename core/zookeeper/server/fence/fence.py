@@ -1,24 +1,40 @@
-"""The state machine of the fence that stops one ZooKeeper server from accepting writes during a cutover.
+"""The state machine of the fence, which stops one ZooKeeper server from accepting writes during a cutover.
 
-The cutover can still be aborted afterwards, because the server's process stays alive until the commit.
-The agent (fence_requests.py) calls the transitions. The usual path is:
+The server's process stays alive until the commit, so that the cutover can still be aborted. The usual path is:
 
     (no fence) --arm--> armed --freeze--> frozen --pin--> pinned --commit--> committed --remove--> (no fence)
 
-    armed      The server runs as usual. Two watchdog processes have been started (watchdogs.py).
-    frozen     The server is stopped with SIGSTOP, so it keeps its memory, sessions and connections. The
-               freeze has a lease. When the lease expires, the watchdogs release the fence.
-    pinning    A pin is in progress. The lease still applies.
-    pinned     The server cannot start again, and its ports are blocked (pin.py). There is no lease any more.
-    committed  The clients use the new ensemble. The server has been killed, or is about to be.
-    releasing  The server continues, but what the pin has changed is not undone yet.
+In some states the fence has a lease. If the lease expires, for example because the operator's machine is gone, two
+watchdog processes on the host (watchdogs.py) release the fence, and the server works again.
 
-`release` aborts the cutover. `release`, `commit` and `remove` are allowed in every state.
+    state      meaning                                                             lease
+    armed      The server runs as usual, and the watchdogs have been started.      ten minutes
+    frozen     The server is suspended with SIGSTOP. It keeps its connections.     short, chosen by the caller
+    pinning    A pin is in progress (pin.py).                                      that of the freeze goes on
+    pinned     The server is also disabled, and its ports are blocked.             none
+    committed  The server has been killed, or is about to be.                      none
+    releasing  The freeze has ended, but the pin's changes are not undone yet.     the last deadline still applies
 
-The agent and the watchdogs are separate processes, so the state is kept in files (fence_store.py).
-`store.load()` reads those files anew, and returns the state, or None if this attempt has no fence. Every change
-of state happens under the state lock. Its holder must never wait for a disk or the firewall, because a watchdog
-needs the same lock to let the server continue on time.
+Three operations are allowed in every state:
+
+    operation  in the state                what it does
+    commit     pinned                      saves `committed`, and leaves the kill to the caller
+               any other                   saves `committed`, disables the server, and kills it
+    release    armed                       deletes the fence
+               frozen                      resumes the server, and deletes the fence
+               pinning, pinned, releasing  resumes the server, saves `releasing`, undoes the pin, deletes the fence
+               committed                   like the row above, but first kills the server
+    remove     armed                       deletes the fence
+               any other                   kills the server, unblocks its ports, and deletes the fence
+
+The agent (fence_requests.py) and the watchdogs are separate processes, so the state is kept in files
+(fence_store.py). `store.load()` reads those files anew, and returns the state, or None if there is no fence.
+The processes share three locks:
+
+    lock_state       Is held for every change of state. Its holder must never wait for a disk or the firewall,
+                     because a watchdog needs this lock to resume the server on time.
+    lock_changes     Is held during slow work on the disk or the firewall, such as a whole pin.
+    lock_unblocking  Is held while the ports are being unblocked.
 """
 
 import base64
@@ -34,10 +50,14 @@ from fence_store import IDLE_LEASE_CENTISECONDS, FenceStore
 from pin import Pin
 from system import RefusalError
 
+STATES_WITH_LEASE = ("armed", "frozen", "pinning", "releasing")
+# In these states the server may have been disabled and its ports blocked, which a release has to undo.
+STATES_WITH_PIN = ("pinning", "pinned", "committed", "releasing")
+
 # The results of `Fence.commit`.
 NO_FENCE, SERVER_KILLED, CALLER_MUST_KILL = "no fence", "server killed", "caller must kill"
 
-# How long a stalled disk may delay the kill of a server that has missed its pin.
+# How long a stalled disk may delay the kill of a server that is committed without having been pinned.
 DISABLE_TIMEOUT_SECONDS = 0.2
 
 
@@ -50,9 +70,13 @@ class Fence(object):
         self._pin = Pin(self.store, self.server)
 
     def arm(self, given_settings, sources):
-        """Creates the fence and starts its watchdogs, which run `sources`, the modules of this program."""
+        """Creates the fence and starts its watchdogs.
+
+        `given_settings` is the `FenceSettings` of settings.ts. `sources` has this program's modules, for the watchdogs.
+        """
         processes, ancestors = server_processes.identify(given_settings["pids"])
-        directories = files.DataDirectories.resolve(given_settings["resolve"])
+        resolve_script = given_settings["resolve"]
+        directories = files.resolve_real_paths(resolve_script)
         settings = dict(given_settings, processes=processes, ancestors=ancestors, directories=directories)
         with self.store.lock_state():
             earlier_state = self.store.read_state_of_any_attempt()
@@ -63,9 +87,9 @@ class Fence(object):
         watchdogs.start(self.store)
 
     def freeze(self, lease_centiseconds, window):
-        """Starts the lease and stops the server. Returns what it has on its disk (`FrozenFiles` in requests.ts).
+        """Starts the lease and suspends the server. Returns what is on its disk (`FrozenFiles` in requests.ts).
 
-        `window` names a part of a transaction log to return too, or is None.
+        `window` is the name, offset and length of a part of a transaction log to return too, or None.
         """
         self._suspend(lease_centiseconds)
         self._await_suspension()
@@ -82,7 +106,8 @@ class Fence(object):
                 raise RefusalError("no pause timer is running")
             if self.server.has_exited():
                 raise RefusalError("the server has exited or restarted")
-            # The lease begins before the signal, because a thread may never stop. A repeated freeze keeps the lease.
+            # The lease is saved before the signal is sent, so that the watchdogs resume the server even if one of
+            # its threads never stops. A repeated freeze does not extend the lease.
             if state == "armed":
                 self.store.save("frozen", lease_centiseconds)
             self.server.suspend()
@@ -115,9 +140,9 @@ class Fence(object):
         self._pin.apply(block_quickly)
 
     def commit(self):
-        """Ends the lease for good.
+        """Ends the lease for good. Returns NO_FENCE, SERVER_KILLED or CALLER_MUST_KILL.
 
-        A pinned server can do no harm, so the caller may choose when to kill it. Any other is killed here.
+        A pinned server can do no harm, so the caller may choose when to kill it. Any other server is killed here.
         """
         with self.store.lock_state():
             state = self.store.load()
@@ -139,26 +164,32 @@ class Fence(object):
         early_kill.cancel()
 
     def release(self):
-        """Undoes the freeze and the pin. Returns whether the process that was frozen is gone."""
+        """Aborts the cutover: undoes the freeze and the pin. Returns whether the process that was frozen is gone."""
         with self.store.lock_state():
             state = self.store.load()
             if state is None:
                 return False
-            has_exited = self.server.has_exited()
-            # After a commit the clients use the new ensemble, so the server must not continue. It may still
-            # be alive, if the agent was killed before it could kill the server.
-            if state == "committed":
-                self.server.kill()
-                has_exited = self.server.was_running_when_armed()
+            is_process_gone = self._kill_if_committed(state) or self.server.has_exited()
             self._end_freeze(state)
         self._pin.undo_if_releasing()
-        return has_exited
+        return is_process_gone
+
+    def _kill_if_committed(self, state):
+        """Returns whether a process was killed.
+
+        After a commit the clients use the new ensemble, so the frozen process must never run again. It may still
+        exist, if the agent has died before the kill. Once it is killed, the SIGCONT of `_end_freeze` cannot revive it.
+        """
+        if state != "committed":
+            return False
+        self.server.kill()
+        return self.server.was_running_when_armed()
 
     def release_if_expired(self):
         """Is called by the watchdogs. Returns the centiseconds that the lease had left, or None if there is no lease."""
         with self.store.lock_state():
             state = self.store.load()
-            if state in (None, "pinned", "committed"):
+            if state not in STATES_WITH_LEASE:
                 return None
             time_left = self.store.read_time_left()
             if time_left > 0:
@@ -169,16 +200,17 @@ class Fence(object):
 
     def _end_freeze(self, state):
         """The part of a release that cannot stall. The caller holds the state lock."""
-        if state != "armed":
-            self.server.resume()
-        has_pin_to_undo = state not in ("armed", "frozen")
-        if has_pin_to_undo:
+        if state == "armed":
+            self.store.delete()
+            return
+        self.server.resume()
+        if state in STATES_WITH_PIN:
             self.store.save("releasing")
         else:
             self.store.delete()
 
     def remove(self):
-        """Removes the fence of a server that stays stopped. Returns whether it was frozen or killed."""
+        """Removes the fence of a server that is to stay stopped. Returns whether the fence had got beyond `armed`."""
         with self.store.lock_state():
             state = self.store.load()
             if state is None:
@@ -186,7 +218,8 @@ class Fence(object):
             if state == "armed":
                 self.store.delete()
                 return False
-            # A frozen server cannot react to its stop command, and must not run once its ports are open.
+            # `committed` is saved even if there was no commit. That state has no lease, so no watchdog will undo the pin.
+            # The server is killed, because it cannot react to a stop command, and must not run once its ports are open.
             self.store.save("committed")
             self.server.kill()
         with self.store.lock_changes(), self.store.lock_unblocking():

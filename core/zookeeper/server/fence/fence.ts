@@ -22,7 +22,7 @@ import { readRunningConfig, type RunningConfig } from "../../discovery/running-c
 import { isProcessUp } from "../../protocol/srvr";
 import type { LogPosition } from "../data/walk-logs";
 import type { Server } from "../ensemble";
-import { getMarkFile, toBeginForwardingParams, type Forwarding } from "../forwarding-rules";
+import { getMarkFile, toDestinationParams, type Forwarding } from "../forwarding-rules";
 import { execOrResend } from "./agent";
 import {
   armRequest,
@@ -210,7 +210,7 @@ function toCommitParams({ ensemble }: Server, attempt: string, forwarding?: Forw
     port: ensemble.clientPort,
     attempt,
     clientPorts: listClientPorts(ensemble),
-    forwarding: forwarding && toBeginForwardingParams(forwarding),
+    forwarding: forwarding && toDestinationParams(forwarding),
   };
 }
 

@@ -5,11 +5,16 @@ pause. `run` carries it out, and returns the result. `context` is the `Context` 
 
 requests.ts builds the `params`. All have the server's client `port`, and the id of the cutover's `attempt`. The
 docstrings list any further keys.
+
+After the commit, the host may forward its client port to the new ensemble, through a local proxy. The proxy's packets
+and sockets carry a firewall mark, the proxy mark. When this file blocks ports or resets connections, it spares whatever
+has that mark, so that forwarded clients are not cut off.
 """
 
-import network
+import connections
 import system
 from fence import CALLER_MUST_KILL, Fence
+from forwarding import Forwarding
 
 
 class FenceRequest(object):
@@ -34,67 +39,76 @@ class FreezeRequest(FenceRequest):
 
 
 class PinRequest(FenceRequest):
+    """Makes the freeze permanent (pin.py), which includes blocking the server's ports with firewall rules.
+
+    The quickest way to load the rules is a call of libnftables in this process, and this class offers that to the pin.
+    On a host without the library, the pin runs a shell script.
+
+    The `nft` process that other requests start in advance is not used here. If that process stalled, a release would
+    not wait for it, and it could block the ports after the release has unblocked them.
+    """
+
     def __init__(self, context, params):
         FenceRequest.__init__(self, context, params)
-        store = self.fence.store
-        has_blocking_rules = store.load() and store.settings.get("nftInput")
-        # Only the nftables library will do here. An `nft` process that was started in advance would not hold the
-        # fence's change lock, so it could still block the ports after a release has unblocked them.
-        self.run_nft = context.get_nftables().run_in_library if has_blocking_rules else None
+        self.libnftables = None
+        if self.fence.store.has_nft_rules():
+            self.libnftables = context.get_nftables().library
 
     def run(self):
         self.fence.pin(self.block_with_library)
 
     def block_with_library(self):
-        """Returns whether the server's ports are blocked. If they are not, the pin tries a script."""
-        if not self.run_nft:
+        """Returns whether the server's ports are blocked."""
+        if not self.libnftables:
             return False
         settings = self.fence.store.settings
-        # The rules let the proxy's packets pass. They name the default mark, but this host may use another.
-        rules = settings["nftInput"].replace(settings["mark"], read_proxy_mark(settings))
-        return self.run_nft(rules)
+        # The rules are a text of nft commands. They were written for the default proxy mark, and this host may use another.
+        rules, default_mark = settings["nftInput"], settings["mark"]
+        host_mark = read_proxy_mark(settings["markFile"], default_mark)
+        return self.libnftables.run(rules.replace(default_mark, host_mark))
 
 
 class CommitRequest(FenceRequest):
     """Makes a frozen server's clients reconnect, and kills the server.
 
     - clientPorts: the ports whose connections are reset.
-    - mark, markFile: see `read_proxy_mark`.
-    - beginForwarding, stateFolder: present if the host must first begin to forward its client port to the new
-      ensemble. They are the shell text that does so, and the folder of the forwarding's files. The host forwards
-      even if its fence is gone, as after a reboot.
+    - mark, markFile: the default proxy mark, and the file in which a host records another.
+    - beginForwardingScript, stateFolder: present if the host must first begin to forward its client port. They are a
+      shell text that does so, and the folder of the forwarding's files. The host forwards even if its fence is gone,
+      as after a reboot.
     """
 
     def __init__(self, context, params):
         FenceRequest.__init__(self, context, params)
         self.forwarding = None
-        if params.get("beginForwarding"):
-            self.forwarding = network.Forwarding(
-                context.get_nftables(), params["port"], params["stateFolder"]
-            )
+        if params.get("beginForwardingScript"):
+            self.forwarding = Forwarding(context.get_nftables(), params["port"], params["stateFolder"])
 
     def run(self):
+        # A commit may arrive so late that another cutover has fenced the server. It must not disturb that one's clients.
         if self.fence.store.is_superseded():
             return
         try:
             if self.forwarding:
-                self.begin_forwarding()
+                self.forward_directly_or_by_script()
         finally:
             self.disconnect_clients_and_kill()
 
-    def begin_forwarding(self):
+    def forward_directly_or_by_script(self):
         has_begun = self.forwarding.begin()
         if not has_begun:
-            system.run_checked(self.params["beginForwarding"])
+            system.run_checked(self.params["beginForwardingScript"])
 
     def disconnect_clients_and_kill(self):
         # A killed server's connections stay open while the kernel frees its memory, so they are reset first.
-        proxy_mark = int(read_proxy_mark(self.params), 0)
-        are_reset = network.reset_connections(self.params["clientPorts"], spared_mark=proxy_mark)
-        outcome = self.fence.commit()
-        if outcome != CALLER_MUST_KILL:
-            return
-        if are_reset:
+        mark_text = read_proxy_mark(self.params["markFile"], self.params["mark"])
+        are_reset = connections.reset(self.params["clientPorts"], spared_mark=int(mark_text, 0))
+        # With any other outcome, `commit` has killed the server itself, or there is no fence and so nothing to kill.
+        if self.fence.commit() == CALLER_MUST_KILL:
+            self.kill_now_or_later(are_reset)
+
+    def kill_now_or_later(self, are_connections_reset):
+        if are_connections_reset:
             # The clients are reconnecting already, and need not wait for the kill.
             self.context.defer(self.fence.server.kill)
         else:
@@ -111,9 +125,6 @@ class RemoveRequest(FenceRequest):
         return self.fence.remove()
 
 
-def read_proxy_mark(params):
-    """Returns the firewall mark by which the packets of the forwarding proxy are told from those of clients.
-
-    `mark` is the default, as text. A host that uses another has it in the file `markFile`.
-    """
-    return system.read_text(params["markFile"], default="").strip() or params["mark"]
+def read_proxy_mark(mark_file, default_mark):
+    """Returns this host's proxy mark as text, such as `0x2020`. A host that uses the default need not have the file."""
+    return system.read_text(mark_file, default="").strip() or default_mark

@@ -106,6 +106,10 @@ class FenceStore(object):
 
     # The other files.
 
+    def has_nft_rules(self):
+        """Whether this attempt has a fence, and its settings have nftables rules that block the server's ports."""
+        return self.load() is not None and bool(self.settings.get("nftInput"))
+
     def get_data_directories(self):
         return files.DataDirectories(*self.settings["directories"])
 

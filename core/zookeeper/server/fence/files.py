@@ -1,9 +1,13 @@
 """Reads the data directories of a server that fence.py has frozen, and disables the server so that it cannot start.
 
-The directories belong to another user, who could replace any part of their paths with a link.
-resolve-directories.sh finds their real paths before the pause, by the rules of host/safe-paths.sh. This
-module follows no link at all: it opens a directory, checks that the kernel knows it by that real path, and
-reaches its entries through the descriptor.
+The directories belong to another user, who could replace any part of their paths with a link, and so trick us into
+reading or writing other files. This module therefore follows no link, and works with two kinds of path:
+
+- A real path, such as /data/zookeeper/version-2, has no links. `resolve_real_paths` finds these before the write pause.
+- An fd path, such as /proc/self/fd/5/, leads to a directory or file that we have open, whatever happens to its name.
+
+`open_directory` opens a real path, checks that the kernel still knows the directory by that path, and yields an fd
+path. Every entry is then reached through the fd path.
 """
 
 import contextlib
@@ -17,75 +21,97 @@ import system
 
 # A server exits at start if it finds a file or a directory with these names among its logs, or if its myid
 # is renamed (disable.ts). test/contract/fence.test.ts compares the result with that of disable-server.sh.
-NO_LOG = "log.7fffffffffffffff"
-NO_LOG_DIR = "log.7ffffffffffffffe"
+INVALID_LOG = "log.7fffffffffffffff"
+INVALID_LOG_DIR = "log.7ffffffffffffffe"
 RENAMED_MYID = "myid.stopped-by-pulumi-zookeeper.rename-to-myid-to-start"
 # 2038-01-01, a date that clean-up jobs never find old.
 FUTURE_TIMESTAMP = 2145916800
 
 
+def resolve_real_paths(script):
+    """Runs the text of resolve-directories.sh, and returns the three arguments of `DataDirectories`.
+
+    The result is a plain list, because the fence stores it as JSON.
+    """
+    return system.run_checked(script).split("\0")[:3]
+
+
 class DataDirectories(object):
-    """The real paths of `dataDir` and of the two `version-2`. A path behind an untrusted link is empty."""
+    """The real paths of `dataDir`, of its `version-2`, and of the `version-2` in `dataLogDir`.
 
-    def __init__(self, data, snapshots, logs):
-        self.data = data
-        self.snapshots = snapshots
-        self.logs = logs
+    A path is empty if it lies behind a link that cannot be trusted. Opening it then fails.
+    """
 
-    @staticmethod
-    def resolve(script):
-        """Runs resolve-directories.sh, and returns the arguments of the constructor."""
-        return system.run_checked(script).split("\0")[:3]
+    def __init__(self, data_path, snapshots_path, logs_path):
+        self.data_path = data_path
+        self.snapshots_path = snapshots_path
+        self.logs_path = logs_path
 
     def list_logs(self):
-        """Returns the name, size and mtime of each log, or None if the directory cannot be trusted.
+        """Returns the name, size and mtime of each log, or None if the directory cannot be trusted or read.
 
         The time reveals growth, because ZooKeeper preallocates its logs, so that their size rarely changes.
         """
+        if not self.logs_path:
+            return None
         try:
-            with open_directory(self.logs) as logs:
-                names = [name for name in sorted(os.listdir(logs)) if is_log(name)]
-                statuses = [os.lstat(logs + name) for name in names]
+            with open_directory(self.logs_path) as logs_fd_path:
+                names = [name for name in sorted(os.listdir(logs_fd_path)) if is_log(name)]
+                statuses = [os.lstat(logs_fd_path + name) for name in names]
         except OSError:
-            is_missing = self.logs and not os.path.lexists(self.logs)
+            is_missing = not os.path.lexists(self.logs_path)
             return [] if is_missing else None
         return [[name, status.st_size, status.st_mtime] for name, status in zip(names, statuses)]
 
     def read_epoch(self):
         """Returns the number in `currentEpoch` as text, or None if there is none."""
-        digits = re.match(b"[0-9]+", read_file(self.snapshots, "currentEpoch", 0, 20) or b"")
+        digits = re.match(b"[0-9]+", read_file(self.snapshots_path, "currentEpoch", 0, 20) or b"")
         return digits.group().decode() if digits else None
 
     def read_log(self, name, offset, length):
-        return read_file(self.logs, name, offset, length)
+        return read_file(self.logs_path, name, offset, length)
 
     def disable(self, notice, alone):
-        """Keeps the server from starting, as disable-server.sh does, but only in the usual case.
+        """Keeps the server from starting. Returns whether every change has been made and flushed.
 
         `notice` is the text of the invalid log. A server that is `alone` in its ensemble needs no myid.
-        Returns whether every change has been made and flushed.
+
+        This works only if the directories exist, and the server is not partly disabled already. After a failure, some
+        changes may have been made, and the caller runs disable-server.sh, which completes them.
         """
         try:
-            with open_directory(self.data) as data, open_directory(self.logs) as logs:
+            with self._open_data_and_logs() as (data_fd_path, logs_fd_path):
                 if not alone:
-                    os.rename(data + "myid", data + RENAMED_MYID)
-                os.mkdir(logs + NO_LOG_DIR)
-                with open_directory(self.logs + "/" + NO_LOG_DIR) as fake_log_dir:
-                    log_path, readme_path = logs + NO_LOG, fake_log_dir + "README"
-                    with create_notice(log_path, notice) as log, create_notice(readme_path, notice) as readme:
-                        os.utime(fake_log_dir, (FUTURE_TIMESTAMP, FUTURE_TIMESTAMP))
-                        return flush_concurrently([data, logs, log, readme])
+                    os.rename(data_fd_path + "myid", data_fd_path + RENAMED_MYID)
+                with self._create_invalid_logs(logs_fd_path, notice) as new_file_fd_paths:
+                    return flush_concurrently([data_fd_path, logs_fd_path] + new_file_fd_paths)
         except OSError:
             return False
 
+    @contextlib.contextmanager
+    def _open_data_and_logs(self):
+        with open_directory(self.data_path) as data_fd_path, open_directory(self.logs_path) as logs_fd_path:
+            yield data_fd_path, logs_fd_path
+
+    @contextlib.contextmanager
+    def _create_invalid_logs(self, logs_fd_path, notice):
+        """Creates the file INVALID_LOG, and the directory INVALID_LOG_DIR with a README. Yields both files' fd paths."""
+        os.mkdir(logs_fd_path + INVALID_LOG_DIR)
+        # The other user could replace even the new directory, so it too is opened and checked by its real path.
+        with open_directory(self.logs_path + "/" + INVALID_LOG_DIR) as new_dir_fd_path:
+            log_file, readme_file = logs_fd_path + INVALID_LOG, new_dir_fd_path + "README"
+            with create_notice(log_file, notice) as first, create_notice(readme_file, notice) as second:
+                date_in_future(new_dir_fd_path)
+                yield [first, second]
+
 
 def is_log(name):
-    return re.match(r"log\.[0-9a-f]+$", name) and name not in (NO_LOG, NO_LOG_DIR)
+    return re.match(r"log\.[0-9a-f]+$", name) and name not in (INVALID_LOG, INVALID_LOG_DIR)
 
 
 @contextlib.contextmanager
 def open_directory(real_path):
-    """Yields a path with a final slash that leads to the directory, even if it is replaced meanwhile."""
+    """Yields the directory's fd path, with a final slash. Raises OSError if `real_path` now leads through a link."""
     with system.open_file(real_path, os.O_RDONLY | os.O_DIRECTORY) as descriptor:
         if os.readlink("/proc/self/fd/%d" % descriptor) != real_path:
             raise OSError(errno.ELOOP, real_path + " has been replaced by a link")
@@ -97,12 +123,12 @@ def read_file(real_directory, name, offset, length):
     # Opening a FIFO would block.
     flags = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK
     try:
-        with open_directory(real_directory) as directory, system.open_file(directory + name, flags) as file:
-            status = os.fstat(file)
-            if not stat.S_ISREG(status.st_mode) or may_be_planted(status, directory):
+        with open_directory(real_directory) as fd_path, system.open_file(fd_path + name, flags) as descriptor:
+            status = os.fstat(descriptor)
+            if not stat.S_ISREG(status.st_mode) or may_be_planted(status, fd_path):
                 return None
-            os.lseek(file, offset, os.SEEK_SET)
-            return os.read(file, length)
+            os.lseek(descriptor, offset, os.SEEK_SET)
+            return os.read(descriptor, length)
     except OSError:
         return None
 
@@ -120,12 +146,16 @@ def may_be_planted(status, directory):
 
 @contextlib.contextmanager
 def create_notice(path, text):
-    """Creates a file that is dated in the future, and yields a path that leads to it through its descriptor."""
+    """Creates a file that is dated in the future, and yields its fd path."""
     with system.open_file(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o644) as descriptor:
         system.write_all(descriptor, text)
-        created = "/proc/self/fd/%d" % descriptor
-        os.utime(created, (FUTURE_TIMESTAMP, FUTURE_TIMESTAMP))
-        yield created
+        fd_path = "/proc/self/fd/%d" % descriptor
+        date_in_future(fd_path)
+        yield fd_path
+
+
+def date_in_future(path):
+    os.utime(path, (FUTURE_TIMESTAMP, FUTURE_TIMESTAMP))
 
 
 def flush_concurrently(paths):

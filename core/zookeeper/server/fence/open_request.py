@@ -1,12 +1,12 @@
 """The request that admits clients to a server of the new ensemble, when a cutover commits.
 
 The constructors prepare the work without changing anything, before the write pause. Clients wait for `run`, so it
-changes the firewall directly (network.py). If that is not possible, it runs a shell script with the same effect,
+changes the firewall directly (nft.py, forwarding.py). If that is not possible, it runs a shell script with the same effect,
 whose text comes with the request (open.ts). `context` is the `Context` of agent.py.
 """
 
-import network
 import system
+from forwarding import Forwarding
 
 
 class OpenRequest(object):
@@ -21,9 +21,7 @@ class OpenRequest(object):
         self.params = params
         self.forwarding = None
         if params.get("stopForwarding"):
-            self.forwarding = network.Forwarding(
-                context.get_nftables(), params["port"], params["stateFolder"]
-            )
+            self.forwarding = Forwarding(context.get_nftables(), params["port"], params["stateFolder"])
         self.closed_port = None
         if params.get("closed"):
             self.closed_port = ClosedPort(context, params["closed"])
@@ -60,7 +58,7 @@ class ClosedPort(object):
         self.can_delete_directly = nftables.is_usable
         if self.can_delete_directly:
             self.policy_deletions = system.run_checked(params["printPolicyDeletions"])
-            self.run_ip = network.start_in_advance(["ip", "-batch", "-"])
+            self.run_ip = system.start_in_advance(["ip", "-batch", "-"])
             self.run_nft = nftables.prepare()
 
     def open(self):

@@ -1,20 +1,24 @@
-"""Pins a frozen server, which makes its freeze permanent, and undoes that. fence.py has the other transitions.
+"""Pins a frozen server, which makes its freeze permanent, and undoes a pin. fence.py has the other transitions.
 
 A pin makes two changes on the host:
-- It disables the server, so that it cannot start again, even after a reboot.
+- It disables the server, so that the server cannot start again, even after a reboot.
 - It blocks the server's ports, so that a stray SIGCONT is harmless. `systemctl stop` and `sv down` both send one.
+  If the firewall cannot block the ports, the pin kills the server instead.
 
-Both changes may stall, and the freeze's lease keeps running meanwhile. If the lease expires, a watchdog lets the
-server continue at once, and sets the state to `releasing`. The pin notices that at its next `require_lease`, and
-gives up. The watchdog waits for that, and then undoes the two changes.
+Both changes may stall, and the freeze's lease keeps running meanwhile. If the lease expires during a pin:
+1. A watchdog process resumes the server at once, and sets the state to `releasing`.
+2. The pin gives up at its next `store.require_lease`, which reads the state from its file again, and raises
+   RefusalError if the state has changed or the lease is over.
+3. The watchdog waits for the pin to end, and then undoes both changes.
 
 Three locks (fence_store.py) make this safe:
-- The state lock is held only for a moment, to change the state.
+- The state lock is held for a moment whenever the state is saved, so that no watchdog can act between the check of
+  the lease and the write. A check that no write follows needs no lock.
 - The change lock is held throughout a pin, so that an undo can wait for the pin's end.
-- The unblock lock is held while the ports are being unblocked. The fence is deleted only under this lock, so a
-  stalled script cannot unblock the ports of a later attempt.
+- The unblock lock is held while the ports are being unblocked. A pinned fence is deleted only under this lock, so a
+  stalled script cannot unblock the ports of a later cutover.
 
-The scripts that are run here are shell texts in the fence's settings (`FenceScripts` in settings.ts).
+The scripts that are run here are shell texts in `store.settings` (`FenceScripts` in settings.ts).
 """
 
 import system
@@ -23,6 +27,8 @@ from system import RefusalError
 
 
 class Pin(object):
+    """`store` has the fence's files (`FenceStore`), and `server` signals the server's processes (`ServerProcesses`)."""
+
     def __init__(self, store, server):
         self.store = store
         self.server = server
@@ -36,26 +42,23 @@ class Pin(object):
             with self.store.lock_state():
                 if self.store.load() == "pinned":
                     return
-                self.store.require_lease("frozen")
-                if self.server.has_exited():
-                    raise RefusalError("the server has exited or restarted since it was frozen")
-                self.store.save("pinning")
+                self._begin()
 
-            # 1. Disable. This comes first, so that the clients stay connected if the disk outlasts the lease.
-            if not self.disable_server():
-                raise RefusalError("the server could not be disabled; check whether its disk is writable")
-            self.store.require_lease("pinning")
+            # 1. Disable the server. This precedes the blocking, so that the clients are still connected if a slow
+            # disk makes the lease expire.
+            self._disable_or_refuse()
 
-            # 2. Block the ports.
-            is_blocked = block_quickly() or self._block_with_script()
-            if is_blocked:
-                self.store.record_ports_blocked()
-            self.store.require_lease("pinning")
+            # 2. Block its ports.
+            are_ports_blocked = self._block_ports(block_quickly)
 
-            # 3. Until now, somebody could have continued or started the server. Check that it has written nothing.
+            # 3. Check that nobody has resumed or started the server in the meantime.
             self._require_server_inactive()
-            if self.server.was_running_when_armed() and not is_blocked:
+
+            # 4. If the blocking has failed, kill the server. Step 3 had to come first, because it inspects the process.
+            if self.server.was_running_when_armed() and not are_ports_blocked:
                 self._kill_instead_of_blocking()
+
+            # 5. No further write can reach the server. Check that it has logged nothing since the freeze.
             if not self.store.are_logs_as_recorded():
                 raise RefusalError("its transaction log has changed since it was read")
 
@@ -63,13 +66,33 @@ class Pin(object):
                 self.store.require_lease("pinning")
                 self.store.save("pinned")
 
+    def _begin(self):
+        """The caller holds the state lock."""
+        self.store.require_lease("frozen")
+        if self.server.has_exited():
+            raise RefusalError("the server has exited or restarted since it was frozen")
+        self.store.save("pinning")
+
+    def _disable_or_refuse(self):
+        if not self.disable_server():
+            raise RefusalError("the server could not be disabled; check whether its disk is writable")
+        self.store.require_lease("pinning")
+
     def disable_server(self):
-        """Returns whether the server is disabled. files.py handles the usual case quickly, and the script all others."""
+        """Returns whether the server is disabled. Tries first without starting a program (files.py), and then by script."""
         settings = self.store.settings
         if self.store.get_data_directories().disable(settings["notice"], settings["alone"]):
             return True
         system.run(settings["disable"])
         return "disabled=yes" in system.run(settings["isDisabled"]).stdout
+
+    def _block_ports(self, block_quickly):
+        """Returns whether the ports are blocked."""
+        are_ports_blocked = block_quickly() or self._block_with_script()
+        if are_ports_blocked:
+            self.store.record_ports_blocked()
+        self.store.require_lease("pinning")
+        return are_ports_blocked
 
     def _block_with_script(self):
         """Returns whether the ports are blocked. The script prints the reason if they are not."""
@@ -101,13 +124,13 @@ class Pin(object):
 
         If a script fails, the fence stays in `releasing`, because nothing else records what is left to do.
         """
-        # 1. Unblock at once, without waiting for a stalled pin, so that the clients can return. A failure is ignored.
+        # 1. Let the clients return at once. Without the change lock, this does not wait for a pin that has stalled.
         with self.store.lock_unblocking():
             if self.store.load() != "releasing":
                 return
-            system.run(self.store.settings["unblock"])
+            self._try_to_unblock_ports()
 
-        # 2. A stalled pin may yet disable the server or block its ports. Wait for its end, and then undo both.
+        # 2. A stalled pin may yet disable the server, or block the ports again. Wait for its end, and then undo both.
         with self.store.lock_changes(), self.store.lock_unblocking():
             if self.store.load() != "releasing":
                 return
@@ -117,10 +140,15 @@ class Pin(object):
                 system.run_checked(self.store.settings["enable"])
             self.store.delete_if("releasing")
 
-    def unblock_ports(self):
-        """The caller holds the change lock and the unblock lock.
+    def _try_to_unblock_ports(self):
+        """Ignores a failure, because `unblock_ports` follows in any case."""
+        system.run(self.store.settings["unblock"])
 
-        A firewall tool that does not work is an error only if the pin has blocked the ports with it.
+    def unblock_ports(self):
+        """Raises ScriptError if the script fails. The caller holds the change lock and the unblock lock.
+
+        Both scripts remove the firewall rules. `unblockApplied` is for rules that are known to exist, and fails unless
+        it sees that they are gone. `unblock` also succeeds on a host whose firewall tool does not work.
         """
         script_name = "unblockApplied" if self.store.were_ports_blocked() else "unblock"
         system.run_checked(self.store.settings[script_name])

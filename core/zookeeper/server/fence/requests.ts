@@ -119,6 +119,6 @@ function encodeCommit({ forwarding, ...params }: CommitParams): object {
     // The agent switches the prepared forwarding on by itself, through the files in this folder.
     stateFolder: forwarding.stateFolder,
     // If it cannot, it runs this script. The destination was resolved before the write pause, and is not looked up again.
-    beginForwarding: renderCommand(beginForwardingScript, { ...forwarding, keepsDestination: true }),
+    beginForwardingScript: renderCommand(beginForwardingScript, { ...forwarding, keepsDestination: true }),
   };
 }

@@ -101,6 +101,20 @@ def start(argv):
     return subprocess.Popen(argv, close_fds=False, **pipes)
 
 
+def start_in_advance(argv):
+    """Starts a program now. Returns a function that gives it its whole input, and returns whether it has succeeded."""
+    try:
+        program = start(argv)
+    except OSError:
+        return lambda _commands: False
+
+    def finish(commands):
+        program.communicate(to_bytes(commands + "\n"))
+        return program.returncode == 0
+
+    return finish
+
+
 def succeeds(argv):
     try:
         return subprocess.call(argv, close_fds=False) == 0

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Lets a server start again, by undoing disable-server.sh: removes the invalid transaction logs ($NO_LOG and $NO_LOG_DIR) on which
+# Lets a server start again, by undoing disable-server.sh: removes the invalid transaction logs ($INVALID_LOG and $INVALID_LOG_DIR) on which
 # the server exits, and renames myid back.
 #
 # If the file $record exists, the server must stay closed to clients (closed.ts). Its invalid log is then replaced by a link to
@@ -17,15 +17,15 @@ link_invalid_log_to_mark() {
     flush_paths .
   fi
   enter_dir "$txn_log_dir"
-  ln -sfT "$start_permit" "$NO_LOG" || exit 1
-  touch -h -t "$FUTURE_TIMESTAMP" "$NO_LOG" || exit 1
-  rm -rf "$NO_LOG_DIR"
+  ln -sfT "$start_permit" "$INVALID_LOG" || exit 1
+  touch -h -t "$FUTURE_TIMESTAMP" "$INVALID_LOG" || exit 1
+  rm -rf "$INVALID_LOG_DIR"
   flush_paths .
 }
 
 remove_invalid_logs() {
   enter_dir "$txn_log_dir"
-  rm -rf "$NO_LOG_DIR" "$NO_LOG"
+  rm -rf "$INVALID_LOG_DIR" "$INVALID_LOG"
   flush_paths .
 }
 

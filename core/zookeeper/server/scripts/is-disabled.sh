@@ -8,6 +8,6 @@ is_myid_renamed() {
   [ -z "$alone" ] && [ -e "$data_dir/$RENAMED_MYID" ] && ! [ -e "$data_dir/myid" ]
 }
 
-if is_nonempty_and_no_link "$txn_log_dir/$NO_LOG" || exists_and_is_no_link "$txn_log_dir/$NO_LOG_DIR" || is_myid_renamed; then
+if is_nonempty_and_no_link "$txn_log_dir/$INVALID_LOG" || exists_and_is_no_link "$txn_log_dir/$INVALID_LOG_DIR" || is_myid_renamed; then
   echo disabled=yes
 fi

@@ -1,30 +1,65 @@
 #!/bin/sh
-# Undoes mark-closed.sh, which describes $record, $start_permit and $env_file, so that the server no longer starts closed to clients.
-# $permit_link is the transaction log that links to the permit, or empty if that link is to stay. Prints nothing.
+# A closed server has files on its host that keep it from coming up open to clients after a reboot (mark-closed.sh, closed.ts).
+# This script removes those files when the server is opened. It also removes the firewall rules that have kept the ensemble's
+# former members away from the closed server. Prints nothing.
+#   record        The file that says that the server is closed.
+#   start_permit  A file in /run, which a reboot removes. A closed server can start only while this file exists.
+#   permit_link   The link to $start_permit among the server's transaction logs, or empty if that link is to stay. The server
+#                 exits at start if the link dangles.
+#   env_file      The zookeeper-env.sh of a server that this package has installed, or empty. On a host without systemd, it
+#                 may be our guard: a check that refuses to start the server without $start_permit.
+#
+# From the includes:
+#   remove_path PATH        removes a path without following an untrusted link
+#   flush_paths PATH…       calls fsync
+#   $unit_file, $unit_link  the systemd unit that closes the port at boot, and the link that enables that unit
 . ../../../host/flush.sh
 . ../../../host/safe-paths.sh
 . ./closed-unit.sh
 : "${record?}" "${start_permit?}" "${permit_link?}" "${env_file?}"
 set -e
 
-# The link goes first, because it keeps the server from starting once the permit is gone.
-if [ -L "$permit_link" ]; then remove_path "$permit_link"; fi
+main() {
+  # The link goes first, because it would keep the server from starting once the permit is gone.
+  remove_permit_link
+  remove_env_guard
+  remove_former_member_rules
+  remove_boot_unit
+  remove_permit_and_record
+}
 
-# The guard in zkServer.sh's environment file, and what an interrupted write of it has left.
-if [ -f "$env_file" ] && grep -qF "$start_permit" "$env_file"; then remove_path "$env_file"; fi
-if [ -n "$env_file" ]; then remove_path "${env_file%/*}/.closed.part"; fi
+remove_permit_link() {
+  if [ -L "$permit_link" ]; then remove_path "$permit_link"; fi
+}
 
-# closed.ts stores the command that removes the firewall rules against former members.
-if [ -e "$record.undo" ]; then
-  sh "$record.undo" </dev/null
-  rm -f "$record.undo"
-fi
+remove_env_guard() {
+  if [ -z "$env_file" ]; then return 0; fi
+  # A file that does not mention the permit is not our guard, and stays.
+  if [ -f "$env_file" ] && grep -qF "$start_permit" "$env_file"; then remove_path "$env_file"; fi
+  # mark-closed.sh builds the guard in this directory, and leaves the directory behind if it is interrupted.
+  remove_path "${env_file%/*}/.closed.part"
+}
 
-if [ -e "$unit_file" ]; then rm -f "$unit_link" "$unit_file"; fi
+# If there are such rules, closed.ts has stored the command that removes them beside the record.
+remove_former_member_rules() {
+  if [ -e "$record.undo" ]; then
+    sh "$record.undo" </dev/null
+    rm -f "$record.undo"
+  fi
+}
 
-if [ -e "$record" ]; then
+remove_boot_unit() {
+  if [ -e "$unit_file" ]; then rm -f "$unit_link" "$unit_file"; fi
+}
+
+# The removal of the record is flushed, so that it outlasts a power failure. The permit is in /run, and needs no flush.
+remove_permit_and_record() {
+  if ! [ -e "$record" ]; then
+    rm -f "$start_permit"
+    return
+  fi
   rm -f "$start_permit" "$record"
   flush_paths "${record%/*}"
-else
-  rm -f "$start_permit"
-fi
+}
+
+main

@@ -101,7 +101,7 @@ async function observeExpiryResumed({
 async function restartRemainingServers({ ensemble, params, log, warn }: ResumeContext): Promise<void> {
   const planned = ensemble.selectServers(params.servers);
   // A run that was killed during a restart may have left a server stopped. `restartMember` leaves a running server running.
-  const startIfStopped = (server: Server) => restartMember(server, { peers: ensemble });
+  const startIfStopped = (server: Server) => restartMember(server, { startableMembers: ensemble });
   await Promise.all(planned.servers.map(startIfStopped));
 
   const servers = await listServersWithExpiryMode(planned, "suspended");

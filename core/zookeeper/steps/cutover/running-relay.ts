@@ -18,7 +18,8 @@ import { findQuorumPeers } from "../../relay/quorum-peers";
 import { Relay, type RelayOptions } from "../../relay/relay";
 import type { EnsemblePair } from "../../server/ensemble";
 import { hasContainerSupport } from "../../server/ensemble-settings";
-import { listServersAboutToExpire, restartWithExpiryMode } from "../../server/expiry-restarts";
+import { listServersToKeepExpirySuspended } from "../../server/expiry-due";
+import { restartWithExpiryMode } from "../../server/expiry-restarts";
 import { purgeReplica } from "../../server/purge-replica";
 import { nameParam, type StepContextFor } from "../definition/define-step";
 import type { RuntimeContext } from "../definition/runtime";
@@ -90,7 +91,7 @@ function createExpiryGuard(
   const { to, log } = context;
   return {
     listDueServers: (hasRelayedExpiring) =>
-      listServersAboutToExpire(to, seedHasExpiring || hasRelayedExpiring),
+      listServersToKeepExpirySuspended(to, seedHasExpiring || hasRelayedExpiring),
     async restart(servers, logRestart = log) {
       await restartWithExpiryMode(to, { servers, wanted: "suspended" }, { ...context, log: logRestart });
       // Every election writes snapshots, which would fill the disks during a long replication.

@@ -118,7 +118,7 @@ async function restoreServer({ server, step, resultIfAny }: Context): Promise<vo
  */
 function startIfKilled(server: Server, seedZxid: string | undefined): Promise<void> {
   const expectedZxid = seedZxid === undefined ? undefined : BigInt(seedZxid);
-  return restartMember(server, { peers: server.ensemble, expectedZxid });
+  return restartMember(server, { startableMembers: server.ensemble, expectedZxid });
 }
 
 /** Returns the fence that the arm steps of this run have prepared. */

@@ -26,9 +26,9 @@ import {
   selectUndeclaredAddresses,
 } from "../../server/forwarding-pairs";
 import {
+  beginForwarding,
   prepareForwarding,
   readForwardingState,
-  redirectForwarding,
   removeForwarding,
   startForwardingKeeper,
   stopForwarding,
@@ -119,7 +119,7 @@ const forwardDefinition = defineMoveStep({
     // The firewall recognizes the proxy's packets by a mark. Without `mark`, the host uses the mark from its preparation.
     // A host under repair may have lost that, so its mark is chosen again.
     const mark = context.params.isRepair ? (await chooseHostMark(server)).mark : undefined;
-    await redirectForwarding({ ...buildForwardingSpec(context, server.name), mark });
+    await beginForwarding({ ...buildForwardingSpec(context, server.name), mark });
   },
 });
 

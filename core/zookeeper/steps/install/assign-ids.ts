@@ -89,7 +89,7 @@ export function findOtherHolder(holders: readonly Voter[], id: number, address: 
 
 /**
  * Finds the id that an interrupted change has issued to this address, unless another address has had that id. A record
- * has `isIssued` from just before its host is added until that host leaves, so a former member that comes back does not
+ * is `issued` from just before its host is added until that host leaves, so a former member that comes back does not
  * get its old id.
  */
 function findIssuedId(
@@ -97,7 +97,7 @@ function findIssuedId(
   { records }: IdHistory,
   holders: readonly Voter[],
 ): number | undefined {
-  const issued = records.filter((record) => record.isIssued && record.address === address);
+  const issued = records.filter((record) => record.status === "issued" && record.address === address);
   return issued.find(({ id }) => !findOtherHolder(holders, id, address))?.id;
 }
 

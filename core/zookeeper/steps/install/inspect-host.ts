@@ -6,7 +6,7 @@ import { readOnce } from "../../../engine/observation";
 import type { Host } from "../../../host/contract";
 import { defineScript, splitFirstWord, type ScriptOutput } from "../../../host/script";
 import { getReleaseDirectory, type EnsembleArgs } from "../../config/args";
-import { NO_LOG_PATTERN } from "../../protocol/files/file-name";
+import { INVALID_LOG_PATTERN } from "../../protocol/files/file-name";
 
 /**
  * Several checks need these facts, so they are cached. That is done here with `readOnce`, and not with the script's
@@ -22,7 +22,7 @@ export function runInspectionScript(host: Host, args: EnsembleArgs) {
     dataDir,
     dataLogDir,
     logDir,
-    disablingFilesPattern: NO_LOG_PATTERN,
+    disablingFilesPattern: INVALID_LOG_PATTERN,
   };
   return readOnce(JSON.stringify(["host", host.name, host.address, params]), host, async () => {
     const askedAt = new Date().getTime();

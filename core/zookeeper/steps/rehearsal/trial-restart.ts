@@ -36,8 +36,8 @@ export async function restartIfSafe(
   const obstacle = await findRestartObstacle(runtime, server);
   if (obstacle !== undefined) return { kind: "skipped", obstacle };
 
-  const aclObstacle = await restartUnlessAclsAtRisk(server, () => restartAndCheck(server, log), { warn });
-  if (aclObstacle !== undefined) return { kind: "skipped", obstacle: aclObstacle };
+  const outcome = await restartUnlessAclsAtRisk(server, () => restartAndCheck(server, log), { warn });
+  if (!outcome.restarted) return { kind: "skipped", obstacle: outcome.reason };
   return { kind: "restarted" };
 }
 
@@ -75,7 +75,7 @@ async function restartAndObserve(server: Server): Promise<RestartEffects> {
 export async function startAndAwaitJoin(server: Server): Promise<void> {
   const { ensemble } = server;
   try {
-    await restartMember(server, { peers: ensemble });
+    await restartMember(server, { startableMembers: ensemble });
     const expected = (await ensemble.status()).filter(
       (status) => hasLeader(status) || status.name === server.name,
     );

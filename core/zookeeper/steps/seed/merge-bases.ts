@@ -14,8 +14,8 @@ import type { MergeCorrections } from "../../protocol/files/merge-corrections";
 import { repeatMergeIfNeeded } from "../../protocol/files/merge-snapshot";
 import { CannotMergeError } from "../../protocol/files/znode-changes";
 import { getVersionDir, listServerFiles } from "../../server/data/data-directory";
-import { listCompleteSnapshots } from "../../server/donor-files";
 import type { Server } from "../../server/ensemble";
+import { listCompleteSnapshots } from "../../server/server-snapshots";
 import type { SnapshotSource } from "./distribute";
 import { streamMergedSnapshot, type Merge } from "./merged-snapshot";
 import {

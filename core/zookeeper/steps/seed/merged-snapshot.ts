@@ -13,8 +13,8 @@ import type { SnapshotVisitor } from "../../protocol/files/snapshot";
 import type { RewriteOptions, RewriteResult } from "../../protocol/files/snapshot-rewriter";
 import { CannotMergeError } from "../../protocol/files/znode-changes";
 import { getZxidCounter } from "../../protocol/files/zxid-order";
-import { streamSnapshot } from "../../server/donor-files";
 import type { Server } from "../../server/ensemble";
+import { streamSnapshot } from "../../server/server-snapshots";
 import { NO_SNAPSHOT, type BaseSnapshot } from "./read-donor-logs";
 
 export interface Merge {

@@ -18,17 +18,14 @@ import { drainGenerator } from "../../protocol/files/drain";
 import { parseFileZxid } from "../../protocol/files/file-name";
 import { LogChanges } from "../../protocol/files/log-changes";
 import { readSessionIds } from "../../protocol/files/snapshot";
+import { readChildCounter } from "../../server/child-counter";
 import { listServerFiles, selectLogsToReplay, type NamedFile } from "../../server/data/data-directory";
 import { seekLog } from "../../server/data/seek-log";
 import { streamLogs, type LogPosition } from "../../server/data/walk-logs";
-import {
-  applySnapshotTxn,
-  awaitLogsReachReportedZxid,
-  readChildCounter,
-  streamSnapshot,
-} from "../../server/donor-files";
 import type { Server } from "../../server/ensemble";
 import { requireEpochsComplete } from "../../server/epoch-ends";
+import { applySnapshotTxn, awaitLogsReachReportedZxid } from "../../server/server-logs";
+import { streamSnapshot } from "../../server/server-snapshots";
 
 /** The logs are applied to an empty tree. A young 3.4 server has no snapshot, and its logs hold its whole history. */
 export const NO_SNAPSHOT = "no snapshot";

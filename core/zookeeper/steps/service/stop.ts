@@ -112,7 +112,10 @@ async function restartAbandonedServer(context: Context): Promise<void> {
   try {
     await refuseEmptiedServer(server, context.params.seedZxid);
     // A snapshot that reaches `expectedZxid` proves that a member still has its data, so that it may start before its peers.
-    await restartMember(server, { peers: server.ensemble, expectedZxid: findCopiedUpToZxid(context) });
+    await restartMember(server, {
+      startableMembers: server.ensemble,
+      expectedZxid: findCopiedUpToZxid(context),
+    });
   } catch (error) {
     throw error instanceof HostUnreachable ? toManualStartError(server, error) : error;
   }

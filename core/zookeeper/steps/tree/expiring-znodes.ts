@@ -13,13 +13,9 @@ import { classifyEphemeralOwner, type ZnodeKind } from "../../protocol/files/zno
 import { CannotMergeError } from "../../protocol/files/znode-changes";
 import { hasLeader, isLeaderMode } from "../../protocol/srvr";
 import { isAtOrBelow } from "../../protocol/znode-path";
-import {
-  awaitLogsReachReportedZxid,
-  findNewestCompleteSnapshot,
-  streamSnapshot,
-  walkServerLogs,
-} from "../../server/donor-files";
 import { formatServers, type Ensemble, type Server } from "../../server/ensemble";
+import { awaitLogsReachReportedZxid, walkServerLogs } from "../../server/server-logs";
+import { findNewestCompleteSnapshot, streamSnapshot } from "../../server/server-snapshots";
 
 export interface CopiedPaths {
   readonly roots: readonly string[];

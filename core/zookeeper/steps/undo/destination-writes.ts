@@ -103,7 +103,9 @@ async function restartServers({ ensemble, guarded }: GuardedDestination): Promis
     failures.push(error.text);
   };
   await Promise.all(
-    guarded.servers.map((server) => restartMember(server, { peers: guarded }).catch(recordFailure)),
+    guarded.servers.map((server) =>
+      restartMember(server, { startableMembers: guarded }).catch(recordFailure),
+    ),
   );
   await waitForLeader(ensemble).catch(recordFailure);
   return failures;

@@ -6,9 +6,9 @@ import type { z } from "zod";
 import { ask } from "../../../engine/ask";
 import type { Step } from "../../../engine/step";
 import { computeExpectedTree } from "../../protocol/files/expected-tree";
+import { getChildCounter } from "../../server/child-counter";
 import { getDataFilePath } from "../../server/data/data-directory";
 import type { Server } from "../../server/ensemble";
-import { getChildCounter } from "../../server/ensemble-settings";
 import { createAlwaysApplyObserver, defineServerStep, zxidParam } from "../definition/define-step";
 import type { MoveArgs, MoveFacts } from "../definition/move";
 import { treeSumsSchema } from "../definition/params";
@@ -69,7 +69,7 @@ async function computeFromFiles({ host, ensemble }: Server, files: CopiedFiles):
   });
   const { lastZxid, ...sums } = await computeExpectedTree(
     toFileSource(getDataFilePath(ensemble.dataDir, files.snapshot)),
-    { ...files.seeded, childCounter: getChildCounter(ensemble) },
+    { ...files.seeded, childCounter: getChildCounter(ensemble.version) },
     toFileSource(getDataFilePath(ensemble.dataLogDir, files.log)),
   );
   if (lastZxid?.toString() !== files.end) {

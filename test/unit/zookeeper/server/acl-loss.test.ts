@@ -17,7 +17,8 @@ async function tryRestart(files: AclFiles, { isPaused = false, during = files } 
   const restart = jest.fn(async () => fakeAclFiles(runtime.host("zk1"), during));
   const warnings: string[] = [];
   const warn = (warning: string) => void warnings.push(warning);
-  const obstacle = await restartUnlessAclsAtRisk(server, restart, { isPaused, warn });
+  const outcome = await restartUnlessAclsAtRisk(server, restart, { isPaused, warn });
+  const obstacle = outcome.restarted ? undefined : outcome.reason;
   expect(restart).toHaveBeenCalledTimes(obstacle ? 0 : 1);
   return { obstacle, warnings };
 }

@@ -7,7 +7,7 @@ import {
 } from "../../../../core/zookeeper/server/expiry";
 import { restartWithExpiryMode } from "../../../../core/zookeeper/server/expiry-restarts";
 import type { Ensemble } from "../../../../core/zookeeper/server/ensemble";
-import { startScript } from "../../../../core/zookeeper/server/start-server";
+import { startScript } from "../../../../core/zookeeper/server/start-attempt";
 import { awaitStopScript, stopScript } from "../../../../core/zookeeper/server/stop-server";
 import { start, startStep } from "../../../../core/zookeeper/steps/service/start";
 import { fakeDataDirectory } from "../../data-files";

@@ -4,7 +4,7 @@
 import { MigrationError } from "../../../../core/engine/errors";
 import { readTxnZxid } from "../../../../core/zookeeper/protocol/files/txn";
 import { LogReader } from "../../../../core/zookeeper/relay/log-reader";
-import { listChangesAfter } from "../../../../core/zookeeper/server/data/changes-after";
+import { searchWritesAfter } from "../../../../core/zookeeper/server/data/logged-writes";
 import type { Server } from "../../../../core/zookeeper/server/ensemble";
 import { copyLogTail } from "../../../../core/zookeeper/steps/tail/copy-log-tail";
 import { encodeLog } from "../protocol/recorded";
@@ -97,7 +97,7 @@ test.each<Row>([
   const host = new FakeDiskHost("zk1", files);
   expect({
     relay: await readLastZxidViaRelay(host).catch(toErrorCode),
-    isComplete: (await listChangesAfter(host, FOLDERS, { zxid: String(AFTER) })) !== undefined,
+    isComplete: (await searchWritesAfter(host, FOLDERS, { zxid: String(AFTER) })).kind !== "unknown",
     tail: await readLastZxidViaTailCopy(host).catch(toErrorCode),
   }).toEqual({ relay, isComplete, tail });
 });

@@ -2,7 +2,7 @@
 import { CommandFailed } from "../../../../core/engine/errors";
 import type { Step } from "../../../../core/engine/step";
 import { listFilesScript } from "../../../../core/zookeeper/server/data/data-directory";
-import { checkPidFileScript, startScript } from "../../../../core/zookeeper/server/start-server";
+import { checkPidFileScript, startScript } from "../../../../core/zookeeper/server/start-attempt";
 import { readServerLogScript } from "../../../../core/zookeeper/server/server-log";
 import { observeStartScript } from "../../../../core/zookeeper/server/start-watch";
 import { awaitStopScript, stopScript } from "../../../../core/zookeeper/server/stop-server";

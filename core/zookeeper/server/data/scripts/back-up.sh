@@ -12,7 +12,7 @@
 . ../../../../host/flush.sh
 . ../../../../host/safe-paths.sh
 . ../data-directory.sh
-. ./retire.sh
+. ./numbered-copy.sh
 : "${data_dir?}" "${data_log_dir?}" "${backup?}" "${staged?}" "${snapshot?}"
 
 # The `uid:gid` of the server's files, or empty if it has no directories yet.

@@ -14,6 +14,6 @@ for dir in "$data_dir" "$data_log_dir"; do
   [ -d "$dir/version-2" ] || report "missing=$dir/version-2"
   # The entries that keep a disabled server from starting do not count.
   # shellcheck disable=SC2010 # any name counts, and none is used
-  entries=$(ls -A "$dir/version-2" | grep -vx "$NO_LOG_PATTERN")
+  entries=$(ls -A "$dir/version-2" | grep -vx "$INVALID_LOG_PATTERN")
   if [ -n "$entries" ]; then report "used=$dir/version-2"; fi
 done

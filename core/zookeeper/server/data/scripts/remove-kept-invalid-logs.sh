@@ -9,7 +9,7 @@ for kept_dir in "$data_log_dir/$VERSION_DIR".aside-*; do
   [ -d "$kept_dir" ] || continue
   (
     enter_dir "$kept_dir"
-    rm -rf "$NO_LOG_DIR" "$NO_LOG"
+    rm -rf "$INVALID_LOG_DIR" "$INVALID_LOG"
   )
 done
 exit 0

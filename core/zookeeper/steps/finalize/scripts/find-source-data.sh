@@ -14,5 +14,5 @@ find_backups() {
 find_content() {
   root=$1
   shift
-  find -H "$root" -mindepth 1 -maxdepth 1 ! -name "$NO_LOG_PATTERN" "$@"
+  find -H "$root" -mindepth 1 -maxdepth 1 ! -name "$INVALID_LOG_PATTERN" "$@"
 }

@@ -1,5 +1,5 @@
 /** Tests reading the clients' writes after a zxid, partly from logs that were recorded on real servers. */
-import { findLastChangeAfter, listChangesAfter } from "../../../../core/zookeeper/server/data/changes-after";
+import { findLastWriteAfter, searchWritesAfter } from "../../../../core/zookeeper/server/data/logged-writes";
 import { fakeEnsemble } from "../../runtime";
 import { encodeLog, readRecordedFile } from "../protocol/recorded";
 import { FakeDiskHost } from "../steps/fake-disk-host";
@@ -7,8 +7,13 @@ import { collectWrites, type Writes } from "../../../../core/zookeeper/server/wr
 import { ABSENT, knownFact, unknownFact } from "../../../../core/engine/fact";
 
 const FOLDERS = { dataDir: "/logs", dataLogDir: "/logs" };
-const readChanges = (zxid: bigint, files: Record<string, Buffer>) =>
-  listChangesAfter(new FakeDiskHost("zk1", files), FOLDERS, { zxid: String(zxid) });
+
+/** @returns the examples, which are empty if there was no write, or undefined if that is unknown */
+async function readChanges(zxid: bigint, files: Record<string, Buffer>) {
+  const search = await searchWritesAfter(new FakeDiskHost("zk1", files), FOLDERS, { zxid: String(zxid) });
+  if (search.kind === "unknown") return undefined;
+  return search.kind === "found" ? search.examples : [];
+}
 
 test("lists only the writes after the zxid, with their top-level znodes", async () => {
   const files = {
@@ -28,8 +33,8 @@ test("reads only a few of many logs to find that clients have written, and their
     Object.fromEntries(Array.from({ length: 50 }, (_, index) => [`log.${index + 1}`, log])),
   );
   const readStream = jest.spyOn(host, "readStream");
-  expect(await listChangesAfter(host, FOLDERS, { zxid: "0" })).not.toHaveLength(0);
-  expect(await findLastChangeAfter(host, FOLDERS, 0n)).toBeGreaterThan(0n);
+  expect(await searchWritesAfter(host, FOLDERS, { zxid: "0" })).toMatchObject({ kind: "found" });
+  expect(Number((await findLastWriteAfter(host, FOLDERS, 0n))?.zxid)).toBeGreaterThan(0);
   expect(readStream).toHaveBeenCalledTimes(5);
 });
 

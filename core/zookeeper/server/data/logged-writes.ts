@@ -1,0 +1,122 @@
+/**
+ * Searches a server's transaction logs for the writes of clients: whether there are any after a given zxid, and which was the last.
+ * The server need not run.
+ *
+ * A _write_ creates, changes or deletes a znode. Session events do not count, nor do failed requests such as our own probes, nor the
+ * leader's deletions of empty containers.
+ */
+import type { Host } from "../../../host/contract";
+import { listTxnChanges, type Txn } from "../../protocol/files/txn";
+import { OpCode } from "../../protocol/files/txn-types";
+import { isRelayed, parseTxnHeader } from "../../protocol/mark";
+import { listServerFiles, selectLogsToReplay, type DataDirectories, type NamedFile } from "./data-directory";
+import { LogContinuity } from "./log-continuity";
+import { walkLogs, type LogPosition } from "./walk-logs";
+
+/** The last transaction that both ensembles have. Only later writes are reported. */
+export interface WriteBaseline {
+  readonly zxid: string;
+  /** The position of that transaction in this server's log, which avoids reading the earlier records. */
+  readonly end?: LogPosition;
+  /** Whether to ignore the writes that a live move's relay has replayed here from the other ensemble. @default false */
+  readonly isReplicating?: boolean;
+}
+
+export type WriteSearch =
+  /** Each example has the kind of a write and its top-level znode, such as `create /app`. */
+  | { readonly kind: "found"; readonly examples: readonly string[] }
+  /** The logs prove that there was no write. */
+  | { readonly kind: "none" }
+  /** No write was found, but there is no baseline, or a log is missing or corrupt. */
+  | { readonly kind: "unknown" };
+
+/** Once a write has been found, the search ends after this many logs. More examples are not worth reading months of logs. */
+const MAX_LOGS_FOR_EXAMPLES = 4;
+
+export async function searchWritesAfter(
+  host: Host,
+  directories: DataDirectories,
+  baseline: WriteBaseline | undefined,
+): Promise<WriteSearch> {
+  if (!baseline) return { kind: "unknown" };
+  const { dataLogDir } = directories;
+  const after = BigInt(baseline.zxid);
+  const files = await listServerFiles(host, directories);
+  const continuity = new LogContinuity(files, after);
+  const examples = new Set<string>();
+
+  const isDone = (logsRead: number) => examples.size > 0 && logsRead >= MAX_LOGS_FOR_EXAMPLES;
+  const range = { dataLogDir, logs: files.logs, after, startAt: baseline.end, isDone };
+  const isIntact = await walkLogs(host, range, (txn, file, payload) => {
+    continuity.add(txn.zxid);
+    if (baseline.isReplicating && isRelayed(parseTxnHeader(payload))) {
+      // The relay checks every transaction that this ensemble commits, and stops at a client's write. It was still running here,
+      // so any earlier logs that were purged had no such write.
+      continuity.excuseGapAtStart();
+      return;
+    }
+    for (const write of describeWrites(file, txn)) examples.add(write);
+  });
+
+  if (examples.size > 0) return { kind: "found", examples: [...examples] };
+  return isIntact && continuity.isComplete() ? { kind: "none" } : { kind: "unknown" };
+}
+
+export interface LoggedWrite {
+  /** In decimal, as the journal stores it. */
+  readonly zxid: string;
+  /** When the leader logged it, by that leader's clock. */
+  readonly timeMs: number;
+  /** Whether the relay copied it from the other ensemble, where a client had made it earlier. */
+  readonly isReplicated: boolean;
+}
+
+/** Returns the last write after the given zxid, however many logs that takes. Undefined if there is none. */
+export async function findLastWriteAfter(
+  host: Host,
+  directories: DataDirectories,
+  after: bigint,
+): Promise<LoggedWrite | undefined> {
+  const { logs } = await listServerFiles(host, directories);
+  const namesToRead = selectLogsToReplay(logs, after);
+  const logsToRead = logs.filter(({ name }) => namesToRead.includes(name));
+  return searchNewestLogFirst(host, directories, logsToRead, after);
+}
+
+const RECENT_LOG_COUNT = 4;
+
+/** Returns the last write, or undefined if the newest {@link RECENT_LOG_COUNT} logs have none. */
+export async function findLastRecentWrite(
+  host: Host,
+  directories: DataDirectories,
+): Promise<LoggedWrite | undefined> {
+  const { logs } = await listServerFiles(host, directories);
+  return searchNewestLogFirst(host, directories, logs.slice(-RECENT_LOG_COUNT), 0n);
+}
+
+/** A log can only be read forwards. So each log is read to its end, and the first log that has a write decides. */
+async function searchNewestLogFirst(
+  host: Host,
+  { dataLogDir }: DataDirectories,
+  logs: readonly NamedFile[],
+  after: bigint,
+): Promise<LoggedWrite | undefined> {
+  for (const log of logs.toReversed()) {
+    let lastWrite: LoggedWrite | undefined;
+    await walkLogs(host, { dataLogDir, logs: [log], after }, (txn, file, payload) => {
+      if (describeWrites(file, txn).length > 0) lastWrite = toLoggedWrite(txn, payload);
+    });
+    if (lastWrite) return lastWrite;
+  }
+  return undefined;
+}
+
+function toLoggedWrite({ zxid, time }: Txn, payload: Buffer): LoggedWrite {
+  return { zxid: String(zxid), timeMs: Number(time), isReplicated: isRelayed(parseTxnHeader(payload)) };
+}
+
+/** Names each write in a transaction by its kind and top-level znode: a `create` of /app/locks/a becomes `create /app`. */
+function describeWrites(file: string, txn: Txn): string[] {
+  if (txn.type === OpCode.deleteContainer) return [];
+  return listTxnChanges(file, txn).map(({ kind, path }) => `${kind} /${path.split("/")[1] ?? ""}`);
+}
