@@ -21,6 +21,7 @@ import type { DialContext } from "./transport";
 
 // Before a connection is made.
 
+/** Checks only that `connection.hostKey` is present and well formed. */
 export function checkHostKeyArgument(connection: Connection, where: string): Problem[] {
   if (connection.insecureIgnoreHostKey) return [];
   if (connection.hostKey === undefined) return [hostKeyUnknownProblem(`${where}.hostKey`, connection.host)];

@@ -94,14 +94,16 @@ interface OperationFlags {
 type LossAcceptance = "provisional" | "final";
 
 /**
- * The base class of `Ensemble`, whose instances have all the settings as their own fields. The constructor copies them, and the
- * cast tells TypeScript so, which spares the class a second list of the fields.
+ * The base class of `Ensemble`, written as a constructor function that copies all the settings into the new object. The cast tells
+ * TypeScript that its instances have those fields, which a class would have to list a second time.
  */
-export const ObjectWithSettings = class {
-  constructor(settings: EnsembleSettings) {
-    Object.assign(this, settings);
-  }
-} as new (settings: EnsembleSettings) => EnsembleSettings;
+export const ObjectWithSettings = copySettings as unknown as new (
+  settings: EnsembleSettings,
+) => EnsembleSettings;
+
+function copySettings(this: object, settings: EnsembleSettings): void {
+  Object.assign(this, settings);
+}
 
 /** Whether the version supports container znodes, which were added in 3.5. An unknown version is assumed not to. */
 export function hasContainerSupport({ version }: Pick<EnsembleTraits, "version">): boolean {

@@ -19,7 +19,7 @@ import { awaitAllServersJoined, findLeader, waitForLeader } from "./quorum";
 
 interface ExpiryRestarts {
   readonly servers: readonly Server[];
-  /** The mode that the servers get. */
+  /** The mode that the servers get: `suspended`, or `normal` to resume the expiry. */
   readonly wanted: Expiry;
   /**
    * Whether clients use the ensemble already. If they do not, the caller must have paused the replication, because the

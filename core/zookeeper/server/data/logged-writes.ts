@@ -80,7 +80,7 @@ export async function findLastWriteAfter(
   const { logs } = await listServerFiles(host, directories);
   const namesToRead = selectLogsToReplay(logs, after);
   const logsToRead = logs.filter(({ name }) => namesToRead.includes(name));
-  return searchNewestLogFirst(host, directories, logsToRead, after);
+  return searchNewestLogFirst(host, directories, { logs: logsToRead, after });
 }
 
 const RECENT_LOG_COUNT = 4;
@@ -91,15 +91,14 @@ export async function findLastRecentWrite(
   directories: DataDirectories,
 ): Promise<LoggedWrite | undefined> {
   const { logs } = await listServerFiles(host, directories);
-  return searchNewestLogFirst(host, directories, logs.slice(-RECENT_LOG_COUNT), 0n);
+  return searchNewestLogFirst(host, directories, { logs: logs.slice(-RECENT_LOG_COUNT), after: 0n });
 }
 
 /** A log can only be read forwards. So each log is read to its end, and the first log that has a write decides. */
 async function searchNewestLogFirst(
   host: Host,
   { dataLogDir }: DataDirectories,
-  logs: readonly NamedFile[],
-  after: bigint,
+  { logs, after }: { readonly logs: readonly NamedFile[]; readonly after: bigint },
 ): Promise<LoggedWrite | undefined> {
   for (const log of logs.toReversed()) {
     let lastWrite: LoggedWrite | undefined;

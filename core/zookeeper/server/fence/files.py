@@ -99,10 +99,11 @@ class DataDirectories(object):
         os.mkdir(logs_fd_path + INVALID_LOG_DIR)
         # The other user could replace even the new directory, so it too is opened and checked by its real path.
         with open_directory(self.logs_path + "/" + INVALID_LOG_DIR) as new_dir_fd_path:
-            log_file, readme_file = logs_fd_path + INVALID_LOG, new_dir_fd_path + "README"
-            with create_notice(log_file, notice) as first, create_notice(readme_file, notice) as second:
+            creating_log = create_notice(logs_fd_path + INVALID_LOG, notice)
+            creating_readme = create_notice(new_dir_fd_path + "README", notice)
+            with creating_log as invalid_log_fd_path, creating_readme as readme_fd_path:
                 date_in_future(new_dir_fd_path)
-                yield [first, second]
+                yield [invalid_log_fd_path, readme_fd_path]
 
 
 def is_log(name):
