@@ -16,7 +16,7 @@ import type { Arguments } from "../definition/runtime";
 import { buildTreeCopySpec, type TreeCopySpec } from "./tree-clients";
 
 /** `from` and `to` have only the servers that the copy uses. */
-interface TreeStepSubject extends EnsemblePair {
+export interface TreeStepSubject extends EnsemblePair {
   readonly roots: readonly string[];
 }
 
