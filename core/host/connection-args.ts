@@ -1,6 +1,6 @@
 /**
- * How a host is declared in the arguments: the SSH login that reaches it, and its address. `contract.ts` exports these
- * types.
+ * How a host is declared in the arguments: the SSH login that reaches it, and its address. `contract/index.ts` exports
+ * these types.
  */
 
 /**

@@ -23,6 +23,7 @@ export function readUpdatedClusterRecord(
 
   // `isDamaged` says that neither ensemble has metadata on which a meta may be started. A finished repointing has rebuilt
   // the metadata. If the metadata is damaged again, the next move finds that out for itself.
+  // A move that stops the metas is recorded as "fenced", and remains the `precedingMove` until a repointing has finished.
   const isStillCutOffByMove = past.precedingMove.kind === "fenced";
   if (!isStillCutOffByMove) record = { ...record, isDamaged: undefined };
 

@@ -13,7 +13,7 @@ import { checkFencedStep } from "../../zookeeper/steps/fence/check-fenced";
 /** @param driverStages the stages with which the consumer's driver repoints it */
 export function planEnsembleFenceCheck(move: ConsumerMove, driverStages: readonly Stage[]): Stage[] {
   if (!mustOldEnsembleStayStopped(move)) return [];
-  // If the repointing is interrupted, the resumed run repeats the check, unless this step had already begun.
+  // If the repointing is interrupted, the resumed run repeats the check, unless the driver's step with this id had begun.
   const neededUntil = findStepThatEndsOldWrites(driverStages)?.id;
   return buildStages("repoint", [checkFencedStep(move.from, neededUntil)]);
 }

@@ -39,8 +39,10 @@ export const stayedDown = definePegasusStep({
   observe: createAlwaysApplyObserver("still stopped", "not checked yet"),
   async apply(context) {
     const meta = getStepMetaServer(context);
+    // The host may be about to restart the meta by itself. That is blocked first, or the answer could be wrong a moment later.
     const stopped = await observeStoppedAndBlockRestart(meta);
-    // A meta that its host has restarted may have exited again.
+    // Being stopped now is not enough, because a meta that its host has restarted may have exited again. Such a restart leaves
+    // a copy of the config.ini that it used, so the meta has stayed down only if there is no `hosts_list` to read from a copy.
     if (stopped.done && (await readAutoRestartHostsList(meta)) === undefined) return;
     throw new MigrationError(
       "pegasus-meta-started-after-copy",
