@@ -121,7 +121,7 @@ module.exports = {
       from: { path: "^core/(host|arguments)/" },
       to: {
         path: "^core/(engine|editors)/",
-        pathNot: "^core/engine/(ask|concurrently|errors/index|remedy|observation)\\.ts$",
+        pathNot: "^core/engine/(ask|concurrently|errors/index|remedy|observation|unknown-answers)\\.ts$",
       },
     },
     {
@@ -133,7 +133,10 @@ module.exports = {
         pathNot: "^core/(operations|migration|host/ssh)/",
       },
       // The exceptions validate connection settings without connecting, or fetch a host's key without logging in.
-      to: { path: "^core/host/ssh/", pathNot: "/(login|auth-methods|host-key|fetch-host-key)\\.ts$" },
+      to: {
+        path: "^core/host/ssh/",
+        pathNot: "/(login|auth-methods|host-key|host-key-errors|fetch-host-key)\\.ts$",
+      },
     },
     {
       name: "products-see-only-the-host-interface",
@@ -147,7 +150,8 @@ module.exports = {
       severity: "error",
       from: {
         path: "^core/",
-        pathNot: "^core/zookeeper/(protocol/|server/(remote-server|query-server|probe-endpoint)\\.ts$)",
+        pathNot:
+          "^core/zookeeper/(protocol/|server/(client-endpoint|remote-server|query-server|probe-endpoint)\\.ts$)",
       },
       to: {
         path: "^core/zookeeper/(server/query-server|protocol/four-letter-words/ask|protocol/client/(connect|session))\\.ts$",
@@ -161,7 +165,7 @@ module.exports = {
       from: { path: "^core/(.*/plan|migration/plan/.*|consumers/pegasus/plan-.*)\\.ts$" },
       to: {
         path: [
-          "^core/host/(?!contract\\.ts$)",
+          "^core/host/(?!contract/index\\.ts$)",
           "^core/zookeeper/protocol/(client|four-letter-words)/",
           "^(node:)?(fs|net|http|https|child_process|os|timers|process|perf_hooks)",
           "/(probe|query|wait)\\.ts$",

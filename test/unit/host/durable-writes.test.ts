@@ -17,7 +17,7 @@ const STAGED = "copy-original mark-closed receive-file unpack";
 /** These change files in place, or rename several at once, and flush them afterwards. */
 const SELF_FLUSHING = "append back-up disable-server enable-server flush overwrite-file restore take-turn";
 /** A caller or the keeper flushes for them. */
-const FLUSHED_BY_OTHERS = "begin-forwarding copy-attributes retire";
+const FLUSHED_BY_OTHERS = "begin-forwarding copy-attributes numbered-copy";
 
 const split = (names: string) => names.trim().split(/\s+/);
 

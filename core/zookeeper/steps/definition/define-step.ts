@@ -24,7 +24,7 @@ import type { DefinedHandler } from "./step-types";
 export { createAlwaysApplyObserver, isAboutToApply, NOT_APPLIED_YET } from "./observers";
 export { nameParam, sideParam, zxidParam } from "./params";
 export { createStepDefiner } from "./step-definer";
-export type { DefinedHandler, PreviewCheck, StepContext, StepContextFor } from "./step-types";
+export type { DefinedHandler, StepContext, StepContextFor } from "./step-types";
 
 export const defineServerStep = createStepDefiner({
   keySchema: z.object({ side: sideParam }),
