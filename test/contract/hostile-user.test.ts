@@ -49,7 +49,7 @@ describe("an init script", () => {
     ["/run/lock, with a line break in its name", "nobody", "lock/x\nother.pid", "absent"],
     ["the server's own directory, with a line break in its name", "nobody", "zk/x\nother.pid", "absent"],
   ])("with a pid file in %s", async (_, user, file, state) => {
-    run(`mount -t tmpfs scripts /etc/init.d; cp /bin/true /etc/init.d/other
+    run(`mount -t tmpfs -o mode=755 scripts /etc/init.d; cp /bin/true /etc/init.d/other
       mkdir -m 1777 /run/lock /run/o; install -d -o ${user} /run/other /run/zk`);
     const pid = await startServer(asServiceUser(`exec ${SERVER}`));
     run(`echo ${pid} | runuser -u ${user} -- tee '/run/${file}'`);

@@ -979,7 +979,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: "the preview of a change ignores a partition",
     file: "core/operations/ensemble/review-warnings.ts",
     text: "await listMemberFaults(runtime, change)",
-    instead: "[]",
+    instead: "[] as never[]",
     caughtBy: "test/unit/model/explorer/past-bugs.test.ts",
     title: "missed that a member was cut off, and now says",
   },
