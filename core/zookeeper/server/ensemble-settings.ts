@@ -1,6 +1,6 @@
 /** Everything that describes an ensemble, apart from its members. `Ensemble` (`ensemble.ts`) has these fields, and adds the servers. */
 import type { ActiveSide } from "../../engine/operation";
-import type { ServerLaunch } from "../../engine/source-traits";
+import type { SourceTraits } from "../../engine/source-traits";
 import type { ClientPorts } from "../config/client-ports";
 import { hasReleaseTrait } from "../config/releases";
 import type { Commands } from "../config/supervisor-schema";
@@ -49,26 +49,9 @@ export interface Installation {
 
 /**
  * The version and the limits of the servers. The source's traits can be read only while its servers run, so a move stores them in
- * its plan for later runs (`SourceTraits`, which has the same fields).
+ * its plan for later runs (`SourceTraits`, which documents the fields).
  */
-export interface EnsembleTraits {
-  /** Absent if no server has reported it. */
-  readonly version?: string;
-  /** The size limit for requests and znodes, in bytes. */
-  readonly juteMaxBuffer: number;
-  /** Whether `extendedTypesEnabled=true`, which allows TTL znodes. */
-  readonly extendedTypes: boolean;
-  /** Whether any server has `enforceQuota=true`. @default false */
-  readonly enforcesQuotas?: boolean;
-  /** The limit of connections for each client address, or 0 for none. Absent if unknown. */
-  readonly maxClientCnxns?: number;
-  /** The election ports in the `server.N` lines. Absent if unknown. */
-  readonly electionPorts?: readonly number[];
-  /** `initLimit` × `tickTime`. Absent for a standalone server, or if unknown. */
-  readonly initLimitMs?: number;
-  /** The paths of the Java and the zoo.cfg with which each server was started, by host name. */
-  readonly launches?: Readonly<Record<string, ServerLaunch>>;
-}
+export type EnsembleTraits = Omit<SourceTraits, "observers">;
 
 /** What the current operation knows about the ensemble. It travels with the ensemble, so that every step and server can see it. */
 interface OperationFlags {
