@@ -78,7 +78,7 @@ export const RESOURCES: readonly Resource[] = [
   },
   {
     name: "ConsumerRepoint",
-    text: "a ClickHouse or Pegasus cluster that uses the migration's active side",
+    text: "a consumer that uses the migration's active side",
     argumentsType: "ConsumerRepoint",
     outputs: {
       rollbackPlan: { text: "what destroy would do", shape: text },
