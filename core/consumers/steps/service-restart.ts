@@ -53,7 +53,7 @@ const restartParamsSchema = z.object({
   mayReload: z.boolean(),
   oldSessions: oldSessionsParam.optional(),
   awaitsPeers: z.literal(true).optional(),
-  /** The stored name of `hostsDownAtPlanning`. */
+  /** The hosts that were down when the plan was made. `RestartOptions` calls them `hostsDownAtPlanning`. */
   omittedHosts: z.array(nameParam).readonly().optional(),
   stepsDown: z.literal(true).optional(),
 });

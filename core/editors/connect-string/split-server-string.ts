@@ -72,7 +72,7 @@ function readPrefix(pattern: RegExp, text: string): string {
   return pattern.exec(text)?.[0] ?? "";
 }
 
-/** @param suffix the text after the servers */
+/** Tells which notation a connect string uses, from the text before (`scheme`) and after (`suffix`) its list of servers. */
 function identifyNotation(scheme: string, suffix: string): Notation {
   if (scheme.startsWith("zookeeper")) return "dubbo";
   if (scheme.startsWith("metadata-store") || scheme.startsWith("zk+")) return "bookkeeper";
