@@ -38,7 +38,8 @@ function buildSummaryRows(input: PlanPageInput): Row[] {
   // A refused move has no plan.
   if (!plan) return [];
   // Both the target's installation and the move may have checks that the preview cannot run, and leaves to `pulumi up`.
-  const leftToUp = [...(install?.leftToUp ?? []), ...(input.leftToUp ?? [])];
+  // The installation and the move have some checks in common.
+  const leftToUp = [...new Set([...(install?.leftToUp ?? []), ...(input.leftToUp ?? [])])];
   return buildSummary({ ...input, plan, leftToUp });
 }
 
