@@ -412,10 +412,18 @@ const DATA_LOSS_MUTANTS: readonly Mutant[] = [
   {
     name: "unreachable hosts count as still pinned",
     file: "core/migration/preflight/split-brain/observe-pin.ts",
-    text: "mayHaveServed && unreachableHosts.length > 0",
-    instead: "mayHaveServed && unreachableHosts.length < 0",
+    text: "if (!mayHaveServed)",
+    instead: "if (!mayHaveServed || servers.length > 0)",
     caughtBy: "test/unit/model/interrupted-commit.test.ts",
     title: "needs consent to resume",
+  },
+  {
+    name: "a commit opens a destination that has lost its data",
+    file: "core/migration/preflight/split-brain/incomplete-destination.ts",
+    text: "consent.accepts(loss) ?",
+    instead: "consent.accepts(loss) || loss.hosts.length > 0 ?",
+    caughtBy: "test/unit/model/interrupted-commit.test.ts",
+    title: "an emptied target",
   },
   {
     name: "a rollback that accepts a loss ignores a target that still runs",

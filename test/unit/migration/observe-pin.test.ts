@@ -1,21 +1,19 @@
-/** What counts as a lifted pin when every member had to be pinned, and one host is unreachable. */
-import { ABSENT, knownFact } from "../../../core/engine/fact";
+/** The state of a pin whose servers somebody has enabled again, although none of them runs. The hosts are fakes. */
+import { ABSENT, knownFact, unknownFact } from "../../../core/engine/fact";
 import type { Run } from "../../../core/engine/journal";
 import { readWritesSincePinned } from "../../../core/migration/preflight/split-brain/abandoned-writes";
 import { observePin } from "../../../core/migration/preflight/split-brain/observe-pin";
 import type { MigrationContext } from "../../../core/migration/state/context";
 import type { Ensemble } from "../../../core/zookeeper/server/ensemble";
 import type { Writes } from "../../../core/zookeeper/server/writes-since";
+import { readArmedFence } from "../../../core/zookeeper/steps/fence/arm";
 
-jest.mock("../../../core/zookeeper/steps/fence/arm", () => ({
-  readArmedFence: () => ({ blocksEveryQuorum: () => false, needsEveryMember: true }),
+jest.mock("../../../core/zookeeper/steps/fence/arm", () => ({ readArmedFence: jest.fn() }));
+jest.mock("../../../core/zookeeper/server/fence/fence", () => ({
+  readFence: async () => ({ state: "pinned" }),
 }));
-jest.mock("../../../core/zookeeper/server/fence/fence", () => ({ readFence: async () => undefined }));
 jest.mock("../../../core/zookeeper/observation/client-access", () => ({
-  observeServer: async ({ name }: { name: string }) => ({
-    name,
-    answer: name === "zk3" ? undefined : { kind: "refused" },
-  }),
+  observeServer: async ({ name }: { name: string }) => ({ name, answer: { kind: "refused" } }),
 }));
 jest.mock("../../../core/migration/preflight/split-brain/serving-again", () => ({
   reportServersOpenToClients: async () => [],
@@ -24,18 +22,38 @@ jest.mock("../../../core/migration/preflight/split-brain/abandoned-writes", () =
   readWritesSincePinned: jest.fn(),
 }));
 
-async function observeWithWrites(writes: Writes) {
+const ENABLED_HOSTS = ["zk2", "zk3"];
+
+async function observeWithWrites(writes: Writes, { needsEveryMember = false } = {}) {
+  const fence = { blocksEveryQuorum: () => false, needsEveryMember };
+  jest.mocked(readArmedFence).mockReturnValue(fence as unknown as ReturnType<typeof readArmedFence>);
   jest.mocked(readWritesSincePinned).mockResolvedValue(writes);
-  const servers = ["zk1", "zk2", "zk3"].map((name) => ({ name, isDisabled: async () => false }));
-  const from = { side: "source", servers, quorum: 2 } as unknown as Ensemble;
+  const servers = ["zk1", ...ENABLED_HOSTS].map((name) => ({
+    name,
+    isDisabled: async () => !ENABLED_HOSTS.includes(name),
+  }));
+  const from = { side: "source", servers, voters: { servers }, quorum: 2 } as unknown as Ensemble;
   return (await observePin({} as MigrationContext, from, {} as Run)).pin;
 }
 
-test("without known writes, the unreachable host leaves the pin unconfirmed", async () => {
-  expect(await observeWithWrites(ABSENT)).toEqual({ state: "unconfirmed", unreachableHosts: ["zk3"] });
+test("the pin holds if the logs rule out any write", async () => {
+  expect(await observeWithWrites(ABSENT)).toEqual({ state: "holds" });
 });
 
-test("writes on the reachable hosts show that the pin was lifted", async () => {
-  const writes = knownFact(["create /app"]);
-  expect(await observeWithWrites(writes)).toMatchObject({ state: "lifted", writes });
+test("unreadable logs leave the pin unconfirmed, although every host answers", async () => {
+  const writes = unknownFact("too few readable logs");
+  expect(await observeWithWrites(writes)).toEqual({ state: "unconfirmed", hosts: ENABLED_HOSTS });
 });
+
+test("if every member had to be pinned, the logs of a majority do not confirm the pin", async () => {
+  const pin = await observeWithWrites(ABSENT, { needsEveryMember: true });
+  expect(pin).toEqual({ state: "unconfirmed", hosts: ENABLED_HOSTS });
+});
+
+test.each([false, true])(
+  "writes show that the pin was lifted (needsEveryMember: %s)",
+  async (needsEveryMember) => {
+    const writes = knownFact(["create /app"]);
+    expect(await observeWithWrites(writes, { needsEveryMember })).toMatchObject({ state: "lifted", writes });
+  },
+);

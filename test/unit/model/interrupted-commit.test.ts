@@ -103,6 +103,24 @@ describe.each(["live", "snapshot"])("a migration (%s) that was killed at its com
     await expectUpSucceeds(cluster, "source");
   });
 
+  test("does not open an emptied target without consent, while a host cannot show that it is closed", async () => {
+    const cluster = copyCluster(afterIntent);
+    applyEvent(cluster, { name: "wipe", args: NEW });
+    applyEvent(cluster, { name: "cut-ssh", args: ["zk-new1"] });
+    const command = { ...scenario, active: "target" as const };
+    const refusal = await runPulumiUp(cluster, command);
+    expect(refusal).toContain("[destination-lost-data]");
+    expect(await runRecover(cluster, command)).toContain("[destination-lost-data]");
+    expect(getMembers(cluster, "target").filter(({ portRule }) => !portRule)).toEqual([]);
+
+    const accepted = copyCluster(cluster);
+    await runPulumiUp(accepted, acceptPrintedLosses(command, refusal));
+    expect(getMembers(accepted, "target").filter(({ portRule }) => !portRule)).not.toEqual([]);
+
+    endAllFaults(cluster);
+    await expectUpSucceeds(cluster, "source");
+  });
+
   test("stays undone when the only host with the commit's intent returns", async () => {
     const cluster = copyCluster(beforeIntent);
     const index = cluster.servers.findIndex(({ name }) => name === "zk-new1");

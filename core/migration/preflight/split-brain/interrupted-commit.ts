@@ -17,13 +17,14 @@
  * | the pin                        | withdraw if that is safe, and  | otherwise                                             |
  * | ------------------------------ | ------------------------------ | ----------------------------------------------------- |
  * | holds                          | `to` is unfit (see below)      | resume, which is the normal case                      |
- * | is unconfirmed: hosts are down | `to` has lost data             | resume; needs consent unless clients can reach `to`   |
+ * | is unconfirmed                 | `to` has lost data             | resume; needs consent unless clients can reach `to`   |
  * | was lifted                     | (no further condition)         | refuse until `from` is stopped again and the operator |
  * |                                |                                | has given up its new writes; then resume              |
  *
  * `to` is *unfit* if it cannot be opened, if it has lost data, or if it has no leader while the arguments ask for `from` anyway.
  *
- * If a commit is resumed although the destination has lost data, the final verification reports the loss.
+ * Whatever the state of the pin, a destination that has lost data is opened only with the operator's consent. If clients can reach
+ * it already, the commit is resumed, and the final verification reports the loss.
  */
 import { defineProblem, type Problem } from "../../../engine/errors";
 import type { Run } from "../../../engine/journal";
@@ -50,6 +51,7 @@ import { getRecordedEnsemble } from "../../inputs/sides";
 import type { MigrationContext } from "../../state/context";
 import { readCopiedBaseline } from "../data/data-baseline";
 import { formatStrayWrites } from "./abandoned-writes";
+import { checkIncompleteDestinationAccepted } from "./incomplete-destination";
 import { hasNeverOpened } from "./never-opened";
 import { observePin, type Pin } from "./observe-pin";
 import { hasOpenServer } from "./open-servers";
@@ -89,12 +91,23 @@ export async function decideInterruptedCommit(
   const interrupted = findInterruptedCommit(context);
   if (!interrupted) return { action: "none" };
   const observed = await observeCommit(context, interrupted);
+  const decision = await decideByPin(context, observed, { cannotOpen });
+  if (decision.action !== "resume" || !observed.hasDestinationLostData) return decision;
+  if (await canClientsReachDestination(context, observed)) return RESUME;
+  return resumeUnlessRefused(checkIncompleteDestinationAccepted(context, observed));
+}
+
+function decideByPin(
+  context: MigrationContext,
+  observed: ObservedCommit,
+  options: { readonly cannotOpen: boolean },
+): Promise<CommitDecision> {
   const { pin } = observed;
   switch (pin.state) {
     case "holds":
-      return decideWithIntactPin(context, observed, { cannotOpen });
+      return decideWithIntactPin(context, observed, options);
     case "unconfirmed":
-      return decideWithUnconfirmedPin(context, observed, pin.unreachableHosts);
+      return decideWithUnconfirmedPin(context, observed, pin.hosts);
     case "lifted":
       return decideWithLiftedPin(context, observed, pin);
   }
@@ -148,20 +161,18 @@ async function decideWithIntactPin(
 }
 
 /**
- * The unreachable hosts of `from` may have served, so resuming is not known to be safe. But withdrawing would discard `to`,
- * the only ensemble within reach. So the operator decides, unless clients can reach `to` already.
+ * Some hosts of `from` may have served, so resuming is not known to be safe. But withdrawing would discard `to`,
+ * which may be the only ensemble within reach. So the operator decides, unless clients can reach `to` already.
  */
 async function decideWithUnconfirmedPin(
   context: MigrationContext,
   observed: ObservedCommit,
-  unreachableHosts: readonly string[],
+  hosts: readonly string[],
 ): Promise<CommitDecision> {
-  const { run, from, to, hasRedirectedClients, hasDestinationLostData } = observed;
+  const { run, from, hasDestinationLostData } = observed;
   if (hasDestinationLostData && (await isWithdrawalSafe(observed))) return withdraw(observed);
-  if (hasRedirectedClients || (await hasOpenServer(context, to))) return RESUME;
-  return resumeUnlessRefused(
-    checkUnconfirmedPinAccepted(context, from, { hosts: unreachableHosts, run: run.id }),
-  );
+  if (await canClientsReachDestination(context, observed)) return RESUME;
+  return resumeUnlessRefused(checkUnconfirmedPinAccepted(context, from, { hosts, run: run.id }));
 }
 
 /**
@@ -176,6 +187,13 @@ async function decideWithLiftedPin(
   if (await isWithdrawalSafe(observed)) return withdraw(observed);
   const writeProblems = await checkDiscardAccepted(context, observed, writes);
   return resumeUnlessRefused([...openServerProblems, ...writeProblems]);
+}
+
+async function canClientsReachDestination(
+  context: MigrationContext,
+  { to, hasRedirectedClients }: ObservedCommit,
+): Promise<boolean> {
+  return hasRedirectedClients || (await hasOpenServer(context, to));
 }
 
 async function isWithdrawalSafe(observed: ObservedCommit): Promise<boolean> {

@@ -20,8 +20,8 @@ import { reportServersOpenToClients } from "./serving-again";
 export type Pin =
   /** Nothing suggests that `from` has served since it was pinned. */
   | { readonly state: "holds" }
-  /** No sign of use was found, but servers may have served unnoticed on hosts that cannot be reached. */
-  | { readonly state: "unconfirmed"; readonly unreachableHosts: readonly string[] }
+  /** No sign of use was found, but servers may have served unnoticed on these hosts, which are unreachable or no longer pinned. */
+  | { readonly state: "unconfirmed"; readonly hosts: readonly string[] }
   /** Servers accept clients again, or clients have written there since the pin, or both. */
   | { readonly state: "lifted"; readonly openServerProblems: readonly Problem[]; readonly writes: Writes };
 
@@ -45,7 +45,7 @@ interface FenceReport {
  * Clients are waiting, so the quick question comes first:
  * 1. Ask the hosts whether their servers are still pinned. If enough confirm that, the pin holds.
  * 2. Otherwise examine the servers and their logs. Any sign of use means that the pin was lifted.
- * 3. Without such a sign, decide whether the unreachable hosts could hide one.
+ * 3. Without such a sign, decide whether unreachable hosts or unreadable logs could hide one.
  */
 export async function observePin(
   context: MigrationContext,
@@ -62,7 +62,7 @@ export async function observePin(
   if (blocksEveryQuorum(listServerNames({ servers: pinned })))
     return { pin: { state: "holds" }, hasRedirectedClients };
 
-  const { openServerProblems, writes, unreachableHosts } = await findSignsOfUse(context, from, run);
+  const { openServerProblems, writes } = await findSignsOfUse(context, from, run);
   if (openServerProblems.length > 0 || writes.state === "known")
     return { pin: { state: "lifted", openServerProblems, writes }, hasRedirectedClients };
 
@@ -71,12 +71,12 @@ export async function observePin(
   const disabled = selectConfirmed(reports, ({ isDisabled }) => isDisabled);
   const couldQuorumStart = servers.length - disabled.length >= from.quorum;
   const mayHaveServed = needsEveryMember || (couldQuorumStart && writes.state === "unknown");
-
-  // That doubt counts only while a host is unreachable, because its return would settle the question. If all hosts have been
-  // examined, waiting brings no further evidence, and so the pin is taken to hold even if some logs are unreadable.
-  if (mayHaveServed && unreachableHosts.length > 0)
-    return { pin: { state: "unconfirmed", unreachableHosts }, hasRedirectedClients };
-  return { pin: { state: "holds" }, hasRedirectedClients };
+  if (!mayHaveServed) return { pin: { state: "holds" }, hasRedirectedClients };
+  const unpinned = servers.filter((server) => !pinned.includes(server));
+  return {
+    pin: { state: "unconfirmed", hosts: listServerNames({ servers: unpinned }) },
+    hasRedirectedClients,
+  };
 }
 
 async function readFenceReport(server: Server): Promise<FenceReport> {
@@ -92,14 +92,11 @@ interface SignsOfUse {
   readonly openServerProblems: readonly Problem[];
   /** What clients have written since the pin, according to the logs. */
   readonly writes: Writes;
-  /** The hosts that could not be examined. */
-  readonly unreachableHosts: readonly string[];
 }
 
 async function findSignsOfUse(context: MigrationContext, from: Ensemble, run: Run): Promise<SignsOfUse> {
   const statuses = await Promise.all(from.servers.map(observeServer));
   const openServerProblems = await reportServersOpenToClients(context, from.side, statuses);
   const writes = await readWritesSincePinned(from, run);
-  const unreachableHosts = statuses.filter(({ answer }) => !answer).map(({ name }) => name);
-  return { openServerProblems, writes, unreachableHosts };
+  return { openServerProblems, writes };
 }

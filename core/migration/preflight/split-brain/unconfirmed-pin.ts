@@ -3,7 +3,7 @@
  *
  * Before its commit, the move has *pinned* that other ensemble: it has stopped a quorum of the servers, and disabled them. If the
  * move is then interrupted, somebody may enable and start them by hand, and clients may write there. While the hosts are
- * unreachable, only the operator can vouch that this has not happened.
+ * unreachable or their logs unreadable, only the operator can vouch that this has not happened.
  */
 import type { Loss } from "../../../engine/consent";
 import { defineProblem, type Problem } from "../../../engine/errors";
@@ -39,9 +39,9 @@ const pinUnconfirmedProblem = defineProblem(
   (pinned: Ensemble, hosts: readonly string[], offer: Advice) => ({
     where: hosts.join(", "),
     message:
-      "these hosts cannot be examined. " +
+      "these hosts or their transaction logs cannot be examined. " +
       `An interrupted cutover has stopped the ${pinned.side} on them, but somebody may have started it again since. ` +
       `If clients have written there, finishing the move to the ${getOppositeSide(pinned.side)} would lose those writes.`,
-    ...advise`Bring ${repair(hosts, "them")} back, and run ${SAME_COMMAND} again. ${OR}Or finish the move without examining them. ${offer}`,
+    ...advise`If they are down, bring ${repair(hosts, "them")} back, and run ${SAME_COMMAND} again. ${OR}Or finish the move without examining them. ${offer}`,
   }),
 );
