@@ -71,11 +71,22 @@ create_version_dir_like_backup() {
   permissions=$1 mode=$2 gid=$3
   server_uid=${owner%:*}
   case $permissions in
-    drwx*) create_version_dir "${server_uid:-0}:$gid" "$mode" ;;
+    drwx*)
+      create_version_dir "${server_uid:-0}:$gid" "$mode"
+      if [ "${#mode}" -gt 3 ]; then set_special_mode_bits "$mode"; fi
+      ;;
     # The defaults are used in two cases. The backup is a link, whose target another user may have chosen so that we copy its
     # mode. Or it is a directory whose owner lacks some rights, so that the server could not work with that mode.
     *) create_version_dir "${owner:-0:0}" ;;
   esac
 }
+
+# set_special_mode_bits MODE
+# Gives the new version-2 a mode such as 2770, whose setgid bit the mkdir of uutils (the Rust coreutils) ignores. The chmod runs
+# inside the directory, because the server's user could replace it with a link.
+set_special_mode_bits() (
+  enter_child version-2
+  is_empty_here && chmod "$1" .
+)
 
 main
