@@ -102,7 +102,7 @@ test.each([
   },
 );
 
-test.each([`${HOME}/data/start`, `cd ${HOME}/data/bin && ./start`])(
+test.each([`${HOME}/data/start`, `cd ${HOME}/data/bin && ./start`, `cd /missing; ${HOME}/data/start`])(
   "`%s` is refused if another user can still create it",
   async (command) => {
     run(`chown daemon ${HOME}/data`);

@@ -332,6 +332,13 @@ const TRUST_MUTANTS: readonly Mutant[] = [
     caughtBy: "test/contract/root-programs.test.ts",
   },
   {
+    name: "a comment hides the later lines of a command from the rule for root",
+    file: "core/zookeeper/discovery/root-inputs.ts",
+    text: "return tokenizeWithoutComments(beforeHash + rest);",
+    instead: "return rest ? tokens : [];",
+    caughtBy: "test/unit/zookeeper/discovery/root-inputs.test.ts",
+  },
+  {
     name: "root runs a file that a group or an ACL can change",
     file: "core/host/inspect-path.sh",
     text: " ?????w*) return 0",

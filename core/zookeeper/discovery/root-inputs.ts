@@ -4,6 +4,7 @@
  * user can change these files.
  */
 import { posix } from "node:path";
+import { parseArgs } from "node:util";
 import { parse, type ParseEntry } from "shell-quote";
 
 export interface RootInput {
@@ -35,6 +36,15 @@ const ASSIGNMENT = /^(\w+)=(.*)$/s;
 /** A placeholder for the value of a variable or a pattern, which only the shell knows. */
 const UNKNOWN = "\0";
 
+/** The options of each program that take a value, by long and short name. A value must not be mistaken for the command. */
+const VALUE_OPTIONS = {
+  sudo: { user: "u", group: "g", prompt: "p", chdir: "D", role: "r", type: "t", "command-timeout": "T" },
+  su: { user: "u", command: "c", shell: "s", group: "g", "supp-group": "G", "whitelist-environment": "w" },
+  launcher: { unset: "u", chdir: "C", adjustment: "n", signal: "s", "kill-after": "k" },
+  shell: { option: "o", "shell-option": "O" },
+  python: { warnings: "W", implementation: "X" },
+} as const;
+
 /** @param inherited the variables that an enclosing command has set */
 export function listRootInputs(command: string, inherited: Variables = {}): RootInput[] {
   const inputs: RootInput[] = [];
@@ -61,9 +71,12 @@ function parseAssignments(words: readonly string[]): Variables {
 }
 
 /** The input of a nested command, as in `sh -c`, may have changed its directory again. */
-function placeInDirectory(input: RootInput, directory: string | undefined): RootInput {
-  if (input.directory === undefined) return { ...input, directory };
-  return { ...input, directory: resolveDirectory(directory, input.directory) };
+function placeInDirectory(input: RootInput, outerDirectory: string | undefined): RootInput {
+  const directory =
+    input.directory === undefined ? outerDirectory : resolveDirectory(outerDirectory, input.directory);
+  // An absolute path can still be inspected after `cd "$HOME"`.
+  if (directory?.includes(UNKNOWN) && posix.isAbsolute(input.path)) return { ...input, directory: undefined };
+  return { ...input, directory };
 }
 
 function resolveDirectory(current = ".", next = "."): string {
@@ -80,9 +93,9 @@ function listInputs([program, ...args]: readonly string[], variables: Variables)
 /** Lists what a program runs or loads because of its arguments and variables. */
 function listLoadedInputs(program: string, args: readonly string[], variables: Variables): RootInput[] {
   const name = posix.basename(program);
-  if (name === "sudo" || name === "runuser") return listSudoInputs(name, args, variables);
-  if (name === "su") return listSuInputs(args, variables);
-  if (LAUNCHERS.test(name)) return listInputs(skipOptions(args), variables);
+  if (name === "sudo") return listSudoInputs(args, variables);
+  if (name === "su" || name === "runuser") return listSuInputs(args, variables);
+  if (LAUNCHERS.test(name)) return listLauncherInputs(name, args, variables);
   if (INTERPRETERS.test(name)) return listInterpreterInputs(name, args, variables);
   if (ZOOKEEPER_SCRIPTS.test(name)) return listReleaseInputs(program, args, variables);
   if (name === "java") return listJavaInputs(program, args);
@@ -95,32 +108,40 @@ function listLoadedInputs(program: string, args: readonly string[], variables: V
 }
 
 /** The command counts only if it runs as root, which is the default of `sudo`. */
-function listSudoInputs(
-  name: "sudo" | "runuser",
-  args: readonly string[],
-  variables: Variables,
-): RootInput[] {
-  const defaultUser = name === "sudo" ? "root" : undefined;
-  const user = findOptionValue(args, /^(-\w*u|--user)$/) ?? defaultUser;
-  if (user !== "root") return [];
-  return listInputs(skipOptions(args.filter((arg) => arg !== user)), variables);
+function listSudoInputs(args: readonly string[], variables: Variables): RootInput[] {
+  const { options, operands } = parseLeadingOptions(args, VALUE_OPTIONS.sudo);
+  if ((options.get("user") ?? "root") !== "root") return [];
+  return listInputs(operands, variables).map((input) => placeInDirectory(input, options.get("chdir")));
 }
 
+/** Handles `runuser -u USER PROGRAM`, and `[-] [USER] -c COMMAND`, whose options may stand before and after the user. */
 function listSuInputs(args: readonly string[], variables: Variables): RootInput[] {
-  const command = findOptionValue(args, /^(-\w*c|--command)$/);
-  const shell = findOptionValue(args, /^(-s|--shell)$/);
-  const user = args.find((arg) => !arg.startsWith("-") && arg !== command && arg !== shell) ?? "root";
+  const { options, operands } = parseLeadingOptions(args, VALUE_OPTIONS.su);
+  if (options.has("user")) return options.get("user") === "root" ? listInputs(operands, variables) : [];
+  const [user = "root", ...rest] = operands;
+  const command =
+    options.get("command") ?? parseLeadingOptions(rest, VALUE_OPTIONS.su).options.get("command");
   if (user !== "root" || command === undefined) return [];
   return listRootInputs(command, variables);
 }
 
+function listLauncherInputs(name: string, args: readonly string[], variables: Variables): RootInput[] {
+  const { options, operands } = parseLeadingOptions(args, VALUE_OPTIONS.launcher);
+  // The first operand of `timeout` is the duration.
+  const command = name === "timeout" ? operands.slice(1) : operands;
+  return listInputs(command, variables).map((input) => placeInDirectory(input, options.get("chdir")));
+}
+
 /** Follows a script file, or the text after `-c` if the interpreter is a shell. */
 function listInterpreterInputs(name: string, args: readonly string[], variables: Variables): RootInput[] {
-  const inlineCode = findOptionValue(args, /^-\w*c$/);
-  if (inlineCode !== undefined) return name.endsWith("sh") ? listRootInputs(inlineCode, variables) : [];
-  const [script, ...scriptArgs] = skipOptions(args);
-  if (script === undefined) return [];
-  return [{ kind: "file", path: script }, ...listLoadedInputs(script, scriptArgs, variables)];
+  const isShell = name.endsWith("sh");
+  // A shell turns an option off with `+`.
+  const dashedArgs = args.map((arg) => arg.replace(/^\+/, "-"));
+  const { options, operands } = parseLeadingOptions(dashedArgs, VALUE_OPTIONS[isShell ? "shell" : "python"]);
+  const [scriptOrCode, ...scriptArgs] = operands;
+  if (scriptOrCode === undefined) return [];
+  if (options.has("c")) return isShell ? listRootInputs(scriptOrCode, variables) : [];
+  return [{ kind: "file", path: scriptOrCode }, ...listLoadedInputs(scriptOrCode, scriptArgs, variables)];
 }
 
 function listReleaseInputs(script: string, args: readonly string[], variables: Variables): RootInput[] {
@@ -168,10 +189,27 @@ function toInputs(kind: RootInput["kind"], path: string | undefined): RootInput[
   return path ? [{ kind, path }] : [];
 }
 
-/** Also skips numbers, such as the duration of `timeout`. */
-function skipOptions(args: readonly string[]): readonly string[] {
-  const start = args.findIndex((arg) => !/^(-|[\d.]+[smhd]?$)/.test(arg));
-  return start === -1 ? [] : args.slice(start);
+/**
+ * Splits arguments at the first operand, because the options after it belong to the program that it names.
+ * @param valueOptions an entry of {@link VALUE_OPTIONS}
+ * @returns the options by their long name, if `valueOptions` has one, and the arguments from the first operand on
+ */
+function parseLeadingOptions(
+  args: readonly string[],
+  valueOptions: Readonly<Record<string, string>>,
+): { options: ReadonlyMap<string, string | undefined>; operands: readonly string[] } {
+  const definitions = Object.fromEntries(
+    Object.entries(valueOptions).map(([name, short]) => [name, { type: "string", short } as const]),
+  );
+  const { tokens } = parseArgs({ args: [...args], options: definitions, strict: false, tokens: true });
+  const options = new Map<string, string | undefined>();
+  for (const token of tokens) {
+    if (token.kind === "option") options.set(token.name, token.value);
+    // For `su` and `env`, a single dash is an option.
+    if (token.kind === "positional" && token.value !== "-")
+      return { options, operands: args.slice(token.index) };
+  }
+  return { options, operands: [] };
 }
 
 /** Splits at every operator, so the result includes commands that run only under a condition or in a substitution. */
@@ -188,18 +226,29 @@ function splitSimpleCommands(command: string): string[][] {
       if (!isRedirected) commands.push([]);
     }
   }
-  return commands;
+  return commands.flatMap((words) => [...words.flatMap(splitQuotedSubstitutions), words]);
 }
 
-/**
- * shell-quote takes a line break for a space, and everything after a `#` for a comment, even on later lines. So comment
- * lines are dropped first, and the others are joined with `;`. A command that cannot be parsed yields no tokens.
- */
+/** shell-quote leaves `"$(COMMAND)"` inside its word, with only the dollar sign expanded. */
+function splitQuotedSubstitutions(word: string): string[][] {
+  const [, ...substitutions] = word.split(`${UNKNOWN}(`);
+  return substitutions.flatMap((text) => splitSimpleCommands(text.replace(/\).*/s, "")));
+}
+
 function tokenize(command: string): ParseEntry[] {
-  const lines = command.replaceAll("\\\n", "").split("\n");
-  try {
-    return parse<string>(lines.filter((line) => !/^\s*#/.test(line)).join(" ; "), () => UNKNOWN);
-  } catch {
-    return [];
-  }
+  // shell-quote takes a line break for a space.
+  const separated = command.replaceAll("\\\n", "").replaceAll("\n", " ;\n");
+  // It also throws on a `${…}` that contains a space.
+  return tokenizeWithoutComments(separated.replaceAll(/\$\{[^}\n]*\}?/g, UNKNOWN));
+}
+
+/** For shell-quote, a comment includes all later lines, and even begins inside a word. So each `#` is dealt with here. */
+function tokenizeWithoutComments(text: string): ParseEntry[] {
+  const tokens = parse<string>(text, () => UNKNOWN);
+  const last = tokens.at(-1);
+  if (typeof last !== "object" || !("comment" in last)) return tokens;
+  const beforeHash = text.slice(0, -last.comment.length - 1);
+  const isInsideWord = /[^\s;&|()]$/.test(beforeHash);
+  const rest = isInsideWord ? `\\#${last.comment}` : last.comment.replace(/^.*/, ";");
+  return tokenizeWithoutComments(beforeHash + rest);
 }

@@ -10,7 +10,8 @@ inspect() (
   input_kind=$1 input_path=$2 input_directory=$3 input_conf_dir=$4 input_java_home=$5
   if [ -n "$input_directory" ] && ! cd -- "$input_directory" 2>/dev/null; then
     print_path_risks root "$input_directory"
-    exit
+    # After `cd /missing;` the command still runs a program with an absolute path.
+    case $input_path in /*) ;; *) exit ;; esac
   fi
   if [ -n "$input_conf_dir" ]; then export ZOOCFGDIR="$input_conf_dir"; fi
   if [ -n "$input_java_home" ]; then export JAVA_HOME="$input_java_home"; fi

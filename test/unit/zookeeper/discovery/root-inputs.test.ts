@@ -36,12 +36,33 @@ test.each<[string, string[]]>([
   ["CLASSPATH=/x.jar zkServer.sh start", ["program zkServer.sh", "release zkServer.sh", "classPath /x.jar"]],
   ["cd /tools && ./run.sh shell", ["program ./run.sh", "tree ."]],
   ["HADOOP_CONF_DIR=/conf /usr/bin/hdfs haadmin", ["program /usr/bin/hdfs", "tree /conf"]],
+  ["bash /opt/ctl.sh -c /etc/app.conf restart", ["program bash", "file /opt/ctl.sh"]],
+  ["python3 -W ignore /opt/check.py -c x", ["program python3", "file /opt/check.py"]],
+  ["python3 -c 'import os'", ["program python3"]],
+  ["bash +e -o pipefail -c /opt/start", ["program bash", "program /opt/start"]],
+  ["/opt/a # it's first\n/opt/b", ["program /opt/a", "program /opt/b"]],
+  ["sh -c '/opt/a # first\n/opt/b'", ["program sh", "program /opt/a", "program /opt/b"]],
+  ["curl http://localhost/#ready && /opt/b", ["program curl", "program /opt/b"]],
+  ['cd "$HOME" && ./a && /opt/b', ["program /opt/b"]],
+  ["FLAGS=${FLAGS:-a b} /opt/start", ["program /opt/start"]],
+  ['kill "$(/opt/pid app)"', ["program /opt/pid", "program kill"]],
+  ["su zk -c 'kill \"$(/opt/pid)\"'", ["program su"]],
+  ["sudo /opt/check -u admin", ["program sudo", "program /opt/check"]],
+  ["sudo -g wheel /opt/check", ["program sudo", "program /opt/check"]],
+  ["sudo -iu zk /opt/start", ["program sudo"]],
+  ["sudo --user=zk /opt/start", ["program sudo"]],
+  ["runuser root -c /opt/start", ["program runuser", "program /opt/start"]],
+  ["runuser -l zk -c /opt/start", ["program runuser"]],
+  ["su --command=/opt/start", ["program su", "program /opt/start"]],
+  ["timeout -s KILL 30 /opt/start", ["program timeout", "program /opt/start"]],
+  ["env -u X nice -n 5 /opt/start", ["program env", "program nice", "program /opt/start"]],
 ])("%j makes root load %j", (command, expected) => {
   expect(listRootInputs(command).map(({ kind, path }) => `${kind} ${path}`)).toEqual(expected);
 });
 
 test.each([
   "cd /opt; cd zk && env JAVA_HOME=/jdk ZOOCFGDIR=/conf bin/zkServer.sh start",
+  "cd /opt && env -C zk JAVA_HOME=/jdk ZOOCFGDIR=/conf bin/zkServer.sh start",
   "cd /opt/zk; export JAVA_HOME=/jdk; ZOOCFGDIR=/conf; export ZOOCFGDIR; bin/zkServer.sh start",
   "cd /opt/zk && JAVA_HOME=/jdk sh -c 'ZOOCFGDIR=/conf bin/zkServer.sh start'",
   "cd /opt && JAVA_HOME=/jdk ZOOCFGDIR=/conf sh -c 'cd zk; bin/zkServer.sh start'",
