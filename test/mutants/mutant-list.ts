@@ -1585,6 +1585,13 @@ export const MUTANTS: readonly Mutant[] = [
     caughtBy: "test/unit/model/deferred-hosts.test.ts",
   },
   {
+    name: "a resume command whose host is down keeps the other writers paused",
+    file: "core/consumers/steps/command.ts",
+    text: "on !== command.on",
+    instead: "on === command.on",
+    caughtBy: "test/unit/model/deferred-hosts.test.ts",
+  },
+  {
     name: "a repointing defers most of its hosts",
     file: "core/engine/stage-failure.ts",
     text: "if (downHosts.size > maxDownHosts) return errors[0];",

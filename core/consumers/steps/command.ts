@@ -16,7 +16,7 @@
  * idempotent commands.
  */
 import { z } from "zod";
-import { isRemovedHostError, MigrationError } from "../../engine/errors";
+import { HostUnreachable, isRemovedHostError, MigrationError } from "../../engine/errors";
 import { LOCAL_HOST, type Role, type Step } from "../../engine/step";
 import type { UserCommand } from "../../host/contract";
 import {
@@ -25,6 +25,7 @@ import {
   nameParam,
 } from "../../zookeeper/steps/definition/define-step";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import { isHostDown } from "../down-hosts";
 import type { ConsumerArgs } from "../driver";
 
 /** Where the commands are found: the writers' commands are among the consumer's arguments, and `verify` is separate. */
@@ -74,7 +75,24 @@ export const userCommand = defineCommandStep({
   result: z.object({ exitCode: z.int(), expected: z.string().optional(), matched: z.string().optional() }),
   describe: (context) => describeCommand(context, context.params),
   observe: createAlwaysApplyObserver("it succeeded", "not run by this process"),
-  apply: (context) => runCommand(context.runtime, getCommand(context, context.params)),
+  async apply(context) {
+    const { runtime, consumer, params, log } = context;
+    const command = getCommand(context, params);
+    try {
+      return await runCommand(runtime, command);
+    } catch (error) {
+      if (params.list === "resume" && (await hasLostHost(runtime, command, error))) {
+        // The run ends here until the host is back, and the writers on other hosts must not wait for that.
+        const laterCommands = listCommands({ consumer }, "resume").slice(params.index + 1);
+        await tryCommands(
+          runtime,
+          laterCommands.filter(({ on }) => on !== command.on),
+          log,
+        );
+      }
+      throw error;
+    }
+  },
   async undo({ runtime, consumer, params, log }) {
     if (isFirstPause(params)) await resumeAllWriters(runtime, consumer, log);
   },
@@ -109,6 +127,10 @@ async function runCommand(runtime: RuntimeContext, command: UserCommand) {
   return { exitCode: code, expected: `/${expect}/`, matched: matched.slice(0, MAX_MATCH_LENGTH) };
 }
 
+async function hasLostHost(runtime: RuntimeContext, { on }: UserCommand, error: unknown): Promise<boolean> {
+  return on !== undefined && error instanceof HostUnreachable && (await isHostDown(runtime, on));
+}
+
 /** Steps are undone in reverse order, so the undo of the first pause runs last and can resume all writers. */
 function isFirstPause({ list: occasion, index }: CommandPosition): boolean {
   return occasion === "pause" && index === 0;
@@ -123,8 +145,18 @@ async function resumeAllWriters(
   consumer: ConsumerArgs,
   log: (line: string) => void,
 ): Promise<void> {
+  const firstFailure = await tryCommands(runtime, listCommands({ consumer }, "resume"), log);
+  if (firstFailure) throw firstFailure;
+}
+
+/** Runs every command, and logs those that fail. @returns the first failure */
+async function tryCommands(
+  runtime: RuntimeContext,
+  commands: readonly UserCommand[],
+  log: (line: string) => void,
+): Promise<MigrationError | undefined> {
   let firstFailure: MigrationError | undefined;
-  for (const command of listCommands({ consumer }, "resume")) {
+  for (const command of commands) {
     try {
       await runtime.command(command);
     } catch (error) {
@@ -137,7 +169,7 @@ async function resumeAllWriters(
       }
     }
   }
-  if (firstFailure) throw firstFailure;
+  return firstFailure;
 }
 
 function getCommand(source: CommandSource, { list: occasion, index }: CommandPosition): UserCommand {

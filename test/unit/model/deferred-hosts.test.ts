@@ -305,6 +305,22 @@ test("the writers' host, most hosts, and a host that refuses the login are not d
   expect(await previewWithout()).toContain("replica4");
 });
 
+test("a resume command whose host has died keeps no other host's writers paused", async () => {
+  const { cluster, buildCommand } = await prepareFleet({
+    ...KAFKA,
+    // The resume commands run from the last to the first.
+    declare: (usual) => ({
+      ...usual,
+      writers: { ...WRITERS, resume: [...WRITERS.resume, { run: "replicas resume", on: "replica2" }] },
+    }),
+  });
+  const command = buildCommand("target");
+  expect(await runPulumiUp(cluster, dieDuringRepointing(cluster, command, "replica2"))).toContain("replica2");
+  expect(cluster.replicas[0]!.areWritersPaused).toBe(false);
+  endAllFaults(cluster);
+  await expectDeferred(cluster, command, []);
+});
+
 test("status abridges the lines of a fleet whose hosts cannot be reached", async () => {
   const { cluster, buildCommand } = await prepareFleet({ ...CLICKHOUSE, size: 12 });
   await expectDeferred(cluster, buildCommand("target"), []);
