@@ -1592,6 +1592,13 @@ export const MUTANTS: readonly Mutant[] = [
     caughtBy: "test/unit/model/deferred-hosts.test.ts",
   },
   {
+    name: "a repointing that is planned again restarts all brokers while a stale one returns",
+    file: "core/consumers/steps/service-restart.ts",
+    text: " && !context.params.wasAttempted",
+    instead: "",
+    caughtBy: "test/unit/model/deferred-hosts.test.ts",
+  },
+  {
     name: "a repointing defers most of its hosts",
     file: "core/engine/stage-failure.ts",
     text: "if (downHosts.size > maxDownHosts) return errors[0];",

@@ -17,6 +17,8 @@ export interface ConsumerHistory {
   readonly knowsOnlySource: boolean;
   /** The hosts that were down during the last finished repointing, so that their files may name either side. */
   readonly deferredHosts: readonly string[];
+  /** The hosts whose restart a repointing has attempted since the last finished move. @default none */
+  readonly restartedHosts?: readonly string[];
   /** Returns the most recent result of the step with this id, from any run. */
   readonly findLastResult: (stepId: string) => LastStepResult | undefined;
 }

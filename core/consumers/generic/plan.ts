@@ -79,7 +79,10 @@ function planChangeDuringOutage(move: ProgramMove, steps: StepFactories): Stage[
   // A running program may still answer reads, so some hosts stay up. A stopped program is started everywhere at once.
   const batchSize = isRunning ? chooseBatchSize(move.consumer, { isRolling: false }) : hosts.length;
   const batches = splitIntoBatches(hosts, batchSize, move.facts?.active);
-  const restarts = batches.flatMap((batch) => steps.restart(batch, { mayReload: isRunning }));
+  // Kafka's brokers may have taken writes since an interrupted repointing started them. If they all restarted again, a broker
+  // that has missed those writes could become the leader. Other programs are restarted, because their `files` may have changed.
+  const restartedHosts = move.needsZooKeeperToStop ? move.past?.restartedHosts : undefined;
+  const restarts = batches.flatMap((batch) => steps.restart(batch, { mayReload: isRunning, restartedHosts }));
   const edits = hosts.map((host) => steps.edit(host));
   return buildStages("repoint", edits, ...restarts);
 }

@@ -46,6 +46,8 @@ export interface RestartOptions {
   readonly hostsDownAtPlanning?: readonly string[];
   /** Whether an active host first hands over its role. @default false */
   readonly stepsDown?: boolean;
+  /** The hosts whose restart an interrupted run has attempted. They keep running if they use only `to`. @default none */
+  readonly restartedHosts?: readonly string[];
 }
 
 /** The {@link RestartOptions} for one host, as the plan stores them. Optional ones are left out unless they have an effect. */
@@ -56,6 +58,7 @@ const restartParamsSchema = z.object({
   /** The hosts that were down when the plan was made. `RestartOptions` calls them `hostsDownAtPlanning`. */
   omittedHosts: z.array(nameParam).readonly().optional(),
   stepsDown: z.literal(true).optional(),
+  wasAttempted: z.literal(true).optional(),
 });
 
 type RestartParams = z.output<typeof restartParamsSchema>;
@@ -72,6 +75,7 @@ export function toRestartParams(consumer: string, host: string, options: Restart
   if (awaitsPeers) params.awaitsPeers = true;
   if (hostsDownAtPlanning.length > 0) params.omittedHosts = hostsDownAtPlanning;
   if (stepsDown) params.stepsDown = true;
+  if (options.restartedHosts?.includes(host)) params.wasAttempted = true;
   return params;
 }
 
@@ -86,11 +90,12 @@ export function defineRestartStep<Args extends ServiceArgs>(
     describe({ consumer: { restart, reload, stepDown }, to, params }) {
       const handover = params.stepsDown ? `step down if it is active (${stepDown}), then ` : "";
       const reloadFirst = params.mayReload && reload ? `reload (${reload}), or else ` : "";
-      const brief = `${reloadFirst}restart (${restart})`;
+      const exception = params.wasAttempted ? " unless the interrupted run has done so" : "";
+      const brief = `${reloadFirst}restart (${restart})${exception}`;
       return { action: `${handover}${brief}, connected to the ${to.side} only`, brief };
     },
     async observe(context) {
-      if (isAboutToApply(context)) return NOT_APPLIED_YET;
+      if (isAboutToApply(context) && !context.params.wasAttempted) return NOT_APPLIED_YET;
       // Right after the restart (`applied`), allow time to reconnect, because a program may close its first session and
       // open another, as Kafka does to create its chroot. A resumed run looks only once.
       return waitFor(() => observeServiceConnections(context), {

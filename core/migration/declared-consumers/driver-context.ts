@@ -43,6 +43,7 @@ function getConsumerHistory(history: History, consumer: Consumer): ConsumerHisto
     hasRunningWriters: !hasMoveHaltedWriters(state),
     knowsOnlySource: !history.runs.some((run) => isRepointingToTarget(run, name)),
     deferredHosts: readDeferredHosts(history, consumer).declared,
+    restartedHosts: listRestartedHosts(history, name),
     findLastResult: history.findLastResult,
   };
 }
@@ -56,6 +57,18 @@ function findPrecedingMove(history: History, state: ConsumerStateName): Precedin
   if (!move || isRepointed(state)) return { kind: "none" };
   if (isReachingDataByForwarding(state)) return { kind: "forwarded", plan: move.plan };
   return { kind: "fenced", id: move.id, plan: move.plan };
+}
+
+function listRestartedHosts({ runs, active, findLastMoveTo }: History, consumerName: string): string[] {
+  const move = findLastMoveTo(active);
+  if (!move) return [];
+  return runs
+    .slice(runs.indexOf(move) + 1)
+    .filter(({ plan: { operation } }) => operation.kind === "repoint" && operation.consumer === consumerName)
+    .flatMap(({ begunSteps, deferred }) =>
+      begunSteps.filter(({ id, role }) => role === "restart" && !deferred.has(id)),
+    )
+    .map(({ host }) => host);
 }
 
 function isRepointingToTarget({ plan: { operation } }: Run, consumerName: string): boolean {

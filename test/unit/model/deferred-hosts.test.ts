@@ -276,6 +276,30 @@ test("the last in-sync replica is never restarted while an unclean election coul
   await expectDeferred(cluster, rollback, []);
 });
 
+test("a repointing that is planned again keeps the brokers running that it has started, while a stale one returns", async () => {
+  const { cluster, buildCommand } = await prepareFleet({
+    ...KAFKA,
+    strategy: "snapshot",
+    size: 3,
+    kafkaConfigs: UNCLEAN_BY_DEFAULT,
+  });
+  const command = buildCommand("target");
+  const dying = dieDuringRepointing(cluster, command, "replica2");
+  const failing: Command = {
+    ...dying,
+    atCrashPoint(...args) {
+      // This broker starts, but does not catch up, so that the health check fails.
+      if (cluster.replicas[2]!.restarts > 0) cluster.replicas[2]!.readyAt = Infinity;
+      return dying.atCrashPoint!(...args);
+    },
+  };
+  expect(await runPulumiUp(cluster, failing)).toContain("under-replicated");
+  cluster.replicas[2]!.readyAt = 0;
+  endAllFaults(cluster);
+  await expectDeferred(cluster, command, []);
+  expect(cluster.replicas.map(({ restarts }) => restarts)).toEqual([1, 1, 1]);
+});
+
 test("the brokers are not stopped in either direction while a stale one could return and lead", async () => {
   const { cluster, buildCommand } = await prepareFleet({ ...KAFKA, strategy: "snapshot", size: 3 });
   powerOff(cluster, "replica2");
