@@ -411,10 +411,19 @@ const DATA_LOSS_MUTANTS: readonly Mutant[] = [
   {
     name: "a commit is resumed without checking the pin",
     file: "core/migration/preflight/split-brain/observe-pin.ts",
-    text: "if (blocksEveryQuorum(listServerNames({ servers: pinned })))",
-    instead: "if (blocksEveryQuorum(listServerNames({ servers: pinned })) || servers.length > 0)",
+    text: "if (areEnoughPinned && !(await wasUsedDespiteFence({ pinned, uncommitted }, run)))",
+    instead:
+      "if ((areEnoughPinned && !(await wasUsedDespiteFence({ pinned, uncommitted }, run))) || servers.length > 0)",
     caughtBy: "test/unit/model/interrupted-commit.test.ts",
     title: "restarted source",
+  },
+  {
+    name: "a fence's record hides the writes of a restarted server",
+    file: "core/migration/preflight/split-brain/observe-pin.ts",
+    text: "return hasNewWrites || isServing;",
+    instead: "return (hasNewWrites && pinned.length === 0) || isServing;",
+    caughtBy: "test/unit/model/interrupted-commit.test.ts",
+    title: "stopped and disabled again",
   },
   {
     name: "unreachable hosts count as still pinned",

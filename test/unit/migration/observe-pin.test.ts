@@ -1,8 +1,10 @@
-/** The state of a pin whose servers somebody has enabled again, although none of them runs. The hosts are fakes. */
+/** The state of a pin whose servers somebody has enabled or started again. The hosts are fakes. */
+import type { Problem } from "../../../core/engine/errors";
 import { ABSENT, knownFact, unknownFact } from "../../../core/engine/fact";
 import type { Run } from "../../../core/engine/journal";
 import { readWritesSincePinned } from "../../../core/migration/preflight/split-brain/abandoned-writes";
 import { observePin } from "../../../core/migration/preflight/split-brain/observe-pin";
+import { reportServersOpenToClients } from "../../../core/migration/preflight/split-brain/serving-again";
 import type { MigrationContext } from "../../../core/migration/state/context";
 import type { Ensemble } from "../../../core/zookeeper/server/ensemble";
 import type { Writes } from "../../../core/zookeeper/server/writes-since";
@@ -16,13 +18,18 @@ jest.mock("../../../core/zookeeper/observation/client-access", () => ({
   observeServer: async ({ name }: { name: string }) => ({ name, answer: { kind: "refused" } }),
 }));
 jest.mock("../../../core/migration/preflight/split-brain/serving-again", () => ({
-  reportServersOpenToClients: async () => [],
+  reportServersOpenToClients: jest.fn(),
 }));
 jest.mock("../../../core/migration/preflight/split-brain/abandoned-writes", () => ({
   readWritesSincePinned: jest.fn(),
+  readServerWritesSincePinned: async () => ({ state: "absent" }),
 }));
 
 const ENABLED_HOSTS = ["zk2", "zk3"];
+
+beforeEach(() => {
+  jest.mocked(reportServersOpenToClients).mockResolvedValue([]);
+});
 
 async function observeWithWrites(writes: Writes, { needsEveryMember = false } = {}) {
   const fence = { blocksEveryQuorum: () => false, needsEveryMember };
@@ -57,3 +64,18 @@ test.each([false, true])(
     expect(await observeWithWrites(writes, { needsEveryMember })).toMatchObject({ state: "lifted", writes });
   },
 );
+
+test.each([
+  ["late", "holds"],
+  ["serving", "lifted"],
+])("if a disabled server with a pinned fence is %s, the pin's state is: %s", async (kind, state) => {
+  const fence = { blocksEveryQuorum: () => true, needsEveryMember: false };
+  jest.mocked(readArmedFence).mockReturnValue(fence as unknown as ReturnType<typeof readArmedFence>);
+  jest.mocked(readWritesSincePinned).mockResolvedValue(ABSENT);
+  const problem = { code: "source-serves-again" } as unknown as Problem;
+  jest.mocked(reportServersOpenToClients).mockResolvedValue([problem]);
+  const status = async () => ({ kind, mode: "standalone" });
+  const servers = [{ name: "zk1", isDisabled: async () => true, status }];
+  const from = { side: "source", servers, voters: { servers }, quorum: 1 } as unknown as Ensemble;
+  expect((await observePin({} as MigrationContext, from, {} as Run)).pin.state).toBe(state);
+});

@@ -67,6 +67,22 @@ describe.each(["live", "snapshot"])("a migration (%s) that was killed at its com
     await expectUpSucceeds(cluster, "source");
   });
 
+  test("keeps the writes of a source that was restarted without a reboot, and is stopped and disabled again", async () => {
+    const cluster = copyCluster(afterIntent);
+    const members = getMembers(cluster, "source");
+    const fences = members.map(({ fence }) => fence);
+    restartSourceAndWrite(cluster);
+    applyEvent(cluster, { name: "disable", args: OLD });
+    // If the pin has killed the servers, they start without a reboot, so the fences keep their state.
+    members.forEach((member, index) => (member.fence = fences[index]));
+    applyEvent(cluster, { name: "cut-ssh", args: ["zk-new1"] });
+    const command = { ...scenario, active: "target" as const };
+    for (const run of [runPulumiUp, runRecover])
+      expect(await run(cluster, command)).toEqual(expect.stringContaining("[writes-after-pin]"));
+    endAllFaults(cluster);
+    await expectUpSucceeds(cluster, "target");
+  });
+
   test("is not withdrawn once a single target server is open, although no client has written there yet", async () => {
     const cluster = copyCluster(afterIntent);
     getMembers(cluster, "target")[0]!.portRule = undefined;

@@ -26,6 +26,7 @@ import {
   readServerWrites,
   type Writes,
 } from "../../../zookeeper/server/writes-since";
+import { seed } from "../../../zookeeper/steps/seed/seed";
 import { getRecordedEnsemble } from "../../inputs/sides";
 import type { MigrationContext } from "../../state/context";
 import { readWritesInCopiedFiles } from "./writes-in-copied-files";
@@ -33,6 +34,7 @@ import {
   findLastCopiedTransaction,
   findWriteBaseline,
   readWritesInOriginalFiles,
+  toEndOfEpoch,
 } from "./writes-in-original-files";
 
 /** What the journal says about the inactive side. */
@@ -95,6 +97,14 @@ async function readWritesWithoutBaseline(server: Server, side: ActiveSide): Prom
 export function readWritesSincePinned(ensemble: Ensemble, move: Run): Promise<Writes> {
   const baseline = findLastCopiedTransaction(move);
   return collectWrites(ensemble, (server) => readWritesInOriginalFiles(server, move, baseline));
+}
+
+/** Like {@link readWritesSincePinned}, for a single server. */
+export function readServerWritesSincePinned(server: Server, move: Run): Promise<Writes> {
+  const baseline = findLastCopiedTransaction(move);
+  // If the operator has given up the latest writes, the log of a pinned server may still have them.
+  const wereLaterWritesGivenUp = baseline && seed.findParams(move.plan)?.acceptsLoss;
+  return readWritesInOriginalFiles(server, move, wereLaterWritesGivenUp ? toEndOfEpoch(baseline) : baseline);
 }
 
 /**

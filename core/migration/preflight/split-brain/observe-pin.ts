@@ -9,12 +9,13 @@ import { askEach, listEvidence, selectConfirmed } from "../../../engine/ask";
 import type { Problem } from "../../../engine/errors";
 import type { Run } from "../../../engine/journal";
 import { observeServer } from "../../../zookeeper/observation/client-access";
+import { hasLeader } from "../../../zookeeper/protocol/srvr";
 import { listServerNames, type Ensemble, type Server } from "../../../zookeeper/server/ensemble";
 import { readFence } from "../../../zookeeper/server/fence/fence";
 import type { Writes } from "../../../zookeeper/server/writes-since";
 import { readArmedFence } from "../../../zookeeper/steps/fence/arm";
 import type { MigrationContext } from "../../state/context";
-import { readWritesSincePinned } from "./abandoned-writes";
+import { readServerWritesSincePinned, readWritesSincePinned } from "./abandoned-writes";
 import { reportServersOpenToClients } from "./serving-again";
 
 export type Pin =
@@ -43,7 +44,8 @@ interface FenceReport {
 
 /**
  * Clients are waiting, so the quick question comes first:
- * 1. Ask the hosts whether their servers are still pinned. If enough confirm that, the pin holds.
+ * 1. Ask the hosts whether their servers are still pinned. If enough confirm that, and none of those servers has been used
+ *    in the meantime, the pin holds.
  * 2. Otherwise examine the servers and their logs. Any sign of use means that the pin was lifted.
  * 3. Without such a sign, decide whether unreachable hosts or unreadable logs could hide one.
  */
@@ -59,7 +61,9 @@ export async function observePin(
   const hasRedirectedClients = listEvidence(reports).some(({ hasCommitted }) => hasCommitted);
 
   const pinned = selectConfirmed(reports, ({ isPinned }) => isPinned);
-  if (blocksEveryQuorum(listServerNames({ servers: pinned })))
+  const uncommitted = selectConfirmed(reports, ({ isPinned, hasCommitted }) => isPinned && !hasCommitted);
+  const areEnoughPinned = blocksEveryQuorum(listServerNames({ servers: pinned }));
+  if (areEnoughPinned && !(await wasUsedDespiteFence({ pinned, uncommitted }, run)))
     return { pin: { state: "holds" }, hasRedirectedClients };
 
   const { openServerProblems, writes } = await findSignsOfUse(context, from, run);
@@ -85,6 +89,26 @@ async function readFenceReport(server: Server): Promise<FenceReport> {
   if (!isDisabled) return { isDisabled, isPinned: false, hasCommitted: false };
   const hasCommitted = fence?.state === "committed";
   return { isDisabled, isPinned: hasCommitted || fence?.state === "pinned", hasCommitted };
+}
+
+/**
+ * A fence's record outlasts a start by hand, so a server that was started and then disabled again looks pinned. Every quorum
+ * includes one of the `pinned` servers, so the others need not be examined.
+ *
+ * Only the `uncommitted` servers are probed, because the hosts of the others may forward their client port to the destination.
+ * The probe is a quick one, as a frozen server never answers.
+ */
+async function wasUsedDespiteFence(
+  { pinned, uncommitted }: Record<"pinned" | "uncommitted", readonly Server[]>,
+  run: Run,
+): Promise<boolean> {
+  const [logs, answers] = await Promise.all([
+    askEach(pinned, (server) => readServerWritesSincePinned(server, run)),
+    askEach(uncommitted, (server) => server.status({ quick: true })),
+  ]);
+  const hasNewWrites = listEvidence(logs).some(({ state }) => state === "known");
+  const isServing = listEvidence(answers).some((answer) => hasLeader({ answer }));
+  return hasNewWrites || isServing;
 }
 
 interface SignsOfUse {
