@@ -434,6 +434,14 @@ const DATA_LOSS_MUTANTS: readonly Mutant[] = [
     title: "needs consent to resume",
   },
   {
+    name: "the files of a stopped destination are not judged before a commit is resumed",
+    file: "core/migration/preflight/split-brain/interrupted-commit.ts",
+    text: "if (statuses.some(hasLeader)) return",
+    instead: "if (statuses.length > 0) return",
+    caughtBy: "test/unit/model/interrupted-commit.test.ts",
+    title: "and stays stopped",
+  },
+  {
     name: "a commit opens a destination that has lost its data",
     file: "core/migration/preflight/split-brain/incomplete-destination.ts",
     text: "consent.accepts(loss) ?",

@@ -137,6 +137,28 @@ describe.each(["live", "snapshot"])("a migration (%s) that was killed at its com
     await expectUpSucceeds(cluster, "source");
   });
 
+  describe("whose target has lost its data, and stays stopped", () => {
+    const command = { ...scenario, active: "target" as const };
+    function wipeStoppedTarget(): Cluster {
+      const cluster = copyCluster(afterIntent);
+      for (const name of ["break", "wipe"] as const) applyEvent(cluster, { name, args: NEW });
+      for (const member of getMembers(cluster, "target")) member.isBroken = false;
+      return cluster;
+    }
+
+    test("is withdrawn, so that the data is copied again", async () => {
+      await expectUpSucceeds(wipeStoppedTarget(), "target");
+    });
+
+    test("needs consent while a host cannot show that it is closed", async () => {
+      const cluster = wipeStoppedTarget();
+      applyEvent(cluster, { name: "cut-ssh", args: ["zk-new1"] });
+      expect(await runPulumiUp(cluster, command)).toEqual(expect.stringContaining("[destination-lost-data]"));
+      endAllFaults(cluster);
+      await expectUpSucceeds(cluster, "target");
+    });
+  });
+
   test("stays undone when the only host with the commit's intent returns", async () => {
     const cluster = copyCluster(beforeIntent);
     const index = cluster.servers.findIndex(({ name }) => name === "zk-new1");

@@ -32,6 +32,7 @@ import { getOppositeSide } from "../../../engine/operation";
 import { advise, OR, repair, SAME_COMMAND, type Advice } from "../../../engine/remedy";
 import type { Step } from "../../../engine/step";
 import { checkDataIntact } from "../../../zookeeper/observation/data-intact";
+import { getZxidCounter } from "../../../zookeeper/protocol/files/zxid-order";
 import { hasLeader } from "../../../zookeeper/protocol/srvr";
 import { describeDiscardedWrites } from "../../../zookeeper/server/discarded-writes";
 import {
@@ -46,7 +47,10 @@ import { commit } from "../../../zookeeper/steps/cutover/commit";
 import { toResultReader } from "../../../zookeeper/steps/definition/result-reader";
 import { tail } from "../../../zookeeper/steps/tail/tail";
 import { findAcknowledgedZxid } from "../../../zookeeper/steps/undo/data-guard";
-import { describeLackingVoters } from "../../../zookeeper/steps/undo/quorum-data-loss";
+import {
+  describeLackingVoters,
+  describeQuorumDataLoss,
+} from "../../../zookeeper/steps/undo/quorum-data-loss";
 import { getRecordedEnsemble } from "../../inputs/sides";
 import type { MigrationContext } from "../../state/context";
 import { readCopiedBaseline } from "../data/data-baseline";
@@ -136,14 +140,24 @@ async function observeCommit(
     observePin(context, from, run),
     to.selectServers(started).status({ quick: true }),
   ]);
-  const { losses } = await checkDataIntact(to, destinationStatuses, readCopiedBaseline(run));
   return {
     ...interrupted,
     pin,
     hasRedirectedClients,
     destinationStatuses,
-    hasDestinationLostData: losses.length > 0,
+    hasDestinationLostData: await hasLostData(to, destinationStatuses, run),
   };
+}
+
+/** A destination without a leader is judged by its files, because the move would go on to start it on whatever they hold. */
+async function hasLostData(to: Ensemble, statuses: readonly ServerStatus[], run: Run): Promise<boolean> {
+  const baseline = readCopiedBaseline(run);
+  if (statuses.some(hasLeader)) return (await checkDataIntact(to, statuses, baseline)).losses.length > 0;
+  // A zxid whose counter is 0 marks the beginning of an epoch, and is in no log.
+  const loggedZxid = [baseline.zxid, baseline.seed?.zxid].find(
+    (zxid) => zxid !== undefined && getZxidCounter(zxid) > 0n,
+  );
+  return (await describeQuorumDataLoss(to, loggedZxid)) !== undefined;
 }
 
 async function decideWithIntactPin(
