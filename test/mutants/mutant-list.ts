@@ -1616,6 +1616,13 @@ export const MUTANTS: readonly Mutant[] = [
     caughtBy: "test/unit/model/deferred-hosts.test.ts",
   },
   {
+    name: "a rollback stops all brokers although it cannot rule out a stale leader",
+    file: "core/consumers/kafka/observe.ts",
+    text: "downHosts.length === 0 || !isStopStillAhead(context)",
+    instead: "downHosts.length >= 0 || !isStopStillAhead(context)",
+    caughtBy: "test/unit/model/deferred-hosts.test.ts",
+  },
+  {
     name: "a repointing defers most of its hosts",
     file: "core/engine/stage-failure.ts",
     text: "if (downHosts.size > maxDownHosts) return errors[0];",

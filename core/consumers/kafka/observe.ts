@@ -47,7 +47,10 @@ export async function observeCluster(context: Context): Promise<KindFacts> {
   } catch (error) {
     if (!(error instanceof MigrationError)) throw error;
     const reason = `its state cannot be read: ${getFailureReason(error)}`;
-    return { doubts: [unhealthyClusterProblem(context.consumer.name, reason)] };
+    return {
+      doubts: [unhealthyClusterProblem(context.consumer.name, reason)],
+      fenceRefusal: checkUnreadClusterMayStop(context),
+    };
   }
 }
 
@@ -60,7 +63,8 @@ async function readClusterFacts(context: Context): Promise<KindFacts> {
   // Brokers with different chroots are not one cluster.
   const roots = brokers.map(({ host, chroot }) => ({ host, root: chroot || "/" }));
   const rootProblems = checkSingleRoot(consumer.name, "chroot in zookeeper.connect", roots);
-  if (rootProblems.length > 0) return { doubts: rootProblems };
+  if (rootProblems.length > 0)
+    return { doubts: rootProblems, fenceRefusal: checkUnreadClusterMayStop(context) };
 
   const cluster = await readCluster(getServingEnsemble(context), brokers[0]?.chroot ?? "");
   const state = { brokers, downHosts, cluster };
@@ -121,15 +125,25 @@ function toRestartRisk(host: string, effect: RestartEffect, downHosts: readonly 
 
 /** If a host that is down returned while all other brokers are stopped, its outdated replicas might become the leaders. */
 function checkAllBrokersMayStop(
-  { consumer, operation, past }: Context,
+  context: Context,
   { brokers, cluster, downHosts }: ClusterState,
 ): Problem | undefined {
   if (downHosts.length === 0) return undefined;
-  // Once a move has stopped the brokers, a refusal would only prolong their outage.
-  const isStopStillAhead = operation === "move" && past.precedingMove.kind !== "fenced";
-  if (isStopStillAhead && mayElectStaleReplica(brokers, cluster))
-    return staleLeaderProblem(consumer.name, downHosts);
+  if (isStopStillAhead(context) && mayElectStaleReplica(brokers, cluster))
+    return staleLeaderProblem(context.consumer.name, downHosts);
   return undefined;
+}
+
+/** Without the cluster's state, any topic may allow an unclean election. */
+function checkUnreadClusterMayStop(context: Context): Problem | undefined {
+  const { consumer, downHosts = [] } = context;
+  if (downHosts.length === 0 || !isStopStillAhead(context)) return undefined;
+  return staleLeaderUnknownProblem(consumer.name, downHosts);
+}
+
+/** Once a move has stopped the brokers, a refusal would only prolong their outage. */
+function isStopStillAhead({ operation, past }: Context): boolean {
+  return operation === "move" && past.precedingMove.kind !== "fenced";
 }
 
 const uncleanElectionProblem = defineProblem(
@@ -153,6 +167,19 @@ const staleLeaderProblem = defineProblem(
       `If ${formatHostList(downHosts)} returned before the others, acknowledged writes would be lost.`,
     ...advise`Bring ${repair(downHosts, "what is down")} back, and run ${SAME_COMMAND} again. Or set
     unclean.leader.election.enable=false on the under-replicated topics, with kafka-configs.sh.`,
+  }),
+);
+
+const staleLeaderUnknownProblem = defineProblem(
+  "kafka-stale-leader-unknown",
+  (name: string, downHosts: readonly string[]) => ({
+    where: `consumers.${name}`,
+    message:
+      "this move stops every broker, and Kafka's state cannot be read to rule out an unclean leader election. " +
+      `If ${formatHostList(downHosts)} returned before the others, acknowledged writes could be lost.`,
+    ...advise`Bring ${repair(downHosts, "what is down")} back, and run ${SAME_COMMAND} again. Or keep it switched off, and take
+    it out of the consumer's hosts for this move. The other brokers then start, but fail their health check. To finish, declare
+    the host again, and repeat the command.`,
   }),
 );
 

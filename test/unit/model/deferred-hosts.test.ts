@@ -314,6 +314,21 @@ test("the brokers are not stopped in either direction while a stale one could re
   }
 });
 
+test("a rollback that cannot read Kafka's state stops the brokers only once a host that is down is given up", async () => {
+  const { cluster, buildCommand } = await prepareFleet({ ...KAFKA, strategy: "snapshot", size: 3 });
+  await expectDeferred(cluster, buildCommand("target"), []);
+  powerOff(cluster, "replica2", "zk-new1", "zk-new2", "zk-new3");
+  // The target's hosts answer again, but ZooKeeper does not run there.
+  for (const server of cluster.servers) server.outage = undefined;
+  expect(await runPulumiUp(cluster, buildCommand("source"))).toContain("[kafka-stale-leader-unknown]");
+
+  // The health check excuses an absent broker only if its host is declared.
+  expect(await runPulumiUp(cluster, buildCommand("source", { givenUp: "replica2" }))).toContain(
+    "under-replicated",
+  );
+  await expectDeferred(cluster, buildCommand("source"), ["replica2"]);
+});
+
 test("the writers' host, most hosts, and a host that refuses the login are not deferred", async () => {
   const { cluster, buildCommand } = await prepareFleet(CLICKHOUSE);
   const previewWithout = async (...names: string[]) => {
