@@ -1623,6 +1623,13 @@ export const MUTANTS: readonly Mutant[] = [
     caughtBy: "test/unit/model/deferred-hosts.test.ts",
   },
   {
+    name: "a rolling restart risks an unclean election because no host is down",
+    file: "core/consumers/steps/stand-ins.ts",
+    text: "missing.downHosts.length === 0",
+    instead: "missing.downHosts.length < 0",
+    caughtBy: "test/unit/model/deferred-hosts.test.ts",
+  },
+  {
     name: "a repointing defers most of its hosts",
     file: "core/engine/stage-failure.ts",
     text: "if (downHosts.size > maxDownHosts) return errors[0];",

@@ -6,6 +6,8 @@
  * serves nothing, so its restart can only help.
  */
 import { listHostNames } from "../../arguments/hosts";
+import { MigrationError } from "../../engine/errors";
+import { advise, SAME_COMMAND } from "../../engine/remedy";
 import type { ConsumerStepContext } from "../define-step";
 import { createStandInsDownError, isHostDown } from "../down-hosts";
 import { observeServiceConnections, type ServiceArgs } from "../service";
@@ -37,7 +39,7 @@ async function awaitHealthyPeer<Args extends ServiceArgs>(
 }
 
 /**
- * Refuses a restart that would interrupt the service because other hosts are down.
+ * Refuses a restart that would interrupt the service because other hosts are down, or that could lose writes.
  * @param announcedDownHosts the hosts that were already down at planning time. The preview has warned of the outage that they
  *   cause, so the operator has accepted it
  */
@@ -48,9 +50,23 @@ export async function requireStandIns<Args extends ServiceArgs>(
 ): Promise<void> {
   const missing = await health.findMissingStandIns(context);
   if (!missing) return;
+  // A stand-in can also crash or fall behind on a host that is up, after its health check has passed.
+  const areStandInsBehind = missing.mayLoseWrites && missing.downHosts.length === 0;
+  if (areStandInsBehind && (await isConnectedToZooKeeper(context)))
+    throw createStandInsBehindError(context.host.name);
   const blockingHosts = selectBlockingHosts(missing, announcedDownHosts);
   if (blockingHosts.length === 0) return;
   if (await isConnectedToZooKeeper(context)) throw createStandInsDownError(context.host, blockingHosts);
+}
+
+function createStandInsBehindError(host: string): MigrationError {
+  return new MigrationError(
+    "stand-ins-behind",
+    `${host} was not restarted, because it has the last in-sync replica of a partition, and an unclean leader election could lose acknowledged writes.`,
+    {
+      advice: advise`Wait until the other replicas are in sync, or repair them. Then run ${SAME_COMMAND} again.`,
+    },
+  );
 }
 
 function selectBlockingHosts(

@@ -164,6 +164,25 @@ test.each<Fleet>([
   await expectDeferred(cluster, command, []);
 });
 
+test("the last in-sync replica is not restarted if the other has fallen behind on a host that is up", async () => {
+  const { cluster, buildCommand } = await prepareFleet({
+    ...KAFKA,
+    size: 2,
+    kafkaConfigs: UNCLEAN_BY_DEFAULT,
+  });
+  const [controller, restartedFirst] = cluster.replicas;
+  const command = buildCommand("target");
+  const isEdited = () =>
+    readConfiguredServers(restartedFirst!).join() === getClientAddresses(cluster, "target").join();
+  const fallBehind = () => isEdited() && (controller!.readyAt = Infinity);
+  expect(await runPulumiUp(cluster, { ...command, atCrashPoint: fallBehind })).toContain(
+    "replica2 was not restarted",
+  );
+  expect(restartedFirst).toMatchObject({ restarts: 0, areWritersPaused: false });
+  controller!.readyAt = 0;
+  await expectDeferred(cluster, command, []);
+});
+
 test("brokers that have missed a move and its rollback are restarted one at a time", async () => {
   const { cluster, buildCommand } = await prepareFleet({ title: "", program: "Kafka", strategy: "snapshot" });
   powerOff(cluster, "replica3", "replica4");
