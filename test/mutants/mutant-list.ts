@@ -1630,6 +1630,20 @@ export const MUTANTS: readonly Mutant[] = [
     caughtBy: "test/unit/model/deferred-hosts.test.ts",
   },
   {
+    name: "a health command runs unchecked on a host that has returned",
+    file: "core/consumers/steps/stand-ins.ts",
+    text: " && !omittedHosts.includes(name)",
+    instead: " && omittedHosts.length >= 0",
+    caughtBy: "test/unit/model/deferred-hosts.test.ts",
+  },
+  {
+    name: "a resumed repointing runs edited commands that it could not check",
+    file: "core/migration/declared-consumers/trusted-commands.ts",
+    text: "if (!wereEdited) return;",
+    instead: "if (wereEdited) return;",
+    caughtBy: "test/unit/model/deferred-hosts.test.ts",
+  },
+  {
     name: "a repointing defers most of its hosts",
     file: "core/engine/stage-failure.ts",
     text: "if (downHosts.size > maxDownHosts) return errors[0];",

@@ -120,7 +120,7 @@ async function ensureOthersCanServe<Args extends ServiceArgs>(
 ): Promise<void> {
   const { awaitsPeers, omittedHosts: hostsDownAtPlanning } = context.params;
   // The first check waits for the hosts that are up to become healthy. It passes over the hosts that are down.
-  if (awaitsPeers) await awaitHealthyPeers(context, health);
+  if (awaitsPeers) await awaitHealthyPeers(context, health, hostsDownAtPlanning ?? []);
 
   // The second check refuses the restart if too many hosts are down, unless the preview has warned of that outage and no
   // write can be lost. It also runs without the first check if some hosts are already known to be down.

@@ -16,12 +16,17 @@ import { awaitHealthy, wasSeenHealthy, type HealthCheck, type MissingStandIns } 
 /**
  * Waits until the consumer's other hosts are healthy, except those that are down. A rolling change may be resumed days later, so
  * health checks in the journal prove nothing, and only those of the current operation count.
+ * @param omittedHosts the hosts that were down at planning time. Nobody has checked who can change the programs of their
+ *   commands, so they are left alone even if the planning of another consumer has found them up again
  */
 export async function awaitHealthyPeers<Args extends ServiceArgs>(
   context: ConsumerStepContext<Args>,
   health: HealthCheck<Args>,
+  omittedHosts: readonly string[],
 ): Promise<void> {
-  const peers = listHostNames(context.consumer.hosts).filter((name) => name !== context.host.name);
+  const peers = listHostNames(context.consumer.hosts).filter(
+    (name) => name !== context.host.name && !omittedHosts.includes(name),
+  );
   const unchecked = peers.filter((name) => !wasSeenHealthy(context, name));
   if (unchecked.length === 0) return;
   if (!(await isConnectedToZooKeeper(context))) return;

@@ -9,9 +9,11 @@ import {
   type Command,
 } from "./operator";
 import { consumerSchema } from "../../../core/consumers/drivers";
+import { awaitHealthyPeers } from "../../../core/consumers/steps/stand-ins";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { rollBack } from "../../../core/operations/migration/destroy";
 import { previewMigration } from "../../../core/operations/migration/preview";
+import { SessionState } from "../../../core/zookeeper/steps/definition/runtime";
 import { getClientAddresses, type Cluster } from "./cluster";
 import { createPowerOffFault, createSshOutageFault, endAllFaults } from "./faults";
 import { runInVirtualTime } from "./operator-process";
@@ -386,6 +388,33 @@ test("status abridges the lines of a fleet whose hosts cannot be reached", async
   const texts = (await runStatus(cluster, buildCommand("target"))).findings.map(({ text }) => text);
   expect(texts.filter((text) => text.includes("ClickHouse does not answer"))).toHaveLength(8);
   expect(texts).toContain("4 more like these");
+});
+
+test("a resumed repointing refuses edited commands that it cannot check on a host that is down", async () => {
+  let restart = "replica restart";
+  const { cluster, buildCommand } = await prepareFleet({
+    ...KAFKA,
+    size: 2,
+    declare: (usual) => ({ ...usual, restart }),
+  });
+  const command = buildCommand("target");
+  const lagging = cluster.replicas[1]!;
+  const fallBehind = () => lagging.restarts > 0 && (lagging.readyAt = Infinity);
+  expect(await runPulumiUp(cluster, { ...command, atCrashPoint: fallBehind })).toContain("under-replicated");
+  lagging.readyAt = 0;
+  powerOff(cluster, "replica2");
+  restart = "/opt/restart";
+  expect(await runPulumiUp(cluster, buildCommand("target"))).toContain("edited commands cannot be checked");
+  endAllFaults(cluster);
+  await expectDeferred(cluster, command, []);
+});
+
+test("a rolling restart runs no health command on a host that its plan has omitted, even if that is back", async () => {
+  const runtime = { state: new SessionState() };
+  const context = { runtime, host: { name: "a" }, consumer: { name: "app", hosts: { a: {}, b: {} } } };
+  const health = { observe: jest.fn() };
+  await expect(awaitHealthyPeers(context as never, health as never, ["b"])).resolves.toBeUndefined();
+  expect(health.observe).not.toHaveBeenCalled();
 });
 
 test("the repointing fails once most hosts have died", async () => {
