@@ -26,7 +26,7 @@ print_tree_risks() (
 )
 
 # print_program_risks USER PROGRAM
-# Covers the program's file, and the interpreter that its first line names. A name without a slash is looked up in $PATH.
+# Covers the program's file, and the interpreter that its first line names, also through `env`. A name without a slash is looked up in $PATH.
 # A path with a slash is inspected even if the file is missing, because another user may be able to create it.
 print_program_risks() (
   case $2 in
@@ -40,7 +40,23 @@ print_program_risks() (
     # Takes `/bin/sh` from a first line such as `#!/bin/sh -e`.
     interpreter=$(head -c 256 -- "$executable" | LC_ALL=C sed -n '1s,^#! *\(/[^[:space:]]*\).*,\1,p')
   fi
-  print_path_risks "$1" "$executable" ${interpreter:+"$interpreter"}
+  env_program=
+  case $interpreter in */env) env_program=$(find_env_program "$executable") ;; esac
+  print_path_risks "$1" "$executable" ${interpreter:+"$interpreter"} ${env_program:+"$env_program"}
+)
+
+# find_env_program SCRIPT
+# Prints the file of `bash` for a first line such as `#!/usr/bin/env -S LANG=C bash -e`, or nothing if there is none.
+find_env_program() (
+  set -f
+  for word in $(head -c 256 -- "$1" | LC_ALL=C sed -n '1s,^#! *[^[:space:]]*,,p'); do
+    case $word in
+      -* | *=*) continue ;;
+      */*) echo "$word" ;;
+      *) command -v -- "$word" | sed -n '\,/,p' ;;
+    esac
+    break
+  done
 )
 
 # print_working_directory_risks USER

@@ -110,6 +110,18 @@ test.each([`${HOME}/data/start`, `cd ${HOME}/data/bin && ./start`, `cd /missing;
   },
 );
 
+test.each(["env runner", "env -S LANG=C runner -x"])(
+  "a script that begins with `#!/usr/bin/%s` is refused if another user can change that interpreter",
+  async (line) => {
+    makeSystemProgramsWritable();
+    addProgram("/usr/bin/runner");
+    run(`echo '#!/usr/bin/${line}' >${HOME}/start; chmod 755 ${HOME}/start`);
+    expect(await check(`${HOME}/start`)).toEqual([]);
+    run("chown daemon /usr/bin/runner");
+    expect(await check(`${HOME}/start`)).toMatchObject([{ code: "program-not-trusted" }]);
+  },
+);
+
 test.each(["install -d -o daemon /run/home", "install -d -m 1777 /run/home"])(
   "after `%s`, a start in that directory is refused, because the class path has an empty entry",
   async (change) => {

@@ -325,6 +325,13 @@ const TRUST_MUTANTS: readonly Mutant[] = [
     caughtBy: "test/contract/impostor.test.ts",
   },
   {
+    name: "root runs an interpreter that env finds and another user can change",
+    file: "core/host/trusted-path.sh",
+    text: "in */env) env_program",
+    instead: "in */none) env_program",
+    caughtBy: "test/contract/root-programs.test.ts",
+  },
+  {
     name: "root loads classes from a working directory such as /tmp",
     file: "core/host/trusted-path.sh",
     text: "if [ -k . ]; then",
