@@ -433,6 +433,14 @@ const DATA_LOSS_MUTANTS: readonly Mutant[] = [
     title: "stopped and disabled again",
   },
   {
+    name: "with weighted votes, a rebooted host leaves the pin unconfirmed for good",
+    file: "core/migration/preflight/split-brain/observe-pin.ts",
+    text: "disabled.length < servers.length ||",
+    instead: "disabled.length <= servers.length ||",
+    caughtBy: "test/unit/model/interrupted-commit.test.ts",
+    title: "once that host has rebooted",
+  },
+  {
     name: "unreachable hosts count as still pinned",
     file: "core/migration/preflight/split-brain/observe-pin.ts",
     text: "if (!mayHaveServed)",

@@ -202,6 +202,13 @@ describe("with weighted votes, a commit is not resumed while a single server can
     expect(await runPulumiUp(copyCluster(killed), command)).toContain("[pin-unconfirmed]");
   });
 
+  test("but is once that host has rebooted, with its server still disabled", async () => {
+    const cluster = copyCluster(killed);
+    endAllFaults(cluster);
+    expect(await runRecover(copyCluster(cluster), command)).toBeUndefined();
+    expect((await runPulumiUp(cluster, command)) ?? listViolationsAfterSuccess(cluster, command)).toEqual([]);
+  });
+
   test("if the target has lost its data, and cannot show that it has never opened", async () => {
     const cluster = copyCluster(killed);
     applyEvent(cluster, { name: "wipe", args: NEW });

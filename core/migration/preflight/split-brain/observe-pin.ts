@@ -71,12 +71,15 @@ export async function observePin(
     return { pin: { state: "lifted", openServerProblems, writes }, hasRedirectedClients };
 
   // No sign of use was found. Servers may still have served if a quorum of them could start, and too few logs are readable to
-  // rule that out. If every member had to be pinned, not even the logs of a majority rule out a write on the others.
+  // rule that out. If every member had to be pinned, a single server may be a quorum. All must then be disabled, and each
+  // that has lost its pin, as in a reboot, must show by its own logs that nobody has written there.
   const disabled = selectConfirmed(reports, ({ isDisabled }) => isDisabled);
   const couldQuorumStart = servers.length - disabled.length >= from.quorum;
-  const mayHaveServed = needsEveryMember || (couldQuorumStart && writes.state === "unknown");
-  if (!mayHaveServed) return { pin: { state: "holds" }, hasRedirectedClients };
   const unpinned = servers.filter((server) => !pinned.includes(server));
+  const mayHaveServed = needsEveryMember
+    ? disabled.length < servers.length || !(await areAllUnwritten(unpinned, run))
+    : couldQuorumStart && writes.state === "unknown";
+  if (!mayHaveServed) return { pin: { state: "holds" }, hasRedirectedClients };
   return {
     pin: { state: "unconfirmed", hosts: listServerNames({ servers: unpinned }) },
     hasRedirectedClients,
@@ -109,6 +112,12 @@ async function wasUsedDespiteFence(
   const hasNewWrites = listEvidence(logs).some(({ state }) => state === "known");
   const isServing = listEvidence(answers).some((answer) => hasLeader({ answer }));
   return hasNewWrites || isServing;
+}
+
+/** Whether the logs of each of these servers rule out a write since the pin. */
+async function areAllUnwritten(servers: readonly Server[], run: Run): Promise<boolean> {
+  const logs = await askEach(servers, (server) => readServerWritesSincePinned(server, run));
+  return selectConfirmed(logs, ({ state }) => state === "absent").length === servers.length;
 }
 
 interface SignsOfUse {
