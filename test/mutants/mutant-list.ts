@@ -1652,11 +1652,12 @@ export const MUTANTS: readonly Mutant[] = [
     caughtBy: "test/unit/model/deferred-hosts.test.ts",
   },
   {
-    name: "a resumed repointing runs edited commands that it could not check",
-    file: "core/migration/declared-consumers/trusted-commands.ts",
-    text: "if (!wereEdited) return;",
-    instead: "if (wereEdited) return;",
+    name: "a host that returns during a run gets commands that nobody has checked",
+    file: "core/migration/session/locked-runtime.ts",
+    text: "if (commands.length > 0) requireNoProblems(",
+    instead: "if (commands.length < 0) requireNoProblems(",
     caughtBy: "test/unit/model/deferred-hosts.test.ts",
+    title: "returns during a resumed",
   },
   {
     name: "a repointing defers most of its hosts",

@@ -2,8 +2,10 @@
  * Derives a session's runtime from the one that `runtime.ts` has opened. It uses the same connections, but its commands carry the
  * lock's fencing token, so that a run which has lost the lock cannot change a host.
  */
+import { requireNoProblems } from "../../engine/errors";
 import type { Host } from "../../host/contract";
 import type { Lock } from "../../journal/lock";
+import { checkRootProgramsOnHost } from "../../zookeeper/discovery/root-programs";
 import { bindArgumentsToHosts } from "../../zookeeper/steps/definition/arguments";
 import type { RuntimeContext, SessionState } from "../../zookeeper/steps/definition/runtime";
 import { runUserCommand } from "./user-command";
@@ -32,7 +34,9 @@ export function bindToLock(
     ending: abortOnAny([opened.ending, lock.lost]),
     state,
     host(name) {
-      const host = lockedHosts.get(name) ?? guardScripts(lock.getLockedView(opened.host(name)), beforeChange);
+      const host =
+        lockedHosts.get(name) ??
+        guardScripts(guardUncheckedCommands(lock.getLockedView(opened.host(name)), state), beforeChange);
       lockedHosts.set(name, host);
       return host;
     },
@@ -50,6 +54,24 @@ function abortOnAny(signals: readonly AbortSignal[]): AbortSignal {
   const controller = new AbortController();
   for (const signal of signals) signal.addEventListener("abort", () => controller.abort());
   return controller.signal;
+}
+
+/**
+ * Catches up on the check of the commands that root runs on a host that was down, in case that host has returned. Scripts are
+ * guarded too, because some take a consumer's command as a parameter.
+ */
+function guardUncheckedCommands(host: Host, { uncheckedCommands }: SessionState): Host {
+  async function runAfterCheck<Result>(run: () => Promise<Result>): Promise<Result> {
+    const commands = [...uncheckedCommands].filter(({ on }) => on === host.name);
+    if (commands.length > 0) requireNoProblems(await checkRootProgramsOnHost(host, commands));
+    for (const command of commands) uncheckedCommands.delete(command);
+    return run();
+  }
+  return {
+    ...host,
+    exec: (...args) => runAfterCheck(() => host.exec(...args)),
+    userCommand: (...args) => runAfterCheck(() => host.userCommand(...args)),
+  };
 }
 
 /**

@@ -11,7 +11,7 @@ import { requireNoProblems } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import type { Plan } from "../../engine/step";
 import { buildTimeline } from "../../engine/timeline";
-import { requireResumedCommandsTrusted } from "../../migration/declared-consumers";
+import { requireTrustedCommands } from "../../migration/declared-consumers";
 import type { RepointArgs } from "../../migration/inputs/args";
 import { hasSameChoices } from "../../migration/plan/choices";
 import { checkRootsBeforeRepointing } from "../../migration/preflight/data/claimed-roots";
@@ -79,7 +79,7 @@ async function resumeRepointing(
 ): Promise<Run> {
   const { runtime } = session;
   // A resumed run is not planned again, but its steps run the current commands, which may have been edited.
-  await requireResumedCommandsTrusted({ runtime, args }, consumer, interrupted.plan);
+  await requireTrustedCommands({ runtime, args }, consumer, { skipsAlreadyChecked: true });
   await requireRootsReplaceable({ runtime, args, history }, interrupted.plan);
   return session.resume(interrupted, { afterRelease });
 }

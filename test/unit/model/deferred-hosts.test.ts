@@ -13,11 +13,13 @@ import { awaitHealthyPeers } from "../../../core/consumers/steps/stand-ins";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { rollBack } from "../../../core/operations/migration/destroy";
 import { previewMigration } from "../../../core/operations/migration/preview";
+import { inspectRootProgramsScript } from "../../../core/zookeeper/discovery/root-programs";
 import { SessionState } from "../../../core/zookeeper/steps/definition/runtime";
 import { getClientAddresses, type Cluster } from "./cluster";
 import { createPowerOffFault, createSshOutageFault, endAllFaults } from "./faults";
 import { runInVirtualTime } from "./operator-process";
 import { buildReplicaConsumer, KAFKA_CONFIG, readConfiguredServers, type ReplicaProgram } from "./replicas";
+import { getScriptModel, modelScript } from "./script-models";
 
 const FLEET_SIZE = 6;
 
@@ -390,22 +392,33 @@ test("status abridges the lines of a fleet whose hosts cannot be reached", async
   expect(texts).toContain("4 more like these");
 });
 
-test("a resumed repointing refuses edited commands that it cannot check on a host that is down", async () => {
-  let restart = "replica restart";
-  const { cluster, buildCommand } = await prepareFleet({
-    ...KAFKA,
-    size: 2,
-    declare: (usual) => ({ ...usual, restart }),
-  });
+test("a host that returns during a resumed repointing runs no untrusted command", async () => {
+  const { cluster, buildCommand } = await prepareFleet({ ...KAFKA, size: 2 });
   const command = buildCommand("target");
   const lagging = cluster.replicas[1]!;
   const fallBehind = () => lagging.restarts > 0 && (lagging.readyAt = Infinity);
   expect(await runPulumiUp(cluster, { ...command, atCrashPoint: fallBehind })).toContain("under-replicated");
   lagging.readyAt = 0;
-  powerOff(cluster, "replica2");
-  restart = "/opt/restart";
-  expect(await runPulumiUp(cluster, buildCommand("target"))).toContain("edited commands cannot be checked");
-  endAllFaults(cluster);
+  // The other broker has yet to be restarted.
+  powerOff(cluster, "replica1");
+
+  const usualModel = getScriptModel(inspectRootProgramsScript);
+  modelScript(inspectRootProgramsScript, (context, params) =>
+    context.machine.name === "replica1"
+      ? new Map([[0, [{ kind: "owner", path: "/opt" }]]])
+      : usualModel(context, params),
+  );
+  try {
+    const log = (line: string) => {
+      if (!line.includes("resuming")) return;
+      endAllFaults(cluster);
+      // The run waits for the first broker, until the other's host no longer counts as unreachable.
+      lagging.readyAt = performance.now() + 45_000;
+    };
+    expect(await runPulumiUp(cluster, { ...command, log })).toContain("[program-not-trusted]");
+  } finally {
+    modelScript(inspectRootProgramsScript, usualModel);
+  }
   await expectDeferred(cluster, command, []);
 });
 

@@ -7,6 +7,7 @@ import type { Consent } from "../../../engine/consent";
 import type { ActiveSide } from "../../../engine/operation";
 import type { Connections, UserCommand } from "../../../host/contract";
 import type { EnsembleArgs } from "../../config/args";
+import type { NamedCommand } from "../../discovery/root-programs";
 import type { ConsumerHost } from "../../observation/consumer-clients";
 import type { Relay } from "../../relay/relay";
 import type { Ensemble } from "../../server/ensemble";
@@ -66,6 +67,8 @@ export class SessionState {
   readonly downHosts = new Set<string>();
   /** The probes that are under way, by host, so that concurrent steps share them. */
   readonly hostProbes = new Map<string, Promise<boolean>>();
+  /** The consumers' commands whose programs could not be checked, because their host was down. It may return during the run. */
+  readonly uncheckedCommands = new Set<NamedCommand>();
 
   /** @param trustedCommands the consumers' commands that root may run. The sessions of one process share this set. */
   constructor(readonly trustedCommands = new Set<string>()) {}
