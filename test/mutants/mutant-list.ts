@@ -930,6 +930,14 @@ const EXISTING_TARGET_MUTANTS: readonly Mutant[] = [
     title: "and uses again",
   },
   {
+    name: "existing target: an undo ignores the writes on the servers that were not reset",
+    file: "core/zookeeper/steps/undo/destination-writes.ts",
+    text: "readWritesSince({ servers, quorum: 1 }, { zxid })",
+    instead: "readWritesSince({ servers: servers.slice(0, 0), quorum: 1 }, { zxid })",
+    caughtBy: EXISTING_TARGET_TESTS,
+    title: "a quorum of it was reset",
+  },
+  {
     name: "existing target: an undo takes any later snapshot for the copy",
     file: "core/zookeeper/steps/fence/reclaimed.ts",
     text: "(await hasReplicatedCopy(server, seedName))",

@@ -3,6 +3,7 @@ import "./operator";
 import { CommandFailed } from "../../../core/engine/errors";
 import { formatStatusRows } from "../../../core/operations/migration/status/rows";
 import { stopScript } from "../../../core/zookeeper/server/stop-server";
+import { readLossTokens } from "../../loss-tokens";
 import { EMPTY_TREE } from "./data-files";
 import { createSimulator, type Simulation } from "./explorer/simulation";
 import { CONSUMER_CONFIG, reconnectConsumer } from "./clients";
@@ -245,6 +246,46 @@ describe.each([
       Object.assign(server, { process: undefined, launch: undefined });
     await runUndo();
     expect(listServedVersions(cluster)).toEqual(OWNERS_VERSIONS);
+  });
+});
+
+describe("after clients have written to an open target, and a quorum of it was reset", () => {
+  let stack: Simulation;
+  async function readError(command: string): Promise<string> {
+    const { preview, outcome } = await stack.perform(parseCommand(command));
+    return (outcome ?? preview)?.error ?? "";
+  }
+
+  beforeEach(async () => {
+    stack = await open("existing=true firewall=false; up");
+    const { ledger, cluster } = stack.driver;
+    const killOnceWritten = () =>
+      ledger.side === "target" ? { name: "kill" as const, args: [] } : undefined;
+    await stack.run(parseCommand("up active=target"), killOnceWritten);
+    // While the third server is down, the others cannot get the copy back from it.
+    applyEvent(cluster, { name: "power-off", args: ["zk-new3"] });
+    applyEvent(cluster, { name: "wipe", args: ["zk-new1", "zk-new2"] });
+  });
+
+  test("the undo needs no consent if the last server was reset too", async () => {
+    const { cluster } = stack.driver;
+    applyEvent(cluster, { name: "wipe", args: ["zk-new3"] });
+    applyEvent(cluster, { name: "repair", args: ["zk-new3"] });
+    expect(await readError("up active=source")).toBe("");
+    expect(getMembers(cluster, "source").filter(isServing)).toHaveLength(3);
+  });
+
+  test.each(["has the writes", "is down"])("the undo needs consent if the last server %s", async (state) => {
+    const { cluster } = stack.driver;
+    if (state === "has the writes") applyEvent(cluster, { name: "repair", args: ["zk-new3"] });
+    const before = listProcesses(cluster).slice(0, 2);
+    const refusal = await readError("up active=source");
+    expect(refusal).toContain("[undo-loses-data]");
+    expect(getMembers(cluster, "source").filter(isServing)).toEqual([]);
+
+    await readError(`up active=source options.acceptLoss=${readLossTokens(refusal)[0]}`);
+    expect(getMembers(cluster, "source").filter(isServing)).toHaveLength(3);
+    expect(listProcesses(cluster).slice(0, 2)).toEqual(before);
   });
 });
 

@@ -55,6 +55,30 @@ export async function stopAndRequireNoWrites(destination: GuardedDestination): P
   throw new CannotUndo("clients-have-written", [reason, ...restartFailures].join("\n"));
 }
 
+/**
+ * For an existing target of which a quorum was reset. `guarded` are its other servers. They are too few to accept a
+ * write by themselves, so none is stopped.
+ * @throws DecisionRequiredError if they have writes of clients, or may have
+ */
+export async function requireNoWritesOnSurvivors(destination: GuardedDestination): Promise<void> {
+  const { guarded, zxid } = destination;
+  const writes = await readWritesOnSurvivors(guarded, zxid);
+  if (writes.state === "absent" || (await isLossAccepted(destination))) return;
+  if (writes.state === "unknown") throw createWritesUnknownError(guarded);
+  throw new DecisionRequiredError(
+    "writes-on-minority",
+    `${formatServers(guarded)}: clients have written there (${formatWriteList(writes.value)}), and the other servers have ` +
+      "lost their data since. Undoing the interrupted run would discard those writes. Nothing was undone. " +
+      `They are only in version-2 below ${guarded.dataLogDir} there: back it up.`,
+    { advice: advise`Then run ${SAME_COMMAND} again, which says how to give those writes up.` },
+  );
+}
+
+/** Once a quorum was reset, a single server may have the only log of an acknowledged write, so every voter must be read. */
+export function readWritesOnSurvivors({ servers }: Ensemble, zxid: string): Promise<Writes> {
+  return readWritesSince({ servers, quorum: 1 }, { zxid });
+}
+
 /** @returns the names of the servers that are known to be stopped */
 async function stopServers({ servers }: Ensemble): Promise<string[]> {
   const stopped = await askEach(servers, async (server) => {

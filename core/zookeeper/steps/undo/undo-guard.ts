@@ -13,17 +13,21 @@ import type { Loss } from "../../../engine/consent";
 import type { Run } from "../../../engine/journal";
 import type { Step } from "../../../engine/step";
 import { describeDiscardedWrites } from "../../server/discarded-writes";
-import type { Ensemble, Server } from "../../server/ensemble";
+import { listServerNames, type Ensemble, type Server } from "../../server/ensemble";
 import { readWritesSince } from "../../server/writes-since";
 import { defineEnsembleStep, zxidParam, type StepContextFor } from "../definition/define-step";
 import type { MoveArgs, ReachableHosts } from "../definition/move";
 import { namesParam } from "../definition/params";
 import { toResultReader, type ResultReader } from "../definition/result-reader";
-import { isReclaimed } from "../fence/reclaimed";
+import { isReclaimedSinceSeed } from "../fence/reclaimed";
 import { hasSeedOrNewerSnapshot } from "../seed/held-copy";
 import { seed } from "../seed/seed";
 import { tail } from "../tail/tail";
-import { stopAndRequireNoWrites } from "./destination-writes";
+import {
+  readWritesOnSurvivors,
+  requireNoWritesOnSurvivors,
+  stopAndRequireNoWrites,
+} from "./destination-writes";
 
 const params = z.object({
   /** Names of the destination servers that the move starts. */
@@ -66,8 +70,9 @@ async function protectWrites(context: Context): Promise<void> {
   const { runtime, run, ensemble } = context;
   const zxid = findStartZxid(context.params, context.resultIfAny);
   if (zxid === undefined) return;
-  if (await isQuorumReclaimed(context)) return;
   const guarded = ensemble.selectServers(context.params.servers);
+  const survivors = await findSurvivorsOfReset(ensemble, guarded, context.resultIfAny);
+  if (survivors) return requireNoWritesOnSurvivors({ runtime, run, ensemble, guarded: survivors, zxid });
   await stopAndRequireNoWrites({ runtime, run, ensemble, guarded, zxid });
 }
 
@@ -80,18 +85,24 @@ function findStartZxid(
 }
 
 /**
- * Whether the owner of an existing target has reset a quorum of its servers. That has removed the copy, together with
- * whatever clients had written to it, so there is nothing left to guard.
+ * If a quorum of an existing target was reset, its owner may be using those servers again, and they are left alone.
+ * Only the others can still have what clients had written to the copy.
+ * @returns those of `guarded` that were not reset, or undefined unless a quorum was
  */
-async function isQuorumReclaimed(context: Context): Promise<boolean> {
-  const { voters, quorum } = context.ensemble;
-  const seedName = context.resultIfAny(seed)?.name;
-  const answers = await askEach(voters.servers, (server) => wasReset(server, seedName, context));
-  return selectConfirmed(answers).length >= quorum;
+async function findSurvivorsOfReset(
+  destination: Ensemble,
+  guarded: Pick<Ensemble, "servers">,
+  readResult: ResultReader,
+): Promise<Ensemble | undefined> {
+  const seedName = readResult(seed)?.name;
+  const reset = selectConfirmed(await askEach(destination.servers, (server) => wasReset(server, seedName)));
+  if (!destination.includesQuorum(reset)) return undefined;
+  const resetNames = listServerNames({ servers: reset });
+  return destination.selectServers(listServerNames(guarded).filter((name) => !resetNames.includes(name)));
 }
 
-async function wasReset(server: Server, seedName: string | undefined, context: Context): Promise<boolean> {
-  if (!(await isReclaimed(server, context))) return false;
+async function wasReset(server: Server, seedName: string | undefined): Promise<boolean> {
+  if (!(await isReclaimedSinceSeed(server, seedName))) return false;
   if (seedName === undefined) return true;
   // A server also looks reclaimed if clients have written so much that the seed was purged. It then has a newer snapshot.
   const mayStillHaveCopy = await hasSeedOrNewerSnapshot(server, seedName);
@@ -110,8 +121,12 @@ export async function predictDestinationLoss(run: Run, destination: Ensemble): P
   const hasGuardBegun = run.begunSteps.some(({ kind }) => kind === undoGuard.kind);
   if (zxid === undefined || !hasGuardBegun) return undefined;
 
-  const servers = destination.servers.filter(({ name }) => guardParams?.servers.includes(name));
-  const writes = await readWritesSince({ servers, quorum: destination.quorum }, { zxid });
+  const guarded = destination.servers.filter(({ name }) => guardParams?.servers.includes(name));
+  const survivors = await findSurvivorsOfReset(destination, { servers: guarded }, toResultReader(run));
+  const servers = survivors?.servers ?? guarded;
+  const writes = survivors
+    ? await readWritesOnSurvivors(survivors, zxid)
+    : await readWritesSince({ servers, quorum: destination.quorum }, { zxid });
   const hasNoWrites = writes.state === "absent";
   if (hasNoWrites) return undefined;
   return describeDiscardedWrites({ side: destination.side, servers }, zxid, run.id);
