@@ -26,6 +26,7 @@ import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
 import { openNamespace } from "../../core/zookeeper/steps/custody/own-znodes";
 import { checkRootsEmpty, claimRootsStep, observeRootClaim } from "../../core/zookeeper/steps/custody/roots";
 import { copyBulkStep } from "../../core/zookeeper/steps/tree/copy-bulk";
+import { saveDump } from "../../core/zookeeper/steps/tree/save-dump";
 import { removeTree } from "../../core/zookeeper/tree/remove";
 import { fixedClock, MemoryStore } from "../unit/engine/fake-execution";
 import { parseMigration } from "../unit/inputs";
@@ -35,7 +36,7 @@ import { createLoopbackDialler, startZooKeeper, type ZooKeeper } from "./zookeep
 
 jest.mock("../../core/zookeeper/steps/tree/save-dump", () => ({
   hasSavedDump: async () => false,
-  saveDump: async () => ({ path: "nowhere", bytes: 0, sha256: "" }),
+  saveDump: jest.fn(async () => ({ path: "nowhere", bytes: 0, sha256: "" })),
 }));
 
 jest.mock("../../core/migration/session/open", () => ({
@@ -240,3 +241,18 @@ test("an empty root whose ACL is hidden is refused, because it could not be rest
   await target.create(root, null, { acl });
   expect(await checkRootsEmpty(openTarget(), [root])).toMatchObject([{ code: "target-root-acl-hidden" }]);
 });
+
+test.each(["the owner", "the migration"])(
+  "data that another sets during the hand-back is kept on a root that %s has created",
+  async (creator) => {
+    if (creator === "the owner") await target.create(root, null);
+    await migrate("tree");
+    await runPlan(planMove("source", "tree"));
+    jest.mocked(saveDump).mockImplementationOnce(async () => {
+      await target.setData(root, Buffer.from("theirs"));
+      return { path: "nowhere", bytes: 0, sha256: "" };
+    });
+    await handBack();
+    expect(await target.exists(root)).toMatchObject({ dataLength: "theirs".length, numChildren: 0 });
+  },
+);

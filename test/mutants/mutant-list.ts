@@ -922,6 +922,14 @@ const EXISTING_TARGET_MUTANTS: readonly Mutant[] = [
     title: "original ACL",
   },
   {
+    name: "existing target: the hand-back clears data that another application has just set on a root",
+    file: "core/zookeeper/steps/custody/return-roots.ts",
+    text: "return !isForeign;",
+    instead: "return true;",
+    caughtBy: EXISTING_ROOTS_TESTS,
+    title: "during the hand-back",
+  },
+  {
     name: "existing target: an undo stops a server that its owner uses again",
     file: "core/zookeeper/steps/fence/reclaimed.ts",
     text: "if (!server.ensemble.profile) return false;",

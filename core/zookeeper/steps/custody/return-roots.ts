@@ -8,11 +8,13 @@
  * 2. The znodes below the other roots are dumped to a file, and deleted.
  * 3. A root that existed before the claim stays. Its data is cleared, and its original ACL is restored.
  * 4. A root that the migration has created is deleted, and so are the ancestors that were created for it.
+ *
+ * Steps 3 and 4 leave out a znode whose data another application has set.
  */
 import { z } from "zod";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
-import { withClient, type Acl } from "../../protocol/client";
+import { withClient, type Acl, type Stat } from "../../protocol/client";
 import { isAtOrBelow } from "../../protocol/znode-path";
 import { listServerNames, type Ensemble } from "../../server/ensemble";
 import { isSameAcl } from "../../tree/acl";
@@ -92,8 +94,21 @@ async function handBackRoots(context: Context): Promise<void> {
   const { rootsToEmpty, rootsToReset, pathsToDelete } = planHandBack(params, foreignRoots);
   if (rootsToEmpty.length === 0) return;
   await dumpAndEmptyRoots(context, target, { roots: rootsToEmpty, zxidBeforeCheck });
-  await resetRoots(context, target, { roots: rootsToReset, claimRuns: params.claimRuns });
-  await deleteIfChildless(target, pathsToDelete);
+  const mayClear = createClearingCheck(context, zxidBeforeCheck);
+  await resetRoots(context, target, { roots: rootsToReset, claimRuns: params.claimRuns, mayClear });
+  await deleteIfChildless(target, pathsToDelete, mayClear);
+}
+
+/** Whether a root or an ancestor may be emptied or deleted. Warns if not. */
+type MayClear = (path: string, stat: Stat) => boolean;
+
+function createClearingCheck({ params, warn }: Context, zxidBeforeCheck: bigint): MayClear {
+  return (path, { mzxid, dataLength }) => {
+    // The migration creates ancestors without data, and the check for foreign roots does not read them.
+    const isForeign = params.roots.includes(path) ? mzxid > zxidBeforeCheck : dataLength > 0;
+    if (isForeign) warn(`${path} stays on the target, because another application has set its data`);
+    return !isForeign;
+  };
 }
 
 interface HandBack {
@@ -161,7 +176,15 @@ function listChildPaths(namespace: Namespace, parents: readonly string[]): Promi
 async function resetRoots(
   context: RootsContext,
   target: Namespace,
-  { roots, claimRuns }: { readonly roots: readonly string[]; readonly claimRuns: readonly string[] },
+  {
+    roots,
+    claimRuns,
+    mayClear,
+  }: {
+    readonly roots: readonly string[];
+    readonly claimRuns: readonly string[];
+    readonly mayClear: MayClear;
+  },
 ): Promise<void> {
   const originalAcls: OriginalAcls = {};
   for (const claimRun of claimRuns) Object.assign(originalAcls, await readClaimFile(context, claimRun));
@@ -171,17 +194,21 @@ async function resetRoots(
       context.warn(
         `${root} keeps its present ACL on the target, because no host has a record of its original one`,
       );
-    await resetRoot(target, root, acl);
+    await resetRoot(target, root, { acl, mayClear });
   }
 }
 
 /**
  * Clears a root's data and restores its ACL. It was empty when it was claimed, and a later claim requires that again.
  */
-function resetRoot(namespace: Namespace, root: string, acl: readonly Acl[] | undefined): Promise<void> {
+function resetRoot(
+  namespace: Namespace,
+  root: string,
+  { acl, mayClear }: { readonly acl: readonly Acl[] | undefined; readonly mayClear: MayClear },
+): Promise<void> {
   return withClient(namespace.open(), async (client) => {
     const stat = await client.exists(root);
-    if (!stat) return;
+    if (!stat || !mayClear(root, stat)) return;
     if (stat.dataLength > 0) await client.setData(root, Buffer.alloc(0), stat.version);
     if (acl && !isSameAcl(acl, (await client.getACL(root)).acl)) await client.setACL(root, acl);
   });
@@ -191,12 +218,16 @@ function resetRoot(namespace: Namespace, root: string, acl: readonly Acl[] | und
  * Deletes the paths without children. Another application may have put its own root below a parent that the copy
  * created.
  */
-function deleteIfChildless(namespace: Namespace, paths: readonly string[]): Promise<void> {
+function deleteIfChildless(
+  namespace: Namespace,
+  paths: readonly string[],
+  mayClear: MayClear,
+): Promise<void> {
   const childrenFirst = paths.toSorted((a, b) => b.length - a.length);
   return withClient(namespace.open(), async (client) => {
     for (const path of childrenFirst) {
       const stat = await client.exists(path);
-      if (stat?.numChildren === 0) await client.delete(path);
+      if (stat?.numChildren === 0 && mayClear(path, stat)) await client.delete(path, stat.version);
     }
   });
 }
