@@ -946,6 +946,14 @@ const EXISTING_TARGET_MUTANTS: readonly Mutant[] = [
     title: "a quorum of it was reset",
   },
   {
+    name: "undo: the logs of an emptied quorum rule out writes on a server that is down",
+    file: "core/zookeeper/steps/undo/destination-writes.ts",
+    text: "emptied.length >= quorum",
+    instead: "emptied.length > servers.length",
+    caughtBy: "test/unit/model/explorer/consents.test.ts",
+    title: "emptied servers of an open destination",
+  },
+  {
     name: "existing target: an undo takes any later snapshot for the copy",
     file: "core/zookeeper/steps/fence/reclaimed.ts",
     text: "(await hasReplicatedCopy(server, seedName))",

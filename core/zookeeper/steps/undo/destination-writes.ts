@@ -24,6 +24,7 @@ import { restartMember } from "../../server/restart-member";
 import { formatWriteList, readWritesSince, type Writes } from "../../server/writes-since";
 import type { RuntimeContext } from "../definition/runtime";
 import { checkNoUnfencedQuorum } from "../fence/unfenced-quorum";
+import { hasSeedOrNewerSnapshot } from "../seed/held-copy";
 
 interface GuardedDestination {
   readonly runtime: RuntimeContext;
@@ -35,6 +36,8 @@ interface GuardedDestination {
   readonly guarded: Ensemble;
   /** The zxid at which those servers started. Any later write is a client's. */
   readonly zxid: string;
+  /** The file name of the seed, if the move has one. */
+  readonly seedName?: string;
 }
 
 /**
@@ -43,6 +46,7 @@ interface GuardedDestination {
  */
 export async function stopAndRequireNoWrites(destination: GuardedDestination): Promise<void> {
   const { guarded } = destination;
+  await requireSurvivorsReadable(destination);
   const stopped = await stopServers(guarded);
   const writes = await readWrites(destination, stopped);
   const hasNoWrites = writes.state === "absent";
@@ -75,7 +79,7 @@ export async function requireNoWritesOnSurvivors(destination: GuardedDestination
 }
 
 /** Once a quorum was reset, a single server may have the only log of an acknowledged write, so every voter must be read. */
-export function readWritesOnSurvivors({ servers }: Ensemble, zxid: string): Promise<Writes> {
+export function readWritesOnSurvivors({ servers }: Pick<Ensemble, "servers">, zxid: string): Promise<Writes> {
   return readWritesSince({ servers, quorum: 1 }, { zxid });
 }
 
@@ -89,12 +93,41 @@ async function stopServers({ servers }: Ensemble): Promise<string[]> {
 }
 
 async function readWrites(
-  { ensemble: { quorum }, guarded: { servers }, zxid }: GuardedDestination,
+  { ensemble: { quorum }, guarded: { servers }, zxid, seedName }: GuardedDestination,
   stopped: readonly string[],
 ): Promise<Writes> {
   const mayQuorumStillRun = servers.length - stopped.length >= quorum;
   if (mayQuorumStillRun) return unknownFact("a quorum that may still run");
+  return readWritesOnCopy({ servers, quorum }, { zxid, seedName });
+}
+
+/** Reads the clients' writes. If a quorum has lost the copy, the empty logs of those servers cannot speak for the others. */
+export async function readWritesOnCopy(
+  { servers, quorum }: Pick<Ensemble, "servers" | "quorum">,
+  { zxid, seedName }: Pick<GuardedDestination, "zxid" | "seedName">,
+): Promise<Writes> {
+  if (await hasQuorumLostCopy({ servers, quorum }, seedName)) return readWritesOnSurvivors({ servers }, zxid);
   return readWritesSince({ servers, quorum }, { zxid });
+}
+
+async function hasQuorumLostCopy(
+  { servers, quorum }: Pick<Ensemble, "servers" | "quorum">,
+  seedName: string | undefined,
+): Promise<boolean> {
+  if (seedName === undefined) return false;
+  const voters = servers.filter(({ observer }) => !observer);
+  const answers = await askEach(voters, (voter) => hasSeedOrNewerSnapshot(voter, seedName));
+  const emptied = selectConfirmed(answers, (hasCopy) => !hasCopy);
+  return emptied.length >= quorum;
+}
+
+/** Refuses before any server is stopped, because emptied servers that stay disabled could not take part in finishing the move. */
+async function requireSurvivorsReadable(destination: GuardedDestination): Promise<void> {
+  const { ensemble, guarded, zxid, seedName } = destination;
+  if (!(await hasQuorumLostCopy({ servers: guarded.servers, quorum: ensemble.quorum }, seedName))) return;
+  const writes = await readWritesOnSurvivors(guarded, zxid);
+  if (writes.state === "unknown" && !(await isLossAccepted(destination)))
+    throw createWritesUnknownError(guarded);
 }
 
 async function isLossAccepted({ runtime, run, guarded, zxid }: GuardedDestination): Promise<boolean> {

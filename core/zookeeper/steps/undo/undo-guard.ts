@@ -14,7 +14,6 @@ import type { Run } from "../../../engine/journal";
 import type { Step } from "../../../engine/step";
 import { describeDiscardedWrites } from "../../server/discarded-writes";
 import { listServerNames, type Ensemble, type Server } from "../../server/ensemble";
-import { readWritesSince } from "../../server/writes-since";
 import { defineEnsembleStep, zxidParam, type StepContextFor } from "../definition/define-step";
 import type { MoveArgs, ReachableHosts } from "../definition/move";
 import { namesParam } from "../definition/params";
@@ -24,6 +23,7 @@ import { hasSeedOrNewerSnapshot } from "../seed/held-copy";
 import { seed } from "../seed/seed";
 import { tail } from "../tail/tail";
 import {
+  readWritesOnCopy,
   readWritesOnSurvivors,
   requireNoWritesOnSurvivors,
   stopAndRequireNoWrites,
@@ -73,7 +73,8 @@ async function protectWrites(context: Context): Promise<void> {
   const guarded = ensemble.selectServers(context.params.servers);
   const survivors = await findSurvivorsOfReset(ensemble, guarded, context.resultIfAny);
   if (survivors) return requireNoWritesOnSurvivors({ runtime, run, ensemble, guarded: survivors, zxid });
-  await stopAndRequireNoWrites({ runtime, run, ensemble, guarded, zxid });
+  const seedName = context.resultIfAny(seed)?.name;
+  await stopAndRequireNoWrites({ runtime, run, ensemble, guarded, zxid, seedName });
 }
 
 /** @returns undefined if the tail was not copied. The destination then never had all the data, and so was never opened */
@@ -124,9 +125,10 @@ export async function predictDestinationLoss(run: Run, destination: Ensemble): P
   const guarded = destination.servers.filter(({ name }) => guardParams?.servers.includes(name));
   const survivors = await findSurvivorsOfReset(destination, { servers: guarded }, toResultReader(run));
   const servers = survivors?.servers ?? guarded;
+  const seedName = toResultReader(run)(seed)?.name;
   const writes = survivors
     ? await readWritesOnSurvivors(survivors, zxid)
-    : await readWritesSince({ servers, quorum: destination.quorum }, { zxid });
+    : await readWritesOnCopy({ servers, quorum: destination.quorum }, { zxid, seedName });
   const hasNoWrites = writes.state === "absent";
   if (hasNoWrites) return undefined;
   return describeDiscardedWrites({ side: destination.side, servers }, zxid, run.id);

@@ -150,6 +150,17 @@ test.each([
   expect(outcome?.end).toBe("succeeded");
 });
 
+test("emptied servers of an open destination do not rule out writes on one that is down", async () => {
+  const stack = await simulate(parseSequence("firewall=false; up"));
+  const { ledger } = stack.driver;
+  const killOnceWritten = () => (ledger.side === "target" ? { name: "kill" as const, args: [] } : undefined);
+  await stack.run(parseCommand("up active=target"), killOnceWritten);
+  for (const event of ["power-off zk-new3", "wipe zk-new1 zk-new2"]) await readError(stack, event);
+  expect(await readError(stack, "up active=source")).toContain("[undo-loses-data]");
+  await stack.run(parseCommand("recover roll-back"));
+  expect([stack.failures, stack.state]).toEqual([[], "rolled back"]);
+});
+
 test("the token that discards the writes on an open destination does not cover later ones", async () => {
   const stack = await simulate(parseSequence("firewall=false; up"));
   const { ledger } = stack.driver;
