@@ -954,6 +954,14 @@ const EXISTING_TARGET_MUTANTS: readonly Mutant[] = [
     title: "emptied servers of an open destination",
   },
   {
+    name: "undo: a move is finished by starting the emptied quorum of its open destination",
+    file: "core/zookeeper/steps/undo/destination-writes.ts",
+    text: "    await requireNoWritesOnSurvivors(destination);",
+    instead: "    await readWritesOnSurvivors(guarded, destination.zxid);",
+    caughtBy: "test/unit/model/explorer/consents.test.ts",
+    title: "is on a minority",
+  },
+  {
     name: "existing target: an undo takes any later snapshot for the copy",
     file: "core/zookeeper/steps/fence/reclaimed.ts",
     text: "(await hasReplicatedCopy(server, seedName))",

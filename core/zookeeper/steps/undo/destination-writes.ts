@@ -45,8 +45,11 @@ interface GuardedDestination {
  * @throws CannotUndo if a client has written
  */
 export async function stopAndRequireNoWrites(destination: GuardedDestination): Promise<void> {
-  const { guarded } = destination;
-  await requireSurvivorsReadable(destination);
+  const { ensemble, guarded, seedName } = destination;
+  // A move whose destination has lost the copy on a quorum must not be finished, because that would start those servers empty.
+  // So the operator decides, before any server is stopped.
+  if (await hasQuorumLostCopy({ servers: guarded.servers, quorum: ensemble.quorum }, seedName))
+    await requireNoWritesOnSurvivors(destination);
   const stopped = await stopServers(guarded);
   const writes = await readWrites(destination, stopped);
   const hasNoWrites = writes.state === "absent";
@@ -60,8 +63,8 @@ export async function stopAndRequireNoWrites(destination: GuardedDestination): P
 }
 
 /**
- * For an existing target of which a quorum was reset. `guarded` are its other servers. They are too few to accept a
- * write by themselves, so none is stopped.
+ * For a destination of which a quorum has lost the copy. The servers that still have it are too few to accept a write by
+ * themselves, so none is stopped.
  * @throws DecisionRequiredError if they have writes of clients, or may have
  */
 export async function requireNoWritesOnSurvivors(destination: GuardedDestination): Promise<void> {
@@ -71,10 +74,12 @@ export async function requireNoWritesOnSurvivors(destination: GuardedDestination
   if (writes.state === "unknown") throw createWritesUnknownError(guarded);
   throw new DecisionRequiredError(
     "writes-on-minority",
-    `${formatServers(guarded)}: clients have written there (${formatWriteList(writes.value)}), and the other servers have ` +
+    `${formatServers(guarded)}: clients have written there (${formatWriteList(writes.value)}), and most servers have ` +
       "lost their data since. Undoing the interrupted run would discard those writes. Nothing was undone. " +
       `They are only in version-2 below ${guarded.dataLogDir} there: back it up.`,
-    { advice: advise`Then run ${SAME_COMMAND} again, which says how to give those writes up.` },
+    {
+      advice: advise`If a disk is only unmounted, mount it. Then run ${SAME_COMMAND} again, which otherwise says how to give those writes up.`,
+    },
   );
 }
 
@@ -119,15 +124,6 @@ async function hasQuorumLostCopy(
   const answers = await askEach(voters, (voter) => hasSeedOrNewerSnapshot(voter, seedName));
   const emptied = selectConfirmed(answers, (hasCopy) => !hasCopy);
   return emptied.length >= quorum;
-}
-
-/** Refuses before any server is stopped, because emptied servers that stay disabled could not take part in finishing the move. */
-async function requireSurvivorsReadable(destination: GuardedDestination): Promise<void> {
-  const { ensemble, guarded, zxid, seedName } = destination;
-  if (!(await hasQuorumLostCopy({ servers: guarded.servers, quorum: ensemble.quorum }, seedName))) return;
-  const writes = await readWritesOnSurvivors(guarded, zxid);
-  if (writes.state === "unknown" && !(await isLossAccepted(destination)))
-    throw createWritesUnknownError(guarded);
 }
 
 async function isLossAccepted({ runtime, run, guarded, zxid }: GuardedDestination): Promise<boolean> {

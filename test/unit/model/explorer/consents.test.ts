@@ -161,6 +161,18 @@ test("emptied servers of an open destination do not rule out writes on one that 
   expect([stack.failures, stack.state]).toEqual([[], "rolled back"]);
 });
 
+test("a move is not finished on an open destination whose only copy of a write is on a minority", async () => {
+  const stack = await simulate(parseSequence("firewall=false; up"));
+  const { ledger } = stack.driver;
+  const killOnceWritten = () => (ledger.side === "target" ? { name: "kill" as const, args: [] } : undefined);
+  await stack.run(parseCommand("up active=target"), killOnceWritten);
+  for (const event of ["power-off zk-new3", "wipe zk-new1 zk-new2", "repair zk-new3"])
+    await readError(stack, event);
+  expect(await readError(stack, "up active=target")).toContain("[undo-loses-data]");
+  await stack.run(parseCommand("recover finalize"));
+  expect([stack.failures, stack.state]).toEqual([[], "finalized"]);
+});
+
 test("the token that discards the writes on an open destination does not cover later ones", async () => {
   const stack = await simulate(parseSequence("firewall=false; up"));
   const { ledger } = stack.driver;
