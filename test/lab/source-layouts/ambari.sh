@@ -29,7 +29,12 @@ echo $MYID > /hadoop/zookeeper/myid
 su nobody -s /bin/sh -c '$NEIGHBOUR &'
 su zookeeper -l -s /bin/bash -c '. /etc/zookeeper/conf/zookeeper-env.sh
   env ZOOCFGDIR=/usr/hdp/current/zookeeper-server/conf ZOOCFG=zoo.cfg /usr/hdp/current/zookeeper-server/bin/zkServer.sh start'
+touch /run/ambari-agent.started
 sleep infinity
 END
 write_unit ambari-agent '[Service]' ExecStart=/usr/sbin/ambari-agent KillMode=process
 enable_units ambari-agent
+
+# zkServer.sh waits for a second after it has launched the server, which may serve by then. Until the script returns, the
+# server descends from the agent, and discovery takes the agent's unit for its supervisor.
+timeout 60 sh -c 'until [ -e /run/ambari-agent.started ]; do sleep 0.1; done'
