@@ -418,19 +418,27 @@ const DATA_LOSS_MUTANTS: readonly Mutant[] = [
   {
     name: "a commit is resumed without checking the pin",
     file: "core/migration/preflight/split-brain/observe-pin.ts",
-    text: "if (areEnoughPinned && !(await wasUsedDespiteFence({ pinned, uncommitted }, run)))",
+    text: "if (!wasUsed && blocksEveryQuorum(listServerNames({ servers: confirmed })))",
     instead:
-      "if ((areEnoughPinned && !(await wasUsedDespiteFence({ pinned, uncommitted }, run))) || servers.length > 0)",
+      "if ((!wasUsed && blocksEveryQuorum(listServerNames({ servers: confirmed }))) || servers.length > 0)",
     caughtBy: "test/unit/model/interrupted-commit.test.ts",
     title: "restarted source",
   },
   {
     name: "a fence's record hides the writes of a restarted server",
     file: "core/migration/preflight/split-brain/observe-pin.ts",
-    text: "return hasNewWrites || isServing;",
-    instead: "return (hasNewWrites && pinned.length === 0) || isServing;",
+    text: "return { wasUsed: hasNewWrites || isServing, unwritten };",
+    instead: "return { wasUsed: isServing, unwritten: hasNewWrites ? pinned : unwritten };",
     caughtBy: "test/unit/model/interrupted-commit.test.ts",
     title: "stopped and disabled again",
+  },
+  {
+    name: "a fence's record confirms the pin although the logs are unreadable",
+    file: "core/migration/preflight/split-brain/observe-pin.ts",
+    text: "const confirmed = hasBaseline ? unwritten : pinned;",
+    instead: "const confirmed = hasBaseline && pinned.length === 0 ? unwritten : pinned;",
+    caughtBy: "test/unit/migration/observe-pin.test.ts",
+    title: "with unreadable logs",
   },
   {
     name: "with weighted votes, a rebooted host leaves the pin unconfirmed for good",

@@ -2,9 +2,13 @@
 import type { Problem } from "../../../core/engine/errors";
 import { ABSENT, knownFact, unknownFact } from "../../../core/engine/fact";
 import type { Run } from "../../../core/engine/journal";
-import { readWritesSincePinned } from "../../../core/migration/preflight/split-brain/abandoned-writes";
+import {
+  readServerWritesSincePinned,
+  readWritesSincePinned,
+} from "../../../core/migration/preflight/split-brain/abandoned-writes";
 import { observePin } from "../../../core/migration/preflight/split-brain/observe-pin";
 import { reportServersOpenToClients } from "../../../core/migration/preflight/split-brain/serving-again";
+import { findLastCopiedTransaction } from "../../../core/migration/preflight/split-brain/writes-in-original-files";
 import type { MigrationContext } from "../../../core/migration/state/context";
 import type { Ensemble } from "../../../core/zookeeper/server/ensemble";
 import type { Writes } from "../../../core/zookeeper/server/writes-since";
@@ -22,13 +26,18 @@ jest.mock("../../../core/migration/preflight/split-brain/serving-again", () => (
 }));
 jest.mock("../../../core/migration/preflight/split-brain/abandoned-writes", () => ({
   readWritesSincePinned: jest.fn(),
-  readServerWritesSincePinned: async () => ({ state: "absent" }),
+  readServerWritesSincePinned: jest.fn(),
+}));
+jest.mock("../../../core/migration/preflight/split-brain/writes-in-original-files", () => ({
+  findLastCopiedTransaction: jest.fn(),
 }));
 
 const ENABLED_HOSTS = ["zk2", "zk3"];
 
 beforeEach(() => {
   jest.mocked(reportServersOpenToClients).mockResolvedValue([]);
+  jest.mocked(readServerWritesSincePinned).mockResolvedValue(ABSENT);
+  jest.mocked(findLastCopiedTransaction).mockReturnValue({ zxid: "7" });
 });
 
 async function observeWithWrites(writes: Writes, { needsEveryMember = false } = {}) {
@@ -38,6 +47,7 @@ async function observeWithWrites(writes: Writes, { needsEveryMember = false } = 
   const servers = ["zk1", ...ENABLED_HOSTS].map((name) => ({
     name,
     isDisabled: async () => !ENABLED_HOSTS.includes(name),
+    status: async () => ({ kind: "refused" }),
   }));
   const from = { side: "source", servers, voters: { servers }, quorum: 2 } as unknown as Ensemble;
   return (await observePin({} as MigrationContext, from, {} as Run)).pin;
@@ -78,4 +88,27 @@ test.each([
   const servers = [{ name: "zk1", isDisabled: async () => true, status }];
   const from = { side: "source", servers, voters: { servers }, quorum: 1 } as unknown as Ensemble;
   expect((await observePin({} as MigrationContext, from, {} as Run)).pin.state).toBe(state);
+});
+
+describe("with unreadable logs on a disabled server whose fence is pinned", () => {
+  async function observeUnreadable({ needsEveryMember = false } = {}) {
+    const fence = { blocksEveryQuorum: (names: readonly string[]) => names.length > 0, needsEveryMember };
+    jest.mocked(readArmedFence).mockReturnValue(fence as unknown as ReturnType<typeof readArmedFence>);
+    jest.mocked(readServerWritesSincePinned).mockResolvedValue(unknownFact("damaged logs"));
+    jest.mocked(readWritesSincePinned).mockResolvedValue(unknownFact("too few readable logs"));
+    const servers = [
+      { name: "zk1", isDisabled: async () => true, status: async () => ({ kind: "refused" }) },
+    ];
+    const from = { side: "source", servers, voters: { servers }, quorum: 1 } as unknown as Ensemble;
+    return (await observePin({} as MigrationContext, from, {} as Run)).pin;
+  }
+
+  test.each([false, true])("the pin is unconfirmed (needsEveryMember: %s)", async (needsEveryMember) => {
+    expect(await observeUnreadable({ needsEveryMember })).toEqual({ state: "unconfirmed", hosts: ["zk1"] });
+  });
+
+  test("the pin holds if the move has no baseline to compare the logs with", async () => {
+    jest.mocked(findLastCopiedTransaction).mockReturnValue(undefined);
+    expect(await observeUnreadable()).toEqual({ state: "holds" });
+  });
 });

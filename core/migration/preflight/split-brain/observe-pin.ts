@@ -17,11 +17,12 @@ import { readArmedFence } from "../../../zookeeper/steps/fence/arm";
 import type { MigrationContext } from "../../state/context";
 import { readServerWritesSincePinned, readWritesSincePinned } from "./abandoned-writes";
 import { reportServersOpenToClients } from "./serving-again";
+import { findLastCopiedTransaction } from "./writes-in-original-files";
 
 export type Pin =
   /** Nothing suggests that `from` has served since it was pinned. */
   | { readonly state: "holds" }
-  /** No sign of use was found, but servers may have served unnoticed on these hosts, which are unreachable or no longer pinned. */
+  /** No sign of use was found, but servers may have served unnoticed on these hosts: unreachable, unpinned or with unreadable logs. */
   | { readonly state: "unconfirmed"; readonly hosts: readonly string[] }
   /** Servers accept clients again, or clients have written there since the pin, or both. */
   | { readonly state: "lifted"; readonly openServerProblems: readonly Problem[]; readonly writes: Writes };
@@ -44,8 +45,8 @@ interface FenceReport {
 
 /**
  * Clients are waiting, so the quick question comes first:
- * 1. Ask the hosts whether their servers are still pinned. If enough confirm that, and none of those servers has been used
- *    in the meantime, the pin holds.
+ * 1. Ask the hosts whether their servers are still pinned. If enough confirm that, and those servers and their logs show
+ *    that they have not been used in the meantime, the pin holds.
  * 2. Otherwise examine the servers and their logs. Any sign of use means that the pin was lifted.
  * 3. Without such a sign, decide whether unreachable hosts or unreadable logs could hide one.
  */
@@ -62,26 +63,30 @@ export async function observePin(
 
   const pinned = selectConfirmed(reports, ({ isPinned }) => isPinned);
   const uncommitted = selectConfirmed(reports, ({ isPinned, hasCommitted }) => isPinned && !hasCommitted);
-  const areEnoughPinned = blocksEveryQuorum(listServerNames({ servers: pinned }));
-  if (areEnoughPinned && !(await wasUsedDespiteFence({ pinned, uncommitted }, run)))
+  const { wasUsed, unwritten } = await examinePinnedServers({ pinned, uncommitted }, run);
+  // A move that has not copied the whole ensemble has no baseline to compare the logs with, so the fences must do.
+  const hasBaseline = findLastCopiedTransaction(run) !== undefined;
+  const confirmed = hasBaseline ? unwritten : pinned;
+  if (!wasUsed && blocksEveryQuorum(listServerNames({ servers: confirmed })))
     return { pin: { state: "holds" }, hasRedirectedClients };
 
   const { openServerProblems, writes } = await findSignsOfUse(context, from, run);
   if (openServerProblems.length > 0 || writes.state === "known")
     return { pin: { state: "lifted", openServerProblems, writes }, hasRedirectedClients };
 
-  // No sign of use was found. Servers may still have served if a quorum of them could start, and too few logs are readable to
-  // rule that out. If every member had to be pinned, a single server may be a quorum. All must then be disabled, and each
-  // that has lost its pin, as in a reboot, must show by its own logs that nobody has written there.
+  // No sign of use was found. Servers may still have served if a quorum of them could have started, and too few logs are
+  // readable to rule that out. If every member had to be pinned, a single server may be a quorum. All must then be disabled,
+  // and each that has lost its pin, as in a reboot, must show by its own logs that nobody has written there.
   const disabled = selectConfirmed(reports, ({ isDisabled }) => isDisabled);
-  const couldQuorumStart = servers.length - disabled.length >= from.quorum;
-  const unpinned = servers.filter((server) => !pinned.includes(server));
+  const ruledOut = hasBaseline ? confirmed : disabled;
+  const couldQuorumStart = servers.length - ruledOut.length >= from.quorum;
+  const unconfirmed = servers.filter((server) => !confirmed.includes(server));
   const mayHaveServed = needsEveryMember
-    ? disabled.length < servers.length || !(await areAllUnwritten(unpinned, run))
+    ? disabled.length < servers.length || !(await areAllUnwritten(unconfirmed, run))
     : couldQuorumStart && writes.state === "unknown";
   if (!mayHaveServed) return { pin: { state: "holds" }, hasRedirectedClients };
   return {
-    pin: { state: "unconfirmed", hosts: listServerNames({ servers: unpinned }) },
+    pin: { state: "unconfirmed", hosts: listServerNames({ servers: unconfirmed }) },
     hasRedirectedClients,
   };
 }
@@ -94,24 +99,31 @@ async function readFenceReport(server: Server): Promise<FenceReport> {
   return { isDisabled, isPinned: hasCommitted || fence?.state === "pinned", hasCommitted };
 }
 
+interface PinnedServers {
+  /** Whether one of them is serving, or has logged a write since the pin. */
+  readonly wasUsed: boolean;
+  /** Those whose logs rule out a write since the pin. */
+  readonly unwritten: readonly Server[];
+}
+
 /**
- * A fence's record outlasts a start by hand, so a server that was started and then disabled again looks pinned. Every quorum
- * includes one of the `pinned` servers, so the others need not be examined.
+ * A fence's record outlasts a start by hand, so a server that was started and then disabled again looks pinned.
  *
  * Only the `uncommitted` servers are probed, because the hosts of the others may forward their client port to the destination.
  * The probe is a quick one, as a frozen server never answers.
  */
-async function wasUsedDespiteFence(
+async function examinePinnedServers(
   { pinned, uncommitted }: Record<"pinned" | "uncommitted", readonly Server[]>,
   run: Run,
-): Promise<boolean> {
+): Promise<PinnedServers> {
   const [logs, answers] = await Promise.all([
     askEach(pinned, (server) => readServerWritesSincePinned(server, run)),
     askEach(uncommitted, (server) => server.status({ quick: true })),
   ]);
   const hasNewWrites = listEvidence(logs).some(({ state }) => state === "known");
   const isServing = listEvidence(answers).some((answer) => hasLeader({ answer }));
-  return hasNewWrites || isServing;
+  const unwritten = selectConfirmed(logs, ({ state }) => state === "absent");
+  return { wasUsed: hasNewWrites || isServing, unwritten };
 }
 
 /** Whether the logs of each of these servers rule out a write since the pin. */
