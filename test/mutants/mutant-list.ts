@@ -435,8 +435,8 @@ const DATA_LOSS_MUTANTS: readonly Mutant[] = [
   {
     name: "a fence's record confirms the pin although the logs are unreadable",
     file: "core/migration/preflight/split-brain/observe-pin.ts",
-    text: "const confirmed = hasBaseline ? unwritten : pinned;",
-    instead: "const confirmed = hasBaseline && pinned.length === 0 ? unwritten : pinned;",
+    text: 'const unwritten = selectConfirmed(logs, ({ state }) => state === "absent");',
+    instead: 'const unwritten = selectConfirmed(logs, ({ state }) => state !== "known");',
     caughtBy: "test/unit/migration/observe-pin.test.ts",
     title: "with unreadable logs",
   },

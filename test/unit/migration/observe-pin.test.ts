@@ -8,7 +8,6 @@ import {
 } from "../../../core/migration/preflight/split-brain/abandoned-writes";
 import { observePin } from "../../../core/migration/preflight/split-brain/observe-pin";
 import { reportServersOpenToClients } from "../../../core/migration/preflight/split-brain/serving-again";
-import { findLastCopiedTransaction } from "../../../core/migration/preflight/split-brain/writes-in-original-files";
 import type { MigrationContext } from "../../../core/migration/state/context";
 import type { Ensemble } from "../../../core/zookeeper/server/ensemble";
 import type { Writes } from "../../../core/zookeeper/server/writes-since";
@@ -28,16 +27,12 @@ jest.mock("../../../core/migration/preflight/split-brain/abandoned-writes", () =
   readWritesSincePinned: jest.fn(),
   readServerWritesSincePinned: jest.fn(),
 }));
-jest.mock("../../../core/migration/preflight/split-brain/writes-in-original-files", () => ({
-  findLastCopiedTransaction: jest.fn(),
-}));
 
 const ENABLED_HOSTS = ["zk2", "zk3"];
 
 beforeEach(() => {
   jest.mocked(reportServersOpenToClients).mockResolvedValue([]);
   jest.mocked(readServerWritesSincePinned).mockResolvedValue(ABSENT);
-  jest.mocked(findLastCopiedTransaction).mockReturnValue({ zxid: "7" });
 });
 
 async function observeWithWrites(writes: Writes, { needsEveryMember = false } = {}) {
@@ -105,10 +100,5 @@ describe("with unreadable logs on a disabled server whose fence is pinned", () =
 
   test.each([false, true])("the pin is unconfirmed (needsEveryMember: %s)", async (needsEveryMember) => {
     expect(await observeUnreadable({ needsEveryMember })).toEqual({ state: "unconfirmed", hosts: ["zk1"] });
-  });
-
-  test("the pin holds if the move has no baseline to compare the logs with", async () => {
-    jest.mocked(findLastCopiedTransaction).mockReturnValue(undefined);
-    expect(await observeUnreadable()).toEqual({ state: "holds" });
   });
 });

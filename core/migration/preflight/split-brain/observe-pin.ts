@@ -17,7 +17,6 @@ import { readArmedFence } from "../../../zookeeper/steps/fence/arm";
 import type { MigrationContext } from "../../state/context";
 import { readServerWritesSincePinned, readWritesSincePinned } from "./abandoned-writes";
 import { reportServersOpenToClients } from "./serving-again";
-import { findLastCopiedTransaction } from "./writes-in-original-files";
 
 export type Pin =
   /** Nothing suggests that `from` has served since it was pinned. */
@@ -63,10 +62,7 @@ export async function observePin(
 
   const pinned = selectConfirmed(reports, ({ isPinned }) => isPinned);
   const uncommitted = selectConfirmed(reports, ({ isPinned, hasCommitted }) => isPinned && !hasCommitted);
-  const { wasUsed, unwritten } = await examinePinnedServers({ pinned, uncommitted }, run);
-  // A move that has not copied the whole ensemble has no baseline to compare the logs with, so the fences must do.
-  const hasBaseline = findLastCopiedTransaction(run) !== undefined;
-  const confirmed = hasBaseline ? unwritten : pinned;
+  const { wasUsed, unwritten: confirmed } = await examinePinnedServers({ pinned, uncommitted }, run);
   if (!wasUsed && blocksEveryQuorum(listServerNames({ servers: confirmed })))
     return { pin: { state: "holds" }, hasRedirectedClients };
 
@@ -78,8 +74,7 @@ export async function observePin(
   // readable to rule that out. If every member had to be pinned, a single server may be a quorum. All must then be disabled,
   // and each that has lost its pin, as in a reboot, must show by its own logs that nobody has written there.
   const disabled = selectConfirmed(reports, ({ isDisabled }) => isDisabled);
-  const ruledOut = hasBaseline ? confirmed : disabled;
-  const couldQuorumStart = servers.length - ruledOut.length >= from.quorum;
+  const couldQuorumStart = servers.length - confirmed.length >= from.quorum;
   const unconfirmed = servers.filter((server) => !confirmed.includes(server));
   const mayHaveServed = needsEveryMember
     ? disabled.length < servers.length || !(await areAllUnwritten(unconfirmed, run))
