@@ -339,6 +339,20 @@ const TRUST_MUTANTS: readonly Mutant[] = [
     caughtBy: "test/contract/root-programs.test.ts",
   },
   {
+    name: "backticks hide a program from the rule for root",
+    file: "core/zookeeper/discovery/root-inputs.ts",
+    text: "`$(${text})`",
+    instead: "text",
+    caughtBy: "test/unit/zookeeper/discovery/root-inputs.test.ts",
+  },
+  {
+    name: "a variable that a command sets hides a program from the rule for root",
+    file: "core/zookeeper/discovery/root-inputs.ts",
+    text: "expandVariables(unexpandedWords, variables)",
+    instead: "expandVariables(unexpandedWords, {})",
+    caughtBy: "test/unit/zookeeper/discovery/root-inputs.test.ts",
+  },
+  {
     name: "a comment hides the later lines of a command from the rule for root",
     file: "core/zookeeper/discovery/root-inputs.ts",
     text: "return tokenizeWithoutComments(beforeHash + rest);",

@@ -27,30 +27,55 @@ type Variables = Readonly<Record<string, string>>;
 
 /** Words after which the actual command follows. */
 const KEYWORDS = /^(!|\{|if|then|elif|else|while|until|do|exec|time)$/;
-/** Programs that run the rest of their arguments as the same user. */
-const LAUNCHERS = /^(env|nohup|setsid|nice|timeout)$/;
 const INTERPRETERS = /^(\.|source|(ba|da|k|z)?sh|python[\d.]*|perl)$/;
 /** Matches zkServer.sh, zkCli.sh and the like. */
 const ZOOKEEPER_SCRIPTS = /^zk[A-Z]\w*\.sh$/;
 const ASSIGNMENT = /^(\w+)=(.*)$/s;
 /** A placeholder for the value of a variable or a pattern, which only the shell knows. */
 const UNKNOWN = "\0";
+/** What `$NAME` becomes when a command is split into words. It stays unknown unless the command has assigned the variable. */
+const VARIABLE_REFERENCE = new RegExp(`${UNKNOWN}\\{(\\w+)\\}`, "g");
 
 /** The options of each program that take a value, by long and short name. A value must not be mistaken for the command. */
 const VALUE_OPTIONS = {
   sudo: { user: "u", group: "g", prompt: "p", chdir: "D", role: "r", type: "t", "command-timeout": "T" },
   su: { user: "u", command: "c", shell: "s", group: "g", "supp-group": "G", "whitelist-environment": "w" },
-  launcher: { unset: "u", chdir: "C", adjustment: "n", signal: "s", "kill-after": "k" },
   shell: { option: "o", "shell-option": "O" },
   python: { warnings: "W", implementation: "X" },
 } as const;
+
+/** A program that runs the rest of its arguments as the same user. */
+interface Launcher {
+  /** Like an entry of {@link VALUE_OPTIONS}. @default none */
+  readonly valueOptions?: Readonly<Record<string, string>>;
+  /** Whether an operand comes before the command, such as the duration of `timeout`. @default false */
+  readonly hasOwnOperand?: boolean;
+}
+
+const LAUNCHERS = new Map<string, Launcher>([
+  ["chrt", { hasOwnOperand: true }],
+  ["command", {}],
+  ["env", { valueOptions: { unset: "u", chdir: "C" } }],
+  ["flock", { valueOptions: { timeout: "w", "conflict-exit-code": "E" }, hasOwnOperand: true }],
+  ["ionice", { valueOptions: { class: "c", classdata: "n" } }],
+  ["nice", { valueOptions: { adjustment: "n" } }],
+  ["nohup", {}],
+  ["numactl", { valueOptions: { interleave: "i", membind: "m", cpunodebind: "N", physcpubind: "C" } }],
+  ["prlimit", {}],
+  ["setsid", {}],
+  ["stdbuf", { valueOptions: { input: "i", output: "o", error: "e" } }],
+  ["taskset", { hasOwnOperand: true }],
+  ["timeout", { valueOptions: { signal: "s", "kill-after": "k" }, hasOwnOperand: true }],
+  ["xargs", { valueOptions: { "max-args": "n", "max-procs": "P", delimiter: "d", placeholder: "I" } }],
+]);
 
 /** @param inherited the variables that an enclosing command has set */
 export function listRootInputs(command: string, inherited: Variables = {}): RootInput[] {
   const inputs: RootInput[] = [];
   let directory: string | undefined;
   let variables = inherited;
-  for (const words of splitSimpleCommands(command)) {
+  for (const unexpandedWords of splitSimpleCommands(command)) {
+    const words = expandVariables(unexpandedWords, variables);
     if (words[0] === "cd") directory = resolveDirectory(directory, words[1]);
     else if (words[0] === "export" || words.every((word) => ASSIGNMENT.test(word)))
       variables = { ...variables, ...parseAssignments(words) };
@@ -58,6 +83,19 @@ export function listRootInputs(command: string, inherited: Variables = {}): Root
   }
   // An input cannot be inspected if any of its paths depends on a value that only the shell knows.
   return inputs.filter((input) => !Object.values(input).join().includes(UNKNOWN));
+}
+
+function expandVariables(words: readonly string[], variables: Variables): string[] {
+  const values = new Map(Object.entries(variables));
+  return words.flatMap((word, position) => {
+    const expanded = word.replace(
+      VARIABLE_REFERENCE,
+      (reference, name: string) => values.get(name) ?? reference,
+    );
+    // A variable in the place of the program may hold arguments too, as in `CMD="/opt/ctl start"; $CMD`.
+    const isWholeCommand = position === 0 && word.replace(VARIABLE_REFERENCE, "") === "";
+    return isWholeCommand ? expanded.split(/\s+/).filter(Boolean) : [expanded];
+  });
 }
 
 /** Leaves out a value that only the shell knows, so that the program is still inspected with its defaults. */
@@ -95,7 +133,9 @@ function listLoadedInputs(program: string, args: readonly string[], variables: V
   const name = posix.basename(program);
   if (name === "sudo") return listSudoInputs(args, variables);
   if (name === "su" || name === "runuser") return listSuInputs(args, variables);
-  if (LAUNCHERS.test(name)) return listLauncherInputs(name, args, variables);
+  if (name === "eval") return listRootInputs(args.join(" "), variables);
+  const launcher = LAUNCHERS.get(name);
+  if (launcher) return listLauncherInputs(launcher, args, variables);
   if (INTERPRETERS.test(name)) return listInterpreterInputs(name, args, variables);
   if (ZOOKEEPER_SCRIPTS.test(name)) return listReleaseInputs(program, args, variables);
   if (name === "java") return listJavaInputs(program, args);
@@ -125,10 +165,16 @@ function listSuInputs(args: readonly string[], variables: Variables): RootInput[
   return listRootInputs(command, variables);
 }
 
-function listLauncherInputs(name: string, args: readonly string[], variables: Variables): RootInput[] {
-  const { options, operands } = parseLeadingOptions(args, VALUE_OPTIONS.launcher);
-  // The first operand of `timeout` is the duration.
-  const command = name === "timeout" ? operands.slice(1) : operands;
+function listLauncherInputs(
+  { valueOptions = {}, hasOwnOperand }: Launcher,
+  args: readonly string[],
+  variables: Variables,
+): RootInput[] {
+  const { options, operands } = parseLeadingOptions(args, valueOptions);
+  const command = hasOwnOperand ? operands.slice(1) : operands;
+  // `flock FILE -c TEXT` passes the text to a shell.
+  const [firstWord, text = ""] = command;
+  if (firstWord === "-c" || firstWord === "--command") return listRootInputs(text, variables);
   return listInputs(command, variables).map((input) => placeInDirectory(input, options.get("chdir")));
 }
 
@@ -238,13 +284,15 @@ function splitQuotedSubstitutions(word: string): string[][] {
 function tokenize(command: string): ParseEntry[] {
   // shell-quote takes a line break for a space.
   const separated = command.replaceAll("\\\n", "").replaceAll("\n", " ;\n");
-  // It also throws on a `${…}` that contains a space.
-  return tokenizeWithoutComments(separated.replaceAll(/\$\{[^}\n]*\}?/g, UNKNOWN));
+  // It does not know backticks, which mean the same as `$(…)`.
+  const withoutBackticks = separated.replaceAll(/`([^`]*)`/g, (_match, text: string) => `$(${text})`);
+  // It also throws on a `${…}` that contains a space, so only a plain `${NAME}` is left to it.
+  return tokenizeWithoutComments(withoutBackticks.replaceAll(/\$\{(?!\w+\})[^}\n]*\}?/g, UNKNOWN));
 }
 
 /** For shell-quote, a comment includes all later lines, and even begins inside a word. So each `#` is dealt with here. */
 function tokenizeWithoutComments(text: string): ParseEntry[] {
-  const tokens = parse<string>(text, () => UNKNOWN);
+  const tokens = parse<string>(text, (name) => (name === "" ? UNKNOWN : `${UNKNOWN}{${name}}`));
   const last = tokens.at(-1);
   if (typeof last !== "object" || !("comment" in last)) return tokens;
   const beforeHash = text.slice(0, -last.comment.length - 1);

@@ -56,6 +56,26 @@ test.each<[string, string[]]>([
   ["su --command=/opt/start", ["program su", "program /opt/start"]],
   ["timeout -s KILL 30 /opt/start", ["program timeout", "program /opt/start"]],
   ["env -u X nice -n 5 /opt/start", ["program env", "program nice", "program /opt/start"]],
+  ["kill `/opt/pid app`", ["program kill", "program /opt/pid"]],
+  ['kill "`/opt/pid app`"', ["program /opt/pid", "program kill"]],
+  ["su zk -c 'kill `/opt/pid`'", ["program su"]],
+  ["flock -n -w 5 /run/lock/app /opt/start", ["program flock", "program /opt/start"]],
+  ["flock /run/lock/app -c '/opt/a; /opt/b'", ["program flock", "program /opt/a", "program /opt/b"]],
+  ["ionice -c 3 taskset -c 0,1 /opt/start", ["program ionice", "program taskset", "program /opt/start"]],
+  ["chrt -b 0 stdbuf -oL /opt/start", ["program chrt", "program stdbuf", "program /opt/start"]],
+  [
+    "numactl -N 0 prlimit --nofile=9 /opt/start",
+    ["program numactl", "program prlimit", "program /opt/start"],
+  ],
+  ["ls | xargs -I {} /opt/stop {}", ["program ls", "program xargs", "program /opt/stop"]],
+  ["eval 'command /opt/start'", ["program eval", "program command", "program /opt/start"]],
+  ['APP=/opt/app; BIN=${APP}/bin; "$BIN/start"', ["program /opt/app/bin/start"]],
+  [
+    "export APP=/opt; sh -c '$APP/a'; sh -c \"$APP/b\"",
+    ["sh", "/opt/a", "sh", "/opt/b"].map((path) => `program ${path}`),
+  ],
+  ['CMD="nohup /opt/ctl start"; $CMD', ["program nohup", "program /opt/ctl"]],
+  ["APP=/a; $APP/stop; APP=/b; $APP/start", ["program /a/stop", "program /b/start"]],
 ])("%j makes root load %j", (command, expected) => {
   expect(listRootInputs(command).map(({ kind, path }) => `${kind} ${path}`)).toEqual(expected);
 });
