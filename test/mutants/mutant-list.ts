@@ -353,6 +353,14 @@ const TRUST_MUTANTS: readonly Mutant[] = [
     caughtBy: "test/unit/zookeeper/discovery/root-inputs.test.ts",
   },
   {
+    name: "one old server that skips ACLs lets an existing target skip them",
+    file: "core/migration/preflight/settings/existing-target.ts",
+    text: "sourceConfigs.every(",
+    instead: "sourceConfigs.some(",
+    caughtBy: "test/unit/model/existing-target.test.ts",
+    title: "only one of the old servers",
+  },
+  {
     name: "a comment hides the later lines of a command from the rule for root",
     file: "core/zookeeper/discovery/root-inputs.ts",
     text: "return tokenizeWithoutComments(beforeHash + rest);",

@@ -448,6 +448,19 @@ test("a setting that the target lacks is refused with the line to add, and its f
   expect(readConfigs()).toEqual(before);
 });
 
+test("a target that skips ACLs is refused if only one of the old servers does so", async () => {
+  const { driver, configuration } = await open("existing=true");
+  const skipping = [
+    ...getMembers(driver.cluster, "source").slice(0, 1),
+    ...getMembers(driver.cluster, "target"),
+  ];
+  for (const { disk } of skipping)
+    disk.write(SERVER_CONFIG, `${String(disk.read(SERVER_CONFIG))}\nskipACL=yes`);
+  const move = { ...configuration, active: "target" } as const;
+  expect((await driver.up({ configuration: move })).error).toContain("[setting-only-on-target]");
+  expect((await driver.up({ configuration: { ...move, notInherited: ["skipACL"] } })).error).toBe("");
+});
+
 test("a partial move is refused if only the target skips ACLs, unless that is intended", async () => {
   // The model cannot run a partial move. Its generic consumer refuses one, after the target has been checked.
   const { driver, configuration } = await open("existing=true consumer=true");

@@ -67,8 +67,12 @@ function checkAllServersServe({ isTakenOver }: ExistingTargetArgs, { servers }: 
 export function checkAddedAccessSettings({ args: { target }, sourceFacts }: ObservedMigration): Problem[] {
   if (isManaged(target)) return [];
   const settings = getTargetSettings(target);
+  const sourceConfigs = sourceFacts.servers
+    .filter(({ seen }) => seen?.config.state === "known")
+    .map(({ seen }) => getConfigEntries(seen));
+  // A setting on only some of the old servers does not affect the clients of the others.
   const isOnSource = (key: (typeof ACCESS_SWITCHES)[number]) =>
-    sourceFacts.servers.some(({ seen }) => isEnabled(getConfigEntries(seen), key));
+    sourceConfigs.length > 0 && sourceConfigs.every((config) => isEnabled(config, key));
   return ACCESS_SWITCHES.filter(
     (key) => isEnabled(settings, key) && !isOnSource(key) && !target.notInherited.includes(key),
   ).map((key) => addedSettingProblem(target, key));
@@ -117,7 +121,7 @@ const addedSettingProblem = defineProblem(
   "setting-only-on-target",
   (target: ExistingTargetArgs, key: string) => ({
     where: locateSetting(target, key),
-    message: `the old servers do not have this setting, so ${key === "skipACL" ? "the data would lose the protection of its ACLs" : "clients that do not log in would be locked out"}.`,
+    message: `some or all of the old servers lack this setting, so ${key === "skipACL" ? "the data would lose the protection of its ACLs" : "clients that do not log in would be locked out"}.`,
     ...advise`To go on, ${formatOwnerAdvice(target, `remove ${key} from the target`)}. ${OR}If it is intended, set ${setting("target.notInherited", `[${key}]`)}.`,
   }),
 );
