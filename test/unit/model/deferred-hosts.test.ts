@@ -383,6 +383,21 @@ test("a resume command whose host has died keeps no other host's writers paused"
   await expectDeferred(cluster, command, []);
 });
 
+test("the writers resume once a verify command whose host has died is given another host", async () => {
+  const { cluster, buildCommand } = await prepareFleet(KAFKA);
+  const command = buildCommand("target");
+  const verifyOn = (on: string): Command => ({
+    ...command,
+    configure: (args) => ({
+      ...command.configure!(args),
+      verify: { replicas: [{ run: "replica health", on }] },
+    }),
+  });
+  const error = await runPulumiUp(cluster, dieDuringRepointing(cluster, verifyOn("replica2"), "replica2"));
+  expect(error).toContain("[consumer-stays-fenced]");
+  await expectDeferred(cluster, verifyOn("replica3"), ["replica2"]);
+});
+
 test("status abridges the lines of a fleet whose hosts cannot be reached", async () => {
   const { cluster, buildCommand } = await prepareFleet({ ...CLICKHOUSE, size: 12 });
   await expectDeferred(cluster, buildCommand("target"), []);
