@@ -2,7 +2,12 @@
  * Two shards of two ClickHouse replicas take inserts throughout. One replica is down before the migration, and another loses
  * power during the repointing. Both return, and the move is rolled back.
  */
-import { METRIKA_XML, queryConnectedZooKeeper, waitForWritableTables } from "../../lab/clickhouse";
+import {
+  METRIKA_XML,
+  queryClickHouse,
+  queryConnectedZooKeeper,
+  waitForWritableTables,
+} from "../../lab/clickhouse";
 import { ZK_CLIENT_PORT, type HostSpec } from "../../lab/layout";
 import type { Load } from "../../lab/load/process";
 import { pollUntil } from "../../lab/wait";
@@ -31,18 +36,35 @@ async function expectEveryRowInItsShard(side: "old" | "new"): Promise<void> {
   expect(rows).toBeGreaterThan(0);
 }
 
+/**
+ * Cuts a replica's power while its peer is not fetching a part from it. ClickHouse 25.8.2 aborts if the last chunk of a fetch
+ * never arrives (fixed by ClickHouse's pull request 88668). Both replicas take inserts meanwhile.
+ */
+async function powerOffBetweenFetches(name: string, { peer }: { readonly peer: string }): Promise<void> {
+  const queryPeer = (sql: string) => queryClickHouse(selectReplicas(peer)[0]!, sql);
+  await queryPeer("SYSTEM STOP FETCHES");
+  await pollUntil(`${peer}: the running fetches end`, async () => {
+    const running = await queryPeer(
+      "SELECT count() FROM system.replication_queue WHERE is_currently_executing",
+    );
+    return running === "0" ? undefined : `${running} tasks are running`;
+  });
+  await stage.lab.host(name).kill();
+  await queryPeer("SYSTEM START FETCHES");
+}
+
 /** ck3 is in the first wave, and its peer ck4 in the second. */
 async function powerOffCk4DuringFirstWave(): Promise<void> {
   const grep = `grep -F '<host>${stage.new[0]!.address}</host>' ${METRIKA_XML} || true`;
   const observeEdit = async () =>
     (await stage.lab.host("ck3").exec(["sh", "-c", grep])).stdout === "" ? "not edited" : undefined;
   await pollUntil("the repointing of ck3", observeEdit, MIGRATION_TIMEOUT_MS);
-  await stage.lab.host("ck4").kill();
+  await powerOffBetweenFetches("ck4", { peer: "ck3" });
 }
 
 test("the migration defers a replica that is down, and another that dies during the repointing", async () => {
   load = await stage.startLoad({ znodes: 0 });
-  await stage.lab.host("ck2").kill();
+  await powerOffBetweenFetches("ck2", { peer: "ck1" });
   configure();
   expect(expectSuccess(await stage.pulumi.preview())).toMatch(/ck2: unreachable,\s+and\s+deferred/);
 
