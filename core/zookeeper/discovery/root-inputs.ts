@@ -33,7 +33,7 @@ const ZOOKEEPER_SCRIPTS = /^zk[A-Z]\w*\.sh$/;
 const ASSIGNMENT = /^(\w+)=(.*)$/s;
 /** A placeholder for the value of a variable or a pattern, which only the shell knows. */
 const UNKNOWN = "\0";
-/** What `$NAME` becomes when a command is split into words. It stays unknown unless the command has assigned the variable. */
+/** Matches the placeholder that `tokenize` leaves for `$NAME`. `expandVariables` fills it in if the command has set NAME. */
 const VARIABLE_REFERENCE = new RegExp(`${UNKNOWN}\\{(\\w+)\\}`, "g");
 
 /** The options of each program that take a value, by long and short name. A value must not be mistaken for the command. */
@@ -46,7 +46,7 @@ const VALUE_OPTIONS = {
 
 /** A program that runs the rest of its arguments as the same user. */
 interface Launcher {
-  /** Like an entry of {@link VALUE_OPTIONS}. @default none */
+  /** The options that take a value, by long and short name, such as `{ signal: "s" }`. @default none */
   readonly valueOptions?: Readonly<Record<string, string>>;
   /** Whether an operand comes before the command, such as the duration of `timeout`. @default false */
   readonly hasOwnOperand?: boolean;
@@ -284,9 +284,9 @@ function splitQuotedSubstitutions(word: string): string[][] {
 function tokenize(command: string): ParseEntry[] {
   // shell-quote takes a line break for a space.
   const separated = command.replaceAll("\\\n", "").replaceAll("\n", " ;\n");
-  // It does not know backticks, which mean the same as `$(…)`.
+  // shell-quote does not parse backticks, which mean the same as `$(…)`.
   const withoutBackticks = separated.replaceAll(/`([^`]*)`/g, (_match, text: string) => `$(${text})`);
-  // It also throws on a `${…}` that contains a space, so only a plain `${NAME}` is left to it.
+  // shell-quote throws on a `${…}` that contains a space, so every form but `${NAME}` is replaced as unknown.
   return tokenizeWithoutComments(withoutBackticks.replaceAll(/\$\{(?!\w+\})[^}\n]*\}?/g, UNKNOWN));
 }
 

@@ -4,6 +4,7 @@
  */
 import type { ComparedWarning } from "../../../engine/compared-warning";
 import { defineProblem, type Problem } from "../../../engine/errors";
+import { getKnownValue } from "../../../engine/fact";
 import { advise, OR, repair, SAME_COMMAND, setting } from "../../../engine/remedy";
 import { formatReleaseWarning, listTlsPrefixes } from "../../../zookeeper/config/releases";
 import { isEnabled } from "../../../zookeeper/config/setting-values";
@@ -16,7 +17,7 @@ import {
   type ExistingTargetArgs,
 } from "../../../zookeeper/config/target";
 import { checkDataDirArguments } from "../../../zookeeper/observation/donor";
-import { getConfigEntries, type EnsembleFacts } from "../../../zookeeper/observation/observe";
+import type { EnsembleFacts } from "../../../zookeeper/observation/observe";
 import { checkLoadedFilesAvoidTarget } from "../clients/target-addresses";
 import type { ObservedMigration } from "../facts";
 import { checkServiceCommands } from "../hosts/check-service";
@@ -67,12 +68,10 @@ function checkAllServersServe({ isTakenOver }: ExistingTargetArgs, { servers }: 
 export function checkAddedAccessSettings({ args: { target }, sourceFacts }: ObservedMigration): Problem[] {
   if (isManaged(target)) return [];
   const settings = getTargetSettings(target);
-  const sourceConfigs = sourceFacts.servers
-    .filter(({ seen }) => seen?.config.state === "known")
-    .map(({ seen }) => getConfigEntries(seen));
-  // A setting on only some of the old servers does not affect the clients of the others.
+  const sourceConfigs = sourceFacts.servers.flatMap(({ seen }) => getKnownValue(seen?.config) ?? []);
+  // Every old server must have the setting. Otherwise the target would change access for the clients of those that lack it.
   const isOnSource = (key: (typeof ACCESS_SWITCHES)[number]) =>
-    sourceConfigs.length > 0 && sourceConfigs.every((config) => isEnabled(config, key));
+    sourceConfigs.length > 0 && sourceConfigs.every(({ entries }) => isEnabled(entries, key));
   return ACCESS_SWITCHES.filter(
     (key) => isEnabled(settings, key) && !isOnSource(key) && !target.notInherited.includes(key),
   ).map((key) => addedSettingProblem(target, key));
