@@ -519,6 +519,14 @@ const DATA_LOSS_MUTANTS: readonly Mutant[] = [
     title: "an installation started an outdated copy",
   },
   {
+    name: "an interrupted hand-back returns an outdated copy that was enabled by hand",
+    file: "core/migration/prepare/hand-back.ts",
+    text: "(await checkAbandonedSideStopped(context))]",
+    instead: "(await checkAbandonedSideStopped(context)).slice(0, 0)]",
+    caughtBy: "test/unit/model/existing-target.test.ts",
+    title: "an outdated copy that is enabled by hand during the hand-back",
+  },
+  {
     name: "deferred work forwards without checking the firewall",
     file: "core/migration/state/outstanding-steps.ts",
     text: "!startsForwarding(step)",
@@ -1011,8 +1019,8 @@ const EXISTING_TARGET_MUTANTS: readonly Mutant[] = [
   {
     name: "existing target: it reopens empty although a consumer names it",
     file: "core/migration/prepare/hand-back.ts",
-    text: "return borrowedServers ? checkConsumersAvoidTarget(context) : [];",
-    instead: "return borrowedServers ? [] : checkConsumersAvoidTarget(context);",
+    text: "[...(await checkConsumersAvoidTarget(context)), ",
+    instead: "[...(await checkConsumersAvoidTarget(context)).slice(0, 0), ",
     caughtBy: EXISTING_TARGET_TESTS,
     title: "until the file is corrected",
   },

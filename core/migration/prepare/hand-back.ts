@@ -23,6 +23,7 @@ import { listRebuiltRoots, observeConsumers } from "../declared-consumers";
 import { getRequestedRoute } from "../inputs/route";
 import { checkConsumersAvoidTarget } from "../preflight/clients/target-addresses";
 import { selectServingTarget } from "../preflight/data/serving-target";
+import { checkAbandonedSideStopped } from "../preflight/split-brain/abandoned-side";
 import type { MigrationContext } from "../state/context";
 import {
   findOverdueCustody,
@@ -62,13 +63,15 @@ export async function planFinalHandBack(context: MigrationContext): Promise<Plan
 
 /**
  * Refuses to give borrowed servers back while a consumer's files still name them. They reopen without the migrated
- * data, so that consumer could write to either ensemble.
+ * data, so that consumer could write to either ensemble. Also refuses while somebody has them serve the outdated copy,
+ * because the hand-back leaves an enabled server as it is.
  */
 export async function checkReopening(
   context: MigrationContext,
   { borrowedServers }: Custody,
 ): Promise<Problem[]> {
-  return borrowedServers ? checkConsumersAvoidTarget(context) : [];
+  if (!borrowedServers) return [];
+  return [...(await checkConsumersAvoidTarget(context)), ...(await checkAbandonedSideStopped(context))];
 }
 
 async function planHandBack(

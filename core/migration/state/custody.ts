@@ -20,6 +20,7 @@
 import type { Run } from "../../engine/journal";
 import { listSteps } from "../../engine/step";
 import { recordWriteBound, type WriteBound } from "../../zookeeper/steps/custody/own-znodes";
+import { restoreOwnData } from "../../zookeeper/steps/custody/restore-own-data";
 import { claimRoots } from "../../zookeeper/steps/custody/roots";
 import { takeOver } from "../../zookeeper/steps/custody/take-over";
 import { requireStepId } from "../../zookeeper/steps/definition/stored-values";
@@ -105,6 +106,13 @@ export function holdsCopy(history: History): boolean {
   return custody.borrowedServers?.isOwnDataReplaced === true;
 }
 
+/** Like {@link holdsCopy}, but also true during a hand-back, until that has restored the own data of every server. */
+export function mayHoldCopy(history: History): boolean {
+  if (!readCustody(history)?.borrowedServers?.isOwnDataReplaced) return false;
+  const { runs } = history;
+  return runs.findLastIndex(hasRestoredOwnData) < runs.findLastIndex(hasBorrowed);
+}
+
 /** Returns what has to be handed back without waiting for `pulumi destroy`, once no move or standby needs it. */
 export function findOverdueCustody(history: History): Custody | undefined {
   const custody = readCustody(history);
@@ -147,6 +155,10 @@ function hasBegunTakeOver({ entries }: Run): boolean {
 /** The step finds out whether the roots are free, so it counts only once it has a result. */
 function hasClaimedRoots(run: Run): boolean {
   return includeUndoneResults(run).results.has(requireStepId(claimRoots));
+}
+
+function hasRestoredOwnData({ entries }: Run): boolean {
+  return entries.some((entry) => entry.event === "done" && entry.step === requireStepId(restoreOwnData));
 }
 
 function isHandBack({ plan: { operation } }: Run): boolean {

@@ -179,6 +179,39 @@ test("a target that was handed back and is used since is refused by the same sta
   expect(listServedVersions(cluster)).toEqual([OWNERS_VERSION, OWNERS_VERSION, OWNERS_VERSION]);
 });
 
+describe.each([
+  ["after a rollback", "up active=source"],
+  ["during the hand-back", "destroy @ intent restore own data#1 @ kill"],
+])("an outdated copy that is enabled by hand %s", (_, rollback) => {
+  test.each(["destroy", "up active=source"])(
+    "is refused by %s, until it is disabled again",
+    async (command) => {
+      const stack = await open(`existing=true; up; up active=target; ${rollback}`);
+      const { cluster } = stack.driver;
+      const quorum = ["zk-new1", "zk-new2"];
+      applyEvent(cluster, { name: "enable", args: quorum });
+      electLeaders(cluster);
+      const { preview, outcome } = await stack.perform(parseCommand(command));
+      expect((outcome ?? preview)?.error).toContain("[target-serves-again]");
+      expect(listServedVersions(cluster)).toHaveLength(quorum.length);
+
+      applyEvent(cluster, { name: "disable", args: quorum });
+      expect((await stack.driver.destroy()).error).toBe("");
+      expect(listServedVersions(cluster)).toEqual(["none", "none", "none"]);
+    },
+  );
+});
+
+test("an interrupted hand-back leaves a target alone that its owner has reset and uses again", async () => {
+  const { driver } = await open(
+    "existing=true; up; up active=target; destroy @ intent restore own data#1 @ kill",
+  );
+  resetTarget(driver.cluster);
+  addZnode(driver.cluster);
+  expect((await driver.destroy()).error).toBe("");
+  expect(listServedVersions(driver.cluster)).toEqual([OWNERS_VERSION, OWNERS_VERSION, OWNERS_VERSION]);
+});
+
 /** Does what an owner would, to start over with empty servers. */
 function resetTarget(cluster: Cluster): void {
   const hosts = getMembers(cluster, "target").map(({ name }) => name);

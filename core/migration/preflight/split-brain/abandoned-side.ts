@@ -19,7 +19,7 @@ import { isManaged } from "../../../zookeeper/config/target";
 import { observeServer } from "../../../zookeeper/observation/client-access";
 import { start } from "../../../zookeeper/steps/service/start";
 import type { MigrationContext } from "../../state/context";
-import { holdsCopy } from "../../state/custody";
+import { mayHoldCopy } from "../../state/custody";
 import { findServingSide, type History } from "../../state/history";
 import { checkPinnedSideUnused } from "./lifted-pin";
 import { reportServersOpenToClients } from "./serving-again";
@@ -57,7 +57,7 @@ export function findAbandonedSide(context: MigrationContext): ActiveSide | undef
 /** A target that somebody else has installed may serve its owner, as long as no move uses it and it has no copy of the data. */
 function isTargetLeftToOwner({ args, history }: MigrationContext): boolean {
   const { pendingMove, standby, active } = history;
-  return !isManaged(args.target) && !pendingMove && !standby && !holdsCopy(history) && active === "source";
+  return !isManaged(args.target) && !pendingMove && !standby && !mayHoldCopy(history) && active === "source";
 }
 
 /** An undone move stays pending, in the state `tidying`, until every host of its destination has dropped the copy. */
