@@ -8,14 +8,19 @@ const MINUTE = 60_000;
 
 const ON_LAB = "<rootDir>/test/e2e/harness/environment.ts";
 
+/** Node can `require` these ES modules, but Jest's own loader does so only with an experimental flag, so swc converts them. */
+const ES_MODULE_PACKAGES = "@rgrove/parse-xml|commander|fast-check|preact";
+
 const common = {
+  transformIgnorePatterns: [`/node_modules/(?!(${ES_MODULE_PACKAGES})/)`],
   transform: {
-    "^.+\\.ts$": ["@swc/jest", { jsc: { target: "es2022" } }],
+    "/node_modules/.+\\.m?js$": ["@swc/jest", { jsc: { target: "esnext" } }],
+    "^.+\\.ts$": ["@swc/jest", { jsc: { target: "esnext" } }],
     "^.+\\.tsx$": [
       "@swc/jest",
       {
         jsc: {
-          target: "es2022",
+          target: "esnext",
           parser: { syntax: "typescript", tsx: true },
           transform: { react: { runtime: "automatic", importSource: "preact" } },
         },

@@ -29,7 +29,7 @@ export async function bundleEntryPoints() {
         // An error takes its name from its class.
         keepNames: true,
         platform: "node",
-        target: "node20",
+        target: "node26",
         logLevel: "error",
         plugins: [keepModuleDirectories(join(CHECKOUT, dirname(source)))],
       }),

@@ -15,7 +15,7 @@ const TOOLS = {
   types: ["typescript-native/bin/tsc", "--noEmit"],
   lint: ["oxlint/bin/oxlint", "--deny-warnings", "--report-unused-disable-directives"],
   imports: [
-    "dependency-cruiser/bin/dependency-cruise.mjs",
+    "dependency-cruiser/bin/dependency-cruiser.mjs",
     "--config",
     ".dependency-cruiser.cjs",
     ...SOURCES,

@@ -15,12 +15,14 @@ import {
   writeFileSync,
 } from "node:fs";
 import { basename, dirname, join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { getCacheDir, getLogDir } from "./paths.mjs";
 
 const HEARTBEAT_MS = 20_000;
 const LOCK_POLL_MS = 200;
-/** How many lines from the end of its log the error of a failed program quotes. */
-const LOG_TAIL_LINES = 4;
+const MAX_QUOTED_LOG_LINES = 4;
+/** A diagnostic of GCC or Clang, or the shell's or make's report of a missing compiler. */
+const COMPILER_ERROR = /:\d+: (fatal )?error: |: (not found|No such file or directory)$/;
 
 /** A problem that only the user can fix. It is printed as one line, without a stack trace. */
 export class SetupError extends Error {}
@@ -76,13 +78,18 @@ export async function runLogged(command, args, options) {
     const { code, signal } = await runToSink(command, args, options, sink);
     if (code === 0) return;
     const ended = signal ? `was stopped by ${signal}` : `ended with exit code ${code}`;
-    const tail = readFileSync(log, "utf8").trim().split("\n").slice(-LOG_TAIL_LINES).join("\n    ");
-    throw new SetupError(
-      `${options.title}: ${command} ${ended}. ${options.remedy ?? ""} Log: ${log}\n    ${tail}`,
-    );
+    const summary = [`${options.title}: ${command} ${ended}.`, options.remedy, `Log: ${log}`];
+    throw new SetupError([summary.filter(Boolean).join(" "), ...quoteLog(log)].join("\n    "));
   } finally {
     clearInterval(heartbeat);
   }
+}
+
+/** Prefers a compiler's errors to the last lines, in which make, node-gyp and npm only report that a child has failed. */
+function quoteLog(log) {
+  const lines = readFileSync(log, "utf8").trim().split("\n");
+  const errors = lines.filter((line) => COMPILER_ERROR.test(line));
+  return errors.length > 0 ? errors.slice(0, MAX_QUOTED_LOG_LINES) : lines.slice(-MAX_QUOTED_LOG_LINES);
 }
 
 /** Resolves with how the program has ended, once all its output is written to `sink`. */
@@ -115,7 +122,7 @@ export async function withSetupLock(part, work) {
     if (holder && !isProcessAlive(holder)) rmSync(lock, { force: true });
     else if (isFirstWait) console.log(`  waiting for the set-up of process ${holder} to end`);
     isFirstWait = false;
-    await new Promise((resolve) => setTimeout(resolve, LOCK_POLL_MS));
+    await sleep(LOCK_POLL_MS);
   }
   const releaseLock = () => rmSync(lock, { force: true });
   process.once("exit", releaseLock);

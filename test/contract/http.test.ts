@@ -119,7 +119,9 @@ describe.each(["tcp", "ssh"])("over %s", (way) => {
     ).resolves.toMatchObject({
       kind: "refused",
     });
-    const other = createTcpServer((socket) => socket.end("imok")).listen(0, "127.0.0.1");
+    // The client resets the connection when it cannot parse the answer.
+    const other = createTcpServer((socket) => socket.on("error", () => socket.destroy()).end("imok"));
+    other.listen(0, "127.0.0.1");
     await once(other, "listening");
     const error = await captureRejection(
       requestText({ host: getDialler(), port: (other.address() as AddressInfo).port }, "/"),

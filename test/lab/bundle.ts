@@ -19,7 +19,7 @@ export async function bundlePrograms(
     entryPoints: [...programs],
     bundle: true,
     platform: "node",
-    target: "node20",
+    target: "node26",
     logLevel: "error",
     external: [...externalPackages],
     outdir: staging,

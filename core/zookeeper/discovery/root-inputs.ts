@@ -267,8 +267,9 @@ function splitSimpleCommands(command: string): string[][] {
     if (typeof token === "string" || "pattern" in token) {
       if (!isRedirected) commands.at(-1)?.push(typeof token === "string" ? token : UNKNOWN);
       isRedirected = false;
-    } else if ("op" in token) {
-      isRedirected = /[<>]/.test(token.op);
+    } else {
+      // A comment ends its command, even if the comment's last character is a backslash.
+      isRedirected = "op" in token && /[<>]/.test(token.op);
       if (!isRedirected) commands.push([]);
     }
   }
@@ -282,21 +283,11 @@ function splitQuotedSubstitutions(word: string): string[][] {
 }
 
 function tokenize(command: string): ParseEntry[] {
-  // shell-quote takes a line break for a space.
-  const separated = command.replaceAll("\\\n", "").replaceAll("\n", " ;\n");
+  // shell-quote takes a line break for a space. It joins the lines itself if a backslash escapes the break.
+  const separated = command.replaceAll(/\\.|\n/gs, (match) => (match === "\n" ? "\n; " : match));
   // shell-quote does not parse backticks, which mean the same as `$(…)`.
   const withoutBackticks = separated.replaceAll(/`([^`]*)`/g, (_match, text: string) => `$(${text})`);
   // shell-quote throws on a `${…}` that contains a space, so every form but `${NAME}` is replaced as unknown.
-  return tokenizeWithoutComments(withoutBackticks.replaceAll(/\$\{(?!\w+\})[^}\n]*\}?/g, UNKNOWN));
-}
-
-/** For shell-quote, a comment includes all later lines, and even begins inside a word. So each `#` is dealt with here. */
-function tokenizeWithoutComments(text: string): ParseEntry[] {
-  const tokens = parse<string>(text, (name) => (name === "" ? UNKNOWN : `${UNKNOWN}{${name}}`));
-  const last = tokens.at(-1);
-  if (typeof last !== "object" || !("comment" in last)) return tokens;
-  const beforeHash = text.slice(0, -last.comment.length - 1);
-  const isInsideWord = /[^\s;&|()]$/.test(beforeHash);
-  const rest = isInsideWord ? `\\#${last.comment}` : last.comment.replace(/^.*/, ";");
-  return tokenizeWithoutComments(beforeHash + rest);
+  const parsable = withoutBackticks.replaceAll(/\$\{(?!\w+\})[^}\n]*\}?/g, UNKNOWN);
+  return parse<string>(parsable, (name) => (name === "" ? UNKNOWN : `${UNKNOWN}{${name}}`));
 }

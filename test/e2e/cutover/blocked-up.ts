@@ -13,7 +13,7 @@ export function startBlockedUp(
 ): { run: PulumiRun; waitUntilBlocked: () => Promise<void>; unblock: () => void } {
   const file = join(stack.folder, `reached-${Date.now()}`);
   const env = {
-    NODE_OPTIONS: `${process.env.NODE_OPTIONS ?? ""} --require "${join(__dirname, "block-provider.cjs")}"`,
+    NODE_OPTIONS: `--require "${join(__dirname, "block-provider.cjs")}"`,
     CUTOVER_STEP: step,
     CUTOVER_STEP_FILE: file,
   };

@@ -54,7 +54,8 @@ export interface StageOptions
 /** Registers the hooks that boot and shut down the fixture. Call it at the top level of a test file. */
 export function useStage({ metrics = false, strategy, ...options }: StageOptions = {}): Stage {
   const stage = new Stage(metrics, { ...(strategy && { strategy }) });
-  process.env.NODE_OPTIONS = `${process.env.NODE_OPTIONS ?? ""} --require "${require.resolve("./code-cache.cjs")}"`;
+  // Saves CPU time in each start of Pulumi's Node processes.
+  process.env.NODE_COMPILE_CACHE = join(getCheckoutDir(), ".lab/code-cache");
   beforeAll(() => stage.boot({ znodes: 500, ...options }));
   afterAll(() => stage.shutDown());
   return stage;

@@ -145,9 +145,8 @@ export class LabDriver implements Driver {
   ): Promise<Outcome> {
     const directory = mkdtempSync(join(this.stage.pulumi.folder, "crash-point-"));
     const file = join(directory, "entries.json");
-    const preloads = ["../harness/code-cache.cjs", ...(interrupt ? ["./crash-points.cjs"] : [])];
     const running = start({
-      NODE_OPTIONS: preloads.map((path) => `--require "${join(__dirname, path)}"`).join(" "),
+      NODE_OPTIONS: interrupt ? `--require "${join(__dirname, "crash-points.cjs")}"` : "",
       CRASH_POINT_FILE: file,
     });
     const event = interrupt && (await waitForInterruption(file, interrupt, running));

@@ -54,7 +54,7 @@ async function killUpOnceMetasAreStopped(
 ): Promise<void> {
   const directory = mkdtempSync(join(pulumi.folder, "crash-point-"));
   const file = join(directory, "entries.json");
-  const NODE_OPTIONS = `${process.env.NODE_OPTIONS} --require "${require.resolve("../lifecycle/crash-points.cjs")}"`;
+  const NODE_OPTIONS = `--require "${require.resolve("../lifecycle/crash-points.cjs")}"`;
   const run = pulumi.start(["up", "--yes", "--skip-preview"], {
     env: { NODE_OPTIONS, CRASH_POINT_FILE: file },
   });

@@ -126,7 +126,7 @@ async function writeUntilStopped(
   const { missing, lost } = await verifyWrites(session, kept);
   notifyParent({ acknowledged, written: { parent: WRITES_PATH, names: kept }, missing, longestGapMs, lost });
   await session.close();
-  process.disconnect();
+  process.disconnect?.();
 }
 
 async function awaitWriteAcknowledged(write: Promise<unknown>): Promise<boolean> {

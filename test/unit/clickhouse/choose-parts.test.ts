@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { chooseParts, type Part } from "../../../core/consumers/clickhouse/older-data/choose-parts";
 
 /** @param ranges such as `0-3 4`. Each block has one row, unless the range ends in `:ROWS` */
@@ -42,7 +42,7 @@ test("each partition numbers its own blocks", () => {
   expect(chooseParts(replicas, true)?.partsByReplica.map(({ length }) => length)).toEqual([1, 1]);
 });
 
-test("the chosen parts hold every block of every replica exactly once", () => {
+test("the chosen parts hold every block of every replica exactly once", async () => {
   // Each replica has some of the blocks, merged along the same binary tree.
   const toRanges = (min: number, size: number): fc.Arbitrary<string[]> => {
     const whole = fc.constantFrom([], [`${min}-${min + size - 1}`]).map((ranges) => [...ranges]);
@@ -52,7 +52,7 @@ test("the chosen parts hold every block of every replica exactly once", () => {
   };
   const listBlocks = (parts: readonly Part[]) =>
     parts.flatMap(({ minBlock, rows }) => Array.from({ length: rows }, (_, index) => minBlock + index));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(toRanges(0, 8), { minLength: 1, maxLength: 3 }), (ranges) => {
       const replicas = ranges.map((own) => own.flatMap((range) => toParts(range)));
       const chosen = chooseParts(replicas, true);

@@ -1,5 +1,5 @@
 /** Edits generated files of common clients, and reads the result as each client does, independently of the editor. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parseAllDocuments } from "yaml";
 import {
   findSpansOutsideSettings,
@@ -119,30 +119,33 @@ const surroundingsArbitrary = fc.record({
   lineEnding: fc.constantFrom("\n", "\r\n"),
 });
 
-test.each(Object.entries(NOTATIONS))("%s reads the new servers, and nothing else changes", (_, notation) => {
-  const place: SettingLocation = { format: "yaml", key: notation.key };
-  const inputs = fc.tuple(serversArbitrary, serversArbitrary, styleArbitrary, surroundingsArbitrary);
-  fc.assert(
-    fc.property(inputs, ([old, wanted, style, { documentsBefore, linesAfter, lineEnding }]) => {
-      const head = `password: ${SECRET}${lineEnding}---${lineEnding}`.repeat(documentsBefore);
-      const tail = linesAfter.map((line) => lineEnding + line).join("");
-      const before = head + notation.write(old, style).join(lineEnding) + tail;
-      expect(readServers(before, place)).toEqual(old);
+test.each(Object.entries(NOTATIONS))(
+  "%s reads the new servers, and nothing else changes",
+  async (_, notation) => {
+    const place: SettingLocation = { format: "yaml", key: notation.key };
+    const inputs = fc.tuple(serversArbitrary, serversArbitrary, styleArbitrary, surroundingsArbitrary);
+    await fc.assert(
+      fc.property(inputs, ([old, wanted, style, { documentsBefore, linesAfter, lineEnding }]) => {
+        const head = `password: ${SECRET}${lineEnding}---${lineEnding}`.repeat(documentsBefore);
+        const tail = linesAfter.map((line) => lineEnding + line).join("");
+        const before = head + notation.write(old, style).join(lineEnding) + tail;
+        expect(readServers(before, place)).toEqual(old);
 
-      const after = applyEdits(before, setServers(before, place, wanted));
+        const after = applyEdits(before, setServers(before, place, wanted));
 
-      const documents = parseAllDocuments(after);
-      expect(documents.flatMap(({ errors }) => errors)).toEqual([]);
-      expect(notation.read(documents[documentsBefore]!.toJS() as Record<string, unknown>)).toBe(
-        wanted.join(),
-      );
-      expect([after.slice(0, head.length), after.slice(after.length - tail.length)]).toEqual([head, tail]);
-      if (before.includes("\r\n")) expect(after).not.toMatch(/(?<!\r)\n/);
-      expect(setServers(after, place, wanted)).toEqual([]);
-      expect(readServers(applyEdits(after, setServers(after, place, old)), place)).toEqual(old);
-      const shown = maskSecrets(after, (text) => findSpansOutsideSettings(text, [place])).join("\n");
-      expect(shown).not.toContain(SECRET);
-      for (const server of wanted) expect(shown).toContain(server.replace(/:\d+$/, ""));
-    }),
-  );
-});
+        const documents = parseAllDocuments(after);
+        expect(documents.flatMap(({ errors }) => errors)).toEqual([]);
+        expect(notation.read(documents[documentsBefore]!.toJS() as Record<string, unknown>)).toBe(
+          wanted.join(),
+        );
+        expect([after.slice(0, head.length), after.slice(after.length - tail.length)]).toEqual([head, tail]);
+        if (before.includes("\r\n")) expect(after).not.toMatch(/(?<!\r)\n/);
+        expect(setServers(after, place, wanted)).toEqual([]);
+        expect(readServers(applyEdits(after, setServers(after, place, old)), place)).toEqual(old);
+        const shown = maskSecrets(after, (text) => findSpansOutsideSettings(text, [place])).join("\n");
+        expect(shown).not.toContain(SECRET);
+        for (const server of wanted) expect(shown).toContain(server.replace(/:\d+$/, ""));
+      }),
+    );
+  },
+);

@@ -2,7 +2,7 @@
  * Property tests on generated files: nothing outside the edit changes, the reverse edit restores the file, and every
  * error is an `EditError`.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { applyEdits } from "../../../core/editors/edit";
 import { EditError } from "../../../core/editors/errors";
 import { getIniValue, parseIni } from "../../../core/editors/ini/parse-ini";
@@ -68,8 +68,8 @@ const document = fc
     return { text: before + region + after, before, after, nodes };
   });
 
-test("setting XML nodes changes only their region, yields the wanted nodes, and can be reversed", () => {
-  fc.assert(
+test("setting XML nodes changes only their region, yields the wanted nodes, and can be reversed", async () => {
+  await fc.assert(
     fc.property(
       document,
       fc.array(node, { minLength: 1, maxLength: 6 }),
@@ -109,7 +109,7 @@ const iniValue = fc.oneof(
   ),
 );
 
-test("setting an ini key changes only that key's line, and can be reversed", () => {
+test("setting an ini key changes only that key's line, and can be reversed", async () => {
   const line = fc
     .tuple(
       fc.constantFrom("", "  ", "\t"),
@@ -133,7 +133,7 @@ test("setting an ini key changes only that key's line, and can be reversed", () 
       names.flatMap((name, index) => [`[${name}]`, ...lines.slice(index * 3, index * 3 + 3)]).join(ending),
     );
   let edited = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(file, word, word, iniValue, (text, name, key, value) => {
       const section = parseIni(text)[0]?.name ?? name;
       const oldValue = getIniValue(text, section, key);
@@ -152,8 +152,8 @@ test("setting an ini key changes only that key's line, and can be reversed", () 
   expect(edited).toBeGreaterThan(PROPERTY_OPTIONS.numRuns / 2);
 });
 
-test("bytes survive decoding and encoding, whatever they are", () => {
-  fc.assert(
+test("bytes survive decoding and encoding, whatever they are", async () => {
+  await fc.assert(
     fc.property(fc.uint8Array(), (array) => {
       const bytes = Buffer.from(array);
       expect(encodeText(decodeText(bytes)).equals(bytes)).toBe(true);

@@ -1,7 +1,7 @@
 /** Mangled files, and files crafted to parse slowly, are refused quickly with a typed error that contains no secret. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { maskSecrets } from "../../../core/editors/edit";
 import { EditError } from "../../../core/editors/errors";
 import { setIniValues } from "../../../core/editors/ini/set-ini-values";
@@ -9,7 +9,7 @@ import { readProperties } from "../../../core/editors/properties/parse-propertie
 import { findLineSecrets, findXmlSecrets } from "../../../core/editors/secrets";
 import { setZooKeeperNodes } from "../../../core/editors/xml/set-zookeeper-nodes";
 
-test("10 000 mangled files are each refused with a typed error or edited correctly", () => {
+test("10 000 mangled files are each refused with a typed error or edited correctly", async () => {
   const xml = readFileSync(join(__dirname, "samples/metrika.xml"), "utf8");
   const ini = readFileSync(join(__dirname, "recorded/pegasus-config.min.ini"), "utf8").slice(1000, 2500);
   const scraps = [
@@ -48,13 +48,13 @@ test("10 000 mangled files are each refused with a typed error or edited correct
   const countEditIfAccepted = (action: () => readonly unknown[]) => {
     if (ignoreEditError(action)) edited++;
   };
-  fc.assert(
+  await fc.assert(
     fc.property(arbitraryMangledText(xml), (text) =>
       countEditIfAccepted(() => setZooKeeperNodes(text, "zookeeper-servers", wanted)),
     ),
     { numRuns: 1000, seed: 371 },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(arbitraryMangledText(ini), (text) => {
       countEditIfAccepted(() => setIniValues(text, [{ section: "core", key: "tool", value: "x" }]));
       countEditIfAccepted(() => [...readProperties(text)]);

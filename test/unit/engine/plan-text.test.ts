@@ -1,5 +1,5 @@
 /** Tests how a plan is printed for review, how fingerprints are computed, and the timeline of a run. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { JournalEvent, Run } from "../../../core/engine/journal";
 import { JOURNAL_FORMAT } from "../../../core/engine/stored-plan";
 import { reconstructRuns } from "../../../core/engine/journal";
@@ -56,9 +56,9 @@ test("more than 99 lines are numbered with three digits, and an empty plan has n
   expect(describeSteps(buildTestPlan())).toEqual([]);
 });
 
-test("a fingerprint ignores the order of keys and undefined values", () => {
+test("a fingerprint ignores the order of keys and undefined values", async () => {
   const object = fc.dictionary(fc.string(), fc.jsonValue({ maxDepth: 2 }));
-  fc.assert(
+  await fc.assert(
     fc.property(object, (value) => {
       const reversed = Object.fromEntries(Object.entries(value).reverse());
       expect(computeFingerprint({ ...reversed, gone: undefined })).toBe(computeFingerprint(value));

@@ -1,7 +1,8 @@
 /** Tests that text from a host cannot control a terminal or a log, at each place that prints. */
 import { Console } from "node:console";
 import { PassThrough } from "node:stream";
-import fc from "fast-check";
+import { text as readText } from "node:stream/consumers";
+import * as fc from "fast-check";
 import { CommandFailed, formatProblems } from "../../../core/engine/errors";
 import { escapeConsoleOutput, toPrintable } from "../../../core/engine/printable";
 import { createTimedProgress } from "../../../core/migration/session/progress";
@@ -22,9 +23,9 @@ test.each([
   expect(toPrintable(text)).toBe(printed);
 });
 
-test("escaping twice changes nothing more, and JSON keeps its meaning", () => {
+test("escaping twice changes nothing more, and JSON keeps its meaning", async () => {
   const unit = fc.constantFrom("<", "{", "%", "\\", "\r", "\n", "\x1b", "\x85", "\u202e", "\u{e0041}", "a");
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit }), (text) => {
       expect(toPrintable(toPrintable(text))).toBe(toPrintable(text));
       expect(JSON.parse(toPrintable(JSON.stringify(text)))).toBe(text);
@@ -32,13 +33,13 @@ test("escaping twice changes nothing more, and JSON keeps its meaning", () => {
   );
 });
 
-test("the console escapes messages and stack traces", () => {
+test("the console escapes messages and stack traces", async () => {
   const stream = new PassThrough();
   const output = new Console(stream);
   escapeConsoleOutput(output);
   output.log("100%s \x1b[8m");
   output.error(new Error("\x1b[2J"));
-  expect(String(stream.read())).toMatch(/^100%s \\u001b\[8m\nError: \\u001b\[2J\n/);
+  expect(await readText(stream.end())).toMatch(/^100%s \\u001b\[8m\nError: \\u001b\[2J\n/);
 });
 
 test("a host cannot add an event to the progress log", () => {

@@ -1,5 +1,5 @@
 /** Tests undoing a run from its journal: in reverse order, continuing past failures, and repeatable until complete. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   HostUnreachable,
   isRemovedHostError,
@@ -224,7 +224,7 @@ test("any plan killed at any point can be resumed to completion or undone comple
     maxLength: 5,
   });
   await fc.assert(
-    fc.asyncProperty(stages, fc.nat(20), fc.nat(20), fc.boolean(), async (shape, first, second, back) => {
+    fc.property(stages, fc.nat(20), fc.nat(20), fc.boolean(), async (shape, first, second, back) => {
       const plan = buildTestPlan(
         ...shape.map((steps, stage) =>
           steps.map((lasting, index) => fakeStep(`${stage}.${index}`, lasting ? { lasting: true } : {})),

@@ -1,7 +1,7 @@
 /**
  * Fuzzes the argument schemas. Invalid arguments must yield problems that name the argument, and never an exception.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { formatDiagnosis } from "../../../core/engine/errors";
 import { readArguments } from "../../../core/arguments/read";
 import { migrationSchema, repointSchema } from "../../../core/migration/inputs/schema";

@@ -3,7 +3,7 @@
  *
  * `npm run fuzz` tries 10 000 cases of each kind, with its own seed, which it prints. The unit tests try only some.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { MigrationError } from "../../../core/engine/errors";
 import { EditError } from "../../../core/editors/errors";
 
@@ -18,7 +18,7 @@ jest.setTimeout(CASE_TIMEOUT_MS + RUNS * 100);
 export async function expectNoCrash<T>(input: fc.Arbitrary<T>, action: (input: T) => unknown): Promise<void> {
   let cases = 0;
   await fc.assert(
-    fc.asyncProperty(input, async (value) => {
+    fc.property(input, async (value) => {
       cases++;
       try {
         await action(value);

@@ -2,7 +2,7 @@
  * Tests that `MarkedStream` passes on exactly the bytes between the begin and end markers of a command, however the
  * output is chunked.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { MarkedStream } from "../../../core/host/output";
 
 const MARK = "0123456789abcdef";
@@ -28,8 +28,8 @@ const markLikeBytes = fc
   .filter((bytes) => !bytes.includes(BEGIN) && !bytes.includes(END));
 const cuts = fc.array(fc.nat(), { maxLength: 8 });
 
-test("drops the text before the begin mark and after the end mark", () => {
-  fc.assert(
+test("drops the text before the begin mark and after the end mark", async () => {
+  await fc.assert(
     fc.property(markLikeBytes, markLikeBytes, markLikeBytes, cuts, (before, output, after, offsets) => {
       fc.pre(!Buffer.concat([before, BEGIN]).subarray(0, -1).includes(BEGIN));
       fc.pre(Buffer.concat([output, END]).indexOf(END) === output.length);
@@ -40,8 +40,8 @@ test("drops the text before the begin mark and after the end mark", () => {
   );
 });
 
-test("keeps all output of a killed command, which prints no end mark", () => {
-  fc.assert(
+test("keeps all output of a killed command, which prints no end mark", async () => {
+  await fc.assert(
     fc.property(markLikeBytes, cuts, (output, offsets) => {
       const seen = feedInChunks(Buffer.concat([BEGIN, output]), offsets);
       seen.stream.finish();

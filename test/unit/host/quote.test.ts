@@ -3,15 +3,15 @@
  * expected text.
  */
 import { execFileSync } from "node:child_process";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { frameProgram } from "../../../core/host/ssh/frame";
 import { buildCommandLine, quote, quoteCommand, abbreviateCommand } from "../../../core/host/quote";
 
-test("a shell gives any argument back unchanged", () => {
+test("a shell gives any argument back unchanged", async () => {
   const argument = fc
     .string({ unit: "binary" })
     .filter((text) => !text.includes("\0") && isWellFormedUnicode(text));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(argument, { minLength: 20, maxLength: 60 }), (args) => {
       const line = buildCommandLine(["printf", "%s\\0", ...args], false);
       const printed = execFileSync("sh", ["-c", line]).toString("utf8");

@@ -1,7 +1,7 @@
 /**
  * The wire client's codec, and how it reacts to a server that is damaged, slow or gone. The server is a fake stream.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { ConnectionLost, ZooKeeperClient } from "../../../core/zookeeper/protocol/client";
 import { RequestTimedOut } from "../../../core/zookeeper/protocol/client/errors";
 import { Framer } from "../../../core/zookeeper/protocol/client/framer";
@@ -21,7 +21,7 @@ import { FakeServer } from "./fake-server";
 afterEach(() => jest.useRealTimers());
 
 describe("jute", () => {
-  test("reads what it wrote, at any size", () => {
+  test("reads what it wrote, at any size", async () => {
     const values = fc.record({
       int: fc.integer({ min: -(2 ** 31), max: 2 ** 31 - 1 }),
       long: fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }),
@@ -29,7 +29,7 @@ describe("jute", () => {
       buffer: fc.option(fc.uint8Array({ maxLength: 1000 }).map((bytes) => Buffer.from(bytes))),
       strings: fc.array(fc.string({ unit: "grapheme" })),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(values, ({ int, long, boolean, buffer, strings }) => {
         const to = new JuteWriter(1).int(int).long(long).boolean(boolean).buffer(buffer);
         const frame = to.vector(strings, (text) => to.string(text)).toFramedBytes();
@@ -47,8 +47,8 @@ describe("jute", () => {
     );
   });
 
-  test("several packets in one frame equal the separately framed packets", () => {
-    fc.assert(
+  test("several packets in one frame equal the separately framed packets", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 50 }), { minLength: 1 }), (contents) => {
         const buffers = contents.map((bytes) => Buffer.from(bytes));
         const to = new JuteWriter(1);
@@ -60,13 +60,13 @@ describe("jute", () => {
     );
   });
 
-  test("the caching ACL reader returns the same ACLs as the plain reader", () => {
+  test("the caching ACL reader returns the same ACLs as the plain reader", async () => {
     const acl = fc.record({
       perms: fc.integer({ min: 0, max: 31 }),
       scheme: fc.constantFrom("world", "digest", "ip"),
       id: fc.constantFrom("anyone", "a:b", "a:bc", ""),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.array(acl, { maxLength: 3 })), (acls) => {
         const to = new JuteWriter();
         for (const item of acls) writeAcl(to, item);
@@ -79,8 +79,8 @@ describe("jute", () => {
     );
   });
 
-  test("a brief stat agrees with the full stat", () => {
-    fc.assert(
+  test("a brief stat agrees with the full stat", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ minLength: 68, maxLength: 68 }), (bytes) => {
         const [firstReader, secondReader] = [
           new JuteReader(Buffer.from(bytes)),
@@ -134,9 +134,9 @@ describe("jute", () => {
 });
 
 describe("framer", () => {
-  test("cuts the same packets however the bytes arrive", () => {
+  test("cuts the same packets however the bytes arrive", async () => {
     const packets = fc.array(fc.uint8Array({ maxLength: 300 }), { maxLength: 10 });
-    fc.assert(
+    await fc.assert(
       fc.property(packets, fc.integer({ min: 1, max: 700 }), (contents, step) => {
         const stream = Buffer.concat(
           contents.map((bytes) => new JuteWriter().buffer(Buffer.from(bytes)).toFramedBytes().subarray(4)),

@@ -2,7 +2,7 @@
  * Tests editing the two values that a migration changes. A migration and a rollback must leave the file byte for byte
  * unchanged.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { readZooKeeperSettings, applyZooKeeperSettings } from "../../../core/consumers/pegasus/config";
@@ -26,7 +26,7 @@ test.each(["pegasus-config.ini", "pegasus-config.min.ini"])(
   },
 );
 
-test("in any file, the edit changes only the two values, and the rollback restores every byte", () => {
+test("in any file, the edit changes only the two values, and the rollback restores every byte", async () => {
   const blank = fc.constantFrom("", " ", "\t", "   ");
   const filler = fc.constantFrom(
     "",
@@ -58,7 +58,7 @@ test("in any file, the edit changes only the two values, and the rollback restor
       const lines = swapped ? [...second, ...first] : [...first, ...second];
       return Buffer.from(lines.join(end) + (last ? end : ""));
     });
-  fc.assert(
+  await fc.assert(
     fc.property(file, (original) => {
       const { moved, back } = migrateAndRollBack(original);
       expect(readZooKeeperSettings(moved)).toEqual({ hostsList: NEW, recover: "true" });

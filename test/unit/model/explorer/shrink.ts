@@ -1,5 +1,5 @@
 /** Lets fast-check leave out the commands, interruptions, arguments and dimensions that a failure does not need. */
-import { asyncProperty, boolean, check, tuple } from "fast-check";
+import { assert, boolean, property, tuple } from "fast-check";
 import { DEFAULT_TOPOLOGY, isEvent, listUnusualDimensions, type Sequence } from "./sequence";
 import { createSimulator, formatViolation, type Failure } from "./simulation";
 
@@ -7,13 +7,14 @@ export async function shrinkFailure(failure: Failure): Promise<Failure> {
   const simulate = createSimulator({ property: failure.property });
   const parts = listParts(failure.sequence);
   let shortest = failure;
-  const passes = asyncProperty(tuple(...parts.map(() => boolean())), async (kept) => {
+  const passes = property(tuple(...parts.map(() => boolean())), async (kept) => {
     const { failures } = await simulate(selectParts(failure.sequence, (part) => kept[parts.indexOf(part)]!));
     const same = failures.find((other) => formatViolation(other) === formatViolation(failure));
     shortest = same ?? shortest;
     return !same;
   });
-  await check(passes, { examples: [[parts.map(() => true)]], numRuns: 1 });
+  // The default plugin would throw the failure, which is expected here.
+  await assert(passes, { examples: [[parts.map(() => true)]], numRuns: 1, noDefaultPlugins: true });
   return shortest;
 }
 

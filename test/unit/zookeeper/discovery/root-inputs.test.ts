@@ -75,6 +75,8 @@ test.each<[string, string[]]>([
     ["sh", "/opt/a", "sh", "/opt/b"].map((path) => `program ${path}`),
   ],
   ['CMD="nohup /opt/ctl start"; $CMD', ["program nohup", "program /opt/ctl"]],
+  ["/opt/a # not continued \\\n/opt/b", ["program /opt/a", "program /opt/b"]],
+  ["/opt/a ends-with\\\\\n/opt/b", ["program /opt/a", "program /opt/b"]],
   ["APP=/a; $APP/stop; APP=/b; $APP/start", ["program /a/stop", "program /b/start"]],
 ])("%j makes root load %j", (command, expected) => {
   expect(listRootInputs(command).map(({ kind, path }) => `${kind} ${path}`)).toEqual(expected);

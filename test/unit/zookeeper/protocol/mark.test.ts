@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   isForeignWrite,
   encodeZxidAsCxid,
@@ -10,14 +10,14 @@ import { OpCode } from "../../../../core/zookeeper/protocol/files/txn-types";
 
 const makeZxid = (epoch: number, counter: number) => (BigInt(epoch) << 32n) | BigInt(counter);
 
-test("a mark decodes to the next zxid that has this mark", () => {
+test("a mark decodes to the next zxid that has this mark", async () => {
   const near = fc.record({
     epoch: fc.nat(9999),
     counter: fc.nat(2 ** 31),
     epochs: fc.nat(100),
     more: fc.nat(2 ** 24 - 1),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(near, ({ epoch, counter, epochs, more }) => {
       const after = makeZxid(epoch, counter);
       const next = epochs === 0 ? makeZxid(epoch, counter + more) : makeZxid(epoch + epochs, more);

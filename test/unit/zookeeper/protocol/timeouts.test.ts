@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { END_AT_CUTOVER_TIMEOUT_MS } from "../../../../core/zookeeper/relay/sessions";
 import {
   decodeOriginalTimeout,
@@ -12,8 +12,8 @@ const EXTENSIONS = fc.constantFrom<
 >(RELAYED_SESSION_EXTENSION_MS, SEEDED_SESSION_EXTENSION_MS);
 const ROUND_TIMEOUTS = fc.integer({ min: 1, max: 150_000 }).map((tens) => 10 * tens);
 
-test("a client's own timeout can be read back from the extended timeout", () => {
-  fc.assert(
+test("a client's own timeout can be read back from the extended timeout", async () => {
+  await fc.assert(
     fc.property(ROUND_TIMEOUTS, EXTENSIONS, (ownMs, extensionMs) => {
       const storedMs = extendSessionTimeout(ownMs, extensionMs);
       expect(storedMs).toBeGreaterThanOrEqual(extensionMs);
@@ -24,8 +24,8 @@ test("a client's own timeout can be read back from the extended timeout", () => 
   );
 });
 
-test("extending twice equals extending once, so a replayed transaction equals its original", () => {
-  fc.assert(
+test("extending twice equals extending once, so a replayed transaction equals its original", async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 1_500_000 }), (ms) => {
       const once = extendSessionTimeout(ms, RELAYED_SESSION_EXTENSION_MS);
       expect(extendSessionTimeout(once, RELAYED_SESSION_EXTENSION_MS)).toBe(once);

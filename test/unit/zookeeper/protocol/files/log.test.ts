@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { continueLogValidation, validateLog } from "../../../../../core/zookeeper/protocol/files/log";
 import { streamInChunks, encodeLog, readRecordedFile } from "../recorded";
 
@@ -88,7 +88,7 @@ describe("damage", () => {
   it("of any kind gives a verdict", async () => {
     const damage = fc.array(fc.tuple(fc.nat(used - 1), fc.integer({ min: 0, max: 255 })), { maxLength: 8 });
     await fc.assert(
-      fc.asyncProperty(damage, fc.nat(used), async (bytesToSet, length) => {
+      fc.property(damage, fc.nat(used), async (bytesToSet, length) => {
         const damaged = Buffer.from(bytes);
         for (const [at, value] of bytesToSet) damaged[at] = value;
         const verdict = await validateLogBytes(damaged.subarray(0, length), 100);

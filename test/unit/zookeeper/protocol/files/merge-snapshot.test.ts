@@ -1,5 +1,5 @@
 /** Merges snapshots with their logs: recorded files of real servers, and generated snapshots that are fuzzy. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { JuteWriter } from "../../../../../core/zookeeper/protocol/client/jute";
 import { adler32, ADLER32_START } from "../../../../../core/zookeeper/protocol/files/adler32";
 import { drainGenerator } from "../../../../../core/zookeeper/protocol/files/drain";
@@ -307,7 +307,7 @@ describe.each<[string, LogChangesOptions]>([
 
   test("a snapshot that was written while transactions committed gives the exact tree", () =>
     fc.assert(
-      fc.asyncProperty(generateRequests(), fc.nat(), steps, async (requests, start, fuzz) => {
+      fc.property(generateRequests(), fc.nat(), steps, async (requests, start, fuzz) => {
         const server = new FakeServer(requests);
         const zxid = start % server.trees.length;
         expect(await merge(server.writeSnapshot(zxid, fuzz), server.readChanges(zxid, options))).toEqual(
@@ -319,7 +319,7 @@ describe.each<[string, LogChangesOptions]>([
 
   test("sessions that end take their ephemerals with them, whether the snapshot or the log has these", () =>
     fc.assert(
-      fc.asyncProperty(
+      fc.property(
         generateRequests("ephemeral", "ephemeral", "session"),
         fc.nat(),
         async (requests, start) => {
@@ -335,7 +335,7 @@ describe.each<[string, LogChangesOptions]>([
 
   test("sessions may end while the snapshot is written, if the log lists their ephemerals", () =>
     fc.assert(
-      fc.asyncProperty(
+      fc.property(
         generateRequests("ephemeral", "ephemeral", "session"),
         fc.nat(),
         steps,
@@ -410,39 +410,35 @@ describe.each<[string, LogChangesOptions]>([
 
   test("the tree after a move's log can be computed from the merged snapshot, wherever its ephemerals are", () =>
     fc.assert(
-      fc.asyncProperty(
-        generateRequests("ephemeral", "ephemeral", "session"),
-        fc.nat(),
-        async (requests, end) => {
-          const server = new FakeServer(requests);
-          const zxid = end % server.trees.length;
-          const changes = new LogChanges(0n, options);
-          for (const payload of server.log.slice(0, zxid)) changes.add("log", payload);
-          const seed = await mergeToBytes(server.writeSnapshot(0), changes);
-          const tail = new TailWriter("log", {
-            after: 0n,
-            sessions: [],
-            unsupportedTxnTypes: new Set(),
-            now: 0,
-          });
-          for (const payload of server.log.slice(zxid)) tail.add(payload);
-          const toFile = (bytes: Buffer) => ({ file: "file", open: async () => streamInChunks(bytes) });
-          const summarize = async (bytes: Buffer) =>
-            (await summarizeSnapshot("file", streamInChunks(bytes))).summary;
+      fc.property(generateRequests("ephemeral", "ephemeral", "session"), fc.nat(), async (requests, end) => {
+        const server = new FakeServer(requests);
+        const zxid = end % server.trees.length;
+        const changes = new LogChanges(0n, options);
+        for (const payload of server.log.slice(0, zxid)) changes.add("log", payload);
+        const seed = await mergeToBytes(server.writeSnapshot(0), changes);
+        const tail = new TailWriter("log", {
+          after: 0n,
+          sessions: [],
+          unsupportedTxnTypes: new Set(),
+          now: 0,
+        });
+        for (const payload of server.log.slice(zxid)) tail.add(payload);
+        const toFile = (bytes: Buffer) => ({ file: "file", open: async () => streamInChunks(bytes) });
+        const summarize = async (bytes: Buffer) =>
+          (await summarizeSnapshot("file", streamInChunks(bytes))).summary;
 
-          const log = Buffer.concat([encodeLog(), ...tail.takeOutput().slice(1)]);
-          const { digest, aclDigest } = await computeExpectedTree(
-            toFile(seed),
-            await summarize(seed),
-            toFile(log),
-          );
+        const log = Buffer.concat([encodeLog(), ...tail.takeOutput().slice(1)]);
+        const { digest, aclDigest } = await computeExpectedTree(
+          toFile(seed),
+          await summarize(seed),
+          toFile(log),
+        );
 
-          expect(await summarize(server.writeSnapshot(server.log.length))).toMatchObject({
-            digest,
-            aclDigest,
-          });
-        },
-      ),
+        expect(await summarize(server.writeSnapshot(server.log.length))).toMatchObject({
+          digest,
+          aclDigest,
+        });
+      }),
       RUNS,
     ));
 });

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { adler32 } from "../../../../../core/zookeeper/protocol/files/adler32";
 import { summarizeSnapshot } from "../../../../../core/zookeeper/protocol/files/rewrite-snapshot";
 import { dumpSnapshot, type DumpedZnode } from "../dump-snapshot";
@@ -163,7 +163,7 @@ describe("damage", () => {
       maxLength: 8,
     });
     await fc.assert(
-      fc.asyncProperty(damage, async (bytesToSet) => {
+      fc.property(damage, async (bytesToSet) => {
         const damaged = Buffer.from(bytes);
         for (const [at, value] of bytesToSet) damaged[at] = value;
         expect((await validateSnapshotBytes(damaged, 512)).complete).toBe(false);
@@ -184,9 +184,9 @@ describe("damage", () => {
   });
 });
 
-it("computes Adler-32 as defined, also incrementally", () => {
+it("computes Adler-32 as defined, also incrementally", async () => {
   const bytes = fc.uint8Array({ maxLength: 9000 }).map((array) => Buffer.from(array));
-  fc.assert(
+  await fc.assert(
     fc.property(bytes, fc.nat(), (buffer, cut) => {
       const middle = buffer.length === 0 ? 0 : cut % buffer.length;
       const first = adler32(1, buffer.subarray(0, middle));
