@@ -77,6 +77,9 @@ export const SSH_PORT = 22;
 export const PEGASUS_META_PORT = 34601;
 export const PEGASUS_REPLICA_PORT = 34801;
 
+/** How long after its last connection through an old address a client blocks finalizing, with a margin. */
+export const FORWARDED_CLIENT_MEMORY_MS = 62_000;
+
 /** Directory on the hosts with the JVM class archives that setup builds: `source.jsa` and `target.jsa`. */
 export const CLASS_DATA_DIR = "/opt/class-data";
 /**

@@ -14,6 +14,7 @@ import { MigrationError } from "../../core/engine/errors";
 import { findAssets } from "./assets";
 import { getCheckoutDir } from "./layout";
 import { killProcessSession, listChildPids, listSessionPids, readCommandLine } from "./processes";
+import { buildRelease, installPackage, type Release } from "./releases";
 import { runAndCapture, runOrThrow, type Output } from "./shell";
 import { STACK_CONFIG, STACK_NAME } from "./stack-config";
 
@@ -83,14 +84,17 @@ export class PulumiStack {
   /** A command that runs Pulumi and this package's own command, which it gets as its last arguments. */
   commandPrefix: readonly string[] = [];
 
-  private readonly configPath: string;
+  readonly configPath: string;
 
   private constructor(
     readonly folder: string,
-    private readonly checkout: string,
+    /** The directory with Pulumi.yaml. */
+    readonly project: string,
+    /** The directory with this package's package.json. */
+    private readonly packageDir = project,
   ) {
     this.env = buildPulumiEnvironment(folder);
-    this.configPath = join(checkout, basename(STACK_CONFIG));
+    this.configPath = join(project, basename(STACK_CONFIG));
   }
 
   /**
@@ -103,15 +107,32 @@ export class PulumiStack {
     checkout = getCheckoutDir(),
   ): Promise<PulumiStack> {
     await runOrThrow([process.execPath, join(checkout, "scripts/build.mjs")]);
-    const stack = new PulumiStack(folder, checkout);
-    rmSync(stack.configPath, { force: true });
-    for (const path of Object.values(getPulumiDirectories(folder))) {
-      rmSync(path, { recursive: true, force: true });
-      mkdirSync(path, { recursive: true });
-    }
-    await stack.runOrThrow(["stack", "init", STACK_NAME]);
-    stack.configure(config);
-    return stack;
+    return new PulumiStack(folder, checkout).initialize(config);
+  }
+
+  /** Like {@link create}, but in a project of its own, which has that release as its package. */
+  static async createWithRelease(
+    folder: string,
+    config: Readonly<Record<string, unknown>>,
+    release: Release,
+  ): Promise<PulumiStack> {
+    const project = join(folder, "project");
+    const packageDir = await installPackage(await buildRelease(release), project);
+    return new PulumiStack(folder, project, packageDir).initialize(config);
+  }
+
+  /** Replaces the package of a stack from {@link createWithRelease} with this checkout, and changes nothing else. */
+  async upgradeToCheckout(): Promise<void> {
+    if (this.packageDir === this.project) throw new Error("the stack runs in a checkout, not with a release");
+    await runOrThrow([process.execPath, join(getCheckoutDir(), "scripts/build.mjs")]);
+    await installPackage(getCheckoutDir(), this.project);
+  }
+
+  /** The script of this package's own command. */
+  get cliPath(): string {
+    const manifest = readFileSync(join(this.packageDir, "package.json"), "utf8");
+    const { bin } = JSON.parse(manifest) as { bin: Record<typeof PROJECT, string> };
+    return join(this.packageDir, bin[PROJECT]);
   }
 
   /**
@@ -166,8 +187,8 @@ export class PulumiStack {
   /** Runs this package's own command on the stack. */
   runCli(args: readonly string[], options: Pick<PulumiOptions, "env"> = {}): Promise<Output> {
     const env = Object.entries({ ...this.env, ...options.env }).map(([name, value]) => `${name}=${value}`);
-    const cli = [...this.commandPrefix, process.execPath, "dist/cli/pulumi-zookeeper.bundle.js"];
-    return runAndCapture(["env", "-C", this.checkout, ...env, ...cli, ...args, ...getStackOption(args)]);
+    const cli = [...this.commandPrefix, process.execPath, this.cliPath];
+    return runAndCapture(["env", "-C", this.project, ...env, ...cli, ...args, ...getStackOption(args)]);
   }
 
   async run(args: readonly string[], options: PulumiOptions = {}): Promise<PulumiResult> {
@@ -181,11 +202,22 @@ export class PulumiStack {
   start(args: readonly string[], options: PulumiOptions = {}): PulumiRun {
     const plain = ["--non-interactive", "--color", "never", ...getSuppressProgressOption(args)];
     return new PulumiRun([...args, ...plain, ...getStackOption(args)], {
-      cwd: this.checkout,
+      cwd: this.project,
       commandPrefix: this.commandPrefix,
       ...options,
       env: { ...this.env, ...options.env },
     });
+  }
+
+  private async initialize(config: Readonly<Record<string, unknown>>): Promise<this> {
+    rmSync(this.configPath, { force: true });
+    for (const path of Object.values(getPulumiDirectories(this.folder))) {
+      rmSync(path, { recursive: true, force: true });
+      mkdirSync(path, { recursive: true });
+    }
+    await this.runOrThrow(["stack", "init", STACK_NAME]);
+    this.configure(config);
+    return this;
   }
 
   private async runOrThrow(args: readonly string[]): Promise<string> {

@@ -159,6 +159,6 @@ function buildJumpHostConfig({ hosts, link }: Inventory): Record<string, unknown
   return { proxy: { ...toConnectionConfig(jumpHost), port: link ? SLOW_LINK_PORT : jumpHost.sshPort } };
 }
 
-function toConnectionConfig(host: InventoryHost): Record<string, unknown> {
+export function toConnectionConfig(host: InventoryHost): Record<string, unknown> {
   return { host: host.address, port: host.sshPort, hostKey: host.hostKey };
 }

@@ -1,8 +1,6 @@
 /** Runs `pulumi-zookeeper standby` for the lab's stack in a child process, and collects its output. */
 import { spawn, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
-import { join } from "node:path";
-import { getCheckoutDir } from "./layout";
 import type { PulumiStack } from "./pulumi";
 import { STACK_NAME } from "./stack-config";
 import { pollUntil } from "./wait";
@@ -15,11 +13,14 @@ export class StandbyProcess {
   private readonly child: ChildProcess;
   hasEnded = false;
 
-  constructor({ env }: Pick<PulumiStack, "env">, args: readonly string[] = []) {
-    const cli = join(getCheckoutDir(), "dist/cli/pulumi-zookeeper.bundle.js");
-    this.child = spawn(process.execPath, [cli, "standby", "--stack", STACK_NAME, ...args], {
-      cwd: getCheckoutDir(),
-      env: { ...process.env, ...env },
+  constructor(
+    { env, cliPath, project }: PulumiStack,
+    args: readonly string[] = [],
+    extraEnv: Readonly<Record<string, string>> = {},
+  ) {
+    this.child = spawn(process.execPath, [cliPath, "standby", "--stack", STACK_NAME, ...args], {
+      cwd: project,
+      env: { ...process.env, ...env, ...extraEnv },
     });
     for (const stream of [this.child.stdout, this.child.stderr])
       stream?.setEncoding("utf8").on("data", (text: string) => (this.output += text));

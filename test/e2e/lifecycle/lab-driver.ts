@@ -65,7 +65,7 @@ export class LabDriver implements Driver {
   async startStandby(interrupt?: Interrupter): Promise<Outcome> {
     await this.stopStandby();
     return this.runInterruptibly(interrupt, (env) => {
-      const standby = (this.standby = new StandbyProcess({ env: { ...this.stage.pulumi.env, ...env } }));
+      const standby = (this.standby = new StandbyProcess(this.stage.pulumi, [], env));
       const isSettled = () => standby.hasEnded || / ready: | paused: |will try again$/m.test(standby.output);
       const settled = pollUntil(
         "the standby is ready",
@@ -85,7 +85,7 @@ export class LabDriver implements Driver {
   async discardStandby(interrupt?: Interrupter): Promise<Outcome> {
     await this.stopStandby();
     return this.runInterruptibly(interrupt, (env) => {
-      const run = new StandbyProcess({ env: { ...this.stage.pulumi.env, ...env } }, ["--discard"]);
+      const run = new StandbyProcess(this.stage.pulumi, ["--discard"], env);
       return {
         result: run.done.then((code) => ({ hasSucceeded: code === 0, output: run.output })),
         kill: () => run.kill(),
