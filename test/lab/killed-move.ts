@@ -13,8 +13,9 @@ const RUN_TIMEOUT_MS = 600_000;
  */
 export async function killUpDuringRepointing(lab: Lab, stack: PulumiStack): Promise<void> {
   const file = ENSEMBLE_FILES[lab.inventory.clickhouse.layout];
-  const { address } = filterByRole(lab.specs, "new-zookeeper")[0]!;
-  const hasBegun = () => lab.clickhouse.some(({ name }) => lab.host(name).readFile(file)?.includes(address));
+  const target = filterByRole(lab.specs, "new-zookeeper");
+  const namesTarget = (content?: Buffer) => target.some(({ address }) => content?.includes(address));
+  const hasBegun = () => lab.clickhouse.some(({ name }) => namesTarget(lab.host(name).readFile(file)));
   const run = stack.start(["up", "--yes", "--skip-preview"]);
   let hasEnded = false;
   const done = run.done.finally(() => (hasEnded = true));
