@@ -11,6 +11,7 @@ import { activate } from "../core/engine/remedy";
 import type { MigrationArgs } from "../core/migration/inputs/args";
 import { getResourceName, type Properties, type Unchecked } from "../providers/lifecycle/lifecycle";
 import { ensembleStateSchema, migrationStateSchema, parseState } from "../providers/lifecycle/state";
+import { upgradeProperties } from "../providers/lifecycle/state-upgrades";
 
 interface Resource {
   readonly type: string;
@@ -125,7 +126,21 @@ function listPending(deployment: Deployment, isMatch: (resource: Resource) => bo
 }
 
 function parseDeployment(state: string): Deployment {
-  return (JSON.parse(state, reviveSecret) as { deployment: Deployment }).deployment;
+  const { deployment } = JSON.parse(state, reviveSecret) as { deployment: Deployment };
+  return {
+    resources: deployment.resources?.map(upgradeResource),
+    pending_operations: deployment.pending_operations?.map((operation) => ({
+      ...operation,
+      resource: upgradeResource(operation.resource),
+    })),
+  };
+}
+
+/** Only our own resources have the input `selfUrn`. */
+function upgradeResource(resource: Resource): Resource {
+  const { inputs, outputs } = resource;
+  if (!inputs || !("selfUrn" in inputs)) return resource;
+  return { ...resource, inputs: upgradeProperties(inputs), outputs: outputs && upgradeProperties(outputs) };
 }
 
 /** Pulumi exports a secret as an object that has this key and holds the value as JSON. */

@@ -74,7 +74,9 @@ export class ZooKeeperMigration extends pulumi.ComponentResource {
 
   constructor(name: string, args: ZooKeeperMigrationArgs, options?: pulumi.ComponentResourceOptions) {
     throwIfProblems(checkReplaceWith(name, options));
-    super(COMPONENT_TYPE, name, {}, options);
+    // Stacks of 0.1.0 and 0.2.0 have this type in their URNs. The children inherit the alias.
+    const aliases = [{ type: "pulumi-zookeeper:index:ZooKeeperMigration" }];
+    super(COMPONENT_TYPE, name, {}, pulumi.mergeOptions({ aliases }, options));
     const { target, consumers = {}, verify = {}, monitoring, ...migrationArgs } = args;
 
     // The first child learns from its own `dependsOn` whether other resources have yet to prepare the target's hosts.

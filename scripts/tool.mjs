@@ -21,6 +21,7 @@ const TOOLS = {
     ...SOURCES,
   ],
   "dead-code": ["knip/bin/knip.js"],
+  "pin-schemas": ["tsx/dist/cli.mjs", "test/unit/upgrades/pin-schemas.ts"],
   format: ["prettier/bin/prettier.cjs", "--write", "--log-level=warn", "."],
   "format:check": ["prettier/bin/prettier.cjs", "--check", "--log-level=warn", "."],
 };

@@ -31,13 +31,15 @@ interface ResourceDefinition {
 
 export abstract class OwnResource extends pulumi.CustomResource {
   constructor(name: string, definition: ResourceDefinition, options: pulumi.CustomResourceOptions) {
+    // Stacks of 0.1.0 have this type in their URNs.
+    const aliases = [{ type: `pulumi-nodejs:dynamic/zookeeper:${definition.type}` }];
     super(
       getTypeToken(definition.type),
       name,
       buildProperties(name, definition, options.parent),
       // Creating the replacement first keeps the old resource in the state if the replacement fails. If this option is
       // overridden, `providers/lifecycle/replacement-guard.ts` keeps the deletion away from the hosts.
-      { ...options, deleteBeforeReplace: false },
+      pulumi.mergeOptions(options, { aliases, deleteBeforeReplace: false }),
     );
   }
 }

@@ -5,8 +5,8 @@
  *
  * | wrapper                  | what it does                                                                    |
  * | ------------------------ | ------------------------------------------------------------------------------- |
+ * | `withStateUpgrade`       | brings what an earlier release has stored into today's format                   |
  * | `withReplacementGuard`   | skips the deletion of a resource whose replacement is yet to be created         |
- * | `withStateFormatCheck`   | refuses a state that an incompatible release has stored                         |
  * | `withPartialUpdateCheck` | refuses a move in an update that may leave out its repointings (migration only) |
  * | `withEscapedTexts`       | makes the hosts' texts in an answer safe for Pulumi to print                    |
  * | `withNormalizedHosts`    | brings the hosts into the form that is stored                                   |
@@ -20,11 +20,12 @@ import { observeOnce, type ObservationMemory } from "../../core/engine/observati
 import type { CommandContext } from "./command-context";
 import { withCompletedArguments, withNormalizedHosts } from "./complete-arguments";
 import type { ResourceKind } from "./current-settings";
-import { mapResultProperties, requireSupportedState, type Lifecycle } from "./lifecycle";
+import { mapResultProperties, type Lifecycle } from "./lifecycle";
 import { requireRepointingsIncluded } from "./partial-update";
 import { withReplacementGuard } from "./replacement-guard";
 import { withSiblingMigrations } from "./sibling-migrations";
-import { escapeShownProperties } from "./state";
+import { escapeShownProperties, SCHEMA_VERSION } from "./state";
+import { upgradeProperties } from "./state-upgrades";
 
 /** Wraps the methods of one type of resource, beginning with the innermost wrapper, which is the table's last row. */
 export function serveLifecycle(kind: ResourceKind, resource: Lifecycle, command: CommandContext): Lifecycle {
@@ -35,8 +36,8 @@ export function serveLifecycle(kind: ResourceKind, resource: Lifecycle, command:
   methods = withNormalizedHosts(methods, kind, command);
   methods = withEscapedTexts(methods);
   if (kind === "migration") methods = withPartialUpdateCheck(methods, command);
-  methods = withStateFormatCheck(methods);
-  return withReplacementGuard(methods);
+  methods = withReplacementGuard(methods);
+  return withStateUpgrade(methods);
 }
 
 /** Only `check` and `diff` share their reads. The other methods must see the hosts as they are now. */
@@ -95,25 +96,17 @@ function withPartialUpdateCheck(inner: Lifecycle, { readEngineCommand }: Command
   };
 }
 
-/** `check` is not wrapped, because it gets only the stored inputs, and the format's version is an output. */
-function withStateFormatCheck(inner: Lifecycle): Lifecycle {
+function withStateUpgrade(inner: Lifecycle): Lifecycle {
   return {
-    ...inner,
-    async diff(id, olds, news) {
-      requireSupportedState(olds);
-      return inner.diff(id, olds, news);
+    async check(olds, news) {
+      const result = await inner.check(upgradeProperties(olds), news);
+      // Inputs are stored too, and are all that a pending operation has.
+      return { ...result, inputs: { ...result.inputs, schemaVersion: SCHEMA_VERSION } };
     },
-    async update(id, olds, news) {
-      requireSupportedState(olds);
-      return inner.update(id, olds, news);
-    },
-    async read(id, stored) {
-      requireSupportedState(stored);
-      return inner.read(id, stored);
-    },
-    async delete(id, stored) {
-      requireSupportedState(stored);
-      return inner.delete(id, stored);
-    },
+    diff: async (id, olds, news) => inner.diff(id, upgradeProperties(olds), news),
+    create: (inputs) => inner.create(inputs),
+    update: async (id, olds, news) => inner.update(id, upgradeProperties(olds), news),
+    read: async (id, stored) => inner.read(id, upgradeProperties(stored)),
+    delete: async (id, stored) => inner.delete(id, upgradeProperties(stored)),
   };
 }

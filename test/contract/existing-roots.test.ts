@@ -98,7 +98,7 @@ function readContext(): MigrationContext {
 /** @param killedAt the id of the step before which the process dies */
 async function runPlan(plan: Plan, killedAt?: string): Promise<void> {
   const run = `run-${store.runs.length + 1}`;
-  const journal = await Journal.begin(store, { run, owner: "ana", plan }, fixedClock);
+  const journal = await Journal.begin(store, { run, number: 0, owner: "ana", plan }, fixedClock);
   const kill = new Error("killed");
   const mortalHandlers = Object.entries(handlers).map(([kind, handler]) => {
     const observe: typeof handler.observe = (context) =>

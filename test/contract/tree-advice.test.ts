@@ -118,7 +118,11 @@ async function runMove({ meanwhile, digests }: MoveOptions = {}): Promise<string
     excluded: [],
     fence: { check: [], stop: [{ phase: "fence", steps }] },
   });
-  const journal = await Journal.begin(new MemoryStore(), { run: "run-1", owner: "ana", plan }, fixedClock);
+  const journal = await Journal.begin(
+    new MemoryStore(),
+    { run: "run-1", number: 0, owner: "ana", plan },
+    fixedClock,
+  );
   const handlers = { ...serviceHandlers, ...treeHandlers, ...indexHandlersByKind([fence]) };
   return execute({ plan, journal, handlers, runtime, progress: { log: () => undefined } }).then(
     (results) => {

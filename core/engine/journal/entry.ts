@@ -29,7 +29,7 @@ export type JournalEvent =
       readonly owner: string;
       readonly plan: StoredPlan;
       /** The number of earlier runs. Runs are ordered by this number because clocks may be wrong. */
-      readonly number?: number;
+      readonly number: number;
     }
   /** The step is about to run. */
   | { readonly event: "intent"; readonly step: string }

@@ -15,7 +15,7 @@ import { numberContinuedMove } from "./run-order";
 interface RunState {
   plan: Plan;
   /** The run's place among the other runs (`run-order.ts`). */
-  number?: number;
+  number: number;
   outcome?: Outcome;
   /** The run has gone back to its first stage, or will have to if it is resumed. */
   hasStartedOver: boolean;
@@ -51,7 +51,7 @@ export function replayRun(entries: readonly Entry[], describe?: StepDescriber): 
   return toRun(first, entries, state);
 }
 
-function createInitialState(plan: Plan, number: number | undefined): RunState {
+function createInitialState(plan: Plan, number: number): RunState {
   return {
     plan,
     number,
@@ -145,7 +145,7 @@ function continueStandby(state: RunState, begin: BeginEntry, describe?: StepDesc
   const continuation = fromStoredPlan(begin.plan, describe);
   state.plan = appendPlan(state.plan, continuation);
   // The move must now be sorted after the runs that have taken place while the standby waited.
-  if (begin.number !== undefined) state.number = numberContinuedMove(begin.number);
+  state.number = numberContinuedMove(begin.number);
   for (const step of listSteps(continuation)) {
     state.stepsById.set(step.id, step);
     state.begunSteps.delete(step.id);

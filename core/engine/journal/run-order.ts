@@ -22,12 +22,9 @@ export function numberRemainingStandby(continuationNumber: number): number {
   return continuationNumber - 0.25;
 }
 
-/** The number is optional in the journal's format. Runs without one come first. */
-const BEFORE_ALL_NUMBERS = -1;
-
 /** Sorts the oldest run first. Runs with equal numbers are sorted by time. */
 export function compareRuns(a: Run, b: Run): number {
-  const byNumber = (a.number ?? BEFORE_ALL_NUMBERS) - (b.number ?? BEFORE_ALL_NUMBERS);
+  const byNumber = a.number - b.number;
   if (byNumber !== 0) return byNumber;
   return a.begun < b.begun ? -1 : 1;
 }

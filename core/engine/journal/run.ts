@@ -12,7 +12,7 @@ export interface Run {
   /** When the run began, in ISO 8601. */
   readonly begun: string;
   /** Orders the runs. Not always an integer: see `run-order.ts`. */
-  readonly number?: number;
+  readonly number: number;
   readonly entries: readonly Entry[];
   /** Absent while the run is unfinished. */
   readonly outcome?: Outcome;

@@ -60,7 +60,7 @@ function splitAtFirstRevert(entries: readonly Entry[]): RevertedRun | undefined 
 function buildUndoneMove({ continuationBegin, continuationEntries, reverted }: RevertedRun): Entry[] {
   // A run takes its id from its first entry, so only that entry needs the new id.
   const run = `${continuationBegin.run}-${continuationBegin.seq}`;
-  const number = numberContinuedMove(continuationBegin.number ?? 0);
+  const number = numberContinuedMove(continuationBegin.number);
   return [
     { ...continuationBegin, run, number },
     ...continuationEntries,
@@ -76,6 +76,6 @@ function buildRemainingStandby({
   reverted,
   laterEntries,
 }: RevertedRun): Entry[] {
-  const number = numberRemainingStandby(continuationBegin.number ?? 0);
+  const number = numberRemainingStandby(continuationBegin.number);
   return [{ ...standbyBegin, number }, ...standbyEntries, reverted, ...laterEntries];
 }

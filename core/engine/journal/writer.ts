@@ -32,7 +32,7 @@ export class Journal {
   /** Starts a new run by writing its plan. */
   static async begin(
     store: JournalStore,
-    begin: { run: string; owner: string; plan: Plan; number?: number },
+    begin: { run: string; owner: string; plan: Plan; number: number },
     clock: () => Date,
   ): Promise<Journal> {
     const journal = new Journal(begin.run, store, clock);
@@ -57,7 +57,7 @@ export class Journal {
    * turns the standby into an ordinary unfinished move. A step that both plans have counts as not begun from now on, so
    * an undo would miss it. Such a step must therefore leave nothing on the hosts that needs an undo.
    */
-  extend({ owner, plan, number }: { owner: string; plan: Plan; number?: number }): Promise<void> {
+  extend({ owner, plan, number }: { owner: string; plan: Plan; number: number }): Promise<void> {
     return this.write([{ event: "begin", format: JOURNAL_FORMAT, owner, plan: toStoredPlan(plan), number }]);
   }
 

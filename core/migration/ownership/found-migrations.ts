@@ -5,10 +5,10 @@
 import { listHostNames } from "../../arguments/hosts";
 import { askEach, RETHROW_FAILED, type Answers } from "../../engine/ask";
 import { findOwningResource, getStackName, reconstructRuns } from "../../engine/journal";
+import { parseJournal } from "../../engine/read-entry";
 import type { Host } from "../../host/contract";
 import { requireAnyAnswer } from "../../host/reachable";
 import { defineScript } from "../../host/script";
-import { parseJournals } from "../../journal/remote-journal";
 import { STATE_DIRECTORY } from "../../journal/state-directory";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { readHistory, type History } from "../state/history";
@@ -86,8 +86,7 @@ export function mergeJournals(
   const folders = new Set(copies.map(({ folder }) => folder).filter((folder) => folder !== except));
   return [...folders].map((folder) => {
     const copiesOfJournal = copies.filter((copy) => copy.folder === folder);
-    const texts = copiesOfJournal.map(({ text }) => text);
-    const entries = parseJournals(texts, folder);
+    const entries = [...parseJournal(copiesOfJournal, `${folder}/journal.jsonl`).values()];
     // An owner's `by` lists the URNs of its Pulumi resources.
     const ownerUrn = findOwningResource(entries, "migration")?.by[0];
     return {

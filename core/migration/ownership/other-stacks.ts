@@ -114,7 +114,9 @@ async function findOthersOnHost(
     ({ owner }) => !isClaimant(owner, claimant),
   );
   const installationsOfOthers = await readInstallations(host, ensemblesOfOthers);
-  const ownerless = await findOwnerlessRelease(host, allCopies, claimant.args);
+  const ownerless = await findOwnerlessRelease(host, allCopies, claimant.args, (owner) =>
+    isClaimant(owner, claimant),
+  );
   if (!ownerless) return installationsOfOthers;
   return [...installationsOfOthers, { ...ownerless, owner: UNKNOWN_OWNER }];
 }

@@ -5,9 +5,9 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import { findOwningResource, type Entry, type Owner } from "../../engine/journal";
+import { parseJournal } from "../../engine/read-entry";
 import type { Host } from "../../host/contract";
 import { defineScript, splitFirstWord } from "../../host/script";
-import { parseJournals } from "../../journal/remote-journal";
 import { getMigrationDirectory, STATE_DIRECTORY } from "../../journal/state-directory";
 
 /** The owner entries of one journal, as one host has them. */
@@ -28,7 +28,12 @@ export async function readJournalCopies(host: Host): Promise<JournalCopy[]> {
   const ensembleIds = new Set(lines.map(([id]) => id));
   return [...ensembleIds].map((id) => {
     const texts = lines.filter(([ensembleId]) => ensembleId === id).map(([, text]) => text);
-    return { host, id, entries: parseJournals(texts, getMigrationDirectory(id)) };
+    const copy = { hostName: host.name, text: texts.join("\n") };
+    return {
+      host,
+      id,
+      entries: [...parseJournal([copy], `${getMigrationDirectory(id)}/journal.jsonl`).values()],
+    };
   });
 }
 
@@ -47,9 +52,15 @@ export function findLatestOwner(copy: JournalCopy, allCopies: readonly JournalCo
   return findOwningResource(allEntries, "ensemble");
 }
 
-/** Lists the addresses of the hosts that record an owner for some ensemble in that installation directory. */
-export function listAddressesWithOwner(copies: readonly JournalCopy[], installDir: string): string[] {
+/** Lists the addresses of the hosts whose own copy of a journal names an ensemble's owner that passes the test. */
+export function listAddressesWithOwner(
+  copies: readonly JournalCopy[],
+  isWanted: (owner: Owner) => boolean,
+): string[] {
   return copies
-    .filter(({ entries }) => findOwningResource(entries, "ensemble")?.installDir === installDir)
+    .filter(({ entries }) => {
+      const owner = findOwningResource(entries, "ensemble");
+      return owner !== undefined && isWanted(owner);
+    })
     .map(({ host }) => host.address);
 }

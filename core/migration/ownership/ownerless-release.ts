@@ -3,6 +3,7 @@
  * Pulumi resource that owns an ensemble is recorded in the ensemble's journal, of which each host has a copy. If those
  * copies have been deleted, the release may still belong to another stack, so it must not be taken over unasked.
  */
+import type { Owner } from "../../engine/journal";
 import type { Host } from "../../host/contract";
 import {
   getEnsembleId,
@@ -16,15 +17,20 @@ import { listAddressesWithOwner, type JournalCopy } from "./owner-entries";
 /**
  * @param allCopies the journal copies from all hosts
  * @param args the ensemble that is to be installed
+ * @param isClaimant recognizes the resource that asks. An owner entry of 0.5.0 or earlier names no directory, and so tells only
+ *   that resource itself whose release this is
  */
 export async function findOwnerlessRelease(
   host: Host,
   allCopies: readonly JournalCopy[],
   args: WrittenEnsemble,
+  isClaimant: (owner: Owner) => boolean,
 ): Promise<InstalledRelease | undefined> {
   // The installation would change whatever is in its directory, so an owner of any ensemble in that directory counts.
   // The hosts are listed by address, because that is how a zoo.cfg names the members.
-  const addressesWithOwner = listAddressesWithOwner(allCopies, args.installDir);
+  const addressesWithOwner = listAddressesWithOwner(allCopies, (owner) =>
+    owner.installDir === undefined ? isClaimant(owner) : owner.installDir === args.installDir,
+  );
   const doesHostRecordOwner = addressesWithOwner.includes(host.address);
   if (doesHostRecordOwner) return undefined;
 

@@ -127,7 +127,7 @@ function beginJournalInMemory({ lost }: MigrationSession, plan: Plan, entries: E
     },
   };
   const runId = `trial-${new Date().getTime()}`;
-  return Journal.begin(store, { run: runId, owner: "standby", plan }, () => new Date());
+  return Journal.begin(store, { run: runId, number: 0, owner: "standby", plan }, () => new Date());
 }
 
 /** `begin` announces each phase of a run. The phases of a move, and above all "undo", would alarm somebody who has asked for a standby. */

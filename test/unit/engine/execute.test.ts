@@ -267,6 +267,7 @@ describe("a second plan in a run", () => {
     await execute(execution);
     const { outcome } = store.runs[0]!;
     await execution.journal.extend({
+      number: 1,
       owner: "bo",
       plan: buildTestPlan([fakeStep("relay")], [fakeStep("cut")]),
     });

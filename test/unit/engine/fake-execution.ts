@@ -116,6 +116,7 @@ export function buildTestPlan(...stages: readonly (readonly Step[])[]): Plan {
 export function buildFakeRun(overrides: Partial<Run> = {}): Run {
   return {
     id: "run-1",
+    number: 0,
     plan: buildTestPlan(),
     owner: "ana",
     begun: "2026-01-02T03:04:05Z",
@@ -146,7 +147,7 @@ export async function beginExecution(
   store: MemoryStore,
 ): Promise<Execution<FakeRuntime> & { output: string[] }> {
   const output: string[] = [];
-  const journal = await Journal.begin(store, { run: "run-1", owner: "ana", plan }, fixedClock);
+  const journal = await Journal.begin(store, { run: "run-1", number: 0, owner: "ana", plan }, fixedClock);
   return {
     plan,
     runtime,

@@ -14,7 +14,7 @@ function toEntries(
   return events.map((event, seq) => ({ ...event, run, seq, at: begun }));
 }
 
-const begin: JournalEvent = { event: "begin", format: JOURNAL_FORMAT, owner: "ana", plan: PLAN };
+const begin: JournalEvent = { event: "begin", format: JOURNAL_FORMAT, number: 0, owner: "ana", plan: PLAN };
 const createIntentEvent = (step: string): JournalEvent => ({ event: "intent", step });
 const createDoneEvent = (step: string): JournalEvent => ({
   event: "done",
@@ -129,7 +129,11 @@ test("a step begun again counts from its latest beginning, without its old resul
 
 describe("writes that arrive during an append", () => {
   async function writeDuringAppend(store: MemoryStore) {
-    const journal = await Journal.begin(store, { run: "x", owner: "ana", plan: PLAN }, () => new Date());
+    const journal = await Journal.begin(
+      store,
+      { run: "x", number: 0, owner: "ana", plan: PLAN },
+      () => new Date(),
+    );
     const later: Promise<void>[] = [];
     const append = jest.spyOn(store, "append").mockImplementationOnce(async () => {
       later.push(journal.write([createDoneEvent("b")]), journal.write([finished], { isUrgent: true }));

@@ -78,7 +78,7 @@ test("phases span from their first entry to their last, in the order in which th
     ],
   };
   const events = [
-    { event: "begin", format: JOURNAL_FORMAT, owner: "ana", plan },
+    { event: "begin", format: JOURNAL_FORMAT, number: 0, owner: "ana", plan },
     { event: "intent", step: "a" },
     { event: "done", step: "a", found: "" },
     { event: "intent", step: "b" },
@@ -100,7 +100,7 @@ test("a prepare stage that follows another phase counts towards that phase", () 
   const phases = ["prepare", "seed", "prepare", "start"] as const;
   const stages = phases.map((phase, index) => ({ phase, steps: [fakeStep(`step ${index}`)] }));
   const run = buildRun([
-    { event: "begin", format: JOURNAL_FORMAT, owner: "ana", plan: { ...buildTestPlan(), stages } },
+    { event: "begin", format: JOURNAL_FORMAT, number: 0, owner: "ana", plan: { ...buildTestPlan(), stages } },
     ...phases.flatMap((_, index): JournalEvent[] => [
       { event: "intent", step: `step ${index}` },
       { event: "done", step: `step ${index}`, found: "" },

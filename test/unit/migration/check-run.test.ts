@@ -182,6 +182,7 @@ test.each<[kind: string, params: JsonObject, host: string]>([
         run: "r",
         seq: 0,
         at: "",
+        number: 0,
         owner: "",
         plan: toStoredPlan(plan),
       },

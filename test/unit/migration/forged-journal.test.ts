@@ -13,7 +13,7 @@ import type { MigrationArgs } from "../../../core/migration/inputs/args";
 import { moveData } from "../../../core/operations/migration/move";
 import { planMoveOffline } from "../../../core/migration/plan/offline";
 import { previewMigration } from "../../../core/operations/migration/preview";
-import { parseJournalEntry } from "../../../core/engine/read-entry";
+import { parseJournal } from "../../../core/engine/read-entry";
 import { getMigrationId } from "../../../core/migration/inputs/migration-id";
 import {
   findMigrationsOnHosts,
@@ -79,7 +79,8 @@ test.each([[["zk-old3"]], [OLD]])(
   },
 );
 
-describe.each([JOURNAL_FORMAT - 1, JOURNAL_FORMAT + 1])("a journal in format %d", (format) => {
+describe("a journal in a newer format", () => {
+  const format = JOURNAL_FORMAT + 1;
   const begin = { ...buildInterruptedMoveEntries({})[0], format, plan: "of another shape" };
 
   test.each(["source", "target"] as const)(
@@ -90,7 +91,7 @@ describe.each([JOURNAL_FORMAT - 1, JOURNAL_FORMAT + 1])("a journal in format %d"
       const refusal = {
         code: "stored-format-unsupported",
         message: expect.stringMatching(
-          `journal format ${format},.*forged: keep this release.*Otherwise install.*move ${getMigrationDirectory(getMigrationId(args))} out of`,
+          `${getJournalPath(args)}: .* has format ${format},.*Install that release.*forged: keep this release`,
         ),
       };
       await expect(previewMigration(args, caller)).rejects.toMatchObject(refusal);
@@ -104,7 +105,7 @@ describe.each([JOURNAL_FORMAT - 1, JOURNAL_FORMAT + 1])("a journal in format %d"
     const host = fake.runtime.host("zk-new1");
     const findMigrations = () => findMigrationsOnHosts(fake.runtime, ["zk-new1"]);
     host.on(readJournalsScript, () => [{ folder, text: `\n${JSON.stringify(begin)}\n` }]);
-    await expect(findMigrations()).rejects.toThrow(`move ${folder} out of`);
+    await expect(findMigrations()).rejects.toThrow(`${folder}/journal.jsonl`);
     host.on(readJournalsScript, () => []);
     expect(await findMigrations()).toEqual([]);
   });
@@ -205,7 +206,8 @@ describe("forged traits of the source", () => {
       owner: "",
       format: JOURNAL_FORMAT,
     };
-    const entry = parseJournalEntry(JSON.stringify({ ...begin, plan: toStoredPlan(plan) }), "/journal");
+    const text = JSON.stringify({ ...begin, number: 0, plan: toStoredPlan(plan) });
+    const entry = parseJournal([{ hostName: "zk-old3", text }], "/journal").get(text);
     return entry?.event === "begin" ? entry.plan : undefined;
   };
 
@@ -215,7 +217,7 @@ describe("forged traits of the source", () => {
 
   test.each([{ version: "3.4.14; id" }, { juteMaxBuffer: "5 -javaagent:x" }, { observers: ["../x"] }])(
     "invalidate the plan: %j",
-    (forged) => expect(readForgedPlan(forged)).toBeUndefined(),
+    (forged) => expect(() => readForgedPlan(forged)).toThrow("journal-line-unreadable"),
   );
 });
 

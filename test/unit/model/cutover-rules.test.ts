@@ -4,7 +4,7 @@
  */
 import { runPulumiUp, runStandbyUntilReady, runStatus } from "./operator";
 import { reconstructRuns } from "../../../core/engine/journal";
-import { parseJournalEntry } from "../../../core/engine/read-entry";
+import { parseJournal } from "../../../core/engine/read-entry";
 import { listPauses } from "../../../core/report/pauses";
 import { prepareCluster, SCENARIOS, type Scenario } from "./scenarios";
 import { setMaxListeners } from "node:events";
@@ -433,9 +433,7 @@ test("a standby outlives three aborted attempts, but is copied again if an elect
   });
   expect(failure).toMatch(/cutover-aborted.*The standby keeps its copy/s);
   expect(getLeader(cluster, "target")!.process!.tree.sessions.has(99n)).toBe(true);
-  const entries = readJournal(leader)
-    .split("\n")
-    .flatMap((line) => parseJournalEntry(line, "") ?? []);
+  const entries = [...parseJournal([{ hostName: leader.name, text: readJournal(leader) }], "").values()];
   expect(listPauses(reconstructRuns(entries).slice(0, 1)).map(({ name }) => name)).toEqual(
     Array(3).fill("ZooKeeper"),
   );

@@ -1,6 +1,6 @@
 /**
- * What this release writes to journals and to Pulumi's state. If a snapshot changes a name or shape that has been
- * released, raise `JOURNAL_FORMAT` or `SCHEMA_VERSION`. To regenerate: `npm run test:unit -- pinned -u`.
+ * What this release writes to journals and to Pulumi's state. `../upgrades/` checks that earlier data still
+ * opens. To regenerate: `npm run test:unit -- pinned -u`.
  */
 import { PHASE_NAMES, listSteps } from "../../../core/engine/step";
 import { JOURNAL_FORMAT, toStoredPlan } from "../../../core/engine/stored-plan";

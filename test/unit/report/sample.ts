@@ -45,7 +45,7 @@ export function buildSampleRun(
       seq: entries.length,
       at: new Date(now).toISOString(),
     });
-  appendEntry({ event: "begin", format: JOURNAL_FORMAT, owner: OWNER, plan: toStoredPlan(whole) });
+  appendEntry({ event: "begin", format: JOURNAL_FORMAT, number: 0, owner: OWNER, plan: toStoredPlan(whole) });
   planned.forEach(({ takes, found = "as wanted", result }, index) => {
     appendEntry({ event: "intent", step: `step ${index}` });
     now += takes * 1000;

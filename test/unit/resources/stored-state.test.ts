@@ -2,7 +2,8 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { ensembleLifecycle } from "../../../providers/zookeeper-ensemble";
-import { extractArguments, SCHEMA_VERSION } from "../../../providers/lifecycle/lifecycle";
+import { extractArguments } from "../../../providers/lifecycle/lifecycle";
+import { SCHEMA_VERSION } from "../../../providers/lifecycle/state";
 import { migrationLifecycle } from "../../../providers/zk-data-migration";
 import type { ResourceKind } from "../../../providers/lifecycle/current-settings";
 import { serveLifecycle } from "../../../providers/lifecycle/serve";
@@ -29,27 +30,24 @@ describe.each(
 )("%s", (kind, lifecycle) => {
   const resource = serveLifecycle(kind as ResourceKind, lifecycle, createFakeCommand());
 
-  test.each([SCHEMA_VERSION - 1, SCHEMA_VERSION + 1])(
-    "refuses schema version %d before reading any argument",
-    async (schemaVersion) => {
-      const state = { schemaVersion };
-      const refusal = {
-        code: "stored-format-unsupported",
-        message: expect.stringMatching(
-          `found schema version ${schemaVersion}.*install the release that wrote it`,
-        ),
-      };
-      await expect(resource.diff("id", state, {})).rejects.toMatchObject(refusal);
-      await expect(resource.update("id", state, {})).rejects.toMatchObject(refusal);
-      await expect(resource.read("id", state)).rejects.toMatchObject(refusal);
-      await expect(resource.delete("id", state)).rejects.toMatchObject(refusal);
-    },
-  );
+  test("refuses a newer schema version before reading any argument", async () => {
+    const schemaVersion = SCHEMA_VERSION + 1;
+    const state = { schemaVersion };
+    const refusal = {
+      code: "stored-format-unsupported",
+      message: expect.stringMatching(`has format ${schemaVersion},.*Install that release`),
+    };
+    await expect(resource.check(state, {})).rejects.toMatchObject(refusal);
+    await expect(resource.diff("id", state, {})).rejects.toMatchObject(refusal);
+    await expect(resource.update("id", state, {})).rejects.toMatchObject(refusal);
+    await expect(resource.read("id", state)).rejects.toMatchObject(refusal);
+    await expect(resource.delete("id", state)).rejects.toMatchObject(refusal);
+  });
 });
 
 test("a flag of another type is refused, and not taken for an absent one", async () => {
   await expect(ensembleLifecycle.update("id", { neverRan: "true" }, {})).rejects.toMatchObject({
-    code: "stored-format-unsupported",
+    code: "stack-state-invalid",
     message: expect.stringContaining("neverRan"),
   });
 });

@@ -28,7 +28,7 @@ export function createHandler<Params, Result extends Storable<Result>, Subject e
   definition: StepDefinition<Params, Result, Subject>,
   decodeStep: (step: StoredStep, args: Arguments) => Subject & { readonly params: Params },
   scope: Pick<Scope<z.ZodRawShape, Subject>, "checkHost">,
-): DefinedHandler {
+): Omit<DefinedHandler, "stored"> {
   const { observe, apply, undo, canSkipUndo } = definition;
 
   function toStepContext(context: EngineContext): StepContext<Params> & Subject {

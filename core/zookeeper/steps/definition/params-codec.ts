@@ -20,7 +20,7 @@ type ObjectSchema<Value> = z.ZodObject & z.ZodType<Value>;
 export class ParamsCodec<Keys extends z.ZodRawShape, Subject extends object, Params> {
   private readonly ownSchema: ObjectSchema<Params>;
   /** Accepts the keys together with the own params, and rejects any other field. */
-  private readonly storedSchema: z.ZodObject;
+  readonly storedSchema: z.ZodObject;
 
   /**
    * @param scope converts between a subject and its keys

@@ -64,7 +64,10 @@ function defineStep<
 
   return {
     ...createResultSource(definition),
-    handler: createHandler(definition, (step, args) => codec.decode(step, args), scope),
+    handler: {
+      ...createHandler(definition, (step, args) => codec.decode(step, args), scope),
+      stored: { id: definition.id, params: codec.storedSchema, result: definition.result },
+    },
     step: createStep,
     isIn: (plan) => findFirstStep(plan) !== undefined,
     findParams: (plan) => codec.findOwnParams(findFirstStep(plan)),

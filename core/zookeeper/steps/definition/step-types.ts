@@ -161,6 +161,8 @@ export type StepOptions<Params> = Omit<Step, "id" | "kind" | "host" | "params" |
 
 export interface DefinedHandler extends Handler<RuntimeContext> {
   readonly preview?: PreviewCheck;
+  /** What a journal has of such a step. A test keeps it compatible between releases. */
+  readonly stored: { readonly id?: string; readonly params: z.ZodType; readonly result?: z.ZodType };
   /** @throws MigrationError if the params do not match the schema, or name something that is not in the arguments */
   describe(step: StoredStep, args: Arguments): StepTexts;
   /** Whether a step of this kind could have returned `result`. */

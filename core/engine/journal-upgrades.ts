@@ -1,0 +1,73 @@
+/**
+ * Brings the lines that earlier releases have written into today's journal format, in memory. Only `begin` lines carry a
+ * format, which holds for the run's other lines too. The results are validated afterwards, like any other line. Pure.
+ */
+import { z } from "zod";
+import { createEarlySummarizer, LAST_EARLY_FORMAT, type LineUpgrader, type RawLine } from "./early-journals";
+import { refuseNewerFormat } from "./stored-format-errors";
+import { JOURNAL_FORMAT } from "./stored-plan";
+
+/**
+ * By the format that each upgrade reads; it writes the next. To change a stored name or shape, raise `JOURNAL_FORMAT` and
+ * add a row.
+ */
+export const JOURNAL_UPGRADES: Readonly<Record<number, (begin: RawBegin) => RawBegin>> = {
+  // Format 6 has only added to format 5.
+  5: (begin) => begin,
+  6: (begin) => mapSteps(begin, nameClickHousePeers),
+};
+
+/**
+ * @param lines all lines of one journal
+ * @returns a function that upgrades one of them. It returns a line of today's format as it is, and undefined for an obsolete one
+ * @throws Refusal for a run in a newer format, or for an early one that cannot be taken over
+ */
+export function createLineUpgrader(lines: readonly RawLine[], file: string): LineUpgrader {
+  for (const { event, run, format } of lines) {
+    if (event === "begin" && typeof format === "number" && format > JOURNAL_FORMAT)
+      refuseNewerFormat({
+        where: file,
+        what: `the run ${JSON.stringify(run)}`,
+        format,
+        newest: JOURNAL_FORMAT,
+      });
+  }
+  const summarize = createEarlySummarizer(lines, file);
+  return (line) => {
+    const summary = summarize(line);
+    return summary && upgradePlan(summary);
+  };
+}
+
+const rawStepSchema = z.looseObject({ kind: z.string(), params: z.looseObject({}) });
+const rawBeginSchema = z.looseObject({
+  format: z.int().gt(LAST_EARLY_FORMAT),
+  plan: z.looseObject({ stages: z.array(z.looseObject({ steps: z.array(rawStepSchema) })) }),
+});
+type RawStep = z.output<typeof rawStepSchema>;
+type RawBegin = z.output<typeof rawBeginSchema>;
+
+function upgradePlan(line: RawLine): RawLine {
+  if (line["event"] !== "begin" || line["format"] === JOURNAL_FORMAT) return line;
+  let begin = rawBeginSchema.safeParse(line).data;
+  if (!begin) return line;
+  for (let upgrade; (upgrade = JOURNAL_UPGRADES[begin.format]);)
+    begin = { ...upgrade(begin), format: begin.format + 1 };
+  return begin;
+}
+
+function mapSteps(begin: RawBegin, change: (step: RawStep) => RawStep): RawBegin {
+  const stages = begin.plan.stages.map((stage) => ({ ...stage, steps: stage.steps.map(change) }));
+  return { ...begin, plan: { ...begin.plan, stages } };
+}
+
+/**
+ * Format 6 knew no shards, so a server's peers were all other servers. Its `alone` made a health check ignore inactive
+ * replicas, as every such check now does.
+ */
+function nameClickHousePeers(step: RawStep): RawStep {
+  const { awaitsPeers, alone: _alone, ...params } = step.params;
+  if (step.kind === "ck.verifyHealthy") return { ...step, params };
+  const hasPeers = step.kind === "ck.awaitWritable" || (step.kind === "ck.reconnect" && awaitsPeers);
+  return hasPeers ? { ...step, params: { ...params, peers: "all" } } : step;
+}

@@ -1,0 +1,135 @@
+/** Journals of earlier releases in states that no fixture has, and damaged ones. Each starts from what a real release wrote. */
+import { reconstructRuns } from "../../../core/engine/journal";
+import { parseJournal } from "../../../core/engine/read-entry";
+import { listSteps } from "../../../core/engine/step";
+import { readHistory } from "../../../core/migration/state/history";
+import { loadFixture, type FixtureState } from "../../fixtures/stored";
+
+interface Line {
+  readonly event: string;
+  readonly step?: string;
+  readonly plan?: { readonly operation: { readonly kind: string } };
+}
+
+function loadLines(version: string, state: FixtureState): string[] {
+  const { files } = loadFixture({ version, state }).hosts["zk-new1"]!;
+  const [, text] = Object.entries(files).find(([path]) => /migration-\w+\/journal/.test(path))!;
+  return text.split("\n").filter(Boolean);
+}
+
+const toText = (lines: readonly string[]) => lines.map((line) => `\n${line}\n`).join("");
+const findLine = (lines: readonly string[], isWanted: (line: Line) => boolean) =>
+  lines.findIndex((line) => isWanted(JSON.parse(line) as Line));
+
+function parse(...texts: string[]) {
+  const copies = texts.map((text, index) => ({ hostName: `zk${index + 1}`, text }));
+  return [...parseJournal(copies, "/journal.jsonl").values()];
+}
+
+const readState = (...texts: string[]) => readHistory(reconstructRuns(parse(...texts)));
+
+test("ClickHouse's steps of 0.8.0 wait for all other servers, as they did", () => {
+  const steps = reconstructRuns(parse(toText(loadLines("0.8.0", "migrated")))).flatMap(({ plan }) =>
+    listSteps(plan),
+  );
+  const peers = steps
+    .filter(({ kind }) => /^ck\.(awaitWritable|reconnect)$/.test(kind))
+    .map(({ params }) => params["peers"]);
+  expect(peers).toEqual(["all", "all", "all", "all"]);
+});
+
+describe.each([
+  ["0.2.0", "f64c07a"],
+  ["0.3.0", "acf23fbc"],
+  ["0.4.0", "6cb8eac5"],
+  ["0.6.0", "784a02e4"],
+])("a journal of %s", (version, commit) => {
+  const lines = loadLines(version, "migrated");
+  const moveEnd = findLine(lines, ({ event }) => event === "end");
+  const repointing = findLine(lines, ({ plan }) => plan?.operation.kind === "repoint");
+
+  test("with a killed run is refused with the commit that can finish it", () => {
+    const begin = findLine(lines, ({ event }) => event === "begin");
+    for (const last of [begin, moveEnd - 1, repointing, repointing + 1])
+      expect(() => parse(toText(lines.slice(0, last + 1)))).toThrow(
+        new RegExp(`is unfinished.*${version} \\(commit ${commit}\\), run pulumi up.*early-run-unsettled`),
+      );
+    // Nothing has paused ClickHouse, so this release can repoint it.
+    const beforeRepointing = readState(toText(lines.slice(0, moveEnd + 1)));
+    expect([beforeRepointing.active, beforeRepointing.getPlacement("clickhouse")]).toEqual([
+      "target",
+      { on: "source" },
+    ]);
+  });
+
+  test("whose move has paused a consumer is refused until that is repointed", () => {
+    const pause = {
+      id: "pause writers of clickhouse 1",
+      host: "ck1",
+      kind: "user.command",
+      params: { consumer: "clickhouse" },
+    };
+    const stage = JSON.stringify({ phase: "fence", steps: [pause] });
+    const paused = lines.map((line, index) =>
+      index < moveEnd ? line.replace('"stages":[', `"stages":[${stage},`) : line,
+    );
+    expect(() => parse(toText(paused.slice(0, moveEnd + 1)))).toThrow("has left clickhouse to be repointed");
+    expect(readState(toText(paused)).getConsumerState("clickhouse")).toBe("settled");
+  });
+});
+
+describe("a journal of 0.6.0", () => {
+  const lines = loadLines("0.6.0", "migrated");
+
+  test("whose move has missed a host is refused", () => {
+    const stopped = findLine(lines, ({ event, step }) => event === "done" && step === "stop zk-old1");
+    const deferred = lines[stopped]!.replace('"event":"done"', '"event":"deferred","reason":"down"');
+    expect(() => parse(toText(lines.with(stopped, deferred)))).toThrow("still has steps to do on zk-old1");
+  });
+
+  test("whose move has left a shared source serving is refused, unless it is finalized", () => {
+    const share = (line: string) =>
+      line.replace('"strategy":"live"', '"strategy":"snapshot","fromKeepsServing":true');
+    expect(() => parse(toText(lines.map(share)))).toThrow(/consumersOnly.*finalize or roll back/);
+    expect(readState(toText(loadLines("0.6.0", "finalized").map(share))).finalized).toBe(true);
+  });
+
+  test("may have the consents of 0.5.0", () => {
+    const consents =
+      '{"run":"consents","seq":0,"at":"2027-01-01T00:00:00.000Z","event":"consents","spent":["a"]}';
+    expect(parse(toText([...lines, consents]))).toHaveLength(lines.length);
+  });
+});
+
+describe("a damaged line", () => {
+  const lines = loadLines("0.9.0", "migrated");
+  const end = findLine(lines, ({ event }) => event === "end");
+  const sound = toText(lines);
+
+  describe.each([
+    ["is not JSON", (line: string) => line.replace('"outcome":', '"outcome"')],
+    ["has an unknown value", (line: string) => line.replace('"done"', '"dome"')],
+    ["has an unknown event", (line: string) => line.replace('"end"', '"ended"')],
+  ])("that %s", (_damage, damage) => {
+    const damaged = toText(lines.with(end, damage(lines[end]!)));
+
+    test("is refused with its host and number, because the move would look unfinished", () => {
+      expect(() => parse(damaged, damaged)).toThrow(
+        new RegExp(`/journal.jsonl: line ${2 * end + 2} on zk1 .*zk1.*zk2.*journal-line-unreadable`),
+      );
+    });
+
+    test("is harmless while another host has a sound copy", () => {
+      expect(readState(damaged, sound).isSettledOn("target")).toBe(true);
+    });
+  });
+
+  test("that a power cut has torn at any byte counts as not written, also after later appends", () => {
+    const line = lines[findLine(lines, ({ event, step }) => event === "done" && step === "tail")]!;
+    const [owner = ""] = lines;
+    for (let length = 0; length < line.length; length++) {
+      for (const rest of ["", "\0\0\0", toText([owner]), `\0\0${line.slice(length + 2)}\n`])
+        expect(parse(`${toText([owner])}\n${line.slice(0, length)}${rest}`)).toHaveLength(1);
+    }
+  });
+});
