@@ -91,9 +91,8 @@ function groupByAddress(connections: readonly NamedConnection[]): Map<string, Ho
   for (const { name, connection } of connections.flatMap(listHops)) {
     const { host, port = DEFAULT_SSH_PORT } = connection;
     const knownHostsName = port === DEFAULT_SSH_PORT ? host : `[${host}]:${port}`;
-    const address = addresses.get(knownHostsName) ?? { names: [], connection };
-    if (!address.names.includes(name)) address.names.push(name);
-    addresses.set(knownHostsName, address);
+    const { names } = addresses.getOrInsert(knownHostsName, { names: [], connection });
+    if (!names.includes(name)) names.push(name);
   }
   return addresses;
 }

@@ -107,9 +107,7 @@ function isUnfinalized({ finalized }: ProgramArgs): boolean {
 
 function getRegistry(): Registry {
   const stack = pulumi.getStackResource() ?? NO_STACK;
-  const migrations = registryByStack.get(stack) ?? new Map<string, readonly string[]>();
-  registryByStack.set(stack, migrations);
-  return migrations;
+  return registryByStack.getOrInsert(stack, new Map());
 }
 
 const severalSteeredProblem = defineProblem(

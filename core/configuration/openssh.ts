@@ -46,8 +46,7 @@ export function createSshConfigLookup(configFile?: string): SshConfigLookup {
   const entries = new Map<string, SshEntry | undefined>();
   return (query) => {
     const id = JSON.stringify([query.host, query.user, query.port]);
-    if (!entries.has(id)) entries.set(id, resolveSshEntry(query, includes));
-    return entries.get(id);
+    return entries.getOrInsertComputed(id, () => resolveSshEntry(query, includes));
   };
 }
 

@@ -9,8 +9,6 @@ export class SshLookups {
 
   /** Without `configFile`, the lookup reads OpenSSH's usual files. */
   get(configFile?: string): SshConfigLookup {
-    const lookUp = this.byConfigFile.get(configFile) ?? createSshConfigLookup(configFile);
-    this.byConfigFile.set(configFile, lookUp);
-    return lookUp;
+    return this.byConfigFile.getOrInsertComputed(configFile, createSshConfigLookup);
   }
 }

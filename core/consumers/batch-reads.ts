@@ -15,11 +15,9 @@ export function batchEnsembleReads<Request, Result>(
   const batchers = new WeakMap<Host, (request: Request) => Promise<Result>>();
   return (ensemble, request) => {
     const { host } = ensemble.servers[0] as Server;
-    let batcher = batchers.get(host);
-    if (!batcher) {
-      batcher = createBatcher((requests: readonly Request[]) => read(ensemble, requests));
-      batchers.set(host, batcher);
-    }
+    const batcher = batchers.getOrInsertComputed(host, () =>
+      createBatcher((requests: readonly Request[]) => read(ensemble, requests)),
+    );
     return batcher(request);
   };
 }

@@ -25,8 +25,9 @@ export async function isHostDown(runtime: RuntimeContext, name: string): Promise
   const { downHosts, hostProbes } = runtime.state;
   if (downHosts.has(name)) return true;
   // Concurrent callers share one probe.
-  const probe = hostProbes.get(name) ?? probeHost(runtime.host(name)).finally(() => hostProbes.delete(name));
-  hostProbes.set(name, probe);
+  const probe = hostProbes.getOrInsertComputed(name, () =>
+    probeHost(runtime.host(name)).finally(() => hostProbes.delete(name)),
+  );
   if (await probe) downHosts.add(name);
   return downHosts.has(name);
 }

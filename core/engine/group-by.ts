@@ -1,12 +1,6 @@
-/** Groups the items by key, in the order in which the keys first occur. */
+/** Lists the groups of `Map.groupBy`, in the order in which their keys first occur. The type says that none is empty. */
 export function groupBy<Item>(items: readonly Item[], getKey: (item: Item) => unknown): [Item, ...Item[]][] {
-  const groups = new Map<unknown, [Item, ...Item[]]>();
-  for (const item of items) {
-    const group = groups.get(getKey(item));
-    if (group) group.push(item);
-    else groups.set(getKey(item), [item]);
-  }
-  return [...groups.values()];
+  return [...Map.groupBy(items, (item) => getKey(item)).values()] as [Item, ...Item[]][];
 }
 
 /** Keeps the first item of each key. */

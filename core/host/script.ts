@@ -96,9 +96,7 @@ export function renderCommand<Params>(script: Script<Params, unknown>, params: N
 
 /** The text of a shell file as it is sent to a host: with its includes, and without comments. */
 export function readShellText(path: string): string {
-  const text = textsByPath.get(path) ?? inlineIncludes(path, new Set());
-  textsByPath.set(path, text);
-  return text;
+  return textsByPath.getOrInsertComputed(path, () => inlineIncludes(path, new Set()));
 }
 
 const textsByPath = new Map<string, string>();

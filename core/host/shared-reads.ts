@@ -67,7 +67,5 @@ function createView(host: Host, login: readonly unknown[]): Host {
 const scriptIds = new Map<object, number>();
 
 function getScriptId(script: object): number {
-  const id = scriptIds.get(script) ?? scriptIds.size;
-  scriptIds.set(script, id);
-  return id;
+  return scriptIds.getOrInsert(script, scriptIds.size);
 }

@@ -9,8 +9,7 @@ export function createErrorDeduplicator(): (text: string, urn: string | undefine
   const firstUrns = new Map<string, string>();
   return (text, urn) => {
     if (urn === undefined) return text;
-    const first = firstUrns.get(text) ?? urn;
-    firstUrns.set(text, first);
+    const first = firstUrns.getOrInsert(text, urn);
     return first === urn ? text : `the same error as for ${first.split("::").at(-1)}`;
   };
 }

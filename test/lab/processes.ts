@@ -37,7 +37,7 @@ export function groupProcessesByNamespace(): Map<string, RunningProcess[]> {
   for (const pid of listAllPids()) {
     const namespace = readPidNamespace(pid);
     const line = readCommandLine(pid);
-    if (namespace && line) byNamespace.set(namespace, [...(byNamespace.get(namespace) ?? []), { pid, line }]);
+    if (namespace && line) byNamespace.getOrInsert(namespace, []).push({ pid, line });
   }
   return byNamespace;
 }

@@ -87,9 +87,8 @@ async function readAtRiskStatements(server: ClickHouseServer): Promise<UsersByKi
   );
   const usersByKind = new Map<string, string[]>();
   for (const [kind = "", user] of rows) {
-    const users = usersByKind.get(kind) ?? [];
+    const users = usersByKind.getOrInsert(kind, []);
     if (user) users.push(user);
-    usersByKind.set(kind, users);
   }
   return usersByKind;
 }

@@ -55,11 +55,7 @@ type ReplicaSet = readonly string[];
 function listReplicaSets(cluster: readonly ServerFacts[]): ReplicaSet[] {
   const holdersByPath = new Map<string, string[]>();
   for (const { name, tablePaths = [] } of cluster) {
-    for (const path of new Set(tablePaths)) {
-      const holders = holdersByPath.get(path);
-      if (holders) holders.push(name);
-      else holdersByPath.set(path, [name]);
-    }
+    for (const path of new Set(tablePaths)) holdersByPath.getOrInsert(path, []).push(name);
   }
   const distinct = new Map([...holdersByPath.values()].map((holders) => [holders.join(), holders]));
   return [...distinct.values()].filter((holders) => holders.length > 1);

@@ -123,8 +123,7 @@ function assertNoDuplicateChanges(changes: readonly IniChange[]): void {
 
 function verifyEditedIni(before: string, after: string, changes: readonly IniChange[]): void {
   const expected = readAllValues(before);
-  for (const { section, key, value } of changes)
-    expected.set(section, (expected.get(section) ?? new Map<string, string>()).set(key, value));
+  for (const { section, key, value } of changes) expected.getOrInsert(section, new Map()).set(key, value);
   if (!isDeepStrictEqual(readAllValues(after), expected))
     throw editNotVerifiedError("our own reader", "something else");
   crossCheckWithIni(before, after, changes);

@@ -20,8 +20,7 @@ export function listEnsembles(text: string): Map<string, ServerAddress[]> {
     const nodes = listChildren(element).filter(isNodeWithHost);
     if (nodes.length === 0) continue;
     const servers = nodes.map((node) => tryReadServer(text, node)).filter((server) => server !== undefined);
-    const path = getElementPath(element);
-    serversByPath.set(path, [...(serversByPath.get(path) ?? []), ...servers]);
+    serversByPath.getOrInsert(getElementPath(element), []).push(...servers);
   }
   return serversByPath;
 }

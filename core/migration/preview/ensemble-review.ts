@@ -99,7 +99,7 @@ function groupFileChanges(diffs: Diffs, skippedHosts: readonly string[]): Row[] 
     const lines = diff.filter((line) => CHANGED_LINE.test(line));
     if (lines.length === 0 || skippedHosts.includes(host)) continue;
     const change = [path, ...lines].join("\n");
-    hostsByChange.set(change, [...(hostsByChange.get(change) ?? []), host]);
+    hostsByChange.getOrInsert(change, []).push(host);
   }
   return [...hostsByChange].map(([change, hosts]) => ["Edit", `${hosts.join(", ")} ${change}`]);
 }

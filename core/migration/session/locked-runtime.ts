@@ -34,11 +34,9 @@ export function bindToLock(
     ending: abortOnAny([opened.ending, lock.lost]),
     state,
     host(name) {
-      const host =
-        lockedHosts.get(name) ??
-        guardScripts(guardUncheckedCommands(lock.getLockedView(opened.host(name)), state), beforeChange);
-      lockedHosts.set(name, host);
-      return host;
+      return lockedHosts.getOrInsertComputed(name, () =>
+        guardScripts(guardUncheckedCommands(lock.getLockedView(opened.host(name)), state), beforeChange),
+      );
     },
     async command(command) {
       // Once the lock is lost, the hosts refuse this run's commands. A user's command may run on this machine instead,

@@ -52,7 +52,7 @@ export function describeReachedLimits(pair: EnsemblePair, proxies: readonly Prox
   for (const { server, reachedLimits } of proxies) {
     for (const limit of reachedLimits) {
       const text = describeLimit(pair, limit);
-      hostsByText.set(text, [...(hostsByText.get(text) ?? []), server.name]);
+      hostsByText.getOrInsert(text, []).push(server.name);
     }
   }
   return [...hostsByText].map(([text, hosts]) => `${hosts.join(", ")}: ${text}`);

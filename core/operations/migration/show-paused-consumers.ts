@@ -28,7 +28,5 @@ export function showPausedConsumers(args: MigrationArgs, pausedConsumers: Migrat
 
 function getWaitingConsumers(args: MigrationArgs): WaitingConsumers {
   const { waitingConsumers } = getProcessState();
-  const waiting = waitingConsumers.get(getMigrationId(args)) ?? new WaitingConsumers();
-  waitingConsumers.set(getMigrationId(args), waiting);
-  return waiting;
+  return waitingConsumers.getOrInsertComputed(getMigrationId(args), () => new WaitingConsumers());
 }

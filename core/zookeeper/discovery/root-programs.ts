@@ -87,10 +87,7 @@ function listDistinctInputs(commands: readonly NamedCommand[]): UsedInput[] {
   const inputsByKey = new Map<string, UsedInput>();
   for (const command of commands) {
     for (const input of listRootInputs(command.run)) {
-      const key = JSON.stringify(input);
-      const usedInput = inputsByKey.get(key) ?? { input, usedBy: [] };
-      usedInput.usedBy.push(command);
-      inputsByKey.set(key, usedInput);
+      inputsByKey.getOrInsert(JSON.stringify(input), { input, usedBy: [] }).usedBy.push(command);
     }
   }
   return [...inputsByKey.values()];

@@ -28,8 +28,7 @@ export async function startClientTls(socket: Duplex, server: ServerPort): Promis
 
 /** @returns undefined if the context is not cached, and the server's configuration cannot be read */
 async function getClientPortContext(server: ServerPort): Promise<SecureContext | undefined> {
-  const contextsByPort = contexts.get(server.host) ?? new Map<number, SecureContext>();
-  contexts.set(server.host, contextsByPort);
+  const contextsByPort = contexts.getOrInsert(server.host, new Map());
   if (!contextsByPort.has(server.port)) {
     const config = await readServerConfig(server);
     if (config) contextsByPort.set(server.port, await buildSecureContext(config, "ssl"));

@@ -162,9 +162,7 @@ class EphemeralTracker {
   recordCreation(path: string, owner: bigint): void {
     this.latestOwnerByPath.set(path, owner);
     if (owner === NO_OWNER) return;
-    const paths = this.createdPathsBySession.get(owner) ?? [];
-    paths.push(path);
-    this.createdPathsBySession.set(owner, paths);
+    this.createdPathsBySession.getOrInsert(owner, []).push(path);
   }
 
   /** Returns the ephemerals that the session has created in the logs, except for paths that somebody else has created since. */

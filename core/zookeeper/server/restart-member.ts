@@ -107,7 +107,7 @@ const pendingStarts = new WeakMap<Host, Promise<void>>();
 
 function startUnlessAlreadyStarting(server: Server): Promise<void> {
   const { host } = server;
-  const start = pendingStarts.get(host) ?? server.start().finally(() => pendingStarts.delete(host));
-  pendingStarts.set(host, start);
-  return start;
+  return pendingStarts.getOrInsertComputed(host, () =>
+    server.start().finally(() => pendingStarts.delete(host)),
+  );
 }

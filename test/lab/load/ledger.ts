@@ -158,7 +158,7 @@ export function findLongestPauses(entries: readonly LedgerEntry[]): Pause[] {
   for (const entry of entries) {
     const who = getWriterName(entry);
     if (who === undefined) continue;
-    acknowledged.set(who, [...(acknowledged.get(who) ?? []), entry.at]);
+    acknowledged.getOrInsert(who, []).push(entry.at);
   }
   return [...acknowledged].map(([who, times]) => findLongestPause(who, times)).sort((a, b) => b.ms - a.ms);
 }

@@ -101,10 +101,8 @@ export const SUBSTITUTES: Readonly<Record<string, (loadActual: () => never) => o
     return {
       createSerialQueue() {
         const queues = new WeakMap<object, ReturnType<typeof createSerialQueue>>();
-        return (work: () => Promise<unknown>) => {
-          if (!queues.has(getCurrent())) queues.set(getCurrent(), createSerialQueue());
-          return queues.get(getCurrent())!(work);
-        };
+        return (work: () => Promise<unknown>) =>
+          queues.getOrInsertComputed(getCurrent(), () => createSerialQueue())(work);
       },
     };
   },
@@ -217,7 +215,6 @@ function memoize<Args extends unknown[], Result>(
   return (...args) => {
     const key = toKey(args[0]);
     if (results.size > maxResults) results.clear();
-    if (!results.has(key)) results.set(key, compute(...args));
-    return results.get(key) as Result;
+    return results.getOrInsertComputed(key, () => compute(...args));
   };
 }

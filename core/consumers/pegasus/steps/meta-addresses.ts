@@ -35,25 +35,12 @@ async function refreshMeta(context: AnyStepContext, meta: MetaEndpoint): Promise
 type Lookup = Promise<Answer<string[]>>;
 
 function lookUpOnce(context: AnyStepContext, meta: MetaEndpoint): Lookup {
-  const lookups = getOperationLookups(context);
-  const key = `${meta.name}:${meta.port}`;
-  const earlierLookup = lookups.get(key);
-  if (earlierLookup) return earlierLookup;
-  const lookup = ask(lookUpAddresses(context, meta));
-  lookups.set(key, lookup);
-  return lookup;
+  const lookups = lookupsByOperation.getOrInsert(context.runtime.ending, new Map());
+  return lookups.getOrInsertComputed(`${meta.name}:${meta.port}`, () => ask(lookUpAddresses(context, meta)));
 }
 
 /** Each operation has its own signal `runtime.ending`, which therefore serves as the operation's identity. */
 const lookupsByOperation = new WeakMap<AbortSignal, Map<string, Lookup>>();
-
-function getOperationLookups({ runtime }: AnyStepContext): Map<string, Lookup> {
-  const existing = lookupsByOperation.get(runtime.ending);
-  if (existing) return existing;
-  const created = new Map<string, Lookup>();
-  lookupsByOperation.set(runtime.ending, created);
-  return created;
-}
 
 async function lookUpAddresses(
   { runtime, consumer }: AnyStepContext,

@@ -57,11 +57,9 @@ async function findZnodesWithDefects(
   const defectByAcl = new Map<AclList, string | undefined>();
   const pathsByDefect = new Map<string, string[]>();
   const visitZnode = (znode: { readonly path: string }, acl: AclList) => {
-    if (!defectByAcl.has(acl)) defectByAcl.set(acl, findAclDefect(acl, target));
-    const defect = defectByAcl.get(acl);
+    const defect = defectByAcl.getOrInsertComputed(acl, () => findAclDefect(acl, target));
     if (defect === undefined) return;
-    if (!pathsByDefect.has(defect)) pathsByDefect.set(defect, []);
-    pathsByDefect.get(defect)?.push(JSON.stringify(znode.path || "/"));
+    pathsByDefect.getOrInsert(defect, []).push(JSON.stringify(znode.path || "/"));
   };
   // Visit the snapshot's znodes that no log has changed, and then those that the logs have changed and not deleted.
   await history.scanSnapshot({ onUnchanged: visitZnode });

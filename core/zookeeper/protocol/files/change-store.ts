@@ -157,10 +157,7 @@ export class ChangeStore {
   private spill(): void {
     const partitions = new Map<number, SpilledEntry[]>();
     for (const [path, entry] of this.znodes) {
-      const partition = getPartition(path);
-      const entries = partitions.get(partition) ?? [];
-      entries.push([path, entry]);
-      partitions.set(partition, entries);
+      partitions.getOrInsert(getPartition(path), []).push([path, entry]);
     }
     for (const [partition, entries] of partitions) this.spilled.append(partition, serialize(entries));
     this.znodes.clear();

@@ -67,8 +67,7 @@ export class CreatedZnodes {
       // A create changes the parent too. So the parent lacks an entry only if it is in another part, which is already written.
       const isParentInThisPart = this.changesByPath.has(parent);
       if (!isParentInThisPart) return;
-      const siblings = this.earlyZnodesByParent.get(parent) ?? new Set<string>();
-      this.earlyZnodesByParent.set(parent, siblings.add(path));
+      this.earlyZnodesByParent.getOrInsertComputed(parent, () => new Set()).add(path);
       path = parent;
     }
   }

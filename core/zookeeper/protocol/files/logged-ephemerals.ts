@@ -8,8 +8,7 @@ export class LoggedEphemerals {
 
   add(path: string, owner: bigint): void {
     this.ownersByPath.set(path, owner);
-    const paths = this.pathsByOwner.get(owner) ?? new Set();
-    this.pathsByOwner.set(owner, paths.add(path));
+    this.pathsByOwner.getOrInsertComputed(owner, () => new Set()).add(path);
   }
 
   /** Does nothing if the path is not one of these ephemerals. */

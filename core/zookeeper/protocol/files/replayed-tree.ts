@@ -219,9 +219,7 @@ export class ReplayedTree implements SnapshotVisitor {
   }
 
   private getSessionEphemerals(session: bigint): Set<string> {
-    const paths = this.ephemerals.get(session) ?? new Set();
-    this.ephemerals.set(session, paths);
-    return paths;
+    return this.ephemerals.getOrInsertComputed(session, () => new Set());
   }
 
   private mismatchError(found: string): BrokenFileError {

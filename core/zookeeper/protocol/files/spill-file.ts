@@ -39,9 +39,7 @@ export class SpillFile {
     } catch (error) {
       throw createUnwritableError(error as NodeJS.ErrnoException);
     }
-    const blocks = this.blocks.get(partition) ?? [];
-    blocks.push({ offset: this.size, length: block.length });
-    this.blocks.set(partition, blocks);
+    this.blocks.getOrInsert(partition, []).push({ offset: this.size, length: block.length });
     this.size += block.length;
   }
 

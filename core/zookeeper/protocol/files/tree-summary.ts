@@ -147,9 +147,7 @@ export class TreeSummarizer implements SnapshotVisitor {
 
   private countSchemes(node: ZnodeView, aclKey: number): void {
     for (const scheme of this.unusualSchemes.get(aclKey) ?? []) {
-      const nodes = this.schemes.get(scheme) ?? new MutableSample();
-      this.schemes.set(scheme, nodes);
-      nodes.add(node);
+      this.schemes.getOrInsertComputed(scheme, () => new MutableSample()).add(node);
     }
   }
 

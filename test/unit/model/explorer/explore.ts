@@ -117,10 +117,7 @@ function formatFailure({ sequence, details }: Failure): string {
 function formatCoverage(visits: readonly Visit[]): string {
   const rows = new Map<string, Visit[]>();
   for (const visit of visits)
-    for (const operation of listOperations(visit.command)) {
-      if (!rows.has(operation)) rows.set(operation, []);
-      rows.get(operation)!.push(visit);
-    }
+    for (const operation of listOperations(visit.command)) rows.getOrInsert(operation, []).push(visit);
   const formatRow = (label: string, cells: readonly string[]) =>
     label.padEnd(28) + cells.map((cell) => cell.padStart(12)).join("");
   const formatCell = (tried: readonly Visit[]) =>

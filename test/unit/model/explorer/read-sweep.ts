@@ -63,7 +63,7 @@ async function sweepHazard(
 ) {
   const hostsByRead = new Map<string, Set<string>>();
   const baseline = await runCommand(start, hazard.command, (host, name) => {
-    if (name.match(read)) hostsByRead.set(name, (hostsByRead.get(name) ?? new Set<string>()).add(host));
+    if (name.match(read)) hostsByRead.getOrInsert(name, new Set()).add(host);
   });
   if (!hazard.reports.test(baseline.text))
     return { runs: 1, silent: [`not reported even without a fault: ${baseline.text}`] };
