@@ -124,7 +124,7 @@ function formatFailure({ failureMessages: [message = ""] }: TestResult): string 
 
 /** Runs the tests of `file` whose names contain one of `titles`. An undefined title selects all of them. */
 function runTests(copy: string, file: string, titles: readonly Mutant["title"][]): JestOutput {
-  const pattern = titles.map((title = "") => `(${title.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&")})`).join("|");
+  const pattern = titles.map((title = "") => `(${RegExp.escape(title)})`).join("|");
   const output = join(copy, "jest-output.json");
   rmSync(output, { force: true });
   // Keep Jest's cache inside the copy. It is keyed by path, so a shared cache would fill up with entries for deleted

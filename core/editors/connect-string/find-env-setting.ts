@@ -11,9 +11,8 @@ export function findEnvSetting(text: string, key: string): Setting[] {
 
 /** The pattern captures everything up to the `=`, then either an opening quote and a value, or a value without quotes. */
 function buildAssignmentPattern(key: string): RegExp {
-  const escapedKey = key.replace(/\W/g, "\\$&");
   const wordStart = `(?<=^|[\\s"'=;])`;
-  const nameAndEquals = `((?:export +|-D|--)?${escapedKey}=)`;
+  const nameAndEquals = `((?:export +|-D|--)?${RegExp.escape(key)}=)`;
   const quotedValue = `(["'])([^\\s"']*)`;
   const bareValue = `([^\\s"';]*)`;
   return new RegExp(`${wordStart}${nameAndEquals}(?:${quotedValue}|${bareValue})`, "gm");

@@ -127,6 +127,5 @@ function replaceHostWithPlaceholders(problem: Problem): Problem {
 /** Replaces whole words only, so that `zk1` matches neither `zk10` nor `zk1-old`. */
 function replaceWord(text: string, word: string | undefined, placeholder: string): string {
   if (!word) return text;
-  const escapedWord = word.replace(/\W/g, "\\$&");
-  return text.replace(new RegExp(`(?<![\\w-])${escapedWord}(?![\\w-])`, "g"), placeholder);
+  return text.replace(new RegExp(`(?<![\\w-])${RegExp.escape(word)}(?![\\w-])`, "g"), placeholder);
 }

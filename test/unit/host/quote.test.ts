@@ -10,7 +10,8 @@ import { buildCommandLine, quote, quoteCommand, abbreviateCommand } from "../../
 test("a shell gives any argument back unchanged", async () => {
   const argument = fc
     .string({ unit: "binary" })
-    .filter((text) => !text.includes("\0") && isWellFormedUnicode(text));
+    // Lone surrogates have no UTF-8 form, so they cannot be in an argument.
+    .filter((text) => !text.includes("\0") && text.isWellFormed());
   await fc.assert(
     fc.property(fc.array(argument, { minLength: 20, maxLength: 60 }), (args) => {
       const line = buildCommandLine(["printf", "%s\\0", ...args], false);
@@ -57,8 +58,3 @@ test("abbreviates a command to one line for messages", () => {
   expect(abbreviateCommand(["echo", "x".repeat(500)]).length).toBeLessThan(170);
   expect(abbreviateCommand(["x".repeat(150), "--password=hunter2"])).not.toContain("--pass");
 });
-
-/** Lone surrogates have no UTF-8 form, so they cannot be in an argument. */
-function isWellFormedUnicode(text: string): boolean {
-  return Buffer.from(text).toString() === text;
-}

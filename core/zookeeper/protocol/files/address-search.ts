@@ -75,10 +75,7 @@ export class AddressSearch {
 }
 
 function toServerPattern(name: string): string {
-  if (isIP(name)) return escapeRegExp(name);
+  if (isIP(name)) return RegExp.escape(name);
   const nameWithoutDomain = name.replace(/\..*/, "");
-  return escapeRegExp(nameWithoutDomain) + ANY_DOMAIN;
-}
-function escapeRegExp(text: string): string {
-  return text.replace(/\W/g, "\\$&");
+  return RegExp.escape(nameWithoutDomain) + ANY_DOMAIN;
 }
