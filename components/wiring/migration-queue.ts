@@ -20,7 +20,7 @@ const NO_STACK = {};
 export function joinMigrationQueue(): QueuePlace {
   const stack = pulumi.getStackResource() ?? NO_STACK;
   const previousFinished = lastFinishedByStack.get(stack);
-  let leave!: () => void;
-  lastFinishedByStack.set(stack, new Promise((resolve) => (leave = resolve)));
+  const { promise: finished, resolve: leave } = Promise.withResolvers<void>();
+  lastFinishedByStack.set(stack, finished);
   return { previousFinished, leave };
 }

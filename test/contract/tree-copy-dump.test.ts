@@ -49,9 +49,7 @@ beforeAll(async () => {
     { perms: 1, scheme: "world", id: "anyone" },
     { perms: 31, scheme: "ip", id: "127.0.0.1" },
   ]);
-  const chunks: Buffer[] = [];
-  for await (const chunk of dumpTree(createTestNamespace(), ROOTS)) chunks.push(chunk);
-  dump = Buffer.concat(chunks);
+  dump = Buffer.concat(await Array.fromAsync(dumpTree(createTestNamespace(), ROOTS)));
 });
 
 afterAll(async () => {

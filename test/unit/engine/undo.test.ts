@@ -54,8 +54,7 @@ test("concurrent steps are undone concurrently, because servers that need a quor
   const { earlier, ...execution } = prepareResumedExecution(runtime, store);
   const set = execution.handlers["set"]!;
   const arrived: string[] = [];
-  let releaseAll = () => {};
-  const together = new Promise<void>((resolve) => (releaseAll = resolve));
+  const { promise: together, resolve: releaseAll } = Promise.withResolvers<void>();
   const undo: typeof set.undo = async (context) => {
     await set.undo?.(context);
     if (!context.step.id.startsWith("b")) return;

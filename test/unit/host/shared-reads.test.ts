@@ -88,10 +88,10 @@ test.each<[string, () => Promise<unknown>]>([
 });
 
 test("what is read during a change is discarded when the change ends", async () => {
-  let finish = () => {};
-  fake.on(pingScript, () => new Promise<boolean>((resolve) => (finish = () => resolve(true))));
+  const ping = Promise.withResolvers<boolean>();
+  fake.on(pingScript, () => ping.promise);
   const changing = host.exec(pingScript, {});
-  expect(await readAround(() => (finish(), changing))).toEqual([true, false]);
+  expect(await readAround(() => (ping.resolve(true), changing))).toEqual([true, false]);
 });
 
 test("each poll asks the host", async () => {
@@ -127,8 +127,8 @@ test("a trial reads for itself, and leaves the earlier facts valid", async () =>
 
 test("what a concurrent check reads during a trial is discarded", () =>
   observeOnce(async () => {
-    let finish = () => {};
-    const trial = runTrial(() => new Promise<void>((resolve) => (finish = resolve)));
+    const { promise: finished, resolve: finish } = Promise.withResolvers<void>();
+    const trial = runTrial(() => finished);
     await readsAfresh();
     finish();
     await trial;

@@ -101,8 +101,8 @@ export class OperatorProcess {
    */
   suspend(wakesAt: number, command: () => Promise<void>): void {
     const { state } = this;
-    let resume = () => {};
-    state.suspension = new Promise((resolve) => (resume = resolve));
+    const { promise: suspension, resolve: resume } = Promise.withResolvers<void>();
+    state.suspension = suspension;
     for (const host of this.hosts) host.closeSockets();
     const lapsed = [...state.lockHolders.values()];
     state.lockHolders.clear();

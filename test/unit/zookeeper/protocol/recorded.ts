@@ -22,9 +22,7 @@ export async function* streamInChunks(bytes: Buffer, size = 64 * 1024): AsyncGen
 }
 
 export async function collectBytes(bytes: AsyncIterable<Buffer>): Promise<Buffer> {
-  const parts: Buffer[] = [];
-  for await (const part of bytes) parts.push(part);
-  return Buffer.concat(parts);
+  return Buffer.concat(await Array.fromAsync(bytes));
 }
 
 /** Adler-32 by its definition, one byte at a time. */

@@ -52,8 +52,8 @@ test("a server is not stopped if it answers only to another host", async () => {
 });
 
 test("does not wait for another host whose connection attempt hangs", async () => {
-  let giveUp = (_: Error): void => undefined;
-  fakeDialFromZk2(() => new Promise((_, reject) => (giveUp = reject)));
+  const { promise: hangingDial, reject: giveUp } = Promise.withResolvers<never>();
+  fakeDialFromZk2(() => hangingDial);
   expect(await observeZk1Stopped("cutover")).toMatchObject({ done: true });
   giveUp(
     new HostUnreachable("zk2", {

@@ -11,11 +11,8 @@ function addStreamWrites(host: FakeHost): FakeHost {
       stdout: "",
       stderr: "",
     }),
-    writeStream: async (path: string, content: AsyncIterable<Buffer>) => {
-      const chunks: Buffer[] = [];
-      for await (const chunk of content) chunks.push(chunk);
-      return host.writeFile(path, Buffer.concat(chunks));
-    },
+    writeStream: async (path: string, content: AsyncIterable<Buffer>) =>
+      host.writeFile(path, Buffer.concat(await Array.fromAsync(content))),
   });
 }
 

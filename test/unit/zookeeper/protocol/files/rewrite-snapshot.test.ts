@@ -7,10 +7,8 @@ import { BrokenFileError } from "../../../../../core/zookeeper/protocol/files/br
 import { readSnapshot, readSessionIds } from "../../../../../core/zookeeper/protocol/files/snapshot";
 import { collectBytes, streamInChunks, readRecordedFile } from "../recorded";
 
-async function dumpZnodes(bytes: Buffer): Promise<DumpedZnode[]> {
-  const nodes: DumpedZnode[] = [];
-  for await (const node of dumpSnapshot("s", streamInChunks(bytes))) nodes.push(node);
-  return nodes;
+function dumpZnodes(bytes: Buffer): Promise<DumpedZnode[]> {
+  return Array.fromAsync(dumpSnapshot("s", streamInChunks(bytes)));
 }
 
 describe("a rewritten snapshot", () => {
