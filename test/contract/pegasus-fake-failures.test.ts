@@ -276,7 +276,7 @@ function waitForBeacons(): Promise<unknown> {
 function areAllReplicasInactive(server: StandIn): boolean {
   const changes = [...cluster.readLog(server).matchAll(/\[([\d.]+)@\S+\] status change \S+ @ (\S+)/g)];
   const last = new Map(changes.map(([, gpid, status]) => [gpid, status]));
-  return last.size === 16 && [...last.values()].every((status) => status === "PS_INACTIVE");
+  return last.size === 16 && last.values().every((status) => status === "PS_INACTIVE");
 }
 
 function deleteReplica(index: number, gpid: string): void {

@@ -33,7 +33,7 @@ export function openLockedJournal(
       const { entries, missingLines } = await remote.readWithMissingLines(isTrusted);
       // A killed run may have written its last entry to a single host, which may be down at the next read. So reading also
       // copies entries to the hosts that lack them.
-      const isAnyHostBehind = [...missingLines.values()].some((lines) => lines.length > 0);
+      const isAnyHostBehind = missingLines.values().some((lines) => lines.length > 0);
       if (isAnyHostBehind) await writeUnderLock(lock, () => remote.writeMissingLines(missingLines));
       return entries;
     },

@@ -43,7 +43,7 @@ export class ProcessState {
 
   /** Whether a consumer of any migration cannot write. */
   get isAnyConsumerWaiting(): boolean {
-    return [...this.waitingConsumers.values()].some(({ isAnyWaiting }) => isAnyWaiting);
+    return this.waitingConsumers.values().some(({ isAnyWaiting }) => isAnyWaiting);
   }
 }
 

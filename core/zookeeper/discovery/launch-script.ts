@@ -77,7 +77,7 @@ function findLayout({ args }: Listener, { path: configPath }: RunningConfig): La
 
 /** Whether the value of a variable contains the name of a secret setting, as in `JVMFLAGS=-Dzookeeper.ssl.keyStore.password=…`. */
 function mentionsSecret({ variables }: Launch): boolean {
-  return [...variables.values()].some(isSecretKey);
+  return variables.values().some(isSecretKey);
 }
 
 /**

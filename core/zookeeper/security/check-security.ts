@@ -66,7 +66,7 @@ function checkSettings(settings: Settings, version: string): Problem[] {
         `Set zooCfg.serverCnxnFactory to ${NETTY}.`,
       ),
     );
-  const passwordPath = [...settings.keys()].find((key) => /^ssl\..*passwordPath$/.test(key));
+  const passwordPath = settings.keys().find((key) => /^ssl\..*passwordPath$/.test(key));
   if (passwordPath && !hasReleaseTrait(version, "passwordFiles")) {
     const fix = "Put it into notInherited, and the password into secretSettings.";
     problems.push(unusableSettingsProblem(`${passwordPath}, which ${version} ignores`, fix));

@@ -104,7 +104,7 @@ export class Load {
     const all = collectWriterNames(this.entries());
     await pollUntil("every writer is acknowledged again", async () => {
       const now = collectWriterNames(this.entries().filter(({ at }) => at > since));
-      const silent = [...all].filter((who) => !now.has(who));
+      const silent = [...all.difference(now)];
       if (silent.length === 0) return undefined;
       const notes = this.entries().flatMap((entry) => (entry.kind === "note" ? [entry.text] : []));
       return [`silent: ${silent.join(", ")}. The load's last notes:`, ...notes.slice(-5)].join("\n");

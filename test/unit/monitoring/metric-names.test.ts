@@ -46,6 +46,6 @@ test("only a serving server exports quorum_size, and only a leader exports leade
 test("the text file's names are the ones that the node exporter served", () => {
   const known = readRecordedMetricNames(HOSTS);
   const names = new Set(renderTextfileScript().match(/zookeeper_srvr_\w+/g));
-  expect([...names].filter((name) => !known.has(name))).toEqual([]);
+  expect([...names.difference(known)]).toEqual([]);
   expect(names.size).toBe(5);
 });

@@ -44,7 +44,7 @@ export const mayHaveUnusualAcls = memoizePerObservation(
     if (isPreview || standby || !leader) return true;
     try {
       const { schemes } = await readSnapshotAclSchemes(source.server(leader.name));
-      return [...schemes].some((scheme) => !USUAL_SCHEMES.has(scheme));
+      return !schemes.isSubsetOf(USUAL_SCHEMES);
     } catch (error) {
       if (error instanceof BrokenFileError) return true;
       throw error;

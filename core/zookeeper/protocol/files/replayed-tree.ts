@@ -107,7 +107,7 @@ export class ReplayedTree implements SnapshotVisitor {
 
   /** Whether the snapshot must be visited a second time, for the parents of some ephemerals. */
   get lacksParents(): boolean {
-    return [...this.distantParents].some((path) => !this.trackedZnodes.has(path));
+    return !this.distantParents.isSubsetOf(this.trackedZnodes);
   }
 
   /** @throws BrokenFileError if the transaction does not fit the tree */

@@ -166,7 +166,7 @@ export class ZnodeMerger {
     const { lastChildCreateZxid, lastChildDeleteZxid, mzxid = 0n } = this.changesByPath.get(path) ?? {};
     const hadChildren = lastChildCreateZxid !== undefined || lastChildDeleteZxid !== undefined;
     if (hadChildren) return false;
-    return [...this.logs.sessions.closed.values()].some((sessionEndZxid) => sessionEndZxid > mzxid);
+    return this.logs.sessions.closed.values().some((sessionEndZxid) => sessionEndZxid > mzxid);
   }
 }
 

@@ -199,7 +199,7 @@ function buildPinRuleset(
 export function needsEveryMember({ entries, properties }: RunningConfig): boolean {
   const flags = new Map([...properties].map(([name, value]) => [`-D${name}`, value]));
   return (
-    [...entries.keys()].some((key) => /^(group|weight)\.\d+$/.test(key)) ||
+    entries.keys().some((key) => /^(group|weight)\.\d+$/.test(key)) ||
     entries.has("oraclePath") ||
     isEnabled(flags, "-Dreadonlymode.enabled")
   );

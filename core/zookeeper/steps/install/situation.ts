@@ -131,7 +131,7 @@ export function isLive({ wanted, running, startableLeavers }: Situation, name: s
 
 /** Whether any server still has the host in its list of members. */
 export function isListed({ lists }: Situation, name: string): boolean {
-  return [...lists.values()].some((list) => list.includes(name));
+  return lists.values().some((list) => list.includes(name));
 }
 
 export function includesLeader(servers: readonly ServerState[]): boolean {

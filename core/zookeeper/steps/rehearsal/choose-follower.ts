@@ -59,7 +59,9 @@ export function chooseFollower(
 
 /** With groups or weights (`QuorumHierarchical`), a majority of the servers is not necessarily a quorum. */
 function hasHierarchicalQuorum({ seen }: ServerFacts): boolean {
-  return [...getConfigEntries(seen).keys()].some((key) => /^(group|weight)\./.test(key));
+  return getConfigEntries(seen)
+    .keys()
+    .some((key) => /^(group|weight)\./.test(key));
 }
 
 /** Returns the followers' names, beginning with the one that has the fewest connections. */

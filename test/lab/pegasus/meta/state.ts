@@ -91,7 +91,7 @@ export class MetaState {
   }
 
   findAppByName(name: string): AppView | undefined {
-    return [...this.apps.values()].find((app) => app.app_name === name && app.status === "AVAILABLE");
+    return this.apps.values().find((app) => app.app_name === name && app.status === "AVAILABLE");
   }
 
   /** Counts the replicas on a node, so that new ones go where there are fewest. */
