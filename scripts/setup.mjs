@@ -12,7 +12,6 @@
  * Setup is idempotent and prints one line per step. The slowest step, building the Pulumi CLI, runs in parallel with the
  * others.
  */
-import { pathToFileURL } from "node:url";
 import { ensureClickHouse } from "./setup/clickhouse.mjs";
 import { ensureLabPackages } from "./setup/debian.mjs";
 import { ensureMachine } from "./setup/machine.mjs";
@@ -123,6 +122,6 @@ function parsePurpose(args) {
   );
 }
 
-if (import.meta.url === pathToFileURL(process.argv[1] ?? "").href) {
+if (import.meta.main) {
   await runMain(() => setUp(parsePurpose(process.argv.slice(2))));
 }

@@ -11,7 +11,6 @@
 import { execFileSync } from "node:child_process";
 import { copyFileSync, existsSync, mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
-import { fileURLToPath } from "node:url";
 import { unpackClickHouse } from "./debian.mjs";
 import * as paths from "./paths.mjs";
 import { withSetupLock, createDirectoryAtomically, runLogged, SetupError } from "./steps.mjs";
@@ -139,7 +138,7 @@ function readServerVersion(directory, name) {
   );
 }
 
-if (process.argv[1] === fileURLToPath(import.meta.url)) {
+if (import.meta.main) {
   try {
     for (const version of process.argv.slice(2))
       console.log(await withSetupLock("lab", () => ensureClickHouse(version)));

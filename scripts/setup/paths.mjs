@@ -7,10 +7,9 @@
 import { createHash } from "node:crypto";
 import { accessSync, constants, existsSync, readFileSync, statSync } from "node:fs";
 import { homedir } from "node:os";
-import { basename, delimiter, dirname, join, resolve } from "node:path";
-import { fileURLToPath } from "node:url";
+import { basename, delimiter, join, resolve } from "node:path";
 
-export const CHECKOUT = resolve(dirname(fileURLToPath(import.meta.url)), "../..");
+export const CHECKOUT = resolve(import.meta.dirname, "../..");
 
 /**
  * The Pulumi version that setup compiles if it cannot download an official build. Newer releases take 100 s more to
@@ -151,6 +150,6 @@ export function isExecutable(path) {
   }
 }
 
-if (process.argv[1] === fileURLToPath(import.meta.url)) {
+if (import.meta.main) {
   console.log(JSON.stringify(collectPaths(...process.argv.slice(2)), null, 2));
 }

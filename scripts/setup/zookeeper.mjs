@@ -21,7 +21,6 @@ import {
   writeFileSync,
 } from "node:fs";
 import { basename, join } from "node:path";
-import { fileURLToPath } from "node:url";
 import { unpackZooKeeperScripts } from "./debian.mjs";
 import * as paths from "./paths.mjs";
 import { withSetupLock, createDirectoryAtomically, runLogged, SetupError } from "./steps.mjs";
@@ -132,7 +131,7 @@ function packTarball(release, tarball) {
   writeFileSync(`${tarball}.sha512`, `${sum}  ${basename(tarball)}\n`);
 }
 
-if (process.argv[1] === fileURLToPath(import.meta.url)) {
+if (import.meta.main) {
   try {
     console.log(await withSetupLock("lab", () => ensureZooKeeperReleases(...process.argv.slice(2))));
   } catch (error) {
