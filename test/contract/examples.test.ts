@@ -1,5 +1,5 @@
 /** The `@example` of each public resource, the README's program and the TypeScript examples compile against the package's types. */
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { existsSync, globSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import ts from "typescript";
 import * as api from "../../components";
@@ -27,10 +27,7 @@ test("the TypeScript examples compile", () => {
 });
 
 const readDocument = (path: string) => readFileSync(join(getCheckoutDir(), path), "utf8");
-const documents = readdirSync(join(getCheckoutDir(), "docs"), { recursive: true, encoding: "utf8" })
-  .filter((name) => name.endsWith(".md"))
-  .map((name) => readDocument(join("docs", name)))
-  .concat(readDocument("README.md"));
+const documents = globSync(["docs/**/*.md", "README.md"], { cwd: getCheckoutDir() }).map(readDocument);
 const listMatches = (pattern: RegExp) =>
   documents.flatMap((text) => [...text.matchAll(pattern)].map(([, match = ""]) => match));
 

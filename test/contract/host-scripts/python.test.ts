@@ -9,6 +9,7 @@ import {
   rmSync,
   symlinkSync,
   writeFileSync,
+  globSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
@@ -20,9 +21,7 @@ import { allocatePort } from "../free-port";
 import { PYTHONS } from "../pythons";
 
 const CORE = join(__dirname, "../../../core");
-const PROGRAMS = readdirSync(CORE, { recursive: true, encoding: "utf8" })
-  .filter((name) => name.endsWith(".py"))
-  .map((name) => join(CORE, name));
+const PROGRAMS = globSync("**/*.py", { cwd: CORE }).map((name) => join(CORE, name));
 
 let directory: string;
 beforeEach(() => {

@@ -1,6 +1,6 @@
 /** The preview's trial of a host's tools, and a guard against options that CentOS 7 lacks. */
 import { spawnSync } from "node:child_process";
-import { readdirSync } from "node:fs";
+import { globSync } from "node:fs";
 import { join } from "node:path";
 import { readShellText } from "../../../core/host/script";
 
@@ -46,9 +46,7 @@ const TOO_NEW = {
 };
 
 test("no script uses an option that CentOS 7 lacks", () => {
-  const files = readdirSync(CORE, { recursive: true, encoding: "utf8" }).filter((file) =>
-    file.endsWith(".sh"),
-  );
+  const files = globSync("**/*.sh", { cwd: CORE });
   const lines = new Set(files.flatMap((file) => readShellText(join(CORE, file)).split("\n")));
   const found = Object.entries(TOO_NEW).flatMap(([version, pattern]) =>
     [...lines].filter((line) => pattern.test(line.trim())).map((line) => `${version}: ${line}`),

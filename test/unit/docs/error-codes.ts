@@ -1,5 +1,5 @@
 /** Finds the error codes and the messages in the source code and in the documents. */
-import { readdirSync, readFileSync } from "node:fs";
+import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import ts from "typescript";
 
@@ -14,11 +14,10 @@ interface CodeDefinition {
 }
 
 function listProductFiles(): string[] {
-  return PRODUCT_DIRS.flatMap((directory) =>
-    readdirSync(join(ROOT, directory), { recursive: true, encoding: "utf8" }).map((name) =>
-      join(directory, name),
-    ),
-  ).filter((file) => /\.tsx?$/.test(file));
+  return globSync(
+    PRODUCT_DIRS.map((directory) => `${directory}/**/*.{ts,tsx}`),
+    { cwd: ROOT },
+  );
 }
 
 /** Returns the product's texts that match `pattern`. A text of fewer than four words may be a stored name, and is left out. */

@@ -1,5 +1,5 @@
 /** A script must write lasting files through `core/host/flush.sh`. This lists every script that writes or renames by itself. */
-import { readdirSync, readFileSync } from "node:fs";
+import { globSync, readFileSync } from "node:fs";
 import { basename, join } from "node:path";
 
 const CORE = join(__dirname, "../../../core");
@@ -21,8 +21,7 @@ const FLUSHED_BY_OTHERS = "begin-forwarding copy-attributes numbered-copy";
 
 const split = (names: string) => names.trim().split(/\s+/);
 
-const writers = readdirSync(CORE, { recursive: true, encoding: "utf8" })
-  .filter((path) => path.endsWith(".sh"))
+const writers = globSync("**/*.sh", { cwd: CORE })
   .map((path) => ({
     name: basename(path, ".sh"),
     lines: readFileSync(join(CORE, path), "utf8")
