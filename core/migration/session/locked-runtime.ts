@@ -31,7 +31,7 @@ export function bindToLock(
     // is called only when an ensemble is looked up, by which time `locked` exists.
     ...bindArgumentsToHosts(opened, () => locked),
     // Steps stop their background work at this signal, which a session must also give when it loses the lock.
-    ending: abortOnAny([opened.ending, lock.lost]),
+    ending: AbortSignal.any([opened.ending, lock.lost]),
     state,
     host(name) {
       return lockedHosts.getOrInsertComputed(name, () =>
@@ -46,12 +46,6 @@ export function bindToLock(
     },
   };
   return locked;
-}
-
-function abortOnAny(signals: readonly AbortSignal[]): AbortSignal {
-  const controller = new AbortController();
-  for (const signal of signals) signal.addEventListener("abort", () => controller.abort());
-  return controller.signal;
 }
 
 /**
