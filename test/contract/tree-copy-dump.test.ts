@@ -1,5 +1,5 @@
 /** Saves trees as a dump and loads them again, on a real 3.7.1 server. */
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempDisposableSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { gunzipSync, gzipSync } from "node:zlib";
@@ -107,26 +107,22 @@ test("a dump ends when its reader stops", async () => {
 });
 
 test("`pulumi-zookeeper load` restores a dump once its roots are free", async () => {
-  const directory = mkdtempSync(join(tmpdir(), "dump-"));
-  const file = join(directory, "set-aside.dump.gz");
+  using directory = mkdtempDisposableSync(join(tmpdir(), "dump-"));
+  const file = join(directory.path, "set-aside.dump.gz");
   writeFileSync(file, dump);
   const cli = ["--import", "tsx", join(__dirname, "../../cli/pulumi-zookeeper.ts")];
   const runLoadCommand = () =>
     runAndCapture([process.execPath, ...cli, "load", file, "--server", `127.0.0.1:${server.port}`]);
-  try {
-    const refused = await runLoadCommand();
-    expect(refused.code).toBe(1);
-    expect(refused.stderr).toMatch(
-      /^127\.0\.0\.1:\d+: \/kept: this znode exists .* \/other: this znode exists .*\n$/,
-    );
-    await client.delete("/other/alive");
-    await removeTree(createTestNamespace(), ROOTS);
-    expect(await runLoadCommand()).toMatchObject({
-      code: 0,
-      stdout: expect.stringMatching(/loaded 1508 znodes/),
-    });
-    expect(await client.exists("/kept/g4/299")).toBeDefined();
-  } finally {
-    rmSync(directory, { recursive: true });
-  }
+  const refused = await runLoadCommand();
+  expect(refused.code).toBe(1);
+  expect(refused.stderr).toMatch(
+    /^127\.0\.0\.1:\d+: \/kept: this znode exists .* \/other: this znode exists .*\n$/,
+  );
+  await client.delete("/other/alive");
+  await removeTree(createTestNamespace(), ROOTS);
+  expect(await runLoadCommand()).toMatchObject({
+    code: 0,
+    stdout: expect.stringMatching(/loaded 1508 znodes/),
+  });
+  expect(await client.exists("/kept/g4/299")).toBeDefined();
 });

@@ -1,5 +1,5 @@
 /** Tests which ZooKeeper release `init` chooses, with faked responses from Apache's download site. */
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempDisposableSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { chooseVersion, findRelease, verifyLocalArchive } from "../../../cli/init/release";
@@ -40,16 +40,12 @@ test("an unpublished release, a page without a checksum and a missing file are r
 });
 
 test("a local archive is verified only if a checksum file is beside it, and refused if that differs", () => {
-  const directory = mkdtempSync(join(tmpdir(), "release-"));
-  const archive = join(directory, "zookeeper.tar.gz");
-  try {
-    expect(verifyLocalArchive(archive, SHA512)).toMatch(/^Not verified/);
-    writeFileSync(`${archive}.sha512`, `${SHA512.toUpperCase()}  zookeeper.tar.gz\n`);
-    expect(verifyLocalArchive(archive, SHA512)).toMatch(/^Verified/);
-    expect(() => verifyLocalArchive(archive, "cd".repeat(64))).toThrow("[init-archive-checksum-differs]");
-  } finally {
-    rmSync(directory, { recursive: true });
-  }
+  using directory = mkdtempDisposableSync(join(tmpdir(), "release-"));
+  const archive = join(directory.path, "zookeeper.tar.gz");
+  expect(verifyLocalArchive(archive, SHA512)).toMatch(/^Not verified/);
+  writeFileSync(`${archive}.sha512`, `${SHA512.toUpperCase()}  zookeeper.tar.gz\n`);
+  expect(verifyLocalArchive(archive, SHA512)).toMatch(/^Verified/);
+  expect(() => verifyLocalArchive(archive, "cd".repeat(64))).toThrow("[init-archive-checksum-differs]");
 });
 
 test("a malformed --release is refused, also together with a local archive", async () => {

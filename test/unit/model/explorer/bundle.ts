@@ -3,7 +3,7 @@
  * sandbox, which slows the product down.
  */
 import { spawnSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { mkdtempDisposableSync, readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join, relative } from "node:path";
 import { parseArgs } from "node:util";
@@ -57,24 +57,20 @@ const createSubstitution = (mutant?: Mutant): Plugin => ({
 async function main(args: string[]): Promise<void> {
   const { values } = parseArgs({ args, options: { mutant: { type: "string" } }, strict: false });
   const mutant = typeof values.mutant === "string" ? findMutant(values.mutant) : undefined;
-  const directory = mkdtempSync(join(tmpdir(), "pulumi-zookeeper-explorer-"));
+  using directory = mkdtempDisposableSync(join(tmpdir(), "pulumi-zookeeper-explorer-"));
   // Outlive ^C, which the child receives too, to remove the bundle.
   process.on("SIGINT", () => undefined);
-  try {
-    const original = await buildBundle(join(directory, "explorer.js"));
-    const program = mutant
-      ? [await buildBundle(join(directory, "mutant.js"), mutant), "--original", original]
-      : [original];
-    // A larger young generation saves most of the garbage collections. A replay ends before optimizing pays off.
-    const flags = ["--max-semi-space-size=64", ...("replay" in values ? ["--no-opt"] : [])];
-    const { status } = spawnSync(process.execPath, [...flags, ...program, ...args], {
-      stdio: "inherit",
-      env: { ...process.env, NODE_PATH: join(CHECKOUT, "node_modules") },
-    });
-    process.exitCode = status ?? 1;
-  } finally {
-    rmSync(directory, { recursive: true });
-  }
+  const original = await buildBundle(join(directory.path, "explorer.js"));
+  const program = mutant
+    ? [await buildBundle(join(directory.path, "mutant.js"), mutant), "--original", original]
+    : [original];
+  // A larger young generation saves most of the garbage collections. A replay ends before optimizing pays off.
+  const flags = ["--max-semi-space-size=64", ...("replay" in values ? ["--no-opt"] : [])];
+  const { status } = spawnSync(process.execPath, [...flags, ...program, ...args], {
+    stdio: "inherit",
+    env: { ...process.env, NODE_PATH: join(CHECKOUT, "node_modules") },
+  });
+  process.exitCode = status ?? 1;
 }
 
 async function buildBundle(outfile: string, mutant?: Mutant): Promise<string> {
