@@ -111,8 +111,8 @@ async function computeChecksum(path: string): Promise<string> {
 const DOWNLOAD_TIMEOUT_SECONDS = 30;
 
 /**
- * Node's `fetch` ignores HTTPS_PROXY. With a proxy, curl is used instead, which also honours NO_PROXY and trusts the
- * system's certificates, as a proxy that inspects TLS requires.
+ * With a proxy, curl is used. Node's `setGlobalProxyFromEnv` rejects values of HTTPS_PROXY that other tools accept, such
+ * as `host:3128` and `socks5h://host`. curl also trusts the system's certificates, as a proxy that inspects TLS requires.
  */
 async function download(url: string): Promise<Response> {
   if (!process.env["HTTPS_PROXY"] && !process.env["https_proxy"])
