@@ -17,6 +17,7 @@ import type { HostSpec, Scenario } from "../../lab/layout";
 import { getCheckoutDir, filterByRole, ZK_CLIENT_PORT } from "../../lab/layout";
 import { Load, NEVER_PAUSED, type LoadOptions } from "../../lab/load/process";
 import { PulumiStack } from "../../lab/pulumi";
+import { adaptStackConfig, findRelease, type Release } from "../../lab/releases";
 import { ZK_SECURE_PORT } from "../../lab/security";
 import { runOrThrow, type Output } from "../../lab/shell";
 import { buildStackConfig, type StackOptions } from "../../lab/stack-config";
@@ -49,6 +50,8 @@ export interface StageOptions
   readonly metrics?: boolean;
   /** Forces the migration strategy, for tests that depend on its steps. @default the provider's default */
   readonly strategy?: "snapshot";
+  /** A version or commit that runs the stack until {@link Stage.upgradeToCheckout}. @default this checkout runs it */
+  readonly release?: string;
 }
 
 /** Registers the hooks that boot and shut down the fixture. Call it at the top level of a test file. */
@@ -67,6 +70,7 @@ export class Stage {
   private load: Load | undefined;
   private startsAtLoad: number[] = [];
   private folder = "";
+  private release: Release | undefined;
 
   constructor(
     private readonly metrics: boolean,
@@ -110,10 +114,13 @@ export class Stage {
       buildStackConfig(this.lab.inventory, { rehearses: true, ...options }),
     );
     if (!this.metrics) Object.assign(stackSettings["target"] as object, { metrics: false });
-    return {
+    const config = {
       ...stackSettings,
       options: { ...this.moveOptions, ...(stackSettings["options"] as object | undefined) },
     };
+    return this.release
+      ? (adaptStackConfig(config, this.release, this.lab.inventory) as StackConfig)
+      : config;
   }
 
   /** Returns the full plan of the last preview, as `pulumi-zookeeper plan --all` prints it. */
@@ -171,11 +178,23 @@ export class Stage {
     return this.clickhouse.map(({ name }) => countClickHouseStarts(name));
   }
 
-  async boot(options: LabOptions): Promise<void> {
+  async boot({ release, ...options }: LabOptions & Pick<StageOptions, "release">): Promise<void> {
+    this.release = release === undefined ? undefined : await findRelease(release);
     this.folder = mkdtempSync(join(tmpdir(), "journey-"));
     this.booted = await bootLab({ ...options, replace: true });
-    this.running = await PulumiStack.create(join(this.folder, "pulumi"), this.buildConfig());
-    this.running.watchCommand = (command) => watchReviewedPlan(this.pulumi.reports, command);
+    const folder = join(this.folder, "pulumi");
+    if (this.release) {
+      this.running = await PulumiStack.createWithRelease(folder, this.buildConfig(), this.release);
+      return;
+    }
+    this.running = await PulumiStack.create(folder, this.buildConfig());
+    this.watchReviewedPlans();
+  }
+
+  /** Replaces the earlier release with this checkout. {@link configure} still writes the stack file as that release had it. */
+  async upgradeToCheckout(): Promise<void> {
+    await this.pulumi.upgradeToCheckout();
+    this.watchReviewedPlans();
   }
 
   /** Expects every acknowledged write on the given ensemble and on every replica. Pauses the load while checking. */
@@ -195,5 +214,9 @@ export class Stage {
     await this.load?.end();
     await this.booted?.down();
     rmSync(this.folder, { recursive: true, force: true });
+  }
+
+  private watchReviewedPlans(): void {
+    this.pulumi.watchCommand = (command) => watchReviewedPlan(this.pulumi.reports, command);
   }
 }

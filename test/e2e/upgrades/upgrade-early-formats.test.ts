@@ -1,0 +1,159 @@
+/**
+ * This checkout operates a stack of 0.6.0, or of the earlier release in `PULUMI_ZOOKEEPER_RELEASE`. Each group has its own
+ * lab, and within a group, each test continues from the state that the previous test left.
+ */
+import { lt } from "semver";
+import { findRelease } from "../../lab/releases";
+import { runOrThrow } from "../../lab/shell";
+import { expectSuccess } from "../harness/expect";
+import { useStage, type Stage } from "../harness/stage";
+import {
+  chooseRelease,
+  expectFinalized,
+  expectStatusOk,
+  listLeftovers,
+  waitForForwardedClients,
+} from "./upgraded-stack";
+
+/** Prints the servers' pids, and the time of the last change and the checksum of each installed file. */
+const DESCRIBE_INSTALLATION_SCRIPT = `
+pgrep java
+for file in /opt/zookeeper/*/conf/* /opt/zookeeper/data/myid* /etc/systemd/system/zookeeper.service; do
+  if [ -f "$file" ]; then echo "$(stat -c %y "$file") $(sha256sum "$file")"; fi
+done`;
+
+const release = chooseRelease("0.6.0");
+
+describe("open, then rolled back", () => {
+  const stack = useEarlyStack();
+
+  test(`${release} migrates`, () => stack.migrateUnderLoad());
+
+  test("status and the preview accept the stack, and a rollback", async () => {
+    await stack.upgrade();
+    await expectStatusOk(stack.stage, { active: "target" });
+    expectSuccess(await stack.stage.pulumi.preview());
+    expect(await stack.stage.runCli("status", "--rollback")).toMatchObject({ code: 0 });
+  });
+
+  test("the rollback keeps every write, and removes the earlier release's forwarding", async () => {
+    await stack.move("source");
+    expect(await listLeftovers(stack.stage, stack.stage.old)).toEqual([]);
+  });
+
+  test("a second migration keeps every write", () => stack.move("target"));
+
+  test("finalizing leaves only the target running", async () => {
+    await stack.finalize();
+    await expectFinalized(stack.stage);
+  });
+});
+
+describe("open, then finalized", () => {
+  const stack = useEarlyStack();
+
+  test(`${release} migrates`, () => stack.migrateUnderLoad());
+
+  test("finalizing removes the earlier release's forwarding, and leaves only the target running", async () => {
+    await stack.upgrade();
+    await stack.finalize();
+    await expectFinalized(stack.stage);
+  });
+});
+
+describe("at rest after a rollback", () => {
+  const stack = useEarlyStack();
+
+  test(`${release} migrates and rolls back`, async () => {
+    await stack.migrateUnderLoad();
+    await stack.move("source");
+  });
+
+  test("the stack opens without a restart or a changed file", async () => {
+    await expectUpgradeChangesNothing(stack);
+    await expectStatusOk(stack.stage, { active: "source" });
+  });
+
+  test("a second migration keeps every write", () => stack.move("target"));
+});
+
+describe("at rest after finalizing", () => {
+  const stack = useEarlyStack();
+
+  test(`${release} migrates and finalizes`, async () => {
+    await stack.migrateUnderLoad();
+    await stack.finalize();
+  });
+
+  test("the stack opens without a restart or a changed file", async () => {
+    await expectUpgradeChangesNothing(stack);
+    await expectStatusOk(stack.stage, { active: "target", finalized: true });
+    await stack.stage.expectNoWritesLost("new");
+  });
+});
+
+type EarlyStack = ReturnType<typeof useEarlyStack>;
+
+/** Registers the hooks of a lab with a stack of the release, whose consumer is ClickHouse. */
+function useEarlyStack() {
+  // These releases predate today's recommended ZooKeeper, and installed 3.7.1 by default.
+  const stage = useStage({ release, systemd: true, targetVersion: "3.7.1" });
+  const keys: Record<string, unknown> = {};
+  const targetKeys: Record<string, unknown> = {};
+  const configure = (changes: object = {}) => {
+    Object.assign(keys, changes);
+    stage.configure(
+      (config) => Object.assign(config, keys, { target: { ...(config["target"] as object), ...targetKeys } }),
+      { withLoad: true },
+    );
+  };
+  const move = async (active: "source" | "target") => {
+    configure({ active });
+    expectSuccess(await stage.pulumi.up());
+    await stage.expectNoWritesLost(active === "source" ? "old" : "new");
+  };
+  return {
+    stage,
+    move,
+    async migrateUnderLoad() {
+      await stage.startLoad();
+      await move("target");
+    },
+    async finalize() {
+      await waitForForwardedClients(stage);
+      configure({ finalized: true });
+      expectSuccess(await stage.pulumi.up());
+      await stage.expectNoWritesLost("new");
+    },
+    /** Changes the stack file only as the changelog's steps demand. */
+    async upgrade() {
+      await stage.upgradeToCheckout();
+      const { version } = await findRelease(release);
+      if (lt(version, "0.4.0")) targetKeys["logDir"] = "/alidata1/log/zookeeper";
+      configure();
+    },
+  };
+}
+
+/** A refresh comes last, because only that compares the installed files with what this checkout would write. */
+async function expectUpgradeChangesNothing(stack: EarlyStack): Promise<void> {
+  const { pulumi } = stack.stage;
+  const before = await describeInstallations(stack.stage);
+  expect(before["zk-new1"]).toContain("/conf/java.env");
+  await stack.upgrade();
+  expectSuccess(await pulumi.preview());
+  expectSuccess(await pulumi.up());
+  expectSuccess(await pulumi.up(["--refresh"]));
+  expect(await describeInstallations(stack.stage)).toEqual(before);
+}
+
+async function describeInstallations(stage: Stage): Promise<Record<string, string>> {
+  const describeHost = async (name: string) =>
+    [
+      name,
+      await runOrThrow(stage.lab.host(name).buildNsenterCommand(["sh", "-c", DESCRIBE_INSTALLATION_SCRIPT])),
+    ] as const;
+  return Object.fromEntries(
+    await Promise.all([...stage.old, ...stage.new].map(({ name }) => describeHost(name))),
+  );
+}
