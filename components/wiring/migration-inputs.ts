@@ -23,9 +23,6 @@ import {
 import type * as pulumi from "./sdk";
 import { markSecrets } from "./secrets";
 
-/** The input that tells the ensemble to check the consumers, but to leave their repointing to the migration. */
-const ONLY_CHECKS_CONSUMERS = "keepsConsumers";
-
 interface EnsembleSettings {
   /** The ensemble's own `inheritFrom`, or else its migration's. */
   readonly inheritFrom: unknown;
@@ -68,7 +65,7 @@ function buildConsumerInputs(handover: Promise<Handover>, { hasOwnConsumers }: E
   return {
     // The migration's consumers. There are none in the mode `none`.
     consumers: handover.then(({ consumers }) => consumers),
-    [ONLY_CHECKS_CONSUMERS]: handover.then(({ mode }) => toFlag(mode === "checks-consumers")),
+    onlyChecksConsumers: handover.then(({ mode }) => toFlag(mode === "checks-consumers")),
   };
 }
 

@@ -15,6 +15,11 @@ export const JOURNAL_UPGRADES: Readonly<Record<number, (begin: RawBegin) => RawB
   // Format 6 has only added to format 5.
   5: (begin) => begin,
   6: (begin) => mapSteps(begin, nameClickHousePeers),
+  7: (begin) =>
+    renameParams(begin, {
+      "pg.record": { strict: "mustBeHealthy", earlier: "recordInPlan", lease: "assumedLease" },
+      "zk.keepSessions": { asked: "time", lingers: "leavesDeadSessionsOpen" },
+    }),
 };
 
 /**
@@ -59,6 +64,20 @@ function upgradePlan(line: RawLine): RawLine {
 function mapSteps(begin: RawBegin, change: (step: RawStep) => RawStep): RawBegin {
   const stages = begin.plan.stages.map((stage) => ({ ...stage, steps: stage.steps.map(change) }));
   return { ...begin, plan: { ...begin.plan, stages } };
+}
+
+/** @param newNames by the kind of step, and by the old name */
+function renameParams(
+  begin: RawBegin,
+  newNames: Readonly<Record<string, Readonly<Record<string, string>>>>,
+): RawBegin {
+  return mapSteps(begin, (step) => {
+    const names = new Map(Object.entries(newNames[step.kind] ?? {}));
+    const params = Object.entries(step.params).map(
+      ([name, value]) => [names.get(name) ?? name, value] as const,
+    );
+    return { ...step, params: Object.fromEntries(params) };
+  });
 }
 
 /**

@@ -17,8 +17,7 @@ export function getChangeOptions(change: Change): ChangeOptions {
   const { old, desired } = change;
   // `desired.args` lacks the consumers, so the properties are parsed with the schema that has them.
   const { hosts, consumers } = parseResourceArgs(managedEnsembleSchema, desired.properties);
-  // The input's stored name is from the migration's point of view: the migration keeps the task of repointing them.
-  const migrationRepointsConsumers = desired.keepsConsumers === true;
+  const migrationRepointsConsumers = desired.onlyChecksConsumers === true;
   return {
     ...readInstallationFromState(old),
     isTarget: isMigrationTarget(desired),

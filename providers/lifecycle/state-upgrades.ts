@@ -53,8 +53,10 @@ export const STATE_UPGRADES: Readonly<Record<number, Upgrade>> = {
       return "consumer" in resource ? repointing : resource;
     },
   },
-  // 0.8.0 and 0.9.0 both wrote version 4, although 0.9.0 renamed these two arguments.
   4: {
+    ensemble: ({ keepsConsumers, ...ensemble }) =>
+      omitUndefined({ onlyChecksConsumers: keepsConsumers, ...ensemble }),
+    // 0.9.0 renamed these two arguments, but kept the version of 0.8.0.
     consumer: ({ rollout, acceptLost, ...consumer }) =>
       omitUndefined({
         maxUnavailable: rollout === "allAtOnce" ? "100%" : undefined,

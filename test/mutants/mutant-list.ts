@@ -363,8 +363,8 @@ const TRUST_MUTANTS: readonly Mutant[] = [
   {
     name: "a comment hides the later lines of a command from the rule for root",
     file: "core/zookeeper/discovery/root-inputs.ts",
-    text: "return tokenizeWithoutComments(beforeHash + rest);",
-    instead: "return rest ? tokens : [];",
+    text: '      isRedirected = "op" in token && /[<>]/.test(token.op);',
+    instead: '      if (!("op" in token)) break;\n      isRedirected = /[<>]/.test(token.op);',
     caughtBy: "test/unit/zookeeper/discovery/root-inputs.test.ts",
   },
   {

@@ -17,7 +17,6 @@ import { restartsOneAtATime } from "./method";
 import { toRepointing } from "./repointing";
 import type { MetaPort } from "./running-metas";
 
-/** The keys are stored in plans, and cannot be renamed. */
 export const overwritingParams = z.object({
   /** Whether the check applies; see {@link mustCheckForOverwriting}. */
   copiesOver: z.boolean(),

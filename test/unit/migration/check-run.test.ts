@@ -121,7 +121,7 @@ test("a run with steps and values that depend on observed facts is resumed and u
     "",
     "",
   ]);
-  const found = { earlier: { root: "/pegasus/a b", level: "steady", nodes: [], apps: [] } };
+  const found = { recordInPlan: { root: "/pegasus/a b", level: "steady", nodes: [], apps: [] } };
   expect(
     listResumeAndUndoRefusals(changeStepParams(buildRunWithAllStepsBegun(args), "pg.record", found), args),
   ).toEqual(["", ""]);

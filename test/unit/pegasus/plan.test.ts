@@ -114,7 +114,7 @@ test("recover: recent changes to the tables are waited out before anything is pa
 test.each(["copy", "recover"] as const)("%s: an offline plan needs no configuration", (method) => {
   const stop = pegasus.planFence(fakeConsumerMove(buildArgs(method), TREE));
   const record = stop.flatMap(({ steps }) => steps).find(({ kind }) => kind === "pg.record");
-  expect(record?.params["lease"]).toMatchObject({ fd_lease_seconds: 20 });
+  expect(record?.params["assumedLease"]).toMatchObject({ fd_lease_seconds: 20 });
 });
 
 test.each([

@@ -41,7 +41,7 @@ function fakeClusterAtLevel(level: string, hostsList = SOURCE): FakeRuntime {
 }
 
 function applyRecordStep(runtime: FakeRuntime, more: JsonObject = {}, { args }: StepOptions = {}) {
-  const params = { ...OVER, strict: false, lease: LEASE, ...more };
+  const params = { ...OVER, mustBeHealthy: false, assumedLease: LEASE, ...more };
   return handlers["pg.record"]!.apply(
     createPegasusStepContext(runtime, "pg.record", { params, args, source: SOURCE, target: TARGET }),
   );
@@ -87,17 +87,21 @@ test("before a recovery, waits for a previously ALIVE replica server that has no
   });
   const nodes = [{ address: "pg-rep2:34802", alive: true }];
   const earlier = { ...RECORD, nodes };
-  const record = await applyRecordStep(runtime, { earlier }, { args: { method: "recover" } });
+  const record = await applyRecordStep(runtime, { recordInPlan: earlier }, { args: { method: "recover" } });
   expect(record).toMatchObject({ nodes: [{}, { address: "pg-rep2:34802", alive: true }, {}] });
   expect(queries).toBe(2);
 });
 
 test("after an interrupted repointing, keeps the earlier recorded level instead of the start-up level", async () => {
   const earlier = { ...RECORD, level: "lively" };
-  expect(await applyRecordStep(fakeBlindCluster(SOURCE), { earlier, since: "move-1" })).toMatchObject({
+  expect(
+    await applyRecordStep(fakeBlindCluster(SOURCE), { recordInPlan: earlier, since: "move-1" }),
+  ).toMatchObject({
     level: "lively",
   });
-  expect(await applyRecordStep(fakeBlindCluster(SOURCE), { earlier })).toMatchObject({ level: "blind" });
+  expect(await applyRecordStep(fakeBlindCluster(SOURCE), { recordInPlan: earlier })).toMatchObject({
+    level: "blind",
+  });
 });
 
 test("refuses to overwrite the writes of a meta that ran on the destination until they are copied", async () => {

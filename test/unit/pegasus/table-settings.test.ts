@@ -107,7 +107,7 @@ describe("before the metas stop", () => {
   async function applyRecordStep(answer: (input: string) => string, more: JsonObject = {}) {
     const runtime = fakeRunningMetas(answer);
     await saveSettings(runtime, PLACE, EARLIER);
-    const params = { metas: METAS, copiesOver: false, strict: false, lease: LEASE, ...more };
+    const params = { metas: METAS, copiesOver: false, mustBeHealthy: false, assumedLease: LEASE, ...more };
     const result = await handlers["pg.record"]!.apply(
       createPegasusStepContext(runtime, "pg.record", { params }),
     );
@@ -131,10 +131,13 @@ describe("before the metas stop", () => {
 
   test("if no meta reports the envs, a migration fails and a rescue marks the saved envs as outdated", async () => {
     const answerWithoutEnvs = (input: string) => (input.includes("get_app_envs") ? PREAMBLE + END : cluster);
-    await expect(applyRecordStep(answerWithoutEnvs, { strict: true })).rejects.toThrow(
+    await expect(applyRecordStep(answerWithoutEnvs, { mustBeHealthy: true })).rejects.toThrow(
       "The envs must be known before the metas stop",
     );
     expect((await applyRecordStep(answerWithoutEnvs)).saved).toEqual({ ...EARLIER, isCurrent: false });
-    expect((await applyRecordStep(() => "", { earlier })).saved).toEqual({ ...EARLIER, isCurrent: false });
+    expect((await applyRecordStep(() => "", { recordInPlan: earlier })).saved).toEqual({
+      ...EARLIER,
+      isCurrent: false,
+    });
   });
 });

@@ -22,7 +22,7 @@ function fakeCluster(...names: string[]) {
 }
 
 function recordAfterWait(runtime: FakeRuntime, waited: JsonObject) {
-  const params = { metas: METAS, copiesOver: false, strict: false, lease: LEASE };
+  const params = { metas: METAS, copiesOver: false, mustBeHealthy: false, assumedLease: LEASE };
   return handlers["pg.record"]!.apply({
     ...createPegasusStepContext(runtime, "pg.record", { params }),
     has: (id) => id === "table sync of pegasus",

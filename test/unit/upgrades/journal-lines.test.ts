@@ -38,6 +38,24 @@ test("ClickHouse's steps of 0.8.0 wait for all other servers, as they did", () =
   expect(peers).toEqual(["all", "all", "all", "all"]);
 });
 
+test("the params of Pegasus's record in format 7 get their present names", () => {
+  const step = {
+    id: "record",
+    host: "meta1",
+    kind: "pg.record",
+    params: { strict: true, earlier: {}, lease: {}, since: "r" },
+  };
+  const [, begin = ""] = loadLines("0.9.0", "migrated");
+  const line = begin.replace('"steps":[', `"steps":[${JSON.stringify(step)},`);
+  const { plan } = reconstructRuns(parse(line))[0]!;
+  expect(listSteps(plan)[0]?.params).toEqual({
+    mustBeHealthy: true,
+    recordInPlan: {},
+    assumedLease: {},
+    since: "r",
+  });
+});
+
 describe.each([
   ["0.2.0", "f64c07a"],
   ["0.3.0", "acf23fbc"],

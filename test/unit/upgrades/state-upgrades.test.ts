@@ -37,6 +37,12 @@ test("a standing consent of 0.5.0 is dropped, and a setting or a host of the sam
   expect(upgradeProperties(stored)).toEqual({ target: kept });
 });
 
+test("an ensemble whose migration repoints the consumers still only checks them", () => {
+  expect(upgradeProperties({ __fromMigration: { keepsConsumers: true } })).toEqual({
+    __fromMigration: { onlyChecksConsumers: true },
+  });
+});
+
 test("a repointing loses its own verify, but not its migration's", () => {
   const migration = { verify: { a: [{ run: "true" }] } };
   expect(upgradeProperties({ consumer: {}, verify: [], migration })).toEqual({ consumer: {}, migration });

@@ -1,6 +1,6 @@
 /**
  * The params that several Pegasus steps share, each with the function that fills them in during planning. A plan stores
- * them in the journal, so their keys cannot be renamed. A "meta" is one of Pegasus's meta servers.
+ * them in the journal. A "meta" is one of Pegasus's meta servers.
  */
 import { z } from "zod";
 import { nameParam } from "../../../zookeeper/steps/definition/define-step";

@@ -55,27 +55,17 @@ import { markSavedSettingsOutdated } from "./record-settings";
  */
 const BEACON_TIMEOUT_MS = 30_000;
 
-/** The keys are stored in plans, and cannot be renamed. {@link readParams} gives them clearer names. */
 const params = clusterParams.extend({
   // `copiesOver` switches `refuseOverwriting` on. `since` is the id of the unfinished move, if there is one.
   ...overwritingParams.shape,
   /** Whether the cluster has to be healthy and fully readable. */
-  strict: z.boolean(),
+  mustBeHealthy: z.boolean(),
   /** The record that was known when the step was planned. */
-  earlier: recordSchema.optional(),
+  recordInPlan: recordSchema.optional(),
   /** The lease settings to assume for a replica server that does not report its own. */
-  lease: leaseSchema,
+  assumedLease: leaseSchema,
 });
 type RecordContext = Context<typeof params>;
-
-function readParams({ params: stored }: RecordContext) {
-  return {
-    mustBeHealthy: stored.strict,
-    recordInPlan: stored.earlier,
-    assumedLease: stored.lease,
-    hasUnfinishedMove: stored.since !== undefined,
-  };
-}
 
 export function recordClusterStep(pegasus: PegasusMove, { toleratesIllHealth = false } = {}): Step {
   const { consumer, facts, to } = pegasus;
@@ -88,9 +78,9 @@ export function recordClusterStep(pegasus: PegasusMove, { toleratesIllHealth = f
     params: {
       ...toClusterParams(pegasus),
       ...toOverwritingParams(pegasus),
-      strict: mustBeHealthy,
-      earlier: facts.record,
-      lease: readLeaseSettings(findAnyConfig(facts)),
+      mustBeHealthy,
+      recordInPlan: facts.record,
+      assumedLease: readLeaseSettings(findAnyConfig(facts)),
     },
   });
 }
@@ -117,7 +107,7 @@ type Situation =
   | { readonly kind: "undeclared leader" | "declared leader"; readonly cluster: ClusterState };
 
 async function recordOrReuse(context: RecordContext): Promise<ClusterRecord> {
-  const { mustBeHealthy } = readParams(context);
+  const { mustBeHealthy } = context.params;
   const earlierRecords = await readEarlierRecords(context);
   // Record nothing if the move's copy would overwrite what a meta has written to the destination.
   await refuseOverwriting(context, listDeclaredMetas(context));
@@ -133,10 +123,10 @@ async function recordOrReuse(context: RecordContext): Promise<ClusterRecord> {
 
 /** An earlier record may be in the plan, or in the file on a meta's host. */
 async function readEarlierRecords(context: RecordContext): Promise<EarlierRecords> {
-  const { recordInPlan, hasUnfinishedMove } = readParams(context);
+  const { recordInPlan, since } = context.params;
   const saved = await readSavedRecord(locateRecordFile(context));
   return {
-    inPlan: recordInPlan && { record: recordInPlan, isOfUnfinishedMove: hasUnfinishedMove },
+    inPlan: recordInPlan && { record: recordInPlan, isOfUnfinishedMove: since !== undefined },
     inFile: saved && { record: saved.record, isOfThisRun: saved.run === context.run },
   };
 }
@@ -157,7 +147,7 @@ async function observeClusterAfterNodesRejoin(context: RecordContext): Promise<C
   const { runtime, consumer } = context;
   const shell = getShellLocation(context);
   const metas = listDeclaredMetas(context);
-  const earlierNodes = readParams(context).recordInPlan?.nodes ?? [];
+  const earlierNodes = context.params.recordInPlan?.nodes ?? [];
   const expectedNodes = consumer.method === "recover" ? listAliveAddresses(earlierNodes) : [];
   const observeNodes = async () => {
     const report = await observeCluster(runtime, shell, metas);
@@ -173,7 +163,7 @@ async function makeNewRecord(
   cluster: ClusterState,
   earlierRecords: EarlierRecords,
 ): Promise<ClusterRecord> {
-  const { mustBeHealthy, assumedLease } = readParams(context);
+  const { mustBeHealthy, assumedLease } = context.params;
   const record = await recordRunningCluster(context, cluster, {
     mustBeHealthy,
     assumedLease,

@@ -51,7 +51,7 @@ const ACTION_BY_QUERY_TIME: Readonly<Record<QueryTime, string>> = {
 
 const paramsSchema = z.object({
   /** Which of the three queries this is. */
-  asked: queryTimeParam,
+  time: queryTimeParam,
   /** The addresses that consumers and their writers were found to connect from. They are only compared, never connected to. */
   consumerAddresses: z.array(z.string()).readonly(),
   /** The declared addresses of the writers. */
@@ -64,22 +64,10 @@ const paramsSchema = z.object({
   /** Set if the old hosts forward their client port. It selects the column of the table above. */
   hasForwardedClients: z.literal(true).optional(),
   /** Set if the destination is older than 3.5, and so leaves dead sessions open. */
-  lingers: z.literal(true).optional(),
+  leavesDeadSessionsOpen: z.literal(true).optional(),
 });
 
-/** Gives the stored params their defaults, and better names to the two whose names existing journals fix. */
-function decodeQuery(params: z.output<typeof paramsSchema>) {
-  return {
-    time: params.asked,
-    leavesDeadSessionsOpen: params.lingers === true,
-    hasForwardedClients: params.hasForwardedClients === true,
-    consumerAddresses: params.consumerAddresses,
-    writerAddresses: params.writerAddresses ?? [],
-    forwardedConsumers: params.forwardedConsumers ?? [],
-  };
-}
-
-type Query = ReturnType<typeof decodeQuery>;
+type Query = z.output<typeof paramsSchema>;
 
 type Context = StepContextFor<typeof paramsSchema, { server: Server }>;
 
@@ -93,12 +81,12 @@ export function listSessionsToKeepStep(move: MoveArgs, { donor }: MoveFacts, tim
     hasForwardedClients,
   } = move;
   const params = {
-    asked: time,
+    time,
     consumerAddresses,
     writerAddresses,
     forwardedConsumers: forwardedConsumers.length > 0 ? forwardedConsumers : undefined,
     hasForwardedClients,
-    lingers: mayLeaveDeadSessionsOpen(to) || undefined,
+    leavesDeadSessionsOpen: mayLeaveDeadSessionsOpen(to) || undefined,
   };
   return keepSessions.step({ server: from.server(donor) }, { id: toQueryStepId(time), params });
 }
@@ -108,15 +96,14 @@ export const keepSessions = defineServerStep({
   role: "prepare",
   params: paramsSchema,
   result: answerSchema,
-  describe: ({ params }) => ({ action: ACTION_BY_QUERY_TIME[params.asked] }),
+  describe: ({ params }) => ({ action: ACTION_BY_QUERY_TIME[params.time] }),
   observe: createAlwaysApplyObserver("found", "not listed yet"),
   apply: querySessions,
 });
 
 async function querySessions(context: Context): Promise<SessionsAnswer> {
-  const { runtime, server, log, resultIfAny } = context;
-  const query = decodeQuery(context.params);
-  const { time, consumerAddresses, forwardedConsumers } = query;
+  const { runtime, server, log, resultIfAny, params: query } = context;
+  const { time, consumerAddresses, forwardedConsumers = [] } = query;
   const consumerHosts = listQueriedHosts(runtime);
   const newSessionHosts = consumerHosts.filter((host) => opensNewSession(host, forwardedConsumers));
 
@@ -159,11 +146,11 @@ function canQueryMatter(query: Query, newSessionHosts: readonly ConsumerHost[]):
   // Without forwarding, a session is kept only if a query has found it.
   if (!query.hasForwardedClients) return true;
   // The query would find the consumers' sessions, either to end them or to have them closed later.
-  return newSessionHosts.length > 0 || query.leavesDeadSessionsOpen;
+  return newSessionHosts.length > 0 || query.leavesDeadSessionsOpen === true;
 }
 
 /** The column "no forwarding". The sessions of row 1 may be in `kept` too, but `ended` wins. */
-function decideWithoutForwarding({ writerAddresses }: Query, survey: SessionSurvey): SessionsAnswer {
+function decideWithoutForwarding({ writerAddresses = [] }: Query, survey: SessionSurvey): SessionsAnswer {
   // Only row 3 is kept: the filter drops the writers (row 2), and a client of row 4 has no connection in the survey.
   const nonWriters = survey.connections.filter(({ peer }) => !writerAddresses.includes(peer.address));
   return { ...buildCommonAnswer(survey), kept: nonWriters.map(({ session }) => session) };
