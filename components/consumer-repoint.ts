@@ -2,7 +2,9 @@
  * `ConsumerRepoint`: points a consumer at the migration's active side. This class only declares the resource in the
  * user's program. `providers/consumer-repoint.ts` has the methods that Pulumi calls.
  */
+import { describeUnknownKey } from "../core/arguments/problems";
 import { sortForRepointing } from "../core/consumers/order";
+import type { Problem } from "../core/engine/errors";
 import { repointSchema } from "../core/migration/inputs/schema";
 import { PREPARED_BY_PROPERTY } from "../providers/lifecycle/lifecycle";
 import { findConsumer, type Consumers } from "./wiring/declared-consumers";
@@ -44,12 +46,12 @@ export class ConsumerRepoint extends OwnResource {
   declare readonly report: pulumi.Output<string | undefined>;
 
   /**
-   * @throws RunError for an unknown consumer, `ignoreChanges`, `replaceWith`, or if the migration was constructed
+   * @throws RunError for an unknown argument or consumer, `ignoreChanges`, `replaceWith`, or if the migration was constructed
    * before an `await`
    */
   constructor(name: string, args: ConsumerRepointArgs, options?: pulumi.CustomResourceOptions) {
     const { migration } = args;
-    throwIfProblems(checkReplaceWith(name, options));
+    throwIfProblems([...checkArgumentNames(name, args), ...checkReplaceWith(name, options)]);
     // This resource has a copy of the migration's arguments, and `ignoreChanges` would let the two disagree. That is
     // harmless only after finalizing, when this resource no longer touches a host.
     const isFinalized = migration.args.finalized === true;
@@ -80,6 +82,14 @@ export class ConsumerRepoint extends OwnResource {
     );
     repointings.add(name, { ...declared, resource: this });
   }
+}
+
+/** The provider would refuse an unknown argument too late: without a preview, the migration has paused the consumer by then. */
+function checkArgumentNames(name: string, args: ConsumerRepointArgs): Problem[] {
+  const location = { schema: repointSchema, value: args, where: name };
+  return Object.entries(args)
+    .filter(([key, value]) => value !== undefined && !Object.hasOwn(repointSchema.shape, key))
+    .map(([key]) => describeUnknownKey(location, key, repointSchema));
 }
 
 /**

@@ -142,6 +142,15 @@ test("a repointing of an unknown consumer, or after an await, is refused", async
   );
 });
 
+test("a ConsumerRepoint refuses its former argument verify, instead of dropping the checks", async () => {
+  const migration = construct("own");
+  const args = { migration, consumer: "events", verify: [{ run: "true" }] };
+  expect(() => new ConsumerRepoint("x", args)).toThrow(
+    /^x\.verify: .* the migration's verify.*\[argument-outdated\]/s,
+  );
+  await migration.wiring.finished;
+});
+
 test("ignoreChanges is refused on each resource of a migration", async () => {
   const options = { ignoreChanges: ["jvm"] };
   const migration = construct("own");
