@@ -27,6 +27,12 @@ export interface ZooKeeperMigrationArgs extends Omit<ZkDataMigrationArgs, "targe
 }
 
 /**
+ * Always `ZooKeeperMigrationArgs`. The first branch exists only for TypeScript to infer `Target` from. A plain `target: Target`
+ * would do that too, but would accept misspelt keys in the target.
+ */
+type ArgsWithTarget<Target> = [Target] extends [never] ? { readonly target: Target } : ZooKeeperMigrationArgs;
+
+/**
  * A whole move: it installs the new ensemble unless that exists, moves the data, and repoints every consumer. To roll back, run
  * `pulumi config set active source && pulumi up`. {@link ZkDataMigration} lists the keys that it reads from the
  * stack's configuration.
@@ -51,9 +57,10 @@ export interface ZooKeeperMigrationArgs extends Omit<ZkDataMigrationArgs, "targe
  *   },
  * });
  */
-export class ZooKeeperMigration extends pulumi.ComponentResource {
-  /** Undefined if the target is an existing ensemble. */
-  readonly ensemble: ZooKeeperEnsemble | undefined;
+export class ZooKeeperMigration<Target = unknown> extends pulumi.ComponentResource {
+  /** Undefined if the target is an existing ensemble, which is one without a `distribution`. */
+  readonly ensemble:
+    ZooKeeperEnsemble | (Target extends { readonly distribution: object } ? never : undefined);
   readonly migration: ZkDataMigration;
   readonly repoints: Readonly<Record<string, ConsumerRepoint>>;
 
@@ -72,22 +79,29 @@ export class ZooKeeperMigration extends pulumi.ComponentResource {
    */
   readonly onDestroy: pulumi.Output<string>;
 
-  constructor(name: string, args: ZooKeeperMigrationArgs, options?: pulumi.ComponentResourceOptions) {
+  constructor(name: string, args: ArgsWithTarget<Target>, options?: pulumi.ComponentResourceOptions) {
     throwIfProblems(checkReplaceWith(name, options));
     // Stacks of 0.1.0 and 0.2.0 have this type in their URNs. The children inherit the alias.
     const aliases = [{ type: "pulumi-zookeeper:index:ZooKeeperMigration" }];
     super(COMPONENT_TYPE, name, {}, pulumi.mergeOptions({ aliases }, options));
-    const { target, consumers = {}, verify = {}, monitoring, ...migrationArgs } = args;
+    const {
+      target,
+      consumers = {},
+      verify = {},
+      monitoring,
+      ...migrationArgs
+    } = args as ZooKeeperMigrationArgs;
 
     // The first child learns from its own `dependsOn` whether other resources have yet to prepare the target's hosts.
     const firstChildOptions = { parent: this, dependsOn: options?.dependsOn };
-    this.ensemble = hasDistribution(target)
+    const ensemble = hasDistribution(target)
       ? new ZooKeeperEnsemble(`${name}-ensemble`, target, firstChildOptions)
       : undefined;
+    this.ensemble = ensemble as typeof this.ensemble;
     this.migration = new ZkDataMigration(
       `${name}-data`,
-      { ...migrationArgs, target: this.ensemble ?? target, consumers, verify },
-      this.ensemble ? { parent: this } : firstChildOptions,
+      { ...migrationArgs, target: ensemble ?? target, consumers, verify },
+      ensemble ? { parent: this } : firstChildOptions,
     );
     this.repoints = mapValues(
       consumers,
@@ -100,9 +114,9 @@ export class ZooKeeperMigration extends pulumi.ComponentResource {
     this.report = pulumi.all(reports).apply(selectLatestReport);
     this.onDestroy = this.migration.onDestroy.apply((effect) => {
       if (effect === ON_DESTROY_FINALIZED) return effect;
-      return describeDestroy(Object.keys(consumers), { uninstallsTarget: this.ensemble !== undefined });
+      return describeDestroy(Object.keys(consumers), { uninstallsTarget: ensemble !== undefined });
     });
-    this.connectString = (this.ensemble ?? this.migration).connectString;
+    this.connectString = (ensemble ?? this.migration).connectString;
     this.activeSide = this.migration.activeSide;
     this.rollbackPlan = this.migration.rollbackPlan;
     const { onDestroy, connectString, activeSide, rollbackPlan, report } = this;

@@ -67,6 +67,33 @@ test("the resources' examples compile as one program", () => {
   expect(compileText(text)).toEqual([]);
 });
 
+describe("the ensemble of a ZooKeeperMigration", () => {
+  const managedTarget = '{ hosts: ["zk1"], distribution: { path: "zk.tar.gz", sha512: "" } }';
+  const compileWithTarget = (target: string) =>
+    compileText(`import { ZooKeeperMigration, type ZooKeeperMigrationArgs } from "pulumi-zookeeper";
+      const migration = new ZooKeeperMigration("zk", { target: ${target} });
+      export const general: ZooKeeperMigration = migration;
+      export const { connectString } = migration.ensemble;`);
+
+  test("is present if the target has a distribution", () => {
+    expect(compileWithTarget(managedTarget)).toEqual([]);
+  });
+
+  test.each(['{ hosts: ["zk1"] }', '{} as ZooKeeperMigrationArgs["target"]'])(
+    "may be absent for the target %s",
+    (target) => {
+      expect(compileWithTarget(target)).toEqual([expect.stringContaining("ZooKeeperEnsemble | undefined")]);
+    },
+  );
+
+  test("is inferred without accepting a misspelt key", () => {
+    const misspelt = managedTarget.replace("hosts:", 'dataDri: "/data", hosts:');
+    expect(compileWithTarget(misspelt)).toEqual([
+      expect.stringContaining("Did you mean to write 'dataDir'?"),
+    ]);
+  });
+});
+
 function compileText(text: string): string[] {
   const file = join(getCheckoutDir(), "examples/of-the-resources.ts");
   const host = ts.createCompilerHost(options);
