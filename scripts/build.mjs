@@ -1,4 +1,7 @@
-/** Compiles the package into dist/, unless dist/ was built from the same sources. */
+/**
+ * Compiles the package into dist/, unless dist/ was built from the same sources. As the script `prepare`, this also runs on the
+ * machine of a user who installs from a git URL, so it may need nothing but Node and node_modules.
+ */
 import { spawnSync } from "node:child_process";
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";

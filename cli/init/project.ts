@@ -66,7 +66,7 @@ export function readYamlMap(path: string): PlainObject {
 const packageMissingProblem = defineProblem("init-package-missing", (where: string) => ({
   where,
   message: "this directory has no Pulumi.yaml and no node_modules/pulumi-zookeeper.",
-  fix: "Run init where the package is installed, or install the tarball here with `npm install --prefix . FILE`.",
+  fix: "Run init where the package is installed, or install it here as its README describes, from its git URL or a tarball.",
 }));
 
 const otherProjectProblem = defineProblem("init-other-project", (where: string) => ({

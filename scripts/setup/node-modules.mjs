@@ -61,9 +61,9 @@ function copyDirectory(from, to) {
 export async function ensureNativeClient() {
   patchNativeClient(join(MODULES, "zookeeper/src/node-zk.cpp"));
   if (canLoadNativeClient()) return "reused: zookeeper, the native client, loads";
-  // Since npm 12, only the packages in `allowScripts` of package.json are built. ssh2 has optional native ciphers, which
-  // most users' installations build too.
-  await runLogged("npm", ["rebuild", "zookeeper", "ssh2"], {
+  // package.json denies all install scripts, because an installation from a git URL would run them. The flag lifts that for
+  // the two named packages only. ssh2 has optional native ciphers, which many users' installations build too.
+  await runLogged("npm", ["rebuild", "--dangerously-allow-all-scripts", "zookeeper", "ssh2"], {
     title: "npm rebuild zookeeper",
     cwd: CHECKOUT,
     env: buildNpmEnvironment(),

@@ -1,10 +1,11 @@
 /**
  * Runs the commands of the README and the getting-started guide, read from those documents, as two operators. Alice
- * installs the package, starts a standby and saves a plan, Bob applies it, and Alice rolls back. They have different Unix users, folders,
+ * installs the package from a git URL, starts a standby and saves a plan, Bob applies it, and Alice rolls back. They have different Unix users, folders,
  * SSH users and keys, and share only the project's committed files, the backend and the passphrase.
  *
- * Two things differ from the documents: `init` gets the lab's addresses and release archive, and an environment variable
- * answers Pulumi's confirmation. Each test continues from the state that the previous test left.
+ * Three things differ from the documents: the git URL is that of a local repository, `init` gets the lab's addresses and
+ * release archive, and an environment variable answers Pulumi's confirmation.
+ * Each test continues from the state that the previous test left.
  */
 import {
   chmodSync,
@@ -24,11 +25,13 @@ import { findAssets } from "../../lab/assets";
 import { getCheckoutDir } from "../../lab/layout";
 import { toFileBackendUrl } from "../../lab/pulumi";
 import { runOrThrow } from "../../lab/shell";
+import { createRepository } from "../../repository";
 import { OperatorShell, readNpmEnvironment } from "../harness/operator-shell";
 import { useStage } from "../harness/stage";
 
 const README = "README.md";
 const GUIDE = "docs/getting-started.md";
+const DOCUMENTED_GIT_URL = "git+https://git.example.com/pulumi-zookeeper.git";
 const PASSPHRASE = "shared by the team";
 const BOB_ID = 64_000;
 
@@ -38,6 +41,8 @@ const root = mkdtempSync(join(tmpdir(), "operators-"));
 const homes = { alice: join(root, "alice"), bob: join(root, "bob") };
 const projects = { alice: join(homes.alice, "move-zookeeper"), bob: join(homes.bob, "checkout") };
 const executed = new Set<string>();
+const repository = join(root, "repository.git");
+let gitUrl: string;
 let alice: OperatorShell;
 let aliceStandby: OperatorShell;
 let standbyOutput: Promise<string>;
@@ -45,9 +50,7 @@ let bob: OperatorShell;
 
 beforeAll(async () => {
   chmodSync(root, 0o755);
-  const clone = join(root, "clone");
-  const copySources = 'mkdir "$2" && cd "$1" && git ls-files -z | xargs -0 cp --parents -t "$2"';
-  await runOrThrow(["sh", "-c", copySources, "sh", getCheckoutDir(), clone]);
+  gitUrl = await createRepository(repository);
   // Bob cannot read root's home, which holds the Pulumi CLI and possibly Node.
   await runOrThrow(["cp", "-rL", findAssets().pulumiBin!, join(root, "bin")]);
   copyFileSync(process.execPath, join(root, "bin/node"));
@@ -68,11 +71,12 @@ beforeAll(async () => {
     PULUMI_SKIP_CONFIRMATIONS: "true",
     PULUMI_SKIP_UPDATE_CHECK: "true",
     GOGC: "400",
+    // Otherwise the build of ssh2's optional addon would download Node's headers.
+    npm_package_config_node_gyp_nodedir: join(process.execPath, "../.."),
   };
   alice = new OperatorShell({ id: 0, home: homes.alice, env: { ...(await readNpmEnvironment()), ...env } });
   aliceStandby = new OperatorShell({ id: 0, home: homes.alice, env });
   bob = new OperatorShell({ id: BOB_ID, home: homes.bob, env });
-  await alice.runOrThrow(`cd ${clone}`);
 });
 afterAll(() => {
   alice?.close();
@@ -81,9 +85,9 @@ afterAll(() => {
   rmSync(root, { recursive: true, force: true });
 });
 
-test("the tarball installs in an empty folder, and works without the clone", async () => {
+test("the package installs from a git URL in an empty folder, and works without the repository", async () => {
   await runCommands(alice, listDocumentedCommands(README, "Installation"));
-  rmSync(join(root, "clone"), { recursive: true });
+  rmSync(repository, { recursive: true });
 
   const output = await runCommands(alice, listRemainingCommands(GUIDE, "2. Install"));
   expect(output.split("\n")).toContain(version);
@@ -131,7 +135,7 @@ test("a plan that Alice has saved is applied by Bob in his own folder, and ends 
     `git checkout-index --all --prefix=${projects.bob}/ && cp plan.json ${projects.bob}`,
   );
   // The links stand in for Bob's `npm ci`, which would need these two files.
-  for (const file of ["package-lock.json", `pulumi-zookeeper-${version}.tgz`])
+  for (const file of ["package-lock.json", ".npmrc"])
     expect([file, existsSync(join(projects.bob, file))]).toEqual([file, true]);
   await alice.runOrThrow(`cp --archive --link node_modules ${projects.bob}`);
   await shareBackendWithBob();
@@ -184,7 +188,7 @@ async function runCommands(shell: OperatorShell, commands: readonly string[]): P
   const outputs: string[] = [];
   for (const command of commands) {
     const typed = command.startsWith("read ") ? PASSPHRASE : "";
-    outputs.push(await shell.runOrThrow(pointInitAtLab(command), typed));
+    outputs.push(await shell.runOrThrow(pointAtLab(command), typed));
     executed.add(command);
   }
   return outputs.join("\n");
@@ -194,7 +198,11 @@ function listRemainingCommands(document: string, heading?: string): string[] {
   return listDocumentedCommands(document, heading).filter((command) => !executed.has(command));
 }
 
-function pointInitAtLab(command: string): string {
+function pointAtLab(command: string): string {
+  if (command.startsWith("npm install ")) {
+    expect(command).toContain(DOCUMENTED_GIT_URL);
+    return command.replace(DOCUMENTED_GIT_URL, gitUrl);
+  }
   if (!command.startsWith("pulumi-zookeeper init ")) return command;
   const withAddresses = command.replace(/192\.0\.2\.([12])(\d)/g, (_, side: string, number: string) => {
     const hosts = side === "1" ? stage.old : stage.new;

@@ -1,6 +1,6 @@
 /**
  * Runs every command on the pages for emergencies as printed, in a project from `init` and beside the README's program.
- * Each test continues from the state that the previous test left.
+ * Both are installed from the packed tarball. Each test continues from the state that the previous test left.
  *
  * An environment variable answers Pulumi's confirmations, and the README's program has no consumer here. The tests in
  * `faults/` cause the failures that the pages describe; this file loses only the new hosts.
