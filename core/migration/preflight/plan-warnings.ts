@@ -37,7 +37,7 @@ export function collectPlanWarnings(
   if (isLeased(plan) && !commit.findParams(plan)?.isClosed) warnings.push(NO_THAW_WARNING);
   warnings.push(...(chosen?.forwarding?.warnings ?? []));
   if (mayFallBack(args, route, chosen)) warnings.push(FALLBACK_WARNING);
-  if (keepSessions.findParams(plan)?.lingers) warnings.push(DEAD_SESSIONS_WARNING);
+  if (keepSessions.findParams(plan)?.leavesDeadSessionsOpen) warnings.push(DEAD_SESSIONS_WARNING);
   return warnings;
 }
 
