@@ -28,7 +28,7 @@ export async function expectStatusOk(stage: Stage, expected: Partial<MigrationSt
 export async function waitForForwardedClients(stage: Stage): Promise<void> {
   const observe = async () => {
     const { stdout } = await stage.runCli("status");
-    if (!/^Forwarded +\d/m.test(stdout)) return undefined;
+    if (!/^Forwarded +(?!nobody)\S/m.test(stdout)) return undefined;
     // Each status costs seconds of CPU time.
     await sleep(FORWARDED_CLIENT_MEMORY_MS / 6);
     return stdout;
