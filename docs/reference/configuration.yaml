@@ -96,7 +96,7 @@ config:
     restoreFrom: # a backup to restore, once; refused until a migration is finalized. See docs/guides/backup.md
       path: monday.snapshot # on the machine that runs Pulumi
       sha256: "0000000000000000000000000000000000000000000000000000000000000000" # as `pulumi-zookeeper backup` has printed it
-      replaceData: false # `true`: the backup may replace data that the ensemble has
+      replaceData: false # `true`: the backup is also meant for an ensemble that has data. That still needs a token in acceptLoss
       attempt: 1 # raise it to restore the same backup once more
 
   # The programs that use ZooKeeper. Choose a name for each. See docs/guides/clickhouse.md.

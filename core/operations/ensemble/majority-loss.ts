@@ -86,7 +86,7 @@ function selectDataForToken(
   remaining: RemainingData,
   interruptedRestart: OlderData | undefined,
 ): Pick<RemainingData, "zxid" | "donors"> {
-  // The restore of a backup needs no token, so there is none to keep valid.
+  // The token of a restore names the backup, and so never accepts the data that is left.
   if (!interruptedRestart || isRestoreOfBackup(interruptedRestart)) return remaining;
   const isMoreLostNow = BigInt(remaining.zxid) < BigInt(interruptedRestart.zxid);
   return isMoreLostNow ? remaining : interruptedRestart;
@@ -100,7 +100,7 @@ async function identifyOccasion({
   runtime,
   options,
 }: EnsembleObservation): Promise<{ readonly lastChangeId?: string; readonly tokensOfLastUpdate?: unknown }> {
-  const lastChange = (await readRuns(runtime)).findLast(isFinishedChange);
+  const lastChange = findLastFinishedChange(await readRuns(runtime));
   return lastChange ? { lastChangeId: lastChange.id } : { tokensOfLastUpdate: options.previousLossTokens };
 }
 
@@ -114,8 +114,8 @@ function isRestoreOfBackup({ restores }: OlderData): boolean {
   return Boolean(restores);
 }
 
-function isFinishedChange({ plan, outcome }: Run): boolean {
-  return plan.operation.kind === "install" && outcome === "done";
+export function findLastFinishedChange(runs: readonly Run[]): Run | undefined {
+  return runs.findLast(({ plan, outcome }) => plan.operation.kind === "install" && outcome === "done");
 }
 
 function describeOutcome({ description }: RemainingData, lostHosts: readonly string[]): string {

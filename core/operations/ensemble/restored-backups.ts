@@ -21,6 +21,7 @@ import { readRuns } from "./read-runs";
 /**
  * The journal on the hosts decides. Pulumi's state is less reliable, because in a preview it may name the backup of an update
  * that has failed. It is used only if the hosts were rebuilt, and so have lost the journal.
+ * @returns false if no record shows the restore. Records can be lost, so that never permits replacing data (`review-backup.ts`)
  */
 export async function wasBackupRestored(
   runtime: RuntimeContext,

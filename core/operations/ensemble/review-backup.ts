@@ -1,6 +1,7 @@
 /** Checks the backup in `restoreFrom` before a managed ensemble restarts on it, and describes what it replaces. Changes nothing. */
-import { defineProblem, requireNoProblems } from "../../engine/errors";
-import { advise, OR, unset, UP } from "../../engine/remedy";
+import type { Loss } from "../../engine/consent";
+import { defineProblem, Refusal, requireNoProblems } from "../../engine/errors";
+import { advise, OR, unset, UP, type Advice } from "../../engine/remedy";
 import { resolveLocalPath } from "../../host/local-path";
 import { inspectBackup } from "../../zookeeper/backup/backup-file";
 import { formatTxnPoint } from "../../zookeeper/backup/covered-ranges";
@@ -9,10 +10,12 @@ import { formatZxid } from "../../zookeeper/protocol/files/file-name";
 import { maxZxid } from "../../zookeeper/protocol/files/zxid-order";
 import { formatServers } from "../../zookeeper/server/ensemble";
 import { hasTransactions } from "../../zookeeper/server/member-data";
-import { chooseRestartEpoch } from "../../zookeeper/steps/older-data/older-data";
+import { chooseRestartEpoch, getDataGeneration } from "../../zookeeper/steps/older-data/older-data";
 import type { ReviewedOlderData } from "../../zookeeper/steps/older-data/survivors";
 import { checkTreeLoadable, getServerLimits } from "../../zookeeper/steps/seed/server-limits";
+import { findLastFinishedChange } from "./majority-loss";
 import type { EnsembleObservation } from "./observe-hosts";
+import { readRuns } from "./read-runs";
 
 interface RestoreFacts {
   /** The reachable servers, except those that only have this backup from an interrupted attempt. */
@@ -21,12 +24,13 @@ interface RestoreFacts {
   readonly knownZxids: readonly (bigint | undefined)[];
 }
 
-/** @throws Refusal if the servers could not load the backup, or it would replace data without `replaceData` */
+/** @throws Refusal if the servers could not load the backup, or it would replace data without the operator's consent */
 export async function reviewBackup(
-  { runtime, roster }: EnsembleObservation,
+  observation: EnsembleObservation,
   backup: RestoreFrom,
   { serversWithOwnData, knownZxids }: RestoreFacts,
 ): Promise<ReviewedOlderData> {
+  const { runtime, roster } = observation;
   const { tree, lastModifiedMs } = await inspectBackup(backup);
   const members = runtime.ensemble("target").selectServers(roster.wanted);
   const reachableHolders = serversWithOwnData
@@ -44,6 +48,9 @@ export async function reviewBackup(
   if (replacesData) {
     const currentZxid = maxZxid(serversWithOwnData.map(({ data }) => data.servingZxid ?? data.fileZxid));
     description += `. It replaces the data of ${holders.join(", ")}, which has reached zxid ${formatZxid(currentZxid)}`;
+    const loss = await describeLoss(observation, backup, { currentZxid, description });
+    if (!runtime.consent.accepts(loss))
+      throw new Refusal([lossNotAcceptedProblem(runtime.consent.offer(loss))]);
   }
   return {
     data: {
@@ -56,9 +63,38 @@ export async function reviewBackup(
   };
 }
 
+/**
+ * Clients keep writing, so the token cannot name the last zxid. It names the data's generation instead, which the restore raises.
+ * A token that stays in the configuration therefore accepts no second restore, even if the journal and Pulumi's state are lost.
+ * It does accept the repetition of an interrupted restore, whose remaining servers still have the earlier generation.
+ */
+async function describeLoss(
+  { runtime, roster }: EnsembleObservation,
+  backup: RestoreFrom,
+  { currentZxid, description }: { readonly currentZxid: bigint; readonly description: string },
+): Promise<Loss> {
+  return {
+    kind: "restored-backup",
+    continues: "target",
+    run: findLastFinishedChange(await readRuns(runtime))?.id,
+    hosts: roster.wanted,
+    zxid: undefined,
+    evidence: [getRestoreId(backup), getDataGeneration(currentZxid)],
+    outcome: `with ${description}`,
+  };
+}
+
 const replacesDataProblem = defineProblem("restore-replaces-data", (holders: readonly string[]) => ({
   where: "restoreFrom",
   message: `a restore would replace the data on ${holders.join(", ")}.`,
-  ...advise`Remove ${unset("restoreFrom")}, and run ${UP}. ${OR}Or set restoreFrom.replaceData: true. Every write since the backup is then
-    lost, and stays only in version-2.aside-… on the hosts.`,
+  ...advise`Remove ${unset("restoreFrom")}, and run ${UP}. ${OR}Or set restoreFrom.replaceData: true. The next preview then names
+    the loss, and prints a token with which you can accept it.`,
+}));
+
+const lossNotAcceptedProblem = defineProblem("restore-loses-writes", (offer: Advice) => ({
+  where: "restoreFrom",
+  message:
+    "a restore loses every write since the backup, which then stays only in version-2.aside-… on the hosts. " +
+    "The hosts have no record of this restore, but that record may have been lost.",
+  ...advise`If the backup has been restored before, remove ${unset("restoreFrom")}, and run ${UP}. ${OR}${offer}`,
 }));

@@ -7,7 +7,7 @@
  *
  * | cause            | condition                                 | result                    | needs                |
  * | ---------------- | ----------------------------------------- | ------------------------- | -------------------- |
- * | `restore`        |                                           | `older data`: the backup  | `replaceData`        |
+ * | `restore`        |                                           | `older data`: the backup  | a token for the loss |
  * | `dead majority`  | the ensemble is a target without data yet | `nothing lost`            |                      |
  * | any other        | there are survivors                       | `older data`: their files | a token for the loss |
  * | `empty majority` | there is no survivor                      | `start empty`             | a token for the loss |

@@ -444,6 +444,26 @@ describe("restoreFrom", () => {
     expect(countRestores(stack) - before).toBe(2);
   });
 
+  const loseRecords = async (stack: Simulation) => {
+    for (const { disk } of stack.driver.cluster.servers)
+      for (const path of disk.listByAge(/\/(journal\.jsonl|discovered\.json)$/)) disk.remove(path);
+    await run(stack, "lose-state");
+  };
+
+  test.each([false, true])(
+    "is not repeated by an adoption without records, although its token has stayed; records also lost before: %s",
+    async (wereLostBefore) => {
+      const stack = await simulate(parseSequence(STANDING_ALONE));
+      if (wereLostBefore) await loseRecords(stack);
+      await run(stack, "up restoreFrom=1");
+      const restores = countRestores(stack);
+      await loseRecords(stack);
+      expect(await listRefusals(stack, "up")).toEqual(["restore-loses-writes"]);
+      await run(stack, "up restoreFrom=false");
+      expect(countRestores(stack)).toBe(restores);
+    },
+  );
+
   test("installs new hosts with the data", async () => {
     const stack = await simulate(parseSequence("default; power-off zk-old1 zk-old2 zk-old3"));
     await forEachKill(stack, "up source=false restoreFrom=9", 6, async (killed) => {

@@ -49,6 +49,11 @@ export function chooseRestartEpoch(knownZxids: readonly (bigint | undefined)[]):
   return Number(getEpoch(maxZxid(knownZxids)) + EPOCH_MARGIN);
 }
 
+/** Returns a number that every restart on older data raises, and that elections all but never change. */
+export function getDataGeneration(zxid: bigint): number {
+  return Number(getEpoch(zxid) / EPOCH_MARGIN);
+}
+
 /** The planned epoch is used unless the data has reached it since, as when a run starts over after its servers served. */
 export function keepOrRaiseEpoch(plannedEpoch: bigint, lastZxid: bigint): bigint {
   const dataEpoch = getEpoch(lastZxid);

@@ -78,7 +78,11 @@ export async function performCommand(
       replace: args.find((arg) => arg.startsWith("--replace="))?.split("=")[1],
     };
     const adopted = await previewWithTakeover(driver, edited);
-    const acceptsLosses = args.includes("acceptLoss=shown");
+    // An operator who names a backup means to restore it. A backup that has merely stayed in the configuration gets no token.
+    const asksForRestore = args.some((arg) => arg.startsWith("restoreFrom="));
+    const acceptsLosses =
+      args.includes("acceptLoss=shown") ||
+      (asksForRestore && listErrorCodes(adopted.preview.error).includes("restore-loses-writes"));
     const request = acceptsLosses
       ? await acceptShownLosses(driver, adopted.request, configuration)
       : adopted.request;
