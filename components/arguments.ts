@@ -175,13 +175,11 @@ export interface EnsembleMetrics {
 
 export interface EnsembleJvm {
   /**
-   * The heap that the JVM starts with.
-   * @default "4096m"
+   * The heap that the JVM starts with (as adopted by default, or else 4096m).
    */
   readonly initialHeap?: string;
   /**
-   * The maximum heap size of the JVM.
-   * @default "5120m"
+   * The maximum heap size of the JVM (as adopted by default, or else 5120m).
    */
   readonly maxHeap?: string;
   /**
@@ -196,18 +194,15 @@ export interface EnsembleJvm {
 
 export interface EnsembleLog4j {
   /**
-   * The lowest level that is logged.
-   * @default "INFO"
+   * The lowest level that is logged (as adopted by default, or else INFO).
    */
   readonly level?: "TRACE" | "DEBUG" | "INFO" | "WARN" | "ERROR";
   /**
-   * The size at which a new log file begins.
-   * @default "256MB"
+   * The size at which a new log file begins (as adopted by default, or else 256MB).
    */
   readonly maxFileSize?: string;
   /**
-   * How many full log files are kept.
-   * @default 20
+   * How many full log files are kept (as adopted by default, or else 20).
    */
   readonly maxBackupIndex?: number;
 }
@@ -222,7 +217,7 @@ export interface EnsembleRestoreFrom {
    */
   readonly sha256: string;
   /**
-   * Whether the backup may replace data that the ensemble has.
+   * Whether the backup is also meant for an ensemble that has data; replacing that data still needs a token in `acceptLoss`.
    * @default false
    */
   readonly replaceData?: boolean;
@@ -281,8 +276,7 @@ export interface Ensemble {
    */
   readonly dataLogDir?: string;
   /**
-   * The directory for the servers' own logs. Example: `/srv/log/zookeeper`.
-   * @default "/var/log/zookeeper"
+   * The directory for the servers' own logs (as adopted by default, or else /var/log/zookeeper). Example: `/srv/log/zookeeper`.
    */
   readonly logDir?: string;
   /**
@@ -290,7 +284,7 @@ export interface Ensemble {
    */
   readonly inheritFrom?: false | EnsembleInheritFrom;
   /**
-   * The settings of the old ensemble that the new one should not inherit. Example: `[skipACL, -Djute.maxbuffer]`.
+   * The settings that the ensemble should neither inherit from the old one, nor keep from an adopted installation. Example: `[skipACL, -Djute.maxbuffer]`.
    */
   readonly notInherited?: (string)[];
   /**
@@ -349,7 +343,7 @@ export interface Ensemble {
    */
   readonly removeData?: boolean;
   /**
-   * The owner whose installation on these hosts this stack adopts, as the refusal names it. Example: `pulumi-zookeeper/production@3f9c01ab`.
+   * The owner whose installation on these hosts this stack adopts with its settings, as the refusal names it. Example: `pulumi-zookeeper/production@3f9c01ab`.
    */
   readonly takeOverFrom?: string;
   /**

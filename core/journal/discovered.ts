@@ -5,14 +5,13 @@
  * Like the journal, these files are not trusted: they are validated against a schema, and a majority of the hosts must
  * agree.
  */
-import type { z } from "zod";
 import { ask, askEach, RETHROW_FAILED } from "../engine/ask";
 import { CommandFailed } from "../engine/errors";
-import { parseJson } from "../engine/json";
 import type { Host } from "../host/contract";
 import { removePath } from "../host/safe-paths";
-import { readMajorityText } from "./majority-file";
+import { readMajorityRecord } from "./majority-file";
 import { createMigrationDirectory, getMigrationDirectory } from "./state-directory";
+import type { RecordKind } from "./stored-record";
 
 export const getDiscoveredPath = (id: string) => `${getMigrationDirectory(id)}/discovered.json`;
 
@@ -47,14 +46,13 @@ export async function removeDiscovered(hosts: readonly Host[], id: string): Prom
 
 /**
  * @param ensembles the hosts of each ensemble. A majority within one ensemble is enough (`majority-file.ts`).
- * @returns undefined if no file has a majority, or if it does not fit the schema
- * @throws MigrationError if too few hosts can read it
+ * @returns undefined if no file has a majority
+ * @throws MigrationError if too few hosts can read it, or too many copies are damaged
  */
-export async function readDiscovered<T>(
+export function readDiscovered<T>(
   ensembles: readonly (readonly Host[])[],
   id: string,
-  schema: z.ZodType<T>,
+  kind: RecordKind<T>,
 ): Promise<T | undefined> {
-  const text = await readMajorityText(ensembles, getDiscoveredPath(id));
-  return text === undefined ? undefined : parseJson(schema, text);
+  return readMajorityRecord(ensembles, getDiscoveredPath(id), kind);
 }

@@ -1,22 +1,22 @@
 /** The file on each member of an ensemble that names its finalized migration. Such an ensemble is never removed. */
 import { z } from "zod";
-import { parseJson } from "../engine/json";
 import type { Host } from "../host/contract";
 import { createMigrationDirectory, STATE_DIRECTORY } from "./state-directory";
+import type { RecordKind } from "./stored-record";
 
 /** Validate the id strictly, because it comes from an untrusted file and becomes part of a path. */
 const migrationIdSchema = z.string().regex(/^migration-[0-9a-f]{12}$/);
 
-const markSchema = z.object({ migration: migrationIdSchema });
+export const FINALIZED_MARK: RecordKind<string> = {
+  schema: z.object({ migration: migrationIdSchema }).transform(({ migration }) => migration),
+  ifRemoved:
+    'Then write {"migration":"migration-…"} into a new one, with the name of the migration\'s directory beside it. ' +
+    "Without this file, pulumi destroy would remove the ensemble.",
+};
 
 /** @param id that of an ensemble which this package has installed, or else that of the migration */
 export function getFinalizedMarkFile(id: string): string {
   return `${STATE_DIRECTORY}/finalized-${id}.json`;
-}
-
-/** @returns the id of the migration, or undefined without a valid mark */
-export async function readFinalizedMark(host: Host, file: string): Promise<string | undefined> {
-  return parseJson(markSchema, String((await host.readFile(file)) ?? ""))?.migration;
 }
 
 export async function writeFinalizedMark(host: Host, file: string, migration: string): Promise<void> {

@@ -37,7 +37,7 @@ export async function readOriginal(file: EditedFile): Promise<Buffer | undefined
   return file.host.readFile(getOriginalPath(file));
 }
 
-function getOriginalPath({ migration, path }: EditedFile): string {
+export function getOriginalPath({ migration, path }: EditedFile): string {
   return `${getMigrationDirectory(migration)}/originals${path}`;
 }
 

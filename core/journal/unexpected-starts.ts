@@ -9,6 +9,7 @@
 import { z } from "zod";
 import type { Connections } from "../host/contract";
 import { createMigrationDirectory, getMigrationDirectory } from "./state-directory";
+import { readRecord } from "./stored-record";
 
 /** A consumer's server that has to stay stopped. */
 export interface StoppedConsumerServer {
@@ -70,9 +71,13 @@ export async function readUnexpectedStarts(
   connections: Connections,
   server: StoppedConsumerServer,
 ): Promise<UnexpectedStarts | undefined> {
-  const file = await connections.host(server.host).readFile(getRecordPath(connections, server));
-  if (!file) return undefined;
-  const stored = fileSchema.parse(JSON.parse(file.toString("utf8")));
+  const stored = await readRecord(connections.host(server.host), getRecordPath(connections, server), {
+    schema: fileSchema,
+    ifRemoved:
+      "It says where this consumer's server has written while it should have been stopped. " +
+      "Without it, those writes may be lost, so first look in the server's log for the ensemble that it has used.",
+  });
+  if (!stored) return undefined;
   const isFromAnotherMove = stored.since !== getStoppingMoveId(server);
   return isFromAnotherMove ? undefined : { ensembles: stored.on, isSettled: stored.settled };
 }

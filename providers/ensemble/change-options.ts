@@ -24,8 +24,6 @@ export function getChangeOptions(change: Change): ChangeOptions {
     // The operation repoints these consumers when the members change, unless a migration does. It then only checks them.
     consumers,
     onlyChecksConsumers: migrationRepointsConsumers,
-    // Makes the operation refuse a change that would move the servers' log files to another directory.
-    keepsLogDir: hasNeverSetLogDir(change),
     previousHosts: getPreviousHosts(change, hosts),
   };
 }
@@ -50,15 +48,6 @@ function readInstallationFromState(stored: EnsembleResource): KnownInstallation 
     // rebuilt again, that token must not accept the second loss. So the next token is derived from the previous ones.
     previousLossTokens: stored.written.acceptLoss,
   };
-}
-
-/**
- * `logDir` has the servers' own log files, and not the transaction logs. Servers may have been installed with another
- * directory than the present default, such as by an earlier release of this package. A user who has never set `logDir` has
- * not asked to move the logs, whereas a user who removes it from the arguments asks for the default.
- */
-function hasNeverSetLogDir({ old, desired }: Change): boolean {
-  return desired.written.logDir === undefined && old.written.logDir === undefined;
 }
 
 /** Returns the hosts in Pulumi's state, which alone has the logins of the members that leave. */

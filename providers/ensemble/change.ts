@@ -32,7 +32,10 @@ export type EnsembleState = z.output<typeof ensembleStateSchema>;
  * - `written` is the arguments about the ensemble's own hosts, unvalidated and without defaults.
  * - `args` is `written` after validation, with defaults. It is undefined if the arguments are absent or invalid.
  */
-export type EnsembleResource = Resource<EnsembleState, WrittenEnsemble>;
+export type EnsembleResource = Resource<EnsembleState, WrittenEnsemble> & {
+  /** For the desired resource, the `args` in Pulumi's state. */
+  readonly previousArgs?: WrittenEnsemble;
+};
 
 export interface Change {
   /** From Pulumi's state. Empty if the resource is yet to be created. */
@@ -42,7 +45,8 @@ export interface Change {
 }
 
 export function readChange(olds: Properties, news: Properties): Change {
-  return { old: readEnsemble(olds), desired: readEnsemble(news) };
+  const old = readEnsemble(olds);
+  return { old, desired: { ...readEnsemble(news), previousArgs: old.args } };
 }
 
 export function readEnsemble(properties: Properties): EnsembleResource {
@@ -66,7 +70,7 @@ export function requireValidArgs({ args, written }: EnsembleResource): WrittenEn
 
 /** Completes `args` with what the hosts show, such as the ids of the installed servers. */
 export function discoverArgs(resource: EnsembleResource): Promise<EnsembleArgs> {
-  return discoverEnsemble(requireValidArgs(resource));
+  return discoverEnsemble(requireValidArgs(resource), resource.previousArgs);
 }
 
 /** Whether the resource exists, and is more than the remains of a failed first installation (`neverRan`). */

@@ -51,17 +51,22 @@ export async function readConfiguration(
   context: Omit<HostContext<ClickHouseArgs>, "facts">,
 ): Promise<Configuration> {
   const { host, runtime } = context;
+  // The record is read beside the query, to save a round trip. Its failure counts only where the record is needed.
   const [loadedConfig, expected] = await Promise.all([
     askForLoadedConfig(toClickHouseServer(context)),
-    findExpectedLocations(context),
+    ask(findExpectedLocations(context)),
   ]);
+  const getExpected = () => {
+    if (expected.state !== "known") throw expected.error;
+    return expected.value;
+  };
   const loaded = getLoadedConfig({ loadedConfig });
 
-  const paths = loaded ? loaded.files : expected.locations.map(({ path }) => path);
+  const paths = loaded ? loaded.files : getExpected().locations.map(({ path }) => path);
   const files = await readConfigFiles(host, runtime.migration, paths);
 
   const classifyNodes = await createNodeClassifier(host, context, listAllNodes(files, loaded));
-  const filesToEdit = await chooseFilesToEdit(context, { files, expected, classifyNodes });
+  const filesToEdit = await chooseFilesToEdit(context, { files, getExpected, classifyNodes });
   return { loadedConfig, files, classifyNodes, filesToEdit };
 }
 

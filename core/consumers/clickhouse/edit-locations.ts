@@ -36,7 +36,8 @@ export async function findExpectedLocations(context: Context): Promise<ExpectedL
 interface Search {
   /** The files of the server's configuration. */
   readonly files: readonly ParsedFile[];
-  readonly expected: ExpectedLocations;
+  /** Called only if the search needs the fallback, so that a damaged record is harmless otherwise. */
+  readonly getExpected: () => ExpectedLocations;
   readonly classifyNodes: NodeClassifier;
 }
 
@@ -67,10 +68,12 @@ function findElementsNamingEitherSide({ files, classifyNodes }: Search): ConfigL
  */
 async function chooseFallbackLocations(
   context: Context,
-  { files, expected }: Search,
+  { files, getExpected }: Search,
   found: readonly ConfigLocation[],
 ): Promise<readonly ConfigLocation[]> {
   const unsearchedPaths = files.filter(isMissingOrBroken).map(({ path }) => path);
+  if (found.length > 0 && unsearchedPaths.length === 0) return [];
+  const expected = getExpected();
   const inUnsearchedFiles = expected.locations.filter(({ path }) => unsearchedPaths.includes(path));
   const candidates = found.length === 0 ? expected.locations : inUnsearchedFiles;
   if (candidates.length === 0) return [];

@@ -4,8 +4,8 @@
  * the journal, which is not trusted with paths.
  */
 import { z } from "zod";
-import { parseJson } from "../../engine/json";
 import { createMigrationDirectory, getMigrationDirectory } from "../../journal/state-directory";
+import { readRecord } from "../../journal/stored-record";
 import type { HostContext } from "../driver";
 import type { ClickHouseArgs } from "./args";
 import type { ConfigLocation, EditedConfig } from "./config-file";
@@ -26,10 +26,12 @@ export async function saveConfigLocations(
   await host.writeFile(getConfigLocationsPath(context), `${JSON.stringify(locations)}\n`, { mode: "0600" });
 }
 
-/** @returns undefined if there is no record. A damaged record counts as missing, and the next preflight rewrites it */
-export async function loadConfigLocations(context: Context): Promise<ConfigLocation[] | undefined> {
-  const file = await context.host.readFile(getConfigLocationsPath(context));
-  return file && parseJson(recordSchema, file.toString("utf8"));
+/** @returns undefined if there is no record @throws Refusal if it is damaged */
+export function loadConfigLocations(context: Context): Promise<ConfigLocation[] | undefined> {
+  return readRecord(context.host, getConfigLocationsPath(context), {
+    schema: recordSchema,
+    ifRemoved: "ClickHouse must then be running on this host, so that it can say which files it has loaded.",
+  });
 }
 
 function getConfigLocationsPath({ runtime, consumer }: Context): string {

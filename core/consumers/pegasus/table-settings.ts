@@ -9,9 +9,8 @@
  */
 import { z } from "zod";
 import { pairByPosition } from "../../engine/concurrently";
-import { MigrationError } from "../../engine/errors";
-import { parseJson } from "../../engine/json";
 import { createMigrationDirectory, getMigrationDirectory } from "../../journal/state-directory";
+import { readCopy, requireSoundCopies, type RecordCopy } from "../../journal/stored-record";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { formatShellFailure, type ShellFailure } from "./read/answer";
 import type { App } from "./read/apps";
@@ -34,6 +33,12 @@ const savedSchema = z.object({
     }),
   ),
 });
+
+const SAVED_SETTINGS = {
+  schema: savedSchema,
+  ifRemoved:
+    "The tables' envs can then be neither restored nor compared, so check them with get_app_envs after the move.",
+};
 
 export type SavedSettings = z.infer<typeof savedSchema>;
 export type TableSettings = SavedSettings["tables"][number];
@@ -64,25 +69,20 @@ export async function saveSettings(
 
 /**
  * Returns undefined if no meta's host has the file.
- * @throws MigrationError if the file is damaged
+ * @throws Refusal if there are only damaged copies
  */
 export async function loadSettings(
   runtime: RuntimeContext,
   location: SettingsLocation,
 ): Promise<SavedSettings | undefined> {
   const path = getSettingsPath(runtime, location);
+  const copies: RecordCopy<SavedSettings>[] = [];
   for (const { name } of location.metas) {
-    const file = await runtime.host(name).readFile(path);
-    if (!file) continue;
-    const saved = parseJson(savedSchema, file.toString("utf8"));
-    if (saved) return saved;
-    throw new MigrationError(
-      "pegasus-saved-envs-damaged",
-      `${name}:${path}: this file with the settings of the tables is damaged. ` +
-        "Remove it, since each meta's host has a copy, and run the same command again.",
-    );
+    const copy = await readCopy(runtime.host(name), path, SAVED_SETTINGS);
+    copies.push(copy);
+    if (copy.state === "sound") break;
   }
-  return undefined;
+  return requireSoundCopies(copies, path, SAVED_SETTINGS)[0];
 }
 
 type SettingsReport =

@@ -67,7 +67,9 @@ export function defineEditStep<Args extends ConsumerArgs>(kind: string, files: D
       return observeAllWritten(await computePlannedChanges(context, files));
     },
     async apply(context) {
-      const result = await writeChanges(await computePlannedChanges(context, files));
+      const changes = await computePlannedChanges(context, files);
+      warnOfDamagedOriginals(context, changes);
+      const result = await writeChanges(changes);
       if (context.params.loads !== "atOnce") return result;
       // The timeline needs the time at which the server gives up its old session, which is when the loading begins.
       const loadedAt = new Date().toISOString();
@@ -75,7 +77,9 @@ export function defineEditStep<Args extends ConsumerArgs>(kind: string, files: D
       return isLoaded ? { ...result, loadedAt } : result;
     },
     async undo(context) {
-      await writeChanges(await computeUndoChanges(context, files));
+      const changes = await computeUndoChanges(context, files);
+      warnOfDamagedOriginals(context, changes);
+      await writeChanges(changes);
     },
     canSkipUndo: async ({ step }, failure) => isRemovedHostError(failure, step.host),
   });
@@ -111,6 +115,19 @@ async function computeUndoChanges<Args>(
   const restores = await computeRestores(reversed, await files.configFiles(context));
   // A file without an original was never edited.
   return restores.filter(({ hasOriginal }) => hasOriginal);
+}
+
+/** A restore does not depend on the original, and a refusal would keep the consumer's writers paused. */
+function warnOfDamagedOriginals(
+  { warn }: { readonly warn: (message: string) => void },
+  changes: readonly FileChange[],
+): void {
+  for (const { handle, damagedOriginal } of changes) {
+    if (damagedOriginal === undefined) continue;
+    warn(
+      `${handle.host.name}:${damagedOriginal} is damaged, so ${handle.path} gets the ensemble's addresses instead of the list that it had`,
+    );
+  }
 }
 
 /** Reports the first file that still has to be written or, if there is none, what the first file names. */

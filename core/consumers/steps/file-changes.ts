@@ -10,10 +10,11 @@
 import { EditError } from "../../editors/errors";
 import { Refusal } from "../../engine/errors";
 import type { EditedFile } from "../../journal/in-place";
-import { readOriginal, shouldSaveOriginal } from "../../journal/originals";
+import { getOriginalPath, readOriginal, shouldSaveOriginal } from "../../journal/originals";
 import type { EnsemblePair } from "../../zookeeper/server/ensemble";
 import {
   formatFileLocation,
+  ignoreEditError,
   loadConfigFiles,
   missingConfigFileProblem,
   readServerLists,
@@ -44,6 +45,8 @@ export interface FileChange extends CurrentFile {
   readonly desiredServers: ServerLists;
   /** Whether the current content must be saved as the original before it is replaced. */
   readonly mustSaveOriginal: boolean;
+  /** The path of the original, if a restore has to do without it because none of its settings can be read. */
+  readonly damagedOriginal?: string;
 }
 
 interface FileRestore extends FileChange {
@@ -93,7 +96,18 @@ async function computeRestore(context: Context, file: LoadedConfigFile): Promise
   const desiredContent = canRestoreExactly
     ? original
     : writeServerLists(file, current.currentContent, desiredServers);
-  return { ...current, desiredServers, desiredContent, hasOriginal, mustSaveOriginal: false };
+  const isDamaged =
+    hasOriginal &&
+    [...current.currentServers.keys()].every((name) => !ignoreEditError(() => file.read(original, name)));
+  const damagedOriginal = isDamaged ? getOriginalPath(current.handle) : undefined;
+  return {
+    ...current,
+    desiredServers,
+    desiredContent,
+    hasOriginal,
+    damagedOriginal,
+    mustSaveOriginal: false,
+  };
 }
 
 /** Repeats our edit on the original. The result is the current content, unless somebody has changed something else. */

@@ -1,20 +1,21 @@
 /**
- * Completes the arguments of a managed ensemble with four values that the user does not give:
+ * Completes the arguments of a managed ensemble with five values that the user does not give:
  * - `service`: whether systemd or zkServer.sh runs the servers.
  * - `inherited`: the settings that the ensemble takes over from the old servers, whose hosts are in the argument
  *   `inheritFrom`.
  * - `origin`: the version and the members of the first installation. That version decides the defaults of some
  *   settings, so that an upgrade does not change them. Those members are part of a migration's id.
+ * - `adopted`: the settings that the installed files had when the ensemble was adopted.
  * - `installedIds`: the server ids of the current members.
  *
  * The first three must not change once a host is installed. So they are discovered once, and saved on the ensemble's hosts
- * just before the first installation. The server ids are read from zoo.cfg every time.
+ * just before the first installation. An adoption adds the fourth. The server ids are read from zoo.cfg every time.
  */
 import { askEach, listEvidence, RETHROW_FAILED, type Answers } from "../../engine/ask";
 import { prefetch } from "../../engine/observation";
 import type { AddressRecord } from "../../host/address-record";
 import type { Connections, Host, Hosts } from "../../host/contract";
-import { readDiscovered, removeDiscovered, writeDiscovered } from "../../journal/discovered";
+import { removeDiscovered, writeDiscovered } from "../../journal/discovered";
 import {
   formatEnsembleConnectString,
   getEnsembleId,
@@ -34,11 +35,17 @@ import { inspectInstallation, type HostInstallation } from "../../zookeeper/step
 import { withRuntime } from "../session/runtime";
 import { shortenConnectTimeouts } from "../session/short-timeouts";
 import { getEnsembleHosts, NO_MIGRATION_ID, observeHosts } from "./ensemble-hosts";
-import { listInstalledHosts, loadOrDeriveInstalledValues } from "./installed-ensemble";
+import { listInstalledHosts, loadOrDeriveInstalledValues, readSavedEnsemble } from "./installed-ensemble";
 import { readRecordCopy } from "./recorded-addresses";
 
-/** @param written the arguments as the user has written them */
-export async function discoverEnsemble(written: WrittenEnsemble): Promise<EnsembleArgs> {
+/**
+ * @param written the arguments as the user has written them
+ * @param previous the arguments of the last update. A setting that the user has removed since then is not adopted
+ */
+export async function discoverEnsemble(
+  written: WrittenEnsemble,
+  previous?: WrittenEnsemble,
+): Promise<EnsembleArgs> {
   // During a migration, operators may point the hosts' DNS names at other machines. The migration therefore leaves a
   // copy of its *address record* for the ensemble, which says where each name led before. The hosts are dialled at
   // those addresses.
@@ -47,7 +54,7 @@ export async function discoverEnsemble(written: WrittenEnsemble): Promise<Ensemb
   const options = { migration: getEnsembleId(written), hosts: [written.hosts], addressRecord };
   // Like `withRuntime`, `observeHosts` opens the hosts for a callback. It also caches reads, so that each is made once.
   const discovered = await observeHosts(options, (runtime) =>
-    discoverEnsembleValues(runtime, written, addressRecord),
+    discoverEnsembleValues(runtime, written, { addressRecord, previous }),
   );
   return completeEnsembleArgs(written, { ...discovered, addressRecord });
 }
@@ -57,18 +64,26 @@ export function discoverEnsembleWithoutSource(written: WrittenEnsemble): Promise
   return discoverEnsemble({ ...written, inheritFrom: undefined });
 }
 
-/** Discovers the four values that the header lists, for a caller that has opened the hosts already. */
+/** Discovers the five values that the header lists, for a caller that has opened the hosts already. */
 export async function discoverEnsembleValues(
   runtime: Connections,
   written: WrittenEnsemble,
-  addressRecord: AddressRecord | undefined,
+  {
+    addressRecord,
+    previous,
+  }: { readonly addressRecord?: AddressRecord; readonly previous?: WrittenEnsemble },
 ): Promise<DiscoveredEnsemble> {
   const { saved, answers } = await readSavedAndInstalled(runtime, written, addressRecord);
   const hostInspections = listEvidence(answers);
 
   // Case 1: some host is installed. The ensemble keeps its current service, and inherits nothing new.
-  const installedHosts = listInstalledHosts(answers, written);
-  if (installedHosts.length > 0) return loadOrDeriveInstalledValues(written, installedHosts, saved);
+  // The answers may have come through connections that are closed by now.
+  const installedHosts = listInstalledHosts(answers, written).map((installed) => ({
+    ...installed,
+    host: runtime.host(installed.host.name),
+  }));
+  if (installedHosts.length > 0)
+    return loadOrDeriveInstalledValues(written, installedHosts, { saved, previous });
 
   // Case 2: an installation has saved its values, and was interrupted before it had configured a host.
   if (saved) {
@@ -98,7 +113,7 @@ async function readSavedAndInstalled(
   // Start the read of the last line early, so that it overlaps with the read of the saved values. Its result is cached.
   prefetch(() => askWhatIsInstalled(runtime, written));
   const hosts = getEnsembleHosts(runtime, written);
-  const saved = await readDiscovered([hosts], getEnsembleId(written), discoveredEnsembleSchema);
+  const saved = await readSavedEnsemble(hosts, written);
   if (saved) return { saved, answers: await askWithoutWaitingForDownHosts(written, addressRecord) };
   return { saved: undefined, answers: await askWhatIsInstalled(runtime, written) };
 }
@@ -154,11 +169,12 @@ function findInheritedSettings(from: { hosts: Hosts; clientPort?: number }): Pro
 
 /** Saves the discovered values on the ensemble's hosts. Called before anything is installed. */
 export function saveEnsembleDiscovery(runtime: Connections, args: EnsembleArgs): Promise<void> {
-  // Only values that never change are saved, so an interrupted write cannot make the hosts disagree. That excludes the
+  // Only an adoption changes these values, so an interrupted change cannot make the hosts disagree. That excludes the
   // server ids, which are read from zoo.cfg, and the address record, which a migration saves (`recorded-addresses.ts`).
   const discovered = discoveredEnsembleSchema.parse({
     service: args.service,
     inherited: args.inherited,
+    adopted: args.adopted,
     origin: args.origin ?? { version: args.version, connectString: formatEnsembleConnectString(args) },
   });
   return writeDiscovered(getEnsembleHosts(runtime, args), getEnsembleId(args), discovered);

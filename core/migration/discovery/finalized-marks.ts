@@ -9,7 +9,8 @@ import { askEach, listEvidence, RETHROW_FAILED, runOrSkip, selectUnknown } from 
 import { gatherOrRefuse } from "../../engine/errors";
 import type { Host } from "../../host/contract";
 import { requireAnyAnswer } from "../../host/reachable";
-import { getFinalizedMarkFile, readFinalizedMark, writeFinalizedMark } from "../../journal/finalized-marks";
+import { FINALIZED_MARK, getFinalizedMarkFile, writeFinalizedMark } from "../../journal/finalized-marks";
+import { readCopy, requireSoundCopies } from "../../journal/stored-record";
 import { getEnsembleId, type WrittenEnsemble } from "../../zookeeper/config/args";
 import { isManaged } from "../../zookeeper/config/target";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
@@ -82,18 +83,18 @@ function getEnsembleMarkFile(ensemble: Pick<WrittenEnsemble, "clientPort" | "dat
   return getFinalizedMarkFile(getEnsembleId(ensemble));
 }
 
-/** Reads the file on each of the runtime's hosts. @throws MigrationError if no host answers */
+/** Reads the file on each of the runtime's hosts. @throws MigrationError if no host answers, or only with damaged marks */
 async function readMarks(runtime: RuntimeContext, file: string): Promise<Marks> {
   const hosts = runtime.hostNames.map((name) => runtime.host(name));
-  const answers = await askEach(hosts, (host) => readFinalizedMark(host, file), RETHROW_FAILED);
+  const answers = await askEach(hosts, (host) => readCopy(host, file, FINALIZED_MARK), RETHROW_FAILED);
   await requireAnyAnswer(answers, "whether its migration is finalized");
   return {
-    migrationIds: listEvidence(answers).filter((id) => id !== undefined),
+    migrationIds: requireSoundCopies(listEvidence(answers), file, FINALIZED_MARK),
     unreachableHosts: selectUnknown(answers).map(({ name }) => name),
   };
 }
 
 async function writeMarkIfMissing(host: Host, file: string, migrationId: string): Promise<void> {
-  const isMissing = (await readFinalizedMark(host, file)) === undefined;
-  if (isMissing) await writeFinalizedMark(host, file, migrationId);
+  const { state } = await readCopy(host, file, FINALIZED_MARK);
+  if (state !== "sound") await writeFinalizedMark(host, file, migrationId);
 }

@@ -17,7 +17,7 @@ import { FINALIZED } from "../state/situation";
 import { discoverEnsembleWithoutSource } from "./discover-ensemble";
 import { getEnsembleHosts, observeHosts, withEnsembleRuntime } from "./ensemble-hosts";
 import { findFinalizedId } from "./finalized-id";
-import { savedValuesSchema } from "./saved-values";
+import { SAVED_VALUES } from "./saved-values";
 import { findJournals } from "./series";
 
 /**
@@ -46,7 +46,7 @@ async function rediscoverExistingTarget(
 ): Promise<ExistingTargetArgs> {
   const options = { migration: migrationId, hosts: [shortenConnectTimeouts(target.hosts)] };
   const discovered = await observeHosts(options, async (runtime) => {
-    const saved = await readDiscovered([getEnsembleHosts(runtime, target)], migrationId, savedValuesSchema);
+    const saved = await readDiscovered([getEnsembleHosts(runtime, target)], migrationId, SAVED_VALUES);
     // The address record kept the DNS names tied to their machines for the sake of a rollback, which is now impossible.
     const fallback = { ...saved?.target, addressRecord: undefined };
     return discoverExistingTarget(runtime, target, fallback);

@@ -63,7 +63,8 @@ function inspectSource(
   saved?: Discovery,
 ): Promise<Discovery["source"]> {
   // The address record covers both ensembles, and is saved among the target's values.
-  if (isManaged(source)) return discoverEnsembleValues(runtime, source, saved?.target.addressRecord);
+  if (isManaged(source))
+    return discoverEnsembleValues(runtime, source, { addressRecord: saved?.target.addressRecord });
   return discoverExistingEnsemble(getEnsembleHosts(runtime, source), source, saved?.source);
 }
 
@@ -72,7 +73,8 @@ function inspectTarget(
   { target }: WrittenMigration,
   saved?: DiscoveredTarget,
 ): Promise<DiscoveredTarget> {
-  if (isManaged(target)) return discoverEnsembleValues(runtime, target, saved?.addressRecord);
+  if (isManaged(target))
+    return discoverEnsembleValues(runtime, target, { addressRecord: saved?.addressRecord });
   return discoverExistingTarget(runtime, target, saved);
 }
 

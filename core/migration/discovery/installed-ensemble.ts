@@ -1,18 +1,25 @@
 /**
  * Discovers the values of a managed ensemble that is already installed, for `discover-ensemble.ts`. The installation
  * has saved most of them on the hosts. If those files are lost, the values are derived from what is installed.
+ * The same goes for the settings of an ensemble that is taken over, whose former owner's arguments are unknown.
  */
 import { listHostNames } from "../../arguments/hosts";
-import type { Answers } from "../../engine/ask";
+import { askEach, listEvidence, RETHROW_FAILED, type Answers } from "../../engine/ask";
 import type { Host } from "../../host/contract";
+import { requireAnyAnswer } from "../../host/reachable";
 import { readDiscovered } from "../../journal/discovered";
+import { adoptSettings } from "../../zookeeper/config/adopted-settings";
 import {
   formatEnsembleConnectString,
   getEnsembleId,
   getHostAddress,
+  getReleaseDirectory,
   getVersion,
   type WrittenEnsemble,
 } from "../../zookeeper/config/args";
+import { readServerSettings } from "../../zookeeper/config/file-settings";
+import { getLoggingFileName } from "../../zookeeper/config/logging-config";
+import type { Settings } from "../../zookeeper/config/settings";
 import {
   discoveredEnsembleSchema,
   type DiscoveredEnsemble,
@@ -45,26 +52,78 @@ function isInstalled({ versions, isManaged }: HostInstallation, written: Written
   return isManaged || versions.includes(getVersion(written));
 }
 
+export function readSavedEnsemble(
+  hosts: readonly Host[],
+  written: WrittenEnsemble,
+): Promise<DiscoveredEnsemble | undefined> {
+  return readDiscovered([hosts], getEnsembleId(written), {
+    schema: discoveredEnsembleSchema,
+    ifRemoved: "The ensemble then keeps the settings in its installed files.",
+  });
+}
+
+interface EarlierValues {
+  /** The result of reading the saved values from all the declared hosts. */
+  readonly saved: DiscoveredEnsemble | undefined;
+  /** The arguments of the last update. */
+  readonly previous: WrittenEnsemble | undefined;
+}
+
 /**
  * Returns the saved values, derives those that are missing, and adds the members' current server ids, which are never
  * saved.
- * @param savedOnMostHosts the result of reading the saved values from all the declared hosts
  */
 export async function loadOrDeriveInstalledValues(
   written: WrittenEnsemble,
   installedHosts: readonly InstalledHost[],
-  savedOnMostHosts: DiscoveredEnsemble | undefined,
+  { saved: savedOnMostHosts, previous }: EarlierValues,
 ): Promise<DiscoveredEnsemble> {
   // When an ensemble grows, the hosts that are about to be added have no saved values, and may be the majority. The
   // first read then finds nothing, so it is repeated on only the installed hosts.
   const hosts = installedHosts.map(({ host }) => host);
-  const saved =
-    savedOnMostHosts ?? (await readDiscovered([hosts], getEnsembleId(written), discoveredEnsembleSchema));
-  return {
+  const saved = savedOnMostHosts ?? (await readSavedEnsemble(hosts, written));
+  const values = {
     ...deriveValues(written, installedHosts),
     ...saved,
     installedIds: findInstalledIds(written, installedHosts),
   };
+  if (!isAdoptionDue(written, saved)) return values;
+
+  const answers = await askEach(
+    installedHosts,
+    (host) => readInstalledSettings(host, written),
+    RETHROW_FAILED,
+  );
+  await requireAnyAnswer(
+    answers.map(([{ host }, answer]) => [host, answer] as const),
+    "its installed settings",
+  );
+  return {
+    ...values,
+    ...adoptSettings(listEvidence(answers), { written, previous, inherited: saved?.inherited }),
+  };
+}
+
+/**
+ * The arguments and the saved values explain the installed files only if this stack has installed or adopted the ensemble, and
+ * the hosts have the record of that. A record without `origin` does not tell which defaults the installation had.
+ */
+function isAdoptionDue({ takeOverFrom }: WrittenEnsemble, saved: DiscoveredEnsemble | undefined): boolean {
+  if (saved?.origin === undefined) return true;
+  return takeOverFrom !== undefined && takeOverFrom !== saved.adopted?.from;
+}
+
+async function readInstalledSettings(
+  { host, versions }: InstalledHost,
+  { installDir, hosts }: WrittenEnsemble,
+): Promise<Settings> {
+  // Every installed host has at least one version.
+  const version = versions[0] as string;
+  const conf = `${getReleaseDirectory({ installDir, version })}/conf`;
+  const readEntry = async (name: string) =>
+    [name, String((await host.readFile(`${conf}/${name}`)) ?? "")] as const;
+  const files = await Promise.all(["zoo.cfg", "java.env", getLoggingFileName(version)].map(readEntry));
+  return readServerSettings(new Map(files), getHostAddress(hosts, host.name));
 }
 
 /** `origin` describes the first installation. Without a record of that, the current version and members have to do. */

@@ -53,7 +53,7 @@ async function discoverMissingServerIds(
   if (!savedIds) return undefined;
   const hasEveryId = listHostNames(target.hosts).every((name) => Object.hasOwn(savedIds, name));
   if (hasEveryId) return undefined;
-  const { installedIds } = await discoverEnsembleValues(runtime, target, addressRecord);
+  const { installedIds } = await discoverEnsembleValues(runtime, target, { addressRecord });
   return installedIds ? { installedIds } : undefined;
 }
 

@@ -76,7 +76,11 @@ export async function readRecordCopy(ensemble: WrittenEnsemble): Promise<Address
   const options = { migration: NO_MIGRATION_ID, hosts: sides.map(shortenConnectTimeouts) };
   const copy = await withRuntime(options, (runtime) => {
     const hostsBySide = sides.map((side) => selectHosts(runtime, side));
-    return readDiscovered(hostsBySide, getRecordCopyId(ensemble), addressRecordSchema);
+    return readDiscovered(hostsBySide, getRecordCopyId(ensemble), {
+      schema: addressRecordSchema,
+      ifRemoved:
+        "The hosts are then dialled wherever their DNS names lead now, so first restore any name that you have moved.",
+    });
   });
   if (!copy) return undefined;
   return resolveNames([hosts], [], copy);

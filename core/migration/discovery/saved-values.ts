@@ -32,6 +32,13 @@ export const savedValuesSchema = z.object({
   target: discoveredTargetSchema,
 });
 
+export const SAVED_VALUES = {
+  schema: savedValuesSchema,
+  ifRemoved:
+    "The hosts are then inspected again, and you are asked for the arguments that a stopped server cannot show. " +
+    "First give the old hosts back any DNS names and IP addresses that you have moved.",
+};
+
 /** Called before a migration, once the preflight checks have validated the values. */
 export async function saveMigrationDiscovery(runtime: Connections, args: MigrationArgs): Promise<void> {
   const { source, target } = args;
@@ -76,7 +83,7 @@ export function readSavedValues(
   savedValuesId: string,
 ): Promise<Discovery | undefined> {
   const hostsBySide = [getEnsembleHosts(runtime, source), getEnsembleHosts(runtime, target)];
-  return readDiscovered(hostsBySide, savedValuesId, savedValuesSchema);
+  return readDiscovered(hostsBySide, savedValuesId, SAVED_VALUES);
 }
 
 /**

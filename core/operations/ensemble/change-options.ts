@@ -30,6 +30,4 @@ export interface ChangeOptions extends KnownInstallation {
   readonly consumers?: readonly Consumer[];
   /** Whether a migration repoints these consumers, so that the ensemble only checks them. @default false */
   readonly onlyChecksConsumers?: boolean;
-  /** Whether the user has not chosen `logDir`, so that an installed ensemble's logs must not move. @default false */
-  readonly keepsLogDir?: boolean;
 }

@@ -4,6 +4,7 @@
  */
 import { listHostNames } from "../../arguments/hosts";
 import { findOwningResource } from "../../engine/journal";
+import { discoverEnsemble, saveEnsembleDiscovery } from "../../migration/discovery/discover-ensemble";
 import { UNKNOWN_OWNER } from "../../migration/ownership/other-stacks";
 import { findOtherOwner } from "../../migration/session/owner";
 import type { Caller } from "../../migration/session/progress";
@@ -22,15 +23,24 @@ export async function isOwnedByAnother(args: WrittenEnsemble, caller: Caller): P
 
 /**
  * Records the caller as the new owner, without touching the servers. If too many hosts are down, a later update records it.
+ * @param previous the arguments in Pulumi's state
  * @returns whether the ensemble had another owner
  * @throws NotOwner unless `takeOverFrom` names that owner
  */
-export async function reclaimEnsemble(args: WrittenEnsemble, caller: Caller): Promise<boolean> {
-  if (!(await isOwnedByAnother(args, caller))) return false;
-  await tryOnHosts(args, (opened) =>
-    withEnsembleSession({ args, opened, journalHosts: listHostNames(args.hosts), caller }, (session) =>
-      session.own("ensemble", { installDir: args.installDir }),
-    ),
+export async function reclaimEnsemble(
+  written: WrittenEnsemble,
+  caller: Caller,
+  previous?: WrittenEnsemble,
+): Promise<boolean> {
+  if (!(await isOwnedByAnother(written, caller))) return false;
+  const journalHosts = listHostNames(written.hosts);
+  await tryOnHosts(written, (opened) =>
+    withEnsembleSession({ args: written, opened, journalHosts, caller }, async (session) => {
+      // The new owner may remove `takeOverFrom` at once, after which only the saved values keep the adopted settings.
+      const args = await discoverEnsemble(written, previous);
+      if (args.pendingAdoption) await saveEnsembleDiscovery(opened, args);
+      await session.own("ensemble", { installDir: args.installDir });
+    }),
   );
   return true;
 }

@@ -14,7 +14,7 @@ import type { EnsembleArgs } from "../../zookeeper/config/args";
 import { checkSecurity } from "../../zookeeper/security/check-security";
 import type { Server } from "../../zookeeper/server/ensemble";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { checkLogDirUnchanged } from "../../zookeeper/steps/install/check-log-directory";
+import { checkAdoptionKeepsSettings } from "../../zookeeper/steps/install/check-adoption";
 import { checkPreflight } from "../../zookeeper/steps/install/check-preflight";
 import { checkRelease } from "../../zookeeper/steps/install/check-release";
 import { checkStaticMembers } from "../../zookeeper/steps/install/check-static-members";
@@ -73,7 +73,7 @@ export async function observeHosts(
   // 3. The servers: their files, and whether they run.
   const { servers } = await observeServers(runtime, roster, hosts);
   requireNoProblems(checkStaticMembers(wantedArgs, servers, options.previousHosts));
-  if (options.keepsLogDir) requireNoProblems(checkLogDirUnchanged(wantedArgs, servers));
+  requireNoProblems(checkAdoptionKeepsSettings(wantedArgs, servers));
 
   const observation = {
     runtime,

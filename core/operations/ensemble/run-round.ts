@@ -52,9 +52,10 @@ export async function runRound(
 
   // Even a round without work is journaled, unless the journal already shows a finished change with these members.
   const addresses = round.members.map((name) => getHostAddress(roster.args.hosts, name));
-  if (!hasWork(plan, change) && isRecordedAsDone(await session.runs(), addresses)) return [];
+  const isDone = !hasWork(plan, change) && isRecordedAsDone(await session.runs(), addresses);
+  if (!isDone || roster.args.pendingAdoption) await saveRecordsOnMembers(runtime, roster);
+  if (isDone) return [];
 
-  await saveRecordsOnMembers(runtime, roster);
   const liveMembers = runtime.ensemble("target").selectServers(round.live);
   await removeRulesOfMove(runtime, liveMembers, change);
 

@@ -159,8 +159,7 @@ function renderJavaEnv(args: EnsembleArgs, { javaMajor, profileJavaHome }: HostJ
     `-Xms${args.jvm.initialHeap}`,
     `-Xmx${args.jvm.maxHeap}`,
     ...buildGcLogFlags(args, javaMajor),
-    // Write heap dumps to `logDir`, because the default (the working directory) may not be writable.
-    `-XX:HeapDumpPath=${args.logDir}`,
+    buildHeapDumpFlag(args.logDir),
     EPOCH_TIMEOUT_FLAG,
     // The user's flags follow ours and so override them: the JVM uses the last occurrence of a flag.
     ...listUnmergedFlags(args.jvm.flags),
@@ -179,6 +178,19 @@ function renderJavaEnv(args: EnsembleArgs, { javaMajor, profileJavaHome }: HostJ
   return joinLines(lines);
 }
 
+/** Lists the flags that java.env has without any argument asking for them, for any version of Java. */
+export function listBuiltInFlags(logDir: string): string[] {
+  const gcLogFlags = [8, 9].flatMap((javaMajor) =>
+    buildGcLogFlags({ logDir, jvm: { flags: [] } }, javaMajor),
+  );
+  return [...gcLogFlags, buildHeapDumpFlag(logDir), EPOCH_TIMEOUT_FLAG, UTF_8_FLAG];
+}
+
+/** The default for heap dumps is the working directory, which may not be writable. */
+function buildHeapDumpFlag(logDir: string): string {
+  return `-XX:HeapDumpPath=${logDir}`;
+}
+
 /**
  * When servers start together, a server may follow a different leader than the candidate that it voted for. That
  * candidate then waits for initLimit × tickTime (20 s by default), during which no client can write. This flag limits
@@ -191,7 +203,7 @@ const EPOCH_TIMEOUT_FLAG = "-Dzookeeper.leader.maxTimeToWaitForEpoch=2000";
  * does not answer, that adds 10 s to the write pause. A shorter resolver timeout cuts the delay to 2 s. Options from
  * the host's own environment take precedence.
  */
-const DNS_TIMEOUT_EXPORT = 'export RES_OPTIONS="timeout:1 $RES_OPTIONS"';
+export const DNS_TIMEOUT_EXPORT = 'export RES_OPTIONS="timeout:1 $RES_OPTIONS"';
 
 /**
  * Forces UTF-8, because ZooKeeper computes the digest of a path in the JVM's default charset. Before Java 18, that is

@@ -28,7 +28,7 @@ export const installedPath = absolutePath.regex(
 );
 
 /** The arguments that the checks read. `ensemble-schema.ts` describes them. */
-interface CheckedArgs extends WrittenRelease, Readonly<Record<DirectoryArgument, string>> {
+interface CheckedArgs extends WrittenRelease, Readonly<Partial<Record<DirectoryArgument, string>>> {
   readonly hosts: Hosts;
   readonly myIds?: Readonly<Record<string, number>>;
   readonly clientPort: number;
@@ -197,8 +197,8 @@ function findSecretsInPlainConfig({ zooCfg, jvm }: CheckedArgs): ArgumentProblem
 
 function findSystemDirectories(args: CheckedArgs): ArgumentProblem[] {
   // Skip malformed paths, which the schema already reports.
-  const isValidSystemPath = (path: string) =>
-    installedPath.safeParse(path).success && isSystemDirectory(path);
+  const isValidSystemPath = (path: string | undefined) =>
+    path !== undefined && installedPath.safeParse(path).success && isSystemDirectory(path);
   return DIRECTORY_ARGUMENTS.filter((argument) => isValidSystemPath(args[argument])).map((argument) => ({
     code: "system-folder",
     path: [argument],

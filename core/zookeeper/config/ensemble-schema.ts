@@ -30,9 +30,26 @@ export const discoverablePort = port
   .describe("the client port (discovered from the running servers by default)");
 
 export const notInheritedSchema = z
-  .array(z.string().regex(/^[\w.-]+$/, "a key of zoo.cfg, or a flag without its value"))
+  .array(z.string().regex(/^[\w.:-]+$/, "a key of zoo.cfg, or a flag without its value"))
   .default([])
   .meta({ examples: ["[skipACL, -Djute.maxbuffer]"] });
+
+export const log4jSchema = z.strictObject({
+  level: z
+    .enum(["TRACE", "DEBUG", "INFO", "WARN", "ERROR"])
+    .optional()
+    .describe("the lowest level that is logged (as adopted by default, or else INFO)"),
+  maxFileSize: z
+    .string()
+    .regex(/^\d+(KB|MB|GB)?$/, "a size such as 256MB")
+    .optional()
+    .describe("the size at which a new log file begins (as adopted by default, or else 256MB)"),
+  maxBackupIndex: z
+    .int()
+    .min(1)
+    .optional()
+    .describe("how many full log files are kept (as adopted by default, or else 20)"),
+});
 
 const restoreFrom = z
   .strictObject({
@@ -44,7 +61,9 @@ const restoreFrom = z
     replaceData: z
       .boolean()
       .default(false)
-      .describe("whether the backup may replace data that the ensemble has"),
+      .describe(
+        "whether the backup is also meant for an ensemble that has data; replacing that data still needs a token in `acceptLoss`",
+      ),
     attempt: z.int().min(1).default(1).describe("raise it to restore the same backup once more"),
   })
   .describe("a backup to restore; it applies once, and may stay in the configuration afterwards")
@@ -102,8 +121,8 @@ export const ensembleSchema = z
       .describe("the directory for the transaction logs")
       .meta({ examples: ["/ssd/zookeeper"] }),
     logDir: installedPath
-      .default("/var/log/zookeeper")
-      .describe("the directory for the servers' own logs")
+      .optional()
+      .describe("the directory for the servers' own logs (as adopted by default, or else /var/log/zookeeper)")
       .meta({ examples: ["/srv/log/zookeeper"] }),
     inheritFrom: z
       .union([z.literal(false), z.strictObject({ hosts: hostsSchema, clientPort: discoverablePort })])
@@ -114,7 +133,7 @@ export const ensembleSchema = z
       )
       .meta({ examples: ["false"] }),
     notInherited: notInheritedSchema.describe(
-      "the settings of the old ensemble that the new one should not inherit",
+      "the settings that the ensemble should neither inherit from the old one, nor keep from an adopted installation",
     ),
     tickTime: z
       .int()
@@ -167,8 +186,12 @@ export const ensembleSchema = z
       .meta({ examples: ["{ port: 7000 }"] }),
     jvm: z
       .strictObject({
-        initialHeap: heapSize.default("4096m").describe("the heap that the JVM starts with"),
-        maxHeap: heapSize.default("5120m").describe("the maximum heap size of the JVM"),
+        initialHeap: heapSize
+          .optional()
+          .describe("the heap that the JVM starts with (as adopted by default, or else 4096m)"),
+        maxHeap: heapSize
+          .optional()
+          .describe("the maximum heap size of the JVM (as adopted by default, or else 5120m)"),
         flags: z
           .array(z.string().regex(/^[^\0\r\n]+$/, "one line"))
           .default([])
@@ -185,21 +208,7 @@ export const ensembleSchema = z
       })
       .prefault({})
       .describe("the Java, its memory and its flags"),
-    log4j: z
-      .strictObject({
-        level: z
-          .enum(["TRACE", "DEBUG", "INFO", "WARN", "ERROR"])
-          .default("INFO")
-          .describe("the lowest level that is logged"),
-        maxFileSize: z
-          .string()
-          .regex(/^\d+(KB|MB|GB)?$/, "a size such as 256MB")
-          .default("256MB")
-          .describe("the size at which a new log file begins"),
-        maxBackupIndex: z.int().min(1).default(20).describe("how many full log files are kept"),
-      })
-      .prefault({})
-      .describe("what the servers log"),
+    log4j: log4jSchema.prefault({}).describe("what the servers log"),
     runAs: z
       .string()
       .regex(/^[a-z_][a-z0-9_-]*$/, "a user name")
@@ -220,7 +229,9 @@ export const ensembleSchema = z
       .string()
       .min(1)
       .optional()
-      .describe("the owner whose installation on these hosts this stack adopts, as the refusal names it")
+      .describe(
+        "the owner whose installation on these hosts this stack adopts with its settings, as the refusal names it",
+      )
       .meta({ examples: ["pulumi-zookeeper/production@3f9c01ab"] }),
     acceptLoss: lossTokensSchema,
     restoreFrom: restoreFrom.optional(),

@@ -38,6 +38,12 @@ export function readHeapFlags(flags: readonly string[]): { initialHeap?: string;
   return sizes;
 }
 
+/** Returns a flag without its value, such as `-Xmx`, `-XX:UseG1GC` or `-Djute.maxbuffer`. */
+export function getFlagName(flag: string): string {
+  if (flag.startsWith("-XX:")) return flag.replace(/^-XX:[+-]?([^=]*).*/, "-XX:$1");
+  return /^-X(m[sxn]|ss)/.exec(flag)?.[0] ?? flag.replace(/[:=].*/, "");
+}
+
 /** Lists the user's JVM flags that are passed on as they are. The others are merged with our own heap and GC log flags. */
 export function listUnmergedFlags(flags: readonly string[]): string[] {
   return splitFlags(flags).filter((word) => !HEAP_FLAG.test(word) && !JAVA_8_GC_LOG_FLAG.test(word));
@@ -49,6 +55,10 @@ export function listUnmergedFlags(flags: readonly string[]): string[] {
  */
 export function buildGcLogFlags(args: JvmArgs, javaMajor: number): string[] {
   return javaMajor >= 9 ? buildUnifiedGcLogFlags(args) : buildJava8GcLogFlags(args);
+}
+
+export function hasJava8GcLogFlag(flags: readonly string[]): boolean {
+  return splitFlags(flags).some((word) => JAVA_8_GC_LOG_FLAG.test(word));
 }
 
 /** Reads the GC log's settings from the user's flags in Java 8's syntax, and fills in the defaults. */
@@ -107,7 +117,7 @@ export function listJvmLogFiles({ logDir, jvm }: JvmArgs): { inLogDir: string[];
  * Splits the flags at spaces, as the shell does with the single string that zkServer.sh passes. A java.env usually ends
  * with `$JVMFLAGS`, which zkServer.sh adds by itself.
  */
-function splitFlags(flags: readonly string[]): string[] {
+export function splitFlags(flags: readonly string[]): string[] {
   return flags
     .flatMap((flag) => flag.split(/\s+/))
     .filter((word) => word !== "" && !/^\$\{?(SERVER_)?JVMFLAGS\}?$/.test(word));

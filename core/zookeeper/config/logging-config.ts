@@ -12,9 +12,13 @@ export function renderLoggingConfig(
   args: EnsembleArgs,
   options: LoggingOptions,
 ): { name: string; lines: string[] } {
-  return hasReleaseTrait(args.version, "logback")
-    ? { name: "logback.xml", lines: renderLogbackXml(args, options) }
-    : { name: "log4j.properties", lines: renderLog4jProperties(args, options) };
+  const name = getLoggingFileName(args.version);
+  const render = name === "logback.xml" ? renderLogbackXml : renderLog4jProperties;
+  return { name, lines: render(args, options) };
+}
+
+export function getLoggingFileName(version: string): "logback.xml" | "log4j.properties" {
+  return hasReleaseTrait(version, "logback") ? "logback.xml" : "log4j.properties";
 }
 
 const LOG_PATTERN = "%d{ISO8601} [myid:%X{myid}] - %-5p [%t:%C{1}@%L] - %m%n";

@@ -4,11 +4,13 @@
  *
  * Each server setting comes from the first of these that has it:
  * 1. the written arguments;
- * 2. the old ensemble, unless the user has excluded the setting with `notInherited` or `inheritFrom: false`;
- * 3. our own defaults: `DEFAULT_TICKS` and `chooseCompatibilityDefaults`.
+ * 2. the files of an adopted installation, unless the user has excluded the setting with `notInherited`;
+ * 3. the old ensemble, unless the user has excluded the setting with `notInherited` or `inheritFrom: false`;
+ * 4. our own defaults: the constants below, and `chooseCompatibilityDefaults`.
  */
 import { listHostNames } from "../../arguments/hosts";
 import { omitUndefined } from "../../engine/json";
+import { selectAdoptedInEffect, type AdoptedSettings } from "../config/adopted-settings";
 import { getVersion, type EnsembleArgs, type WrittenEnsemble } from "../config/args";
 import { NO_PORT } from "../config/client-ports";
 import { getCustomSettings, REQUIRED_FOUR_LETTER_WORDS } from "../config/config-files";
@@ -24,22 +26,28 @@ import type { DiscoveredEnsemble } from "./discovered-values";
 
 /** As in ZooKeeper's `zoo_sample.cfg`. */
 const DEFAULT_TICKS = { tickTime: 2000, initLimit: 10, syncLimit: 5 };
+const DEFAULT_HEAP = { initialHeap: "4096m", maxHeap: "5120m" };
+const DEFAULT_LOG_DIR = "/var/log/zookeeper";
+const DEFAULT_LOG4J = { level: "INFO", maxFileSize: "256MB", maxBackupIndex: 20 } as const;
 
 export function completeEnsembleArgs(
   written: WrittenEnsemble,
   discovered: DiscoveredEnsemble = {},
 ): EnsembleArgs {
   const { inheritFrom, ...writtenArgs } = written;
-  const { installedIds, origin, addressRecord } = discovered;
+  const { installedIds, origin, addressRecord, adopted, pendingAdoption } = discovered;
 
   const inheritable = inheritFrom === false ? {} : (discovered.inherited ?? {});
-  const inheritedInEffect = selectInheritedInEffect(written, inheritable);
+  const kept = selectAdoptedInEffect(written, adopted);
+  const inheritedInEffect = selectInheritedInEffect(written, { inheritable, adopted: kept });
   const zooCfg = { ...toZooCfgEntries(inheritedInEffect), ...written.zooCfg };
   const jvm = {
-    ...written.jvm,
+    ...DEFAULT_HEAP,
+    ...readHeapFlags(kept.flags),
+    ...omitUndefined(written.jvm),
     // `-Xms` and `-Xmx` among the written flags replace `initialHeap` and `maxHeap`.
     ...readHeapFlags(written.jvm.flags),
-    flags: [...toJvmFlags(inheritedInEffect), ...written.jvm.flags],
+    flags: [...toJvmFlags(inheritedInEffect), ...kept.flags, ...written.jvm.flags],
   };
 
   const version = getVersion(written);
@@ -59,22 +67,33 @@ export function completeEnsembleArgs(
     syncLimit: chooseTickSetting("syncLimit", written, inheritedInEffect),
     zooCfg: { ...zooCfg, ...compatibilityDefaults },
     jvm,
+    logDir: written.logDir ?? kept.logDir ?? DEFAULT_LOG_DIR,
+    log4j: { ...DEFAULT_LOG4J, ...omitUndefined(kept.log4j), ...omitUndefined(written.log4j) },
     service: written.service ?? discovered.service ?? "zkServer",
     // This field is saved on the hosts. It includes the settings that the user overrides, so that the old ensemble's value
     // applies again if the user later removes an override.
     inherited: inheritable,
-    ...omitUndefined({ installedIds, origin, addressRecord }),
+    ...omitUndefined({ installedIds, origin, addressRecord, adopted, pendingAdoption }),
   };
 }
 
-/** Selects the old ensemble's settings that the new servers get, and adds the four-letter words that this package needs. */
+/**
+ * Selects the old ensemble's settings that the new servers get, with the four-letter words that this package needs. The adopted
+ * entries of zoo.cfg replace them, and are left exactly as they are installed.
+ */
 function selectInheritedInEffect(
   written: WrittenEnsemble,
-  inheritable: Readonly<Record<string, string>>,
+  {
+    inheritable,
+    adopted,
+  }: { readonly inheritable: Readonly<Record<string, string>>; readonly adopted: AdoptedSettings },
 ): Settings {
-  const inEffect = new Map(Object.entries(inheritable).filter(([key]) => !isDecidedByUser(written, key)));
+  const adoptedFlags = mergeSettings(parseJvmProperties(adopted.flags));
+  const isInEffect = (key: string) => !isDecidedByUser(written, key) && !adoptedFlags.has(key);
+  const inEffect = new Map(Object.entries(inheritable).filter(([key]) => isInEffect(key)));
   const whitelist = inEffect.get(WHITELIST_KEY);
   if (whitelist !== undefined) inEffect.set(WHITELIST_KEY, addRequiredFourLetterWords(whitelist));
+  for (const [key, value] of Object.entries(adopted.zooCfg)) inEffect.set(key, value);
   for (const key of listUnusedAddressKeys(written, inEffect)) inEffect.delete(key);
   return inEffect;
 }

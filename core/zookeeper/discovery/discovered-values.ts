@@ -8,6 +8,7 @@
 import { z } from "zod";
 import { absolutePath, port } from "../../arguments/fields";
 import { addressRecordSchema } from "../../host/address-record";
+import { adoptedSettingsSchema, type PendingAdoption } from "../config/adopted-settings";
 import { tlsPortsSchema } from "../config/client-ports";
 import { isInheritedBinding } from "../config/inherited-bindings";
 import { classifySetting, isInherited } from "../config/settings";
@@ -52,6 +53,8 @@ export const discoveredEnsembleSchema = z.object({
   service: z.enum(["zkServer", "systemd"]).optional(),
   /** The inheritable settings of the ensemble that this one replaces. */
   inherited: z.record(z.string(), z.string()).refine(areAllInheritable).optional(),
+  /** The settings that were taken from the installed files. */
+  adopted: adoptedSettingsSchema.optional(),
   /** The server ids of the hosts that are already members, by host name. */
   installedIds: z.record(z.string(), z.int().min(0)).optional(),
   /** The release and the members with which this ensemble itself was first installed. */
@@ -60,7 +63,10 @@ export const discoveredEnsembleSchema = z.object({
   addressRecord: addressRecordSchema.optional(),
 });
 
-export type DiscoveredEnsemble = z.output<typeof discoveredEnsembleSchema>;
+/** The saved values of a managed ensemble, and one field that is not saved. */
+export interface DiscoveredEnsemble extends z.output<typeof discoveredEnsembleSchema> {
+  readonly pendingAdoption?: PendingAdoption;
+}
 
 /** Inherited settings are written to every new server, so a forged copy must not be able to add others, such as a custom class. */
 function areAllInheritable(settings: Readonly<Record<string, string>>): boolean {

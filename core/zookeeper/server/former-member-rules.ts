@@ -5,20 +5,23 @@
  * follow the leader, it would pass its clients' writes on. So a closed server rejects such hosts on its quorum port.
  */
 import { isIP } from "node:net";
+import { Refusal } from "../../engine/errors";
 import { isLoopback, resolveNames } from "../../host/addresses";
 import type { Host } from "../../host/contract";
 import { removeRulesScript, toRemoveRulesParams } from "../../host/firewall";
 import type { Ruleset } from "../../host/firewall/ruleset";
 import { renderCommand } from "../../host/script";
+import { damagedRecordProblem } from "../../journal/stored-record";
 import type { Server } from "./ensemble";
-import { mayUseId, readIdRecords } from "./id-records";
+import { mayUseId, readIdRecords, type IdRecord } from "./id-records";
 import { requireRulesApplied } from "./port-rule";
 
 /** Returns undefined if there is no former member to reject. */
-export async function buildFormerMemberRules({ host, ensemble }: Server): Promise<Ruleset | undefined> {
+export async function buildFormerMemberRules(server: Server): Promise<Ruleset | undefined> {
+  const { host, ensemble } = server;
   if (!ensemble.managed) return undefined;
   const { id, peerPort } = ensemble.managed;
-  const idRecords = await readIdRecords([host], id);
+  const idRecords = await readOwnOrPeersRecords(server, id);
   const formerMembers = idRecords.filter(mayUseId).map(({ address }) => address);
   if (formerMembers.length === 0) return undefined;
 
@@ -30,6 +33,19 @@ export async function buildFormerMemberRules({ host, ensemble }: Server): Promis
   const formerIps = [...new Set(toIps(formerMembers))];
   const rejectedIps = formerIps.filter((ip) => !isLoopback(ip) && !currentIps.includes(ip));
   return rejectedIps.length > 0 ? toFormerMemberRuleset(peerPort, rejectedIps) : undefined;
+}
+
+/** The peers are asked only if the host's own copy is damaged, so that a peer that is down costs no time. */
+async function readOwnOrPeersRecords({ host, ensemble }: Server, ensembleId: string): Promise<IdRecord[]> {
+  try {
+    return await readIdRecords([host], ensembleId);
+  } catch (error) {
+    if (!(error instanceof Refusal && error.problems.some(damagedRecordProblem.matches))) throw error;
+    return readIdRecords(
+      ensemble.servers.map((peer) => peer.host),
+      ensembleId,
+    );
+  }
 }
 
 export function toFormerMemberRuleset(port: number, addresses: readonly string[]): Ruleset {

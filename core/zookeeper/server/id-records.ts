@@ -8,10 +8,10 @@
  */
 import { z } from "zod";
 import { askEach, listEvidence, RETHROW_FAILED } from "../../engine/ask";
-import { parseJson } from "../../engine/json";
 import type { Host } from "../../host/contract";
 import { requireAnyAnswer } from "../../host/reachable";
 import { getMigrationDirectory } from "../../journal/state-directory";
+import { countDamaged, listSoundValues, readCopy, refuseDamagedCopies } from "../../journal/stored-record";
 
 export interface IdRecord {
   readonly id: number;
@@ -67,15 +67,27 @@ const storedRecordSchema = z.object({
   isIssued: z.literal(true).optional(),
   revision: z.int().min(0),
 });
-const fileSchema = z.array(storedRecordSchema);
+
+const ID_RECORDS = {
+  schema: z.array(storedRecordSchema),
+  ifRemoved:
+    "The ids of former members may then be given out again, so first make sure that none of their servers can start.",
+};
 
 type StoredRecord = z.output<typeof storedRecordSchema>;
 
-/** Returns the records of all copies together. A missing or invalid file has none. */
+/**
+ * Returns the records of all copies together. Each write must reach all members, so a sound copy makes up for a damaged one.
+ * @throws Refusal if most copies are damaged, because the others may be those of hosts that have left
+ */
 async function readStoredRecords(hosts: readonly Host[], ensembleId: string): Promise<StoredRecord[]> {
-  const files = await askEach(hosts, (host) => host.readFile(getIdRecordsPath(ensembleId)), RETHROW_FAILED);
-  await requireAnyAnswer(files, "its record of server ids");
-  return listEvidence(files).flatMap((file) => parseJson(fileSchema, String(file ?? "[]")) ?? []);
+  const path = getIdRecordsPath(ensembleId);
+  const answers = await askEach(hosts, (host) => readCopy(host, path, ID_RECORDS), RETHROW_FAILED);
+  await requireAnyAnswer(answers, "its record of server ids");
+  const copies = listEvidence(answers);
+  const soundCopies = listSoundValues(copies);
+  if (countDamaged(copies) > soundCopies.length) throw refuseDamagedCopies(copies, path, ID_RECORDS);
+  return soundCopies.flat();
 }
 
 /**

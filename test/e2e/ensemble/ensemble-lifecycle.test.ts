@@ -1,5 +1,5 @@
 /**
- * An ensemble without a migration, with the real Pulumi CLI: an upgrade to 3.9, a backup, a restore, and a
+ * An ensemble without a migration, with the real Pulumi CLI: an upgrade to 3.9, a backup, a restore, an adoption, and a
  * second stack that migrates it away. Each test continues from the state that the previous test left.
  */
 import { appendFileSync, mkdtempSync, rmSync } from "node:fs";
@@ -11,6 +11,7 @@ import { SessionExpired } from "../../../core/zookeeper/protocol/client/errors";
 import { formatEnableCommand } from "../../../core/zookeeper/server/disable";
 import { SessionWriter } from "../../lab/load/session-writer";
 import { STACK_CONFIG, STACK_NAME } from "../../lab/stack-config";
+import { readLossTokens } from "../../loss-tokens";
 import { createZnodes, readChildren, readTree, withZooKeeperSession } from "../direct/tree";
 import { expectRefusal, expectSuccess } from "../harness/expect";
 import { buildHostsArg, getReleaseArgs, queryMembers, OLDER_VERSION } from "../harness/members";
@@ -37,6 +38,7 @@ async function queryTarget() {
 }
 
 let release: object;
+let restoreSettings: object;
 
 test("an upgrade takes one election, keeps the client's session and writes, and keeps the previous release", async () => {
   release = await getReleaseArgs(RECOMMENDED_VERSION);
@@ -80,12 +82,42 @@ test("after a recursive delete, a restore to the moment before it has what a cli
   const restoreFrom = { path, sha256: /SHA-256 +(\w+)/.exec(stdout)?.[1] };
   configureTarget({ ...release, restoreFrom });
   expect(expectRefusal(await stage.pulumi.preview())).toContain("[restore-replaces-data]");
-  configureTarget({ ...release, restoreFrom: { ...restoreFrom, replaceData: true } });
+  const replacing = { ...release, restoreFrom: { ...restoreFrom, replaceData: true } };
+  configureTarget(replacing);
+  const [acceptLoss] = readLossTokens(expectRefusal(await stage.pulumi.preview()));
+  restoreSettings = { ...replacing, acceptLoss };
+  configureTarget(restoreSettings);
   expect(expectSuccess(await stage.pulumi.up())).toContain("Older data");
 
   expect(await readTree(servers, "/app")).toEqual(listing);
   expect(await readChildren(servers, "/")).not.toContain("lock");
   await expect(reconnect(stage.new[1]!)).rejects.toThrow(SessionExpired);
+});
+
+test("an adoption without any record restores nothing again, and keeps the servers and their unstated settings", async () => {
+  const { pulumi, lab } = stage;
+  const runOnMembers = (command: string) =>
+    Promise.all(stage.new.map(({ name }) => lab.host(name).exec(["sh", "-c", command])));
+  const observe = async () => {
+    const results = await runOnMembers(
+      "pgrep -x java && cat /opt/zookeeper/*/conf/zoo.cfg /opt/zookeeper/*/conf/java.env /etc/systemd/system/zookeeper.service",
+    );
+    return results.map(({ stdout }) => stdout);
+  };
+  await createZnodes(lab.inventory.new, "/later", 1);
+  const before = await observe();
+  expect(before[0]).toContain("maxSessionTimeout=3600000");
+  await runOnMembers("rm -r /var/lib/pulumi-zookeeper/ensemble-*");
+  expectSuccess(await pulumi.run(["state", "delete", "--yes", "--force", "--all"]));
+
+  const adopting = { ...release, takeOverFrom: "owner@unknown", zooCfg: {}, jvm: {} };
+  configureTarget({ ...restoreSettings, ...adopting });
+  expect(expectRefusal(await pulumi.up())).toContain("[restore-loses-writes]");
+  configureTarget(adopting);
+  expectSuccess(await pulumi.up());
+
+  expect(await observe()).toEqual(before);
+  expect(await readChildren(lab.inventory.new, "/")).toContain("later");
 });
 
 test("while a second stack has migrated the ensemble away, up starts no server that was enabled by hand", async () => {

@@ -226,22 +226,6 @@ describe("an ensemble whose clients log in with a password", () => {
   });
 });
 
-test.each([{}, { version: "3.9.4" }])(
-  "installed servers keep a log directory that is no longer the default: %j",
-  async (release) => {
-    const cluster = await install({ ...THREE, logDir: "/logs/zookeeper" });
-    const listProblems = (state: State) =>
-      runInVirtualTime(cluster, undefined, async () => {
-        const args = await discoverEnsemble(ensembleSchema.parse(buildInput(state)));
-        return (await reviewEnsemble(args, { keepsLogDir: state.logDir === undefined })).problems;
-      });
-    expect(await listProblems({ ...THREE, ...release })).toMatchObject([
-      { code: "log-directory-unset", fix: expect.stringContaining("Set logDir: /logs/zookeeper to keep it") },
-    ]);
-    expect(await listProblems({ ...THREE, ...release, logDir: "/var/log/zookeeper" })).toEqual([]);
-  },
-);
-
 test("a change stops at the first server if the ensemble has a leader but commits nothing", async () => {
   const cluster = await install(THREE);
   for (const server of cluster.servers) server.isDiskStalled = true;

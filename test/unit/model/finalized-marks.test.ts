@@ -66,6 +66,24 @@ describe("a mark", () => {
     expect(await observe(cluster, names, SECOND)).toEqual(UNRELATED);
   });
 
+  test("that is damaged on every host keeps the ensemble from being removed, until the advice is followed", async () => {
+    const simulation = await simulate(parseSequence(`${FINALIZED}; up source=false`));
+    const { cluster } = simulation.driver;
+    const { migration } = JSON.parse(
+      String(findServer(cluster, "zk-new1").disk.read(FINALIZED_MARK_FILE)),
+    ) as {
+      migration: string;
+    };
+    for (const name of MEMBERS) findServer(cluster, name).disk.write(FINALIZED_MARK_FILE, '{"migration":');
+    const { outcome } = await simulation.perform(parseCommand("destroy"));
+    expect(outcome?.error).toContain(`zk-new2:${FINALIZED_MARK_FILE}`);
+    expect(outcome?.error).toContain("[record-damaged]");
+
+    findServer(cluster, "zk-new1").disk.write(FINALIZED_MARK_FILE, JSON.stringify({ migration }));
+    expect((await simulation.perform(parseCommand("destroy"))).outcome?.error).toBe("");
+    expect(simulation.driver.ledger.isWritable).toBe(true);
+  });
+
   test("moves to a member's replacement", async () => {
     const simulation = await simulate(parseSequence(FINALIZED));
     const { cluster } = simulation.driver;

@@ -101,3 +101,44 @@ test.each([
   expect(await run(stack, "destroy")).toContain(REFUSED);
   expect(listServing(stack)).toEqual([side]);
 });
+
+function editRecords({ driver: { cluster } }: Simulation, pattern: RegExp, text?: string): void {
+  for (const { disk } of cluster.servers)
+    for (const path of disk.listByAge(pattern)) {
+      if (text === undefined) disk.remove(path);
+      else disk.write(path, text);
+    }
+}
+
+test.each([MIGRATED, `${MIGRATED}; up active=source`, `${MIGRATED}; up finalized=true`])(
+  "without any record or state, no command loses a write after %s",
+  async (opening) => {
+    const stack = await simulate(parseSequence(opening));
+    editRecords(stack, new RegExp(`^${STATE_DIRECTORY}/(migration|ensemble|finalized)-`));
+    await run(stack, "lose-state");
+    for (const command of ["up active=target", "up active=source", "up source=false"]) {
+      const copy = stack.copy();
+      await run(copy, command);
+      expect({ command, isWritable: copy.driver.ledger.isWritable }).toEqual({ command, isWritable: true });
+    }
+  },
+);
+
+test("a rollback names the damaged saved values, and works once they are removed", async () => {
+  const stack = await simulate(parseSequence(MIGRATED));
+  const savedValues = /\/migration-\w+\/discovered\.json$/;
+  editRecords(stack, savedValues, '{"source":');
+  expect(await run(stack, "up active=source")).toMatch(/zk-old1:\S+\/discovered\.json.*\[record-damaged\]/s);
+  editRecords(stack, savedValues);
+  expect([await run(stack, "up active=source"), listServing(stack)]).toEqual(["", ["source"]]);
+});
+
+test("a rollback names a consumer's damaged original, and does without it", async () => {
+  const stack = await simulate(parseSequence("consumer=true; up; up active=target"));
+  const { disk } = stack.driver.cluster.consumer;
+  const [original] = disk.listByAge(/\/originals\//);
+  disk.write(original!, "\0\0\0");
+  const { outcome } = await stack.perform(parseCommand("up active=source"));
+  expect(outcome?.error).toBe("");
+  expect(JSON.stringify(outcome?.output)).toContain(`${original} is damaged`);
+});

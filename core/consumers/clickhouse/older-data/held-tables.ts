@@ -19,6 +19,7 @@ import { gatherOrRefuse } from "../../../engine/errors";
 import { removePath } from "../../../host/safe-paths";
 import { isListening } from "../../../host/sockets";
 import { STATE_DIRECTORY } from "../../../journal/state-directory";
+import { readRecord } from "../../../journal/stored-record";
 import type { ClickHouseServer } from "../query";
 import { shareSchema } from "./share";
 
@@ -54,9 +55,12 @@ export function getHeldTablesPath({ port }: Pick<ClickHouseServer, "port">): str
 }
 
 /** @returns undefined if the server holds no tables */
-export async function readHeldTables(server: ClickHouseServer): Promise<HeldTables | undefined> {
-  const content = await server.host.readFile(getHeldTablesPath(server));
-  return content && recordSchema.parse(JSON.parse(String(content)));
+export function readHeldTables(server: ClickHouseServer): Promise<HeldTables | undefined> {
+  return readRecord(server.host, getHeldTablesPath(server), {
+    schema: recordSchema,
+    ifRemoved:
+      "The replicated tables in system.detached_tables then stay detached, and you must rebuild them by hand, as docs/guides/backup.md describes.",
+  });
 }
 
 /** Reads the records of all servers, and fails only after every server has answered. */

@@ -3,9 +3,11 @@
  * host. An interrupted run may have to begin again at its first step, when the meta servers are already stopped and
  * cannot be asked. The step then finds its record here.
  */
+import { z } from "zod";
 import type { Host } from "../../../host/contract";
 import { createMigrationDirectory, getMigrationDirectory } from "../../../journal/state-directory";
-import type { ClusterRecord } from "../record";
+import { readRecord } from "../../../journal/stored-record";
+import { recordSchema, type ClusterRecord } from "../record";
 import { listDeclaredMetas, type Context } from "./context";
 
 interface RecordFile {
@@ -25,9 +27,13 @@ export async function readSavedRecord({
   host,
   path,
 }: RecordFile): Promise<{ readonly run: string; readonly record: ClusterRecord } | undefined> {
-  const saved = await host.readFile(path);
+  const saved = await readRecord(host, path, {
+    schema: z.intersection(recordSchema, z.object({ run: z.string() })),
+    ifRemoved:
+      "The cluster is then recorded again, or the journal's record is used if the meta servers are stopped.",
+  });
   if (!saved) return undefined;
-  const { run, ...record } = JSON.parse(saved.toString("utf8")) as ClusterRecord & { readonly run: string };
+  const { run, ...record } = saved;
   return { run, record };
 }
 

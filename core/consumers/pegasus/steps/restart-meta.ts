@@ -17,11 +17,12 @@ import { getSecondsSince } from "../../../engine/execution";
 import type { Step } from "../../../engine/step";
 import { removePath } from "../../../host/safe-paths";
 import { createMigrationDirectory, getMigrationDirectory } from "../../../journal/state-directory";
+import { refuseDamagedCopies } from "../../../journal/stored-record";
 import type { MetaFacts, PegasusMove } from "../facts";
 import { readConfiguredLevel, restoreMetaLevel } from "../level";
 import { formatShellFailure } from "../read/answer";
 import { CLUSTER_INFO } from "../read/cluster-info";
-import type { MetaLevel } from "../read/meta-level";
+import { META_LEVELS, type MetaLevel } from "../read/meta-level";
 import { areAllMetasDown } from "../running-metas";
 import { queryShell } from "../shell";
 import { getShellLocation, listDeclaredMetas, type Context } from "./context";
@@ -127,8 +128,12 @@ async function restoreSavedLevel(context: Context): Promise<void> {
   const { host, runtime } = context;
   const saved = await host.readFile(getLevelPath(context));
   if (!saved) return;
-  // `setMetaLevel` validates the value.
-  await restoreMetaLevel(runtime, getShellLocation(context), String(saved) as MetaLevel);
+  const level = META_LEVELS.find((known) => known === String(saved));
+  if (level === undefined)
+    throw refuseDamagedCopies([{ host: host.name, state: "damaged" }], getLevelPath(context), {
+      ifRemoved: "The meta level is then not restored, so set it with set_meta_level in Pegasus's shell.",
+    });
+  await restoreMetaLevel(runtime, getShellLocation(context), level);
   await removePath(host, getLevelPath(context));
 }
 

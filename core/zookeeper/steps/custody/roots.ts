@@ -5,9 +5,9 @@
 import { z } from "zod";
 import { askEach, listEvidence } from "../../../engine/ask";
 import { defineProblem, Refusal, type Problem } from "../../../engine/errors";
-import { parseJson } from "../../../engine/json";
 import type { Step } from "../../../engine/step";
 import { createMigrationDirectory, getMigrationDirectory } from "../../../journal/state-directory";
+import { readCopy, requireSoundCopies } from "../../../journal/stored-record";
 import { withClient } from "../../protocol/client";
 import { listServerNames, type Ensemble, type Server } from "../../server/ensemble";
 import { isValidZnodePath, type Namespace } from "../../tree/namespace";
@@ -118,11 +118,15 @@ function getClaimFilePath({ runtime }: RootsContext, run: string): string {
  * claim got the file, so any quorum includes one that has it.
  */
 export async function readClaimFile(context: RootsContext, run: string): Promise<OriginalAcls | undefined> {
-  const readAcls = async ({ host }: Server) => {
-    const content = await host.readFile(getClaimFilePath(context, run));
-    return content && parseJson(originalAclsSchema, content.toString());
+  const path = getClaimFilePath(context, run);
+  const kind = {
+    schema: originalAclsSchema,
+    ifRemoved: "The original ACLs of the target's roots are then not restored, so check them afterwards.",
   };
-  return listEvidence(await askEach(selectServingServers(context).servers, readAcls)).find(Boolean);
+  const answers = await askEach(selectServingServers(context).servers, ({ host }) =>
+    readCopy(host, path, kind),
+  );
+  return requireSoundCopies(listEvidence(answers), path, kind)[0];
 }
 
 function selectServingServers({ ensemble, params: { servers } }: RootsContext): Ensemble {

@@ -1,6 +1,7 @@
 /** Compares the observed servers of a managed ensemble with its arguments, to tell which of them a change must touch. Pure. */
 import { getReleaseDirectory, type EnsembleArgs } from "../../config/args";
 import { renderConfigFiles, type ConfigFile } from "../../config/config-files";
+import { isEquivalent } from "../../config/file-settings";
 import { isDead, type ObservedInstallation, type ServerState } from "./observe";
 
 /**
@@ -40,10 +41,21 @@ export function needsChange(args: EnsembleArgs, state: ServerState): boolean {
   );
 }
 
-/** Lists the configuration files that are missing or different on the host. */
+/**
+ * Lists the configuration files to write. Files that merely word the same settings differently, as another release of this package
+ * may have done, are no reason for a restart. They are brought up to date once the server has to be changed anyway.
+ */
 export function listChangedFiles(args: EnsembleArgs, state: ServerState): ConfigFile[] {
+  if (listOutdatedFiles(args, state).length === 0) return [];
   return renderConfigFiles(args, state.name, state).filter(
     (file) => state.files.get(file.path) !== file.content,
+  );
+}
+
+/** Lists the configuration files that are missing on the host, or have other settings. */
+function listOutdatedFiles(args: EnsembleArgs, state: ServerState): ConfigFile[] {
+  return renderConfigFiles(args, state.name, state).filter(
+    (file) => !isEquivalent(state.files.get(file.path), file),
   );
 }
 
@@ -53,7 +65,7 @@ function listDifferences(args: EnsembleArgs, state: ServerState, mayBeStopped: b
   if (state.mode === "no quorum") differences.push("runs without a quorum");
   if (state.mode === "no answer" || state.mode === "hung") differences.push("runs, and does not answer srvr");
   if (!state.unpacked) differences.push(`${getReleaseDirectory(args)} is missing`);
-  for (const { path } of listChangedFiles(args, state)) differences.push(`${path} was changed`);
+  for (const { path } of listOutdatedFiles(args, state)) differences.push(`${path} was changed`);
   if (runsOtherVersion(args, state)) differences.push(`runs ZooKeeper ${state.runningVersion}`);
   if (state.isUnconfirmed) differences.push("has a change that was not completed");
   return differences;

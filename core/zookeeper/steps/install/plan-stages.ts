@@ -13,6 +13,7 @@ import type { Ensemble } from "../../server/ensemble";
 import { awaitQuorumStep } from "../service/await-quorum";
 import { startStep } from "../service/start";
 import { configureStep } from "./configure";
+import { listChangedFiles } from "./drift";
 import { confirmStep, stopMemberStep } from "./member-steps";
 import { listNames, type ServerState } from "./observe";
 import type { RoundContext } from "./round-context";
@@ -45,15 +46,11 @@ export function planConfiguration(
 }
 
 function listFilesToWrite(args: EnsembleArgs, state: ServerState): ConfigFile[] {
-  const { name, javaMajor, profileJavaHome } = state;
-  const wantedFiles = renderConfigFiles(args, name, { javaMajor, profileJavaHome });
-  // The host keeps the replaced release until an upgrade is complete.
-  const isUpgradeUnfinished = state.replaced !== undefined;
-  return wantedFiles.filter(({ path, content }) => {
-    // An interrupted upgrade may have written the unit without making systemd read it, so it is written again.
-    if (path === UNIT_PATH && isUpgradeUnfinished) return true;
-    return state.files.get(path) !== content;
-  });
+  const paths = listChangedFiles(args, state).map(({ path }) => path);
+  // The host keeps the replaced release until an upgrade is complete. An interrupted upgrade may have written the unit without
+  // making systemd read it, so it is written again.
+  if (state.replaced !== undefined) paths.push(UNIT_PATH);
+  return renderConfigFiles(args, state.name, state).filter(({ path }) => paths.includes(path));
 }
 
 export function planStarts(ensemble: Ensemble, states: readonly ServerState[]): Step[] {

@@ -1,0 +1,154 @@
+/**
+ * Reads a server's settings back from the files that `config-files.ts` renders. Pure.
+ *
+ * Besides the settings that follow from the arguments, a file has lines that are built into this package, and each release may add
+ * some. Comparing settings instead of bytes lets an ensemble keep the files with which it was installed.
+ *
+ * A setting is named by its zoo.cfg key, by its flag without the value (`-Xmx`, `-XX:UseG1GC`, `-Djute.maxbuffer`), or else by its
+ * argument (`logDir`, `log4j.level`). The value of a flag is the whole flag.
+ */
+import { posix } from "node:path";
+import { isDeepStrictEqual } from "node:util";
+import { readProperties } from "../../editors/properties/parse-properties";
+import { MigrationError } from "../../engine/errors";
+import { NO_PORT } from "./client-ports";
+import { DNS_TIMEOUT_EXPORT, listBuiltInFlags, type ConfigFile } from "./config-files";
+import { getFlagName, hasJava8GcLogFlag, splitFlags } from "./jvm-flags";
+import { isAddressKey, OWN_ADDRESS } from "./open-ports";
+import type { Settings } from "./settings";
+
+/**
+ * Whether the installed file has the wanted file's settings, and nothing that the wanted file lacks. It may lack built-in lines.
+ * @param installed the content on the host, or undefined if the file is missing
+ */
+export function isEquivalent(installed: string | undefined, wanted: ConfigFile): boolean {
+  if (installed === wanted.content) return true;
+  const parse = PARSERS.get(posix.basename(wanted.path));
+  if (installed === undefined || parse === undefined || wanted.secret !== undefined) return false;
+  const [found, expected] = [parse(installed), parse(wanted.content)];
+  return (
+    isDeepStrictEqual(found.settings, expected.settings) &&
+    found.otherLines.every((line) => expected.otherLines.includes(line))
+  );
+}
+
+/**
+ * Returns the settings in a server's zoo.cfg, java.env and logging configuration, in a form that is the same on all members.
+ * @param files the content by path or name
+ * @param address the server's own address
+ */
+export function readServerSettings(files: ReadonlyMap<string, string>, address: string): Settings {
+  const settings = new Map<string, string>();
+  for (const [path, content] of files) {
+    const parse = PARSERS.get(posix.basename(path));
+    for (const [name, value] of parse?.(content).settings ?? [])
+      settings.set(name, isAddressKey(name) && value === address ? OWN_ADDRESS : value);
+  }
+  return settings;
+}
+
+interface ParsedFile {
+  readonly settings: Settings;
+  /** The lines that are no settings. They are built in, unless somebody has edited the file. */
+  readonly otherLines: readonly string[];
+}
+
+const PARSERS: ReadonlyMap<string, (content: string) => ParsedFile> = new Map([
+  ["zoo.cfg", parseZooCfg],
+  ["java.env", parseJavaEnv],
+  ["log4j.properties", parseLog4jProperties],
+  ["logback.xml", parseLogbackXml],
+  ["zookeeper.service", parseUnit],
+]);
+
+function parseZooCfg(content: string): ParsedFile {
+  try {
+    const settings = new Map([["clientPort", NO_PORT], ...readProperties(content)]);
+    const isServed = settings.has("metricsProvider.className");
+    settings.set("metrics", String(isServed));
+    return { settings, otherLines: listLines(content).filter((line) => line.startsWith("#")) };
+  } catch (error) {
+    if (!(error instanceof MigrationError)) throw error;
+    // ZooKeeper cannot read such a file either.
+    return { settings: new Map(), otherLines: listLines(content) };
+  }
+}
+
+/** Captures the name and the value in `export ZOO_LOG_DIR='/var/log/zookeeper'`, with or without the quotes. */
+const EXPORT_LINE = /^export (\w+)=('?)(.*)\2$/;
+
+function parseJavaEnv(content: string): ParsedFile {
+  const variables = new Map<string, string>();
+  const otherLines: string[] = [];
+  for (const line of listLines(content)) {
+    const [, name, , value = ""] = EXPORT_LINE.exec(line) ?? [];
+    if (name === undefined || line === DNS_TIMEOUT_EXPORT) otherLines.push(line);
+    else variables.set(name, value);
+  }
+
+  const settings = new Map<string, string>();
+  for (const [name, value] of variables) {
+    if (name === "JAVA_HOME") settings.set("jvm.javaHome", value);
+    else if (name === "ZOO_LOG_DIR") settings.set("logDir", value);
+    else if (name === "ZOO_LOG4J_PROP") settings.set("log4j.level", value.replace(/,ROLLINGFILE$/, ""));
+    else if (name !== "SERVER_JVMFLAGS") settings.set(name, value);
+  }
+  const flags = splitFlags([variables.get("SERVER_JVMFLAGS") ?? ""]);
+  const builtInFlags = listBuiltInFlags(settings.get("logDir") ?? "");
+  for (const flag of flags.filter((word) => !builtInFlags.includes(word))) addFlag(settings, flag);
+  // A JVM does not start with the other version's flags, so files that were written for it must not count as equivalent.
+  otherLines.push(hasJava8GcLogFlag(flags) ? "a GC log for Java 8" : "a GC log for a later Java");
+  return { settings, otherLines };
+}
+
+/** The JVM uses the last of several properties, options or sizes. Other flags, such as `-Xlog` and `-javaagent`, add up. */
+function addFlag(settings: Map<string, string>, flag: string): void {
+  const name = getFlagName(flag);
+  const earlier = settings.get(name);
+  const replacesEarlier = earlier === undefined || /^-(D|XX:|Xm|Xss)/.test(name);
+  settings.set(name, replacesEarlier ? flag : `${earlier} ${flag}`);
+}
+
+function parseLog4jProperties(content: string): ParsedFile {
+  const settings = captureSettings(content, {
+    "log4j.level": /^zookeeper\.root\.logger=(\w+)/m,
+    logDir: /^zookeeper\.log\.dir=(.+)/m,
+    "log4j.maxFileSize": /^log4j\.appender\.ROLLINGFILE\.MaxFileSize=(.+)/m,
+    "log4j.maxBackupIndex": /^log4j\.appender\.ROLLINGFILE\.MaxBackupIndex=(.+)/m,
+  });
+  const repetitionOfLevel = `log4j.appender.ROLLINGFILE.Threshold=${settings.get("log4j.level")}`;
+  return { settings, otherLines: listLines(content).filter((line) => line !== repetitionOfLevel) };
+}
+
+function parseLogbackXml(content: string): ParsedFile {
+  const settings = captureSettings(content, {
+    "log4j.level": /<root level="(\w+)">.*\s*<\/configuration>/,
+    logDir: /<file>(.+)\/zookeeper\.log</,
+    "log4j.maxFileSize": /<maxFileSize>(\w+)</,
+    "log4j.maxBackupIndex": /<maxIndex>(\w+)</,
+  });
+  return { settings, otherLines: listLines(content) };
+}
+
+function parseUnit(content: string): ParsedFile {
+  const settings = captureSettings(content, {
+    runAs: /^User=(.+)/m,
+    // The script may be run directly or through its interpreter.
+    ExecStart: /^ExecStart=(?:\/usr\/bin\/env bash )?(.+)/m,
+    WantedBy: /^WantedBy=(.+)/m,
+  });
+  return { settings, otherLines: listLines(content).filter((line) => !line.startsWith("ExecStart=")) };
+}
+
+function captureSettings(content: string, patterns: Readonly<Record<string, RegExp>>): Settings {
+  const settings = new Map<string, string>();
+  for (const [name, pattern] of Object.entries(patterns)) {
+    const value = pattern.exec(content)?.[1];
+    if (value !== undefined) settings.set(name, value);
+  }
+  return settings;
+}
+
+function listLines(content: string): string[] {
+  return content.split("\n").filter((line) => line !== "");
+}
