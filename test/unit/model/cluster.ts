@@ -329,7 +329,7 @@ export function listJournals(disk: Disk): { folder: string; text: string }[] {
   return disk
     .listByAge(/\/migration-\w+\/journal\.jsonl$/)
     .sort()
-    .map((path) => ({ folder: dirname(path), text: disk.stat(path)!.text! }));
+    .map((path) => ({ folder: dirname(path), text: disk.stat(path)!.text ?? String(disk.read(path)) }));
 }
 
 export function isStandalone({ launch }: ServerMachine): boolean {
