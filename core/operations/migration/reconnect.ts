@@ -91,8 +91,9 @@ async function reconnectClientsOfHost(forwarder: Server, active: Ensemble): Prom
 }
 
 /** Lists the client's address and port of each connection that the host forwards. */
-async function listClientSockets({ endpoint }: Server): Promise<string[]> {
-  const { connections } = await readForwardedClients(endpoint);
+async function listClientSockets({ name, endpoint }: Server): Promise<string[]> {
+  const { connections, usesNat } = await readForwardedClients(endpoint);
+  if (usesNat) throw new Refusal([natCannotCloseProblem(name)]);
   return connections.map(({ client }) => `${client.address} ${client.port}`);
 }
 
@@ -130,4 +131,11 @@ const nothingForwardedProblem = defineProblem("nothing-forwarded", () => ({
   message:
     "no host forwards its clients. That begins when a live move with forwarding has finished, and ends with finalizing.",
   fix: "Run pulumi-zookeeper status to see the state of the migration.",
+}));
+
+const natCannotCloseProblem = defineProblem("reconnect-without-proxy", (where: string) => ({
+  where,
+  message:
+    "this host forwards by the NAT rules of release 0.3.0 or 0.4.0, which cannot close their connections.",
+  fix: "Restart the clients instead.",
 }));

@@ -24,7 +24,7 @@ import { listHostAddresses } from "./forwarder-addresses";
 export interface ForwardedClient {
   /** Name of the host that forwards the client. */
   readonly through: string;
-  /** The client's address. Absent if the forwarding host is unreachable. */
+  /** The client's address. Absent if the forwarding host is unreachable, or has no proxy. */
   readonly address?: string;
   /**
    * The session id, such as `0x1000a3f20000001`. Absent if the client is not connected, or if its server denies
@@ -72,6 +72,8 @@ async function listClientsForwardedByHost(forwarder: Server, destination: Server
   ]);
   const sessions = parseSessionsByPort(cons, forwarderAddresses);
   const hop = { through: forwarder.name, destination, forwarderAddresses, sessions };
+  if (proxy.state === "known" && proxy.value.usesNat)
+    return { clients: await listClientsForwardedByNat(hop), unobserved: [] };
   if (proxy.state === "known") return { clients: listClientsOfProxy(proxy.value, hop), unobserved: [] };
   return {
     clients: await listClientsSeenByDestination(hop),
@@ -140,6 +142,21 @@ function listClientsOfProxy(
       isCurrent: secondsAgo < RECENT_REQUEST_SECONDS,
     }));
   return [...connected, ...disconnected];
+}
+
+/**
+ * NAT gives each connection the forwarding host's address, so the active servers see them all. Every server is asked, because
+ * the rules keep their destination when a change of members pairs the hosts differently.
+ */
+async function listClientsForwardedByNat(hop: ForwardingHop): Promise<ForwardedClient[]> {
+  const lists = await Promise.all(
+    hop.destination.ensemble.servers.map((server) =>
+      listClientsSeenByDestination(
+        server === hop.destination ? hop : { ...hop, destination: server, sessions: new Map() },
+      ),
+    ),
+  );
+  return lists.flat();
 }
 
 /** The fallback for a forwarding host that cannot be asked. */

@@ -14,7 +14,7 @@ import { buildFakeRun } from "../engine/fake-execution";
 import { planFinalize } from "../../../core/migration/plan/finalize";
 import { readExpiryScript } from "../../../core/zookeeper/server/expiry";
 import { markFinalized } from "../../../core/zookeeper/steps/finalize/mark-finalized";
-import { IF_INET6 } from "../sockets";
+import { fakeSockets, IF_INET6 } from "../sockets";
 import { findMigrationRoute } from "../../../core/migration/inputs/route";
 
 const PARTIAL = { strategy: { kind: "tree", roots: ["/pegasus"] } };
@@ -138,6 +138,25 @@ describe("with forwardClientPort", () => {
   test("finalizing is refused while a client still uses an old address", async () => {
     expect(await checkFinalizeWithForwardedClient(5)).toMatchObject([
       { code: "old-addresses-in-use", message: expect.stringContaining("192.0.2.7 through zk-old2") },
+    ]);
+  });
+
+  test("with the NAT of an early release, finalizing waits for the connections that any new server sees", async () => {
+    const args = buildMigrationArgs({ finalized: true });
+    const check = () => checkFinalize({ runtime: fake.runtime, args, history: buildHistoryAfterMove(args) });
+    fake.runtime
+      .host("zk-old2")
+      .on(listForwardedClientsScript, () =>
+        listForwardedClientsScript.parse({ code: 0, stdout: "nat=yes\n", stderr: "" }),
+      );
+    expect(await check()).toEqual([]);
+    const forwarder = fake.runtime.ensemble("source").server("zk-old2");
+    const server = fake.runtime.ensemble("target").server("zk-new3");
+    fakeSockets(fake.runtime.host(server.name), {
+      connections: [[`${server.address}:${args.target.clientPort}`, `${forwarder.address}:40000`]],
+    });
+    expect(await check()).toMatchObject([
+      { code: "old-addresses-in-use", message: expect.stringContaining("somebody through zk-old2") },
     ]);
   });
 

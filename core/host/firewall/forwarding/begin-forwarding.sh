@@ -47,4 +47,8 @@ switch_on_and_repair() {
   true >"$state/on" && reconcile
 }
 
-if [ -n "$keeps_destination" ]; then with_lock begin_as_prepared; else with_lock begin_with_new_destination; fi
+if [ -n "$keeps_destination" ]; then
+  with_lock begin_as_prepared
+else
+  clear_early_forwarding "$port_pairs" && with_lock begin_with_new_destination
+fi

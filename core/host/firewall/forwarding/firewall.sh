@@ -16,6 +16,7 @@
 . ./paths-and-locks.sh
 . ./nft.sh
 . ./iptables.sh
+. ./nat.sh
 
 # firewall OPERATION
 # Runs an operation with the chosen tool. Fails if no tool has been chosen.
@@ -57,12 +58,14 @@ choose_tool_by_loading_rules() {
 
 # for_each_tool OPERATION
 # Runs an operation with every installed tool. A saved firewall configuration may bring our rules back at a reboot, when no
-# tool is chosen any more. Fails if any tool fails, because that tool may still have rules.
+# tool is chosen any more. Includes the NAT rules of early releases (nat.sh). Fails if any tool fails, because that tool may
+# still have rules.
 for_each_tool() {
   tools_status=0
   for tool in $(list_installed_tools); do
     if [ "$tool" = iptables ] && is_iptables_unneeded_and_broken; then continue; fi
     "${tool}_$1" || tools_status=1
+    "${tool}_nat_$1" || tools_status=1
   done
   return "$tools_status"
 }

@@ -46,3 +46,28 @@ ensure_idle_rules() {
   if ! firewall is_intact; then load_rules_with_any_tool || return 1; fi
   firewall stop_diverting
 }
+
+# clear_early_forwarding PORT_PAIRS
+# Makes way for new settings. A keeper goes on running the code of the release that installed it, and one from before the file
+# `limits` (0.3.0 to 0.5.0) would ignore or fight them. NAT rules would take the connections before the proxy does. So both are
+# removed, which ends their connections, and only the forwarded endpoints are carried over. Takes the lock itself.
+clear_early_forwarding() {
+  if ! has_early_keeper && ! has_nat_rules; then return 0; fi
+  early_endpoints=$(print_early_endpoints "$1") || return 1
+  remove_forwarding_and_keeper || return 1
+  if [ -n "$early_endpoints" ]; then with_lock write_state endpoints "$early_endpoints"; fi
+}
+
+has_early_keeper() {
+  [ -e "$state/keeper" ] && [ ! -e "$state/limits" ]
+}
+
+# print_early_endpoints PORT_PAIRS
+# NAT has forwarded every IPv4 address of the host, and clients may depend on any of them.
+print_early_endpoints() {
+  if [ -e "$state/endpoints" ]; then
+    cat "$state/endpoints"
+  elif is_switched_on; then
+    for pair in $1; do printf '0.0.0.0/%s ' "${pair%:*}"; done
+  fi
+}

@@ -1,6 +1,11 @@
 #!/bin/sh
 # Prints the connections and recent clients of the proxy that forwards $port, or nothing if no proxy runs. Fails if the proxy
-# does not answer. `describe_clients` in forwarding-proxy.py has the format.
+# does not answer. `describe_clients` in forwarding-proxy.py has the format. Prints `nat=yes` if NAT rules forward
+# instead (nat.sh).
 . ./forwarding.sh
 
-if has_proxy; then run_proxy_program clients; fi
+if has_proxy; then
+  run_proxy_program clients
+elif is_switched_on && [ ! -e "$state/endpoints" ]; then
+  echo nat=yes
+fi

@@ -26,4 +26,4 @@ update_leftover_rules() {
   if has_proxy && ! is_switched_on; then load_rules_with_any_tool; fi
 }
 
-with_lock prepare
+clear_early_forwarding "$port_pairs" && with_lock prepare

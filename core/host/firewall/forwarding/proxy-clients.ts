@@ -15,6 +15,8 @@ export interface ProxyClients {
   readonly connections: readonly ProxiedConnection[];
   /** The addresses that have sent a request in the last week, and since the proxy started. */
   readonly addresses: readonly { readonly address: string; readonly secondsAgo: number }[];
+  /** Set if the host forwards by the NAT rules of an early release (nat.sh). It has no proxy then, and both lists are empty. */
+  readonly usesNat?: true;
 }
 
 /** Parses the output of `describe_clients` in forwarding-proxy.py. */
@@ -25,6 +27,7 @@ export function parseProxyClients(output: ScriptOutput): ProxyClients {
       .all("address")
       .map(splitFirstWord)
       .map(([seconds, address]) => ({ address, secondsAgo: Number(seconds) })),
+    ...(output.has("nat") && { usesNat: true }),
   };
 }
 

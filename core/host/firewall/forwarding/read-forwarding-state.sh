@@ -14,7 +14,13 @@ has_status() {
 }
 
 is_kept() {
-  has_keeper && read_settings && is_proxy_answering && firewall is_intact && [ -e "$state/on" ]
+  if ! has_keeper || ! is_switched_on; then return 1; fi
+  if has_nat_rules; then
+    # Only the keeper of an early release maintains NAT rules (nat.sh), and it records no endpoints.
+    [ ! -e "$state/endpoints" ]
+  else
+    read_settings && is_proxy_answering && firewall is_intact
+  fi
 }
 
 has_leftovers() {

@@ -37,13 +37,14 @@ switch_off_and_kill_proxy() {
 
 # Decides whether clients reach the host's own server although the rules could not be switched off. Once the proxy is gone, the rule of
 # nftables passes packets on to that server, whereas the rule of iptables drops them. In either case `on` must be gone,
-# or the forwarding would still count as switched on.
+# or the forwarding would still count as switched on. NAT rules, which have no file `endpoints`, divert without a proxy.
 is_leftover_diversion_harmless() {
-  ! is_switched_on && is_chosen_tool nft
+  ! is_switched_on && is_chosen_tool nft && [ -e "$state/endpoints" ]
 }
 
 remove_forwarding() {
   switch_off_and_kill_proxy || return
+  restore_routing || return
   for_each_tool delete_rules || return
   rm -rf "$run" || return
   if [ -d "$state" ]; then rm -rf "$state" && flush_paths "$state_folder"; fi

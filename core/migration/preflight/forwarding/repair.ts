@@ -15,7 +15,7 @@ import type { Host } from "../../../host/contract";
 import { isPortFiltered } from "../../../host/firewall/port-filter";
 import { checkUnlessDown, requireAnyAnswer } from "../../../host/reachable";
 import { formatServers, type EnsemblePair, type Server } from "../../../zookeeper/server/ensemble";
-import { readForwardingState } from "../../../zookeeper/server/forwarding-rules";
+import { readForwardedClients, readForwardingState } from "../../../zookeeper/server/forwarding-rules";
 import { chooseHostMark } from "../../../zookeeper/steps/forwarding/try-forwarding";
 import { checkPython } from "../hosts/check-python";
 
@@ -30,9 +30,10 @@ export function checkForwardingRepair(move: EnsemblePair, server: Server): Promi
 async function findRepairObstacles(move: EnsemblePair, server: Server): Promise<Problem[]> {
   const state = await readForwardingState(server.endpoint);
   switch (state) {
-    // The host still forwards. Its repair only updates the destination or the limits, which admits nobody new.
+    // The host still forwards. Its repair only updates the destination or the limits, which admits nobody new. The
+    // exception is the NAT of an early release, which the repair replaces by a proxy.
     case "kept":
-      return [];
+      return (await readForwardedClients(server.endpoint)).usesNat ? checkProxyCanRunSafely(server) : [];
     // Some part of the forwarding is still there, so the host was not reinstalled.
     case "unkept":
     case "left":
