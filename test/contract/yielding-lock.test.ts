@@ -58,6 +58,21 @@ test.each([
   expect(await readLock()).toMatchObject({ owner: "first", isHeld: false });
 });
 
+test("a standby of release 0.8.0 is seen as a standby, and yields to a command", async () => {
+  // What that release's script did while it held the lock.
+  const script = `cd "$1"; exec 9>>lock; flock 9; : >lock.yields; echo old >lock.owner; echo locked
+    until rm lock.wanted 2>/dev/null; do read -r -t 0.1; [ $? != 1 ] || exit; done; exit 75`;
+  const old = spawn("bash", ["-c", script, "bash", directory]);
+  holders.push(old);
+  const exited = once(old, "exit");
+  await once(old.stdout, "data");
+  expect(await readLock()).toEqual({ owner: "old", isHeld: true, rank: "standby" });
+  expect((await askForLock("standby", "standby")).answer).toBe("held by old");
+  expect((await askForLock("new", "command")).answer).toBe("locked 0");
+  expect(await exited).toEqual([75, null]);
+  expect(await readLock()).toEqual({ owner: "new", isHeld: true, rank: "command" });
+});
+
 test("of two recoveries that ask a standby for the lock, one gets it and keeps it", async () => {
   await askForLock("standby", "standby");
   const recoveries = await Promise.all([askForLock("one", "recovery"), askForLock("other", "recovery")]);

@@ -10,6 +10,9 @@
 # A run of a higher rank asks for the lock by creating `lock.wanted-from-RANK`, and the owner's script exits with 75 within
 # half a second. RANK is that of the owner who is asked. If a run of another rank has taken the lock in the meantime, it
 # therefore ignores the request.
+#
+# A standby of release 0.8.0 or earlier may still run after an upgrade. It has no rank, but creates `lock.yields`, and yields
+# to `lock.wanted`.
 . ../../host/ssh/scripts/read-token.sh
 
 YIELDED_EXIT_CODE=75
@@ -23,6 +26,10 @@ exec 9>>"$directory/lock"
 # Asks the last owner to yield if its rank is lower than ours, and fails otherwise. The `<` in the patterns is only a
 # separator.
 ask_owner_to_yield() {
+  if [ -e "$directory/lock.yields" ] && [ "$rank" != standby ]; then
+    : > "$directory/lock.wanted"
+    return
+  fi
   owner_rank=$(cat "$directory/lock.rank" 2>/dev/null)
   case "$owner_rank<$rank" in
     'standby<recovery' | 'standby<command' | 'recovery<command') : > "$directory/lock.wanted-from-$owner_rank" ;;
@@ -59,7 +66,7 @@ hold_lock() {
 
 if take_lock; then
   # A run that still wants the lock asks again every second.
-  rm -f "$directory"/lock.wanted-from-*
+  rm -f "$directory"/lock.wanted* "$directory/lock.yields"
   printf '%s\n' "$rank" > "$directory/lock.rank"
   printf '%s\n' "$owner" > "$directory/lock.owner"
   read_token "$directory/turn"

@@ -4,13 +4,15 @@
 : "${directory?}"
 
 if [ ! -e "$directory/lock.owner" ]; then exit 0; fi
+# hold-lock.sh explains `lock.yields`.
+if [ -e "$directory/lock.yields" ]; then rank=standby; else rank=$(head -n 1 "$directory/lock.rank" 2>/dev/null); fi
 # The lock is held if a shared flock on its file fails.
 exec 9< "$directory/lock"
-case $(cat "$directory/lock.rank" 2>/dev/null) in
+case $rank in
   standby | recovery) flock -s -n 9 || echo held=yes ;;
   # The process of a command that was just killed takes a moment to end.
   *) flock -s -w 1 9 || echo held=yes ;;
 esac
 exec 9<&-
-echo "rank=$(head -n 1 "$directory/lock.rank" 2>/dev/null)"
+echo "rank=$rank"
 sed -n '1s/^/owner=/p' "$directory/lock.owner"
