@@ -87,7 +87,11 @@ const OFF_BY_DEFAULT =
 function isLeftToDefault(key: string, value: string): boolean {
   // ZooKeeper has renamed its own audit logger, so each release must use its default.
   if (key === "audit.impl.class") return isZooKeeperClass(value);
-  return OFF_BY_DEFAULT.test(key) && isSameValue(key, value, "false");
+  return isOffByDefault(key) && isSameValue(key, value, "false");
+}
+
+export function isOffByDefault(key: string): boolean {
+  return OFF_BY_DEFAULT.test(key);
 }
 
 /** Whether the value works on the new servers as it is, and is safe to write to their configuration. */

@@ -11,7 +11,7 @@ import { addressRecordSchema } from "../../host/address-record";
 import { adoptedSettingsSchema, type PendingAdoption } from "../config/adopted-settings";
 import { tlsPortsSchema } from "../config/client-ports";
 import { isInheritedBinding } from "../config/inherited-bindings";
-import { classifySetting, isInherited } from "../config/settings";
+import { classifySetting, isInherited, isOffByDefault } from "../config/settings";
 import { supervisorSchema, type Commands } from "../config/supervisor-schema";
 import { targetProfileSchema } from "../config/target";
 
@@ -71,7 +71,11 @@ export interface DiscoveredEnsemble extends z.output<typeof discoveredEnsembleSc
 /** Inherited settings are written to every new server, so a forged copy must not be able to add others, such as a custom class. */
 function areAllInheritable(settings: Readonly<Record<string, string>>): boolean {
   return Object.entries(settings).every(
-    ([key, value]) => isInherited(classifySetting(key, value)) || isInheritedBinding(key, value),
+    ([key, value]) =>
+      isInherited(classifySetting(key, value)) ||
+      isInheritedBinding(key, value) ||
+      // Release 0.3.0 inherited these too, such as `sslQuorum=false`.
+      (value === "false" && isOffByDefault(key)),
   );
 }
 

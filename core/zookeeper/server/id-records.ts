@@ -65,7 +65,8 @@ const storedRecordSchema = z.object({
   address: z.string().regex(/^[\w.:%-]+$/),
   wasLost: z.boolean(),
   isIssued: z.literal(true).optional(),
-  revision: z.int().min(0),
+  /** Release 0.4.0 wrote none. */
+  revision: z.int().min(0).default(0),
 });
 
 const ID_RECORDS = {
