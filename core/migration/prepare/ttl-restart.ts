@@ -4,12 +4,16 @@
  * A live move suspends the expiry of TTL znodes on the destination, and only a restart of a server resumes it. The followers
  * were restarted during the move (`resume-expiry.ts`). That leaves one server, the leader at that time, which is restarted
  * after the consumers are repointed. The restart disconnects clients, so the consumers' health checks follow it.
+ *
+ * Releases up to 0.7.0 disabled the expiry of containers too, and restarted all servers at this point. A move of theirs gets
+ * those restarts here, if they are still due.
  */
+import { askEach, RETHROW_FAILED, selectConfirmed } from "../../engine/ask";
 import type { Run } from "../../engine/journal";
 import { buildStages, type Stage } from "../../engine/step";
 import { findReachable } from "../../host/reachable";
 import { listServerNames, type Ensemble, type Server } from "../../zookeeper/server/ensemble";
-import { listServersWithExpiryMode } from "../../zookeeper/server/expiry";
+import { readZnodeExpiryMode } from "../../zookeeper/server/expiry";
 import {
   resumeExpiry,
   resumeExpiryStep,
@@ -24,16 +28,12 @@ import type { History } from "../state/history";
 
 /** @returns no stages if no restart is due */
 export async function planTtlRestart(context: MigrationContext): Promise<Stage[]> {
-  const { runtime, args, history } = context;
+  const { runtime, history } = context;
   const move = history.findLastMoveTo(history.active);
-  if (!move?.plan.route || !hasSuspendedExpiry(move)) return [];
+  if (move?.plan.route?.strategy !== "live") return [];
 
   const ensemble = runtime.ensemble(history.active);
-  const servers = await chooseServersToRestart(
-    ensemble,
-    args,
-    listServersOfInterruptedRestart(history, move),
-  );
+  const servers = await chooseServersToRestart(ensemble, move, context);
   if (servers.length === 0) return [];
 
   const restart = resumeExpiryStep(ensemble, listServerNames({ servers }));
@@ -56,19 +56,23 @@ function listServersOfInterruptedRestart({ runs }: History, move: Run): readonly
 
 async function chooseServersToRestart(
   ensemble: Ensemble,
-  args: MigrationArgs,
-  interruptedNames: readonly string[],
+  move: Run,
+  { args, history }: MigrationContext,
 ): Promise<Server[]> {
+  const interruptedNames = listServersOfInterruptedRestart(history, move);
   const interruptedHosts = ensemble.selectServers(interruptedNames).servers.map(({ host }) => host);
-  const [reachableInterrupted, suspended] = await Promise.all([
+  const [reachableInterrupted, modes] = await Promise.all([
     findReachable(interruptedHosts),
-    listServersWithExpiryMode(ensemble, "suspended"),
+    askEach(ensemble.servers, readZnodeExpiryMode, RETHROW_FAILED),
   ]);
+  const suspended = selectConfirmed(modes, (mode) => mode === "suspended");
+  const disabled = selectConfirmed(modes, (mode) => mode === "disabled");
   // Restarting several servers would disconnect clients more often than the preview has said.
-  const mayRestartSuspended = suspended.length === 1 && !isLeftToOperator(args);
+  const mayRestartSuspended = hasSuspendedExpiry(move) && suspended.length === 1 && !isLeftToOperator(args);
 
   return ensemble.servers.filter((server) => {
     if (suspended.includes(server)) return mayRestartSuspended;
+    if (disabled.includes(server)) return !isLeftToOperator(args);
     // An interrupted restart is repeated, because the server may be stopped, or the consumers may not have been checked since.
     return reachableInterrupted.has(server.name);
   });

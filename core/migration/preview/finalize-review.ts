@@ -6,7 +6,7 @@ import { formatCause } from "../../engine/unknown-answers";
 import type { Row } from "../../report/model";
 import { hasLeader } from "../../zookeeper/protocol/srvr";
 import { formatServers } from "../../zookeeper/server/ensemble";
-import { describeSlowExpiry, listServersWithExpiryMode } from "../../zookeeper/server/expiry";
+import { describeSlowExpiry, listServersWithDelayedExpiry } from "../../zookeeper/server/expiry";
 import { listSourceData } from "../../zookeeper/steps/finalize/clean-source";
 import { isHalfOfSourceRetired } from "../inputs/args";
 import { findMigrationRoute, hasStoppedSource } from "../inputs/route";
@@ -67,7 +67,7 @@ async function describeMissingMembers({ runtime }: MigrationContext): Promise<Ro
  */
 async function describeSuspendedExpiry({ runtime }: MigrationContext): Promise<Row[]> {
   const target = runtime.ensemble("target");
-  const servers = await listServersWithExpiryMode(target, "suspended");
+  const servers = await listServersWithDelayedExpiry(target);
   if (servers.length === 0) return [];
   return [[target.extendedTypes ? "Warning" : "Expiry", describeSlowExpiry(formatServers({ servers }))]];
 }

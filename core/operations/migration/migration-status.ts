@@ -29,7 +29,7 @@ import { listPauses } from "../../report/pauses";
 import { findMoveRun, groupRunsByReport } from "../../report/run-groups";
 import { toFinding } from "../../zookeeper/observation/verify-serving";
 import type { Server } from "../../zookeeper/server/ensemble";
-import { readZnodeExpiryMode } from "../../zookeeper/server/expiry";
+import { isExpiryDelayed, readZnodeExpiryMode } from "../../zookeeper/server/expiry";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { observeKeptCopies } from "../ensemble/kept-copies";
 import { listContactedSides } from "./status-without-journal";
@@ -149,7 +149,7 @@ function listContactedServers({ runtime, args }: MigrationContext): Server[] {
  */
 async function listServersWithSlowExpiry({ runtime, history }: MigrationContext): Promise<string[]> {
   const modes = await askEach(runtime.ensemble(history.active).servers, readZnodeExpiryMode);
-  return selectConfirmed(modes, (mode) => mode === "suspended").map(({ name }) => name);
+  return selectConfirmed(modes, isExpiryDelayed).map(({ name }) => name);
 }
 
 /** Lists who could not write during the last finished move. */

@@ -12,7 +12,7 @@ import type { MigrationSession } from "../../migration/session/open";
 import type { OperationRun } from "../../migration/state/operation-run";
 import { closeServer } from "../../zookeeper/server/closed";
 import type { Ensemble, Server } from "../../zookeeper/server/ensemble";
-import { listServersWithExpiryMode } from "../../zookeeper/server/expiry";
+import { listServersWithDelayedExpiry } from "../../zookeeper/server/expiry";
 import { awaitAllServersJoined } from "../../zookeeper/server/quorum";
 import { observeStarted } from "../../zookeeper/server/start-server";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
@@ -110,7 +110,7 @@ async function requireNotReclaimed(server: Server, run: OperationRun<Move>): Pro
 async function mustSuspendExpiry(run: OperationRun<Move>, destination: Ensemble): Promise<boolean> {
   const hasExpiring = seed.findResult(run)?.hasExpiring;
   if (hasExpiring !== undefined) return hasExpiring;
-  return (await listServersWithExpiryMode(destination, "suspended")).length > 0;
+  return (await listServersWithDelayedExpiry(destination)).length > 0;
 }
 
 function listFailures(answers: Answers<unknown, void>): MigrationError[] {

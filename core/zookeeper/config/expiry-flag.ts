@@ -10,10 +10,13 @@ export function formatExpiryFlag(): string {
   return `-Dznode.container.checkIntervalMs=${SUSPENDED_EXPIRY.intervalMs}`;
 }
 
+/** The flag of releases 0.4.0 to 0.7.0, whose interval is 25 days. A server that they have started may still run with it. */
+export const DISABLED_EXPIRY_FLAG = "-Dznode.container.checkIntervalMs=2147483647";
+
 /**
  * Removes our flag from a server's `_JAVA_OPTIONS`. The flag outlasts a move, and would become permanent if a new
  * ensemble inherited it, or if a discovered start command repeated it.
  */
 export function omitExpiryFlag(options: string): string {
-  return options.replace(formatExpiryFlag(), "").trimEnd();
+  return options.replace(formatExpiryFlag(), "").replace(DISABLED_EXPIRY_FLAG, "").trimEnd();
 }

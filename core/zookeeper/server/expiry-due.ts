@@ -7,12 +7,13 @@ import { ask, askEach, isConfirmed, RETHROW_FAILED, selectConfirmed } from "../.
 import { defineScript } from "../../host/script";
 import { SUSPENDED_EXPIRY } from "../config/expiry-flag";
 import type { Ensemble, Server } from "./ensemble";
-import { readZnodeExpiryMode } from "./expiry";
+import { isExpiryDelayed, readZnodeExpiryMode } from "./expiry";
 import { findLeader } from "./quorum";
 
 /**
  * Lists the servers that must be restarted to keep the expiry suspended:
  * - those that run in the normal mode, for example after a reboot
+ * - those whose expiry an earlier release has disabled, because that mode must not outlast the cutover
  * - a leader in the suspended mode that has used half of its interval. The other half is left for the cutover.
  *
  * @param hasExpiringZnodes whether the tree is known to have containers or TTL znodes
@@ -23,14 +24,14 @@ export async function listServersToKeepExpirySuspended(
 ): Promise<Server[]> {
   const modes = await askEach(ensemble.servers, readZnodeExpiryMode, RETHROW_FAILED);
   const suspendedServers = selectConfirmed(modes, (mode) => mode === "suspended");
-  const normalServers = selectConfirmed(modes, (mode) => mode === "normal");
+  const otherServers = selectConfirmed(modes, (mode) => mode === "normal" || mode === "disabled");
   // Expiry is only ever suspended for a tree with such znodes, so one suspended server also proves that there are some.
-  const needsSuspension = hasExpiringZnodes || suspendedServers.length > 0;
+  const needsSuspension = hasExpiringZnodes || selectConfirmed(modes, isExpiryDelayed).length > 0;
   if (!needsSuspension) return [];
 
   const leader = await findLeader(ensemble);
-  if (!leader || !suspendedServers.includes(leader)) return normalServers;
-  return (await hasUsedHalfOfInterval(leader)) ? [...normalServers, leader] : normalServers;
+  if (!leader || !suspendedServers.includes(leader)) return otherServers;
+  return (await hasUsedHalfOfInterval(leader)) ? [...otherServers, leader] : otherServers;
 }
 
 async function hasUsedHalfOfInterval({ host, ensemble }: Server): Promise<boolean> {

@@ -13,7 +13,7 @@
 import { askEach, RETHROW_FAILED, selectConfirmed } from "../../engine/ask";
 import { Refusal } from "../../engine/errors";
 import { defineScript } from "../../host/script";
-import { formatExpiryFlag, SUSPENDED_EXPIRY } from "../config/expiry-flag";
+import { DISABLED_EXPIRY_FLAG, formatExpiryFlag, SUSPENDED_EXPIRY } from "../config/expiry-flag";
 import type { Ensemble, Server } from "./ensemble";
 
 /**
@@ -21,6 +21,9 @@ import type { Ensemble, Server } from "./ensemble";
  * interval.
  */
 export type Expiry = "suspended" | "normal";
+
+/** `disabled` if an earlier release has started the server with {@link DISABLED_EXPIRY_FLAG}, which must not stay in force. */
+type ObservedExpiry = Expiry | "disabled";
 
 /** Words the effect on clients of servers that still have the flag after the cutover. @param servers their names */
 export function describeSlowExpiry(servers: string): string {
@@ -31,13 +34,14 @@ export function describeSlowExpiry(servers: string): string {
 /** @returns undefined if the server does not run */
 export function readZnodeExpiryMode({
   endpoint: { host, port, containedWith },
-}: Server): Promise<Expiry | undefined> {
-  return host.query(readExpiryScript, { port, containedWith, expiryFlag: formatExpiryFlag() });
+}: Server): Promise<ObservedExpiry | undefined> {
+  const flags = { expiryFlag: formatExpiryFlag(), disabledFlag: DISABLED_EXPIRY_FLAG };
+  return host.query(readExpiryScript, { port, containedWith, ...flags });
 }
 
 /** @throws Refusal if the server's start command did not pass the flag to the JVM */
 export async function requireExpirySuspended(server: Server): Promise<void> {
-  if ((await readZnodeExpiryMode(server)) === "suspended") return;
+  if (isExpiryDelayed(await readZnodeExpiryMode(server))) return;
   throw new Refusal([
     {
       code: "live-expiring-znodes",
@@ -50,16 +54,21 @@ export async function requireExpirySuspended(server: Server): Promise<void> {
   ]);
 }
 
-/** Lists the running servers that have the given expiry mode, skipping unreachable hosts. */
-export async function listServersWithExpiryMode({ servers }: Ensemble, expiry: Expiry): Promise<Server[]> {
-  const modes = await askEach(servers, readZnodeExpiryMode, RETHROW_FAILED);
-  return selectConfirmed(modes, (mode) => mode === expiry);
+export function isExpiryDelayed(mode: ObservedExpiry | undefined): boolean {
+  return mode === "suspended" || mode === "disabled";
 }
 
-export const readExpiryScript = defineScript<{ port: number; containedWith?: string; expiryFlag: string }>(
-  __dirname,
-  "scripts/read-expiry.sh",
-).returning((output): Expiry | undefined => {
-  if (!output.has("expiry")) return undefined;
-  return output.all("expiry").includes("suspended") ? "suspended" : "normal";
-});
+/** Lists the running servers whose expiry is suspended or disabled, skipping unreachable hosts. */
+export async function listServersWithDelayedExpiry({ servers }: Ensemble): Promise<Server[]> {
+  const modes = await askEach(servers, readZnodeExpiryMode, RETHROW_FAILED);
+  return selectConfirmed(modes, isExpiryDelayed);
+}
+
+export const readExpiryScript = defineScript<{
+  port: number;
+  containedWith?: string;
+  expiryFlag: string;
+  disabledFlag: string;
+}>(__dirname, "scripts/read-expiry.sh").returning((output): ObservedExpiry | undefined =>
+  (["disabled", "suspended", "normal"] as const).find((mode) => output.all("expiry").includes(mode)),
+);

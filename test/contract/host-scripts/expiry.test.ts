@@ -7,13 +7,15 @@ import { join } from "node:path";
 import { formatExpiryFlag } from "../../../core/zookeeper/config/expiry-flag";
 import { inspectLaunchScript } from "../../../core/zookeeper/discovery/inspect-launch";
 import { inspectProcessScript } from "../../../core/zookeeper/discovery/inspect-process";
-import type { Expiry } from "../../../core/zookeeper/server/expiry";
+import { readZnodeExpiryMode, type Expiry } from "../../../core/zookeeper/server/expiry";
+import type { Server } from "../../../core/zookeeper/server/ensemble";
 import { startScript } from "../../../core/zookeeper/server/start-attempt";
 import { createShellHost } from "../../unit/shell";
 
 const SCRIPTS = ["start.sh"];
 
 const FLAG = formatExpiryFlag();
+const FLAG_OF_0_7_0 = "-Dznode.container.checkIntervalMs=2147483647";
 
 describe("the start script, in a real shell with a fake systemctl", () => {
   const server = { dataDir: "/nonexistent", port: 1 };
@@ -80,6 +82,7 @@ describe("the start script, in a real shell with a fake systemctl", () => {
 
 test.each([
   [FLAG, undefined],
+  [FLAG_OF_0_7_0, undefined],
   [`-Dznode.container.checkIntervalMs=500 ${FLAG}`, "-Dznode.container.checkIntervalMs=500"],
 ])(
   "the flag in %s becomes neither a setting nor a part of the start command",
@@ -103,3 +106,21 @@ test.each([
     }
   },
 );
+
+test.each([
+  [FLAG, "suspended"],
+  [FLAG_OF_0_7_0, "disabled"],
+  ["-Dznode.container.checkIntervalMs=500", "normal"],
+])("a server that was started with %s has %s expiry", async (options, mode) => {
+  const listen = `const server = require("node:net").createServer();
+    server.listen(0, "127.0.0.1", () => console.log(server.address().port))`;
+  const child = spawn(process.execPath, ["-e", listen], { env: { _JAVA_OPTIONS: options } });
+  try {
+    const port = Number(String((await once(child.stdout, "data"))[0]));
+    const host = createShellHost("zk1", ["read-expiry.sh"]);
+    expect(await readZnodeExpiryMode({ endpoint: { host, port } } as unknown as Server)).toBe(mode);
+  } finally {
+    child.kill();
+    await once(child, "exit");
+  }
+});

@@ -90,8 +90,8 @@ export interface ServerMachine extends Machine {
   launch?: StartupConfig;
   /** Whether this is a source of 3.5 with `extendedTypesEnabled`, whose `/counter` is a container that never had a child. */
   allowsTtls?: boolean;
-  /** Whether the last start had the long interval of `core/zookeeper/server/expiry.ts`. */
-  hasExpiryFlag?: boolean;
+  /** Whether the last start had the long interval of `core/zookeeper/server/expiry.ts`, or that of an earlier release. */
+  hasExpiryFlag?: boolean | "disabled";
   /** When the server has last written `currentEpoch`, on the clock of `Date.now()`. */
   epochBeganAt?: number;
   /** Whether the server exits whenever it is started. */

@@ -71,6 +71,24 @@ test("containers cause no restart, and status mentions their slower expiry", asy
   expect(await hasPulumiChanges(cluster, CONTAINERS)).toBe(false);
 });
 
+test("up restarts the servers whose expiry a move of an earlier release has left disabled", async () => {
+  const cluster = await prepareCluster(SCENARIO);
+  await recordRestarts(cluster, CONTAINERS);
+  for (const server of getMembers(cluster, "target")) server.hasExpiryFlag = "disabled";
+  expect(await hasPulumiChanges(cluster, CONTAINERS)).toBe(true);
+  const { restarts } = await recordRestarts(cluster, CONTAINERS);
+  expect(restarts).toEqual(["open follower", "open follower", "open leader"]);
+  expect(await hasPulumiChanges(cluster, CONTAINERS)).toBe(false);
+});
+
+test("the disabled expiry of an earlier release's standby ends before the cutover", async () => {
+  const cluster = await prepareCluster(SCENARIO);
+  await recordRestarts(cluster, CONTAINERS, runStandbyUntilReady);
+  for (const server of getMembers(cluster, "target")) server.hasExpiryFlag = "disabled";
+  const { restarts } = await recordRestarts(cluster, CONTAINERS);
+  expect(restarts).toEqual(["closed follower", "closed follower", "closed leader"]);
+});
+
 test("TTL znodes cost one restart with clients in each direction, after which the consumer is checked", async () => {
   const cluster = await prepareCluster(SCENARIO);
   for (const active of ["target", "source"] as const) {

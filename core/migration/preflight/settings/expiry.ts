@@ -8,7 +8,7 @@ import type { ActiveSide } from "../../../engine/operation";
 import { advise, setting } from "../../../engine/remedy";
 import { isManaged } from "../../../zookeeper/config/target";
 import { hasExpiringZnodes } from "../../../zookeeper/protocol/files/tree-summary";
-import { listServersWithExpiryMode } from "../../../zookeeper/server/expiry";
+import { listServersWithDelayedExpiry } from "../../../zookeeper/server/expiry";
 import { scanLeaderSnapshot } from "../data/source-data";
 import type { ObservedMigration } from "../facts";
 
@@ -38,7 +38,7 @@ export async function checkTargetCanSuspendExpiry(move: ObservedMigration): Prom
  * the target's servers show whether it had to suspend their expiry.
  */
 export async function mayHaveExpiringZnodes(move: ObservedMigration): Promise<boolean> {
-  if (move.standby) return (await listServersWithExpiryMode(move.target, "suspended")).length > 0;
+  if (move.standby) return (await listServersWithDelayedExpiry(move.target)).length > 0;
   const tree = (await scanLeaderSnapshot(move))?.tree;
   return tree !== undefined && hasExpiringZnodes(tree);
 }

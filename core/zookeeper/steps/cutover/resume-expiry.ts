@@ -15,7 +15,7 @@ import { z } from "zod";
 import { requestEach } from "../../../engine/concurrently";
 import type { Observation, Step } from "../../../engine/step";
 import { formatServers, type Ensemble, type Server } from "../../server/ensemble";
-import { describeSlowExpiry, listServersWithExpiryMode, readZnodeExpiryMode } from "../../server/expiry";
+import { describeSlowExpiry, listServersWithDelayedExpiry, readZnodeExpiryMode } from "../../server/expiry";
 import { restartWithExpiryMode } from "../../server/expiry-restarts";
 import { findLeader, waitForLeader } from "../../server/quorum";
 import { restartMember } from "../../server/restart-member";
@@ -52,7 +52,7 @@ async function restartFollowers({ runtime, ensemble, log, warn }: Context<unknow
   await waitForLeader(ensemble);
   const leader = await findLeader(ensemble);
   if (!leader) return warn(`no leader has answered, so ${describeSlowExpiry(formatServers(ensemble))}`);
-  const suspended = await listServersWithExpiryMode(ensemble, "suspended");
+  const suspended = await listServersWithDelayedExpiry(ensemble);
   const followers = suspended.filter((server) => server !== leader);
 
   const restart = () =>
@@ -104,6 +104,6 @@ async function restartRemainingServers({ ensemble, params, log, warn }: ResumeCo
   const startIfStopped = (server: Server) => restartMember(server, { startableMembers: ensemble });
   await Promise.all(planned.servers.map(startIfStopped));
 
-  const servers = await listServersWithExpiryMode(planned, "suspended");
+  const servers = await listServersWithDelayedExpiry(planned);
   await restartWithExpiryMode(ensemble, { servers, wanted: "normal", hasClients: true }, { log, warn });
 }

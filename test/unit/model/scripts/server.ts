@@ -34,10 +34,11 @@ modelScript(observeStartScript, ({ server }) => ({
   restartingPids: [],
   hasUnitFailed: false,
 }));
-modelScript(
-  readExpiryScript,
-  ({ server }) => server.process && (server.hasExpiryFlag ? "suspended" : "normal"),
-);
+modelScript(readExpiryScript, ({ server }) => {
+  if (!server.process) return undefined;
+  if (server.hasExpiryFlag === "disabled") return "disabled";
+  return server.hasExpiryFlag ? "suspended" : "normal";
+});
 modelScript(readTermAgeScript, ({ server }) => Date.now() - server.epochBeganAt!);
 
 // zkServer.sh finds the pid file through its own zoo.cfg. A hung JVM ignores its signal.

@@ -1,10 +1,7 @@
 /** Tests suspending the expiry of containers and TTL znodes at start, and the restarts that resume it. */
+import { requestEach } from "../../../../core/engine/concurrently";
 import { toEnsemble } from "../../../../core/zookeeper/server/build-ensemble";
-import {
-  listServersWithExpiryMode,
-  readExpiryScript,
-  type Expiry,
-} from "../../../../core/zookeeper/server/expiry";
+import { readExpiryScript, readZnodeExpiryMode, type Expiry } from "../../../../core/zookeeper/server/expiry";
 import { restartWithExpiryMode } from "../../../../core/zookeeper/server/expiry-restarts";
 import type { Ensemble } from "../../../../core/zookeeper/server/ensemble";
 import { startScript } from "../../../../core/zookeeper/server/start-attempt";
@@ -30,7 +27,8 @@ const SILENT = { log: () => undefined, warn: () => undefined };
 /** Restarts every server that has the other mode. Only an ensemble that returns to normal has clients. */
 async function switchExpiry(ensemble: Ensemble, wanted: Expiry, output: typeof SILENT): Promise<void> {
   const hasClients = wanted === "normal";
-  const servers = await listServersWithExpiryMode(ensemble, hasClients ? "suspended" : "normal");
+  const modes = await requestEach(ensemble.servers, readZnodeExpiryMode);
+  const servers = modes.filter(([, mode]) => mode && mode !== wanted).map(([server]) => server);
   await restartWithExpiryMode(ensemble, { servers, wanted, hasClients }, output);
 }
 
