@@ -52,6 +52,25 @@ test("sixty hosts log in at once through a jump host that accepts ten unauthenti
   }
 }, 120_000);
 
+test("a host that freezes behind a jump host during an upload is detected", async () => {
+  const frozen = await startSshd();
+  try {
+    const host = await scene.open(
+      { ...frozen.connection, proxy: scene.sshd.connection },
+      { deadAfterMs: 2000 },
+    );
+    // Each channel may send 2 MB unacknowledged. Together they fill the jump host's buffers, and so block the tunnel.
+    const sink = await listen(staySilent);
+    const uploads = await Promise.all(Array.from({ length: 12 }, () => host.dial(sink.port, "127.0.0.1")));
+    const errors = uploads.map((upload) => once(upload, "error"));
+    frozen.signalSessions("SIGSTOP");
+    for (const upload of uploads) upload.write(Buffer.alloc(2_000_000));
+    expect(await Promise.all(errors)).toMatchObject(uploads.map(() => [{ code: "ssh-connection-lost" }]));
+  } finally {
+    await frozen.stop();
+  }
+}, 20_000);
+
 test("a login that a busy server drops is repeated", async () => {
   const { port } = await listen((socket, count) =>
     count <= 2 ? socket.end("Exceeded MaxStartups\r\n") : forwardToSshd(socket),

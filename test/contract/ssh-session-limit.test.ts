@@ -23,6 +23,17 @@ function runTogether(name: string, script: string) {
   return Array.from({ length: 5 }, () => host.run(argv));
 }
 
+test("programs that end without reading a large input leave no session open", async () => {
+  // sshd accepts 2 MB before the program has to read.
+  const stdin = "x".repeat(8_000_000);
+  const clients = new Set<string>();
+  for (let round = 0; round < 5; round++) {
+    const { stdout } = await host.run(["sh", "-c", "echo $SSH_CLIENT"], { stdin, timeoutMs: 10_000 });
+    clients.add(stdout);
+  }
+  expect(clients.size).toBe(1);
+});
+
 test("more programs run at once than one connection allows", async () => {
   const results = await Promise.all(runTogether("first", "echo $SSH_CLIENT"));
   expect(new Set(results.map(({ stdout }) => stdout)).size).toBeGreaterThanOrEqual(3);
