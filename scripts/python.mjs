@@ -10,7 +10,7 @@ import { runMain } from "./setup.mjs";
 import { CHECKOUT, findExecutable, getCacheDir } from "./setup/paths.mjs";
 import { createDirectoryAtomically, runLogged, SetupError } from "./setup/steps.mjs";
 
-const PACKAGES = ["ruff==0.17.8", "vermin==1.9.2"];
+const PACKAGES = ["ruff==0.17.9", "vermin==1.9.2"];
 
 await runMain(async () => {
   const { fix } = parseArgs({ options: { fix: { type: "boolean" } } }).values;

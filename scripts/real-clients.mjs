@@ -13,10 +13,10 @@ const ARTIFACTS = [
   "org.apache.curator:curator-x-discovery:5.7.1",
   "org.slf4j:slf4j-reload4j:1.7.36",
 ];
-const KAZOO = "kazoo==2.10.0";
+const KAZOO = "kazoo==2.11.0";
 
 await runMain(async () => {
-  const home = join(getCacheDir(), "real-clients-2");
+  const home = join(getCacheDir(), "real-clients-3");
   if (!existsSync(home))
     await createDirectoryAtomically(home, async (directory) => {
       await fetchArtifactJars(ARTIFACTS, directory, "Kafka and Curator");

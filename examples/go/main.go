@@ -13,7 +13,7 @@ func main() {
 		var target zookeeper.Ensemble
 		stack.RequireObject("target", &target)
 		// These arguments have union types, which Go cannot express.
-		var source, consumers map[string]interface{}
+		var source, consumers map[string]any
 		stack.RequireObject("source", &source)
 		stack.RequireObject("consumers", &consumers)
 		args := zookeeper.ZooKeeperMigrationArgs{

@@ -91,12 +91,6 @@ export async function ensureOptionalPackages(group) {
   return directory;
 }
 
-/** Unpacks Debian's Go into `directory`, and returns its GOROOT. */
-export async function unpackGo(directory) {
-  await downloadAndUnpack(directory, ["golang-1.19-go", "golang-1.19-src"]);
-  return join(directory, "usr/lib/go-1.19");
-}
-
 /** Returns the URL from which this machine's apt takes Debian. */
 export async function findDebianMirror() {
   // `indextargets` reports only lists that have been downloaded, and a fresh machine has none.

@@ -31,7 +31,7 @@ export async function buildGoPrograms(go, directory, { name, version, packages, 
   mkdirSync(module);
   const lines = [
     `module local/${name}`,
-    "go 1.23",
+    "go 1.27",
     CLIPBOARD_REPLACE_DIRECTIVE,
     ...libraries.map((library) => `require ${library}`),
   ];

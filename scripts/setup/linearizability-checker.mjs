@@ -1,12 +1,12 @@
 /**
  * Prints the path of the program in linearizability-checker/, and builds it first if need be. Only one test of the release
- * tier needs it. It is built with Debian's Go, which is unpacked for the build and then deleted.
+ * tier needs it.
  */
 import { createHash } from "node:crypto";
-import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { runMain } from "../setup.mjs";
-import { unpackGo } from "./debian.mjs";
+import { requireGo } from "./go.mjs";
 import { CHECKOUT, getCacheDir } from "./paths.mjs";
 import { createDirectoryAtomically, runLogged } from "./steps.mjs";
 
@@ -19,16 +19,13 @@ await runMain(async () => {
   const built = join(getCacheDir(), `${NAME}-${hash.digest("hex").slice(0, 12)}`);
   if (!existsSync(built))
     await createDirectoryAtomically(built, async (directory) => {
-      const toolchain = join(directory, "go");
-      const root = await unpackGo(toolchain);
       // go.sum pins the checksum of Porcupine.
-      await runLogged(join(root, "bin/go"), ["build", "-buildvcs=false", "-o", join(directory, NAME), "."], {
+      await runLogged(requireGo(), ["build", "-buildvcs=false", "-o", join(directory, NAME), "."], {
         cwd: sources,
-        env: { ...process.env, GOROOT: root, GOFLAGS: "-mod=readonly" },
+        env: { ...process.env, GOFLAGS: "-mod=readonly" },
         title: "compiling the linearizability checker",
-        remedy: "It needs a Go module proxy (see GOPROXY).",
+        remedy: "It needs Go 1.27 and a Go module proxy (see GOPROXY).",
       });
-      rmSync(toolchain, { recursive: true });
     });
   console.log(join(built, NAME));
 });

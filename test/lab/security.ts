@@ -94,7 +94,7 @@ function getTlsStoreSettings({ password }: Security): Record<string, string> {
 
 /**
  * Returns the JVM flags for servers and clients. Without `--add-exports`, ZooKeeper 3.4 cannot find the default realm
- * on Java 17.
+ * on Java 17 and later.
  */
 export function getSecurityJvmFlags(security: Security): string[] {
   return [

@@ -10,8 +10,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"log"
+	"maps"
 	"math"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/anishathalye/porcupine"
@@ -42,7 +44,7 @@ type znode struct {
 	version int
 }
 
-func step(state, input, _ interface{}) (bool, interface{}) {
+func step(state, input, _ any) (bool, any) {
 	before, op := state.(znode), input.(operation)
 	if op.Kind == "read" {
 		return before == znode{op.Value, op.Version}, before
@@ -55,16 +57,13 @@ func step(state, input, _ interface{}) (bool, interface{}) {
 }
 
 // Linearizability is compositional, so each znode is checked on its own.
-func partitionByPath(history []porcupine.Operation) (partitions [][]porcupine.Operation) {
+func partitionByPath(history []porcupine.Operation) [][]porcupine.Operation {
 	byPath := map[string][]porcupine.Operation{}
 	for _, entry := range history {
 		path := entry.Input.(operation).Path
 		byPath[path] = append(byPath[path], entry)
 	}
-	for _, partition := range byPath {
-		partitions = append(partitions, partition)
-	}
-	return partitions
+	return slices.Collect(maps.Values(byPath))
 }
 
 func main() {
@@ -87,6 +86,6 @@ func main() {
 		}
 		history = append(history, porcupine.Operation{ClientId: op.Client, Input: op, Call: op.CallNs, Return: op.ReturnNs})
 	}
-	model := porcupine.Model{Partition: partitionByPath, Init: func() interface{} { return znode{} }, Step: step}
+	model := porcupine.Model{Partition: partitionByPath, Init: func() any { return znode{} }, Step: step}
 	fmt.Println(porcupine.CheckOperationsTimeout(model, history, searchTimeout))
 }

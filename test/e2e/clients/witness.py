@@ -1,5 +1,6 @@
 """witness.py ZOOKEEPER: writes in a single kazoo session until it reads a line, and then reports in JSON."""
 
+import contextlib
 import json
 import select
 import sys
@@ -15,10 +16,9 @@ held = client.create(folder + "/held", ephemeral=True)
 written = []
 print('"ready"', flush=True)
 while not select.select([sys.stdin], [], [], 0.05)[0]:
-    try:
+    # An unacknowledged write may be lost, so it is not recorded.
+    with contextlib.suppress(KazooException):
         written.append(client.create(folder + "/n-", sequence=True))
-    except KazooException:
-        pass  # An unacknowledged write may be lost, so it is not recorded.
 there = {folder + "/" + name for name in client.retry(client.get_children, folder)}
 faults = {
     "a write is lost": not there.issuperset(written),

@@ -21,7 +21,7 @@ import { useStage } from "../harness/stage";
 const PASSWORD = "correct horse battery";
 const JAVA_8_HOME = "/opt/java-8";
 
-/** Mounts Java 8 from the directory $1 on this machine, and removes the lab's JVM flags, which need the PATH's Java 17. */
+/** Mounts Java 8 from the directory $1 on this machine, and removes the lab's JVM flags, which need the PATH's newer Java. */
 const INSTALL_JAVA_8 = `mkdir ${JAVA_8_HOME}; mount --bind "$1" ${JAVA_8_HOME}
 sed -i /JAVA_TOOL_OPTIONS/d /root/.bashrc`;
 
