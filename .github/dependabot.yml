@@ -13,14 +13,13 @@ updates:
         dependency-type: development
         update-types: [minor, patch]
     ignore:
-      # 2.0.0 never closes a channel whose program has ended without reading a large input, so sshd runs out of sessions.
-      - dependency-name: ssh2
-        versions: ["2.0.0"]
-      # Version 11 has no CommonJS build.
-      - dependency-name: preact
+      # The tests build Pulumi's messages, so they need the major version that Pulumi's SDK uses. With version 4,
+      # test/contract/entry-points.test.ts fails.
+      - dependency-name: google-protobuf
         update-types: ["version-update:semver-major"]
-      # The types follow the oldest supported Node.
-      - dependency-name: "@types/node"
+      # Pulumi's SDK accepts only TypeScript below 7, and its ts-node crashes with 7. So `typescript` is version 6, and
+      # `typescript-native`, which compiles the package, is 7. test/contract/examples.test.ts fails once Pulumi can use 7.
+      - dependency-name: typescript
         update-types: ["version-update:semver-major"]
   - package-ecosystem: github-actions
     directory: /

@@ -1,10 +1,14 @@
 /** The `@example` of each public resource, the README's program and the TypeScript examples compile against the package's types. */
 import { existsSync, globSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import sdkManifest from "@pulumi/pulumi/package.json";
+import { satisfies } from "semver";
 import ts from "typescript";
+import nativeManifest from "typescript-native/package.json";
 import * as api from "../../components";
 import { RESOURCES } from "../../scripts/reference/resources";
 import { getCheckoutDir } from "../lab/layout";
+import { runAndCapture } from "../lab/shell";
 
 const entry = join(getCheckoutDir(), "components/index.ts");
 const options: ts.CompilerOptions = {
@@ -24,6 +28,23 @@ const program = ts.createProgram(exampleFiles, options);
 test("the TypeScript examples compile", () => {
   expect(exampleFiles).not.toEqual([]);
   expect(exampleFiles.flatMap((file) => listCompileErrors(program, file))).toEqual([]);
+});
+
+test("Pulumi cannot use TypeScript 7: once it can, upgrade typescript here, in the examples and in dependabot.yml", async () => {
+  const tsNode = join(getCheckoutDir(), "node_modules/@pulumi/pulumi/vendor/ts-node@7.0.1");
+  const register = (compiler: string) => {
+    const settings = JSON.stringify({ compiler: require.resolve(compiler), skipProject: true });
+    return runAndCapture([
+      process.execPath,
+      "--eval",
+      `require(process.argv[1]).register(${settings})`,
+      tsNode,
+    ]);
+  };
+  expect(await register("typescript")).toMatchObject({ code: 0 });
+  // TypeScript 7 has no `ts.sys`.
+  expect((await register("typescript-native")).stderr).toContain("Cannot read properties of undefined");
+  expect(satisfies(nativeManifest.version, sdkManifest.peerDependencies.typescript)).toBe(false);
 });
 
 const readDocument = (path: string) => readFileSync(join(getCheckoutDir(), path), "utf8");
