@@ -1,10 +1,8 @@
 # A Debian 12 machine for the demo and the tests; see "In a container" in CONTRIBUTING.md. It is not needed to use the
 # package. The lab creates namespaces and mounts, so the container must run with --privileged.
 
-ARG NODE_VERSION=22
-
 # The system without the checkout. The dev container uses this stage, and mounts the checkout.
-FROM node:${NODE_VERSION}-bookworm AS tools
+FROM node:26-bookworm AS tools
 
 # The packages that scripts/setup/machine.mjs would otherwise install in every new container.
 RUN apt-get update \
@@ -25,8 +23,9 @@ RUN apt-get update \
     util-linux \
   && rm -rf /var/lib/apt/lists/*
 
-# Go builds actionlint and the Go example, and the Pulumi CLI if no official build can be downloaded.
-COPY --from=golang:1.26-bookworm /usr/local/go /usr/local/go
+# Go builds actionlint, the linearizability checker and the Go example, and the Pulumi CLI if no official build can be
+# downloaded.
+COPY --from=golang:1.27-bookworm /usr/local/go /usr/local/go
 # One test of `.ci/run --all` needs Java 8, which Debian 12 does not have.
 COPY --from=eclipse-temurin:8-jdk /opt/java/openjdk /opt/temurin-8
 # Another needs an S3 server. This is the SeaweedFS project's own image.

@@ -1,4 +1,3 @@
-#!/usr/bin/env node
 /** The `pulumi-zookeeper` command. Each subcommand imports its code only when it runs, so that `--help` is fast. */
 import { Command, Option } from "commander";
 import { MigrationError } from "../core/engine/errors";

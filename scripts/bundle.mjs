@@ -2,18 +2,31 @@
  * Compiles each entry point into one file. Node spends more time on finding and reading some 600 modules than on running
  * them, and every Pulumi command starts two processes. Dependencies stay outside, so that users get their fixes.
  */
-import { readFile } from "node:fs/promises";
+import { chmod, copyFile, readFile, writeFile } from "node:fs/promises";
 import { dirname, join, relative } from "node:path";
 import { CHECKOUT } from "./setup/paths.mjs";
 
 /** The bundles by source file. The plugin for other languages runs the modules that tsc has written beside them. */
 const BUNDLES = {
-  "index.ts": "index.js",
-  "components/index.ts": "components/index.bundle.js",
-  "providers/server.ts": "providers/server.bundle.js",
+  "index.ts": "index.code.js",
+  "components/index.ts": "components/index.code.js",
+  "providers/server.ts": "providers/server.code.js",
   "providers/recovery-main.ts": "providers/recovery-main.bundle.js",
-  "cli/pulumi-zookeeper.ts": "cli/pulumi-zookeeper.bundle.js",
+  "cli/pulumi-zookeeper.ts": "cli/pulumi-zookeeper.code.js",
 };
+
+/**
+ * The files that users and Pulumi load, and the code that each loads once it has checked the version of Node. The check
+ * cannot be part of that code, because Node parses a whole file before it runs the first line.
+ */
+const ENTRY_FILES = [
+  { file: "index.js", code: "./index.code.js" },
+  { file: "components/index.bundle.js", code: "./index.code.js" },
+  { file: "providers/server.bundle.js", code: "./server.code.js" },
+  { file: "cli/pulumi-zookeeper.bundle.js", code: "./pulumi-zookeeper.code.js", isCommand: true },
+  { file: "cli/plugin/main.js", code: "./serve.js", isCommand: true },
+];
+const VERSION_CHECK = "node-version.cjs";
 
 export async function bundleEntryPoints() {
   // Imported only now, because a fresh checkout has no node_modules until it is set up.
@@ -35,6 +48,19 @@ export async function bundleEntryPoints() {
       }),
     ),
   );
+  await copyFile(join(CHECKOUT, "scripts", VERSION_CHECK), join(CHECKOUT, "dist", VERSION_CHECK));
+  await Promise.all(ENTRY_FILES.map(writeEntryFile));
+}
+
+async function writeEntryFile({ file, code, isCommand }) {
+  const check = `require("./${relative(dirname(file), VERSION_CHECK)}")`;
+  // Node recognizes `module.exports = require(…)`, and offers that file's exports to an ES module's named imports.
+  const lines = isCommand
+    ? ["#!/usr/bin/env node", `${check}.exitIfUnsupported();`, `require("${code}");`]
+    : [`${check}.throwIfUnsupported();`, `module.exports = require("${code}");`];
+  const path = join(CHECKOUT, "dist", file);
+  await writeFile(path, `${lines.join("\n")}\n`);
+  if (isCommand) await chmod(path, 0o755);
 }
 
 /** An esbuild plugin that keeps each module's `__dirname` as it would be without a bundle, because its scripts are there. */

@@ -19,7 +19,13 @@ exports.hashSources = function hashSources() {
     )
     .sort();
   const hash = createHash("sha256");
-  for (const file of ["index.ts", "tsconfig.json", "tsconfig.build.json", "scripts/bundle.mjs", ...files]) {
+  const buildFiles = [
+    "tsconfig.json",
+    "tsconfig.build.json",
+    "scripts/bundle.mjs",
+    "scripts/node-version.cjs",
+  ];
+  for (const file of ["index.ts", ...buildFiles, ...files]) {
     hash.update(`${file}\0`).update(readFileSync(join(root, file)));
   }
   return hash.digest("hex");

@@ -14,14 +14,10 @@ jobs:
     runs-on: ubuntu-latest
     # `.ci/run` stops itself after 85 minutes, and the image is built before that.
     timeout-minutes: 100
-    strategy:
-      fail-fast: false
-      matrix:
-        node: [20, 22, 24]
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - run: docker build --build-arg NODE_VERSION=${{ matrix.node }} --tag pulumi-zookeeper-lab .
+      - run: docker build --tag pulumi-zookeeper-lab .
       # The contract tests and the hosts with systemd need root, with namespaces and mounts.
       - run: docker run --privileged --init --rm --env CI pulumi-zookeeper-lab .ci/run

@@ -2,7 +2,7 @@
 #
 # Copy this file to .github/workflows/ in a private repository that holds the folder in which you ran `init`. It needs:
 #
-# - A self-hosted runner near the hosts. Its ~/.ssh/config names the user and any jump host.
+# - A self-hosted runner, 2.327.1 or newer, near the hosts. Its ~/.ssh/config names the user and any jump host.
 # - The variable PULUMI_BACKEND_URL, and credentials for that backend on the runner.
 # - The environments `zookeeper-preview` and `zookeeper`, each with the secrets PULUMI_CONFIG_PASSPHRASE and
 #   SSH_PRIVATE_KEY. Give `zookeeper` required reviewers, and restrict it to the branch main.
@@ -36,14 +36,14 @@ jobs:
     runs-on: self-hosted
     environment: zookeeper-preview
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with:
-          node-version: 22
+          node-version: 26
       # Without a command, this action only installs the Pulumi CLI.
-      - uses: pulumi/actions@v6
+      - uses: pulumi/actions@v7
       - run: npm ci
       - name: Preview
         env:
@@ -54,7 +54,7 @@ jobs:
           printenv SSH_PRIVATE_KEY | ssh-add -
           pulumi preview --stack "$STACK" --save-plan=plan.json
       # Reviewers read the HTML page in reports/. After a failed preview, it lists the problems.
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: ${{ !cancelled() }}
         with:
           name: plan
@@ -68,15 +68,15 @@ jobs:
     runs-on: self-hosted
     environment: zookeeper
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with:
-          node-version: 22
-      - uses: pulumi/actions@v6
+          node-version: 26
+      - uses: pulumi/actions@v7
       - run: npm ci
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: plan
       - name: Apply the approved plan
@@ -88,7 +88,7 @@ jobs:
           printenv SSH_PRIVATE_KEY | ssh-add -
           pulumi up --stack "$STACK" --plan=plan.json --yes
           node_modules/.bin/pulumi-zookeeper status --stack "$STACK"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: always()
         with:
           name: report

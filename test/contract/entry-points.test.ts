@@ -1,11 +1,14 @@
 /**
- * The two ways to use our resources behave the same: the dynamic provider of a TypeScript program, and the plugin for
- * all other languages. The tests start each entry point as Pulumi does, and send it the requests that Pulumi's engine
- * sends.
+ * The entry points of the built package: how programs import it, and how each refuses an old Node.js. The two ways to use our
+ * resources must behave the same: the dynamic provider of a TypeScript program, and the plugin for all other languages. The
+ * tests start both as Pulumi does, and send them the requests that Pulumi's engine sends.
  */
 import { renderThinProvider } from "../../components/wiring/thin-provider";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { createInterface } from "node:readline";
 import * as grpc from "@grpc/grpc-js";
 import { runtime } from "@pulumi/pulumi";
@@ -15,8 +18,10 @@ import * as messages from "@pulumi/pulumi/proto/provider_pb";
 import { Status } from "@pulumi/pulumi/proto/status_pb";
 import { Empty } from "google-protobuf/google/protobuf/empty_pb";
 import { Struct } from "google-protobuf/google/protobuf/struct_pb";
+import * as api from "../../components";
+import manifest from "../../package.json";
 import { getCheckoutDir } from "../lab/layout";
-import { runOrThrow } from "../lab/shell";
+import { runAndCapture, runOrThrow } from "../lab/shell";
 import { buildEnsembleInput } from "../unit/zookeeper/samples";
 
 type Properties = Readonly<Record<string, unknown>>;
@@ -55,6 +60,61 @@ beforeAll(async () => {
   address = `127.0.0.1:${port}`;
 }, 300_000);
 afterAll(() => engine.forceShutdown());
+
+/** In the checkout, a program finds the package by its name, through `exports`. */
+const runInCheckout = (...argv: string[]) => runAndCapture(["env", "-C", getCheckoutDir(), ...argv]);
+
+test.each([
+  ["commonjs", (names: string) => `const { ${names} } = require("pulumi-zookeeper");`],
+  ["module", (names: string) => `import { ${names} } from "pulumi-zookeeper";`],
+])("a program of the type %s imports every class by name", async (type, renderImport) => {
+  const names = Object.keys(api).join(", ");
+  const program = `${renderImport(names)} console.log([${names}].map(({ name }) => name).join(", "));`;
+  const result = await runInCheckout(process.execPath, `--input-type=${type}`, "--eval", program);
+  expect(result).toEqual({ code: 0, stdout: `${names}\n`, stderr: "" });
+});
+
+test("the command prints no deprecation warning", async () => {
+  const command = [process.execPath, "--pending-deprecation", manifest.bin["pulumi-zookeeper"]];
+  expect(await runInCheckout(...command, "--help")).toMatchObject({ code: 0, stderr: "" });
+});
+
+describe("an old Node.js", () => {
+  const directory = mkdtempSync(join(tmpdir(), "old-node-"));
+  afterAll(() => rmSync(directory, { recursive: true }));
+  // This fakes Node 20: it reports that version, and cannot `require` an ES module.
+  const fake = join(directory, "fake-version.cjs");
+  writeFileSync(fake, 'Object.defineProperty(process.versions, "node", { value: "20.15.0" });');
+  const runInOldNode = (...argv: string[]) =>
+    runInCheckout(`NODE_OPTIONS=--no-experimental-require-module --require=${fake}`, ...argv);
+  const sentence = `pulumi-zookeeper needs Node.js 26 or newer, but ${process.execPath} is 20.15.0, so upgrade it and run the same command again.`;
+  const refusal = { code: 1, stdout: "", stderr: `${sentence}\n` };
+
+  test.each(Object.entries(manifest.bin))("gets one sentence from %s", async (_, file) => {
+    expect(await runInOldNode(file, "--help")).toEqual(refusal);
+  });
+
+  test("gets one sentence from every npm script", async () => {
+    const starts = Object.values(manifest.scripts).flatMap(
+      (script) => script.match(/\bnode \S+( \S+)?/g) ?? [],
+    );
+    expect(new Set(starts)).toEqual(new Set(["node -r ./scripts/node-version.cjs"]));
+    expect(await runInOldNode("sh", "-c", manifest.scripts.build)).toEqual(refusal);
+  });
+
+  test.each([
+    ["the library", 'require("pulumi-zookeeper")'],
+    ["the program of init", 'require("./dist/index.js")'],
+    ["the stored provider", `${__provider}; exports.handler()`],
+  ])("gets an error from %s that Pulumi prints without a stack", async (_, code) => {
+    const program = `try { ${code} } catch (error) {
+      const { RunError } = require("@pulumi/pulumi/errors");
+      console.log(JSON.stringify([error.message, error.stack, RunError.isInstance(error)]));
+    }`;
+    const { stdout } = await runInOldNode(process.execPath, "--eval", program);
+    expect(JSON.parse(stdout)).toEqual([sentence, "", true]);
+  });
+});
 
 describe.each(Object.entries(entryPoints))("%s", (_, { program, secret }) => {
   let process: ReturnType<typeof spawn>;

@@ -1,4 +1,3 @@
-#!/usr/bin/env node
 /** The program `pulumi-resource-zookeeper`, which Pulumi starts for programs in other languages than TypeScript. */
 import "./as-plugin";
 import { readFileSync } from "node:fs";
