@@ -2,6 +2,7 @@
 # Installs HDFS with automatic failover, and HBase, as systemd units on a lab host. Starts nothing.
 # The servers are real. The Maven artifacts have no launchers, so bin/hdfs and bin/hbase are imitations that start the
 # JVM the way the real ones do: with CLASSPATH in the environment, -Dproc_COMMAND and the home directory as a property.
+# They run Debian's Java 17, because Hadoop 3.4.2 calls Subject.getSubject, which fails in Java 25.
 # Arguments: the directory of the jars, and the names of the ZooKeeper hosts, separated by commas.
 set -eu
 jars=$1 quorum=$2
@@ -26,7 +27,7 @@ write_launcher() {
 command=\$1; shift
 case \$command in $4 *) class=\$command ;; esac
 export CLASSPATH='$3:/opt/hadoop/lib/*:/opt/hadoop/web'
-exec java -Dproc_\$command -D$2.home.dir=/opt/$2 -Xmx400m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 \\
+exec /usr/bin/java -Dproc_\$command -D$2.home.dir=/opt/$2 -Xmx400m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 \\
   -XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote -Djava.net.preferIPv4Stack=true \\
   $(printf -- '--add-opens=java.base/%s=ALL-UNNAMED ' "${opened[@]}") "\$class" "\$@"
 END
