@@ -19,6 +19,9 @@ export function getFinalizedMarkFile(id: string): string {
   return `${STATE_DIRECTORY}/finalized-${id}.json`;
 }
 
+/** Releases up to 0.5.0 gave a host one mark, whose name does not say which of its ensembles is finalized. */
+export const EARLY_MARK_FILE = `${STATE_DIRECTORY}/finalized.json`;
+
 export async function writeFinalizedMark(host: Host, file: string, migration: string): Promise<void> {
   const mark = { migration, journal: await createMigrationDirectory(host, migration) };
   await host.writeFile(file, `${JSON.stringify(mark)}\n`, { mode: "0600" });

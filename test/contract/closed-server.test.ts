@@ -88,7 +88,7 @@ describe.each([
     const records = [FORMER, "2001:db8::8"].map((address) => ({
       id: 9,
       address,
-      wasLost: true,
+      status: "lost",
       revision: 1,
     }));
     await host.writeFile(getIdRecordsPath(getEnsembleId(args)), JSON.stringify(records));

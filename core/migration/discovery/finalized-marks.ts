@@ -9,12 +9,20 @@ import { askEach, listEvidence, RETHROW_FAILED, runOrSkip, selectUnknown } from 
 import { gatherOrRefuse } from "../../engine/errors";
 import type { Host } from "../../host/contract";
 import { requireAnyAnswer } from "../../host/reachable";
-import { FINALIZED_MARK, getFinalizedMarkFile, writeFinalizedMark } from "../../journal/finalized-marks";
+import {
+  EARLY_MARK_FILE,
+  FINALIZED_MARK,
+  getFinalizedMarkFile,
+  writeFinalizedMark,
+} from "../../journal/finalized-marks";
+import { getMigrationDirectory } from "../../journal/state-directory";
 import { readCopy, requireSoundCopies } from "../../journal/stored-record";
 import { getEnsembleId, type WrittenEnsemble } from "../../zookeeper/config/args";
 import { isManaged } from "../../zookeeper/config/target";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { WrittenMigration } from "../inputs/args";
+import { findMigrationsOnHosts } from "../ownership/found-migrations";
+import { mayInvolveEnsemble, type EnsembleIdentity } from "../ownership/recorded-ensembles";
 import { getEnsembleHosts, withEnsembleRuntime } from "./ensemble-hosts";
 
 export interface Marks {
@@ -26,7 +34,7 @@ export interface Marks {
 // For a migration.
 
 export function readMarksOnManagedTarget(target: WrittenEnsemble): Promise<Marks> {
-  return withEnsembleRuntime(target, (runtime) => readMarks(runtime, getEnsembleMarkFile(target)));
+  return withEnsembleRuntime(target, (runtime) => readEnsembleMarks(runtime, target));
 }
 
 /** Looks for the marks of the given migrations. */
@@ -65,7 +73,7 @@ export async function restoreFinalizedMarks(
 
 /** Returns the migration's id from the mark on each reachable host. */
 export async function readFinalizedIds(runtime: RuntimeContext): Promise<string[]> {
-  const { migrationIds } = await readMarks(runtime, getEnsembleMarkFile(runtime.installed()));
+  const { migrationIds } = await readEnsembleMarks(runtime, runtime.installed());
   return migrationIds;
 }
 
@@ -81,6 +89,21 @@ export async function copyFinalizedMarks(runtime: RuntimeContext, names: readonl
 
 function getEnsembleMarkFile(ensemble: Pick<WrittenEnsemble, "clientPort" | "dataDir">): string {
   return getFinalizedMarkFile(getEnsembleId(ensemble));
+}
+
+/** An early mark counts unless its migration's journal names another ensemble. Members that have joined later have no such journal. */
+async function readEnsembleMarks(runtime: RuntimeContext, ensemble: EnsembleIdentity): Promise<Marks> {
+  const [marks, earlyMarks] = await Promise.all([
+    readMarks(runtime, getEnsembleMarkFile(ensemble)),
+    readMarks(runtime, EARLY_MARK_FILE),
+  ]);
+  if (marks.migrationIds.length > 0 || earlyMarks.migrationIds.length === 0) return marks;
+  const migrations = await findMigrationsOnHosts(runtime, runtime.hostNames);
+  const foreignFolders = migrations
+    .filter((migration) => !mayInvolveEnsemble(migration, ensemble))
+    .map(({ folder }) => folder);
+  const isOwn = (id: string) => !foreignFolders.includes(getMigrationDirectory(id));
+  return { ...earlyMarks, migrationIds: earlyMarks.migrationIds.filter(isOwn) };
 }
 
 /** Reads the file on each of the runtime's hosts. @throws MigrationError if no host answers, or only with damaged marks */

@@ -114,9 +114,10 @@ async function findOthersOnHost(
     ({ owner }) => !isClaimant(owner, claimant),
   );
   const installationsOfOthers = await readInstallations(host, ensemblesOfOthers);
-  const ownerless = await findOwnerlessRelease(host, allCopies, claimant.args, (owner) =>
-    isClaimant(owner, claimant),
-  );
+  const ownerless = await findOwnerlessRelease(host, allCopies, {
+    args: claimant.args,
+    isClaimant: (owner) => isClaimant(owner, claimant),
+  });
   if (!ownerless) return installationsOfOthers;
   return [...installationsOfOthers, { ...ownerless, owner: UNKNOWN_OWNER }];
 }

@@ -16,15 +16,14 @@ import { listAddressesWithOwner, type JournalCopy } from "./owner-entries";
 
 /**
  * @param allCopies the journal copies from all hosts
- * @param args the ensemble that is to be installed
- * @param isClaimant recognizes the resource that asks. An owner entry of 0.5.0 or earlier names no directory, and so tells only
- *   that resource itself whose release this is
+ * @param claimant.args the ensemble that is to be installed
+ * @param claimant.isClaimant recognizes the resource that asks. An owner entry of 0.5.0 or earlier names no directory, and so tells
+ *   only that resource itself whose release this is
  */
 export async function findOwnerlessRelease(
   host: Host,
   allCopies: readonly JournalCopy[],
-  args: WrittenEnsemble,
-  isClaimant: (owner: Owner) => boolean,
+  { args, isClaimant }: { readonly args: WrittenEnsemble; readonly isClaimant: (owner: Owner) => boolean },
 ): Promise<InstalledRelease | undefined> {
   // The installation would change whatever is in its directory, so an owner of any ensemble in that directory counts.
   // The hosts are listed by address, because that is how a zoo.cfg names the members.

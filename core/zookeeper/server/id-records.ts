@@ -33,7 +33,9 @@ export function mayUseId({ status }: IdRecord): boolean {
 /** Merges the records of the reachable hosts. */
 export async function readIdRecords(hosts: readonly Host[], ensembleId: string): Promise<IdRecord[]> {
   const stored = await readStoredRecords(hosts, ensembleId);
-  return mergeIdRecords(stored.toSorted(compareOldestFirst).map(fromStoredRecord));
+  return mergeIdRecords(
+    stored.toSorted(compareOldestFirst).map(({ revision: _revision, ...record }) => record),
+  );
 }
 
 /** Keeps the last record of each id and address. */
@@ -51,7 +53,7 @@ export async function renderIdRecords(
 ): Promise<{ path: string; text: string }> {
   const stored = await readStoredRecords(hosts, ensembleId);
   const revision = Math.max(0, ...stored.map((record) => record.revision)) + 1;
-  const text = `${JSON.stringify(records.map((record) => toStoredRecord(record, revision)))}\n`;
+  const text = `${JSON.stringify(records.map(({ id, address, status }) => ({ id, address, status, revision })))}\n`;
   return { path: getIdRecordsPath(ensembleId), text };
 }
 
@@ -59,15 +61,26 @@ export function getIdRecordsPath(ensembleId: string): string {
   return `${getMigrationDirectory(ensembleId)}/former-members.json`;
 }
 
-/** The file is a list of these. It stores the status as two flags, of which at most one is set. */
-const storedRecordSchema = z.object({
-  id: z.int().min(1).max(255),
-  address: z.string().regex(/^[\w.:%-]+$/),
-  wasLost: z.boolean(),
-  isIssued: z.literal(true).optional(),
-  /** Release 0.4.0 wrote none. */
-  revision: z.int().min(0).default(0),
-});
+/** The file is a list of these. */
+const storedRecordSchema = z.preprocess(
+  upgradeRecord,
+  z.object({
+    id: z.int().min(1).max(255),
+    address: z.string().regex(/^[\w.:%-]+$/),
+    status: z.enum(["reserved", "issued", "lost"]),
+    revision: z.int().min(0),
+  }),
+);
+
+const flagsSchema = z.looseObject({ wasLost: z.boolean(), isIssued: z.literal(true).optional() });
+
+/** Releases up to 0.9.0 stored the status as two flags, and 0.4.0 stored no revision. */
+function upgradeRecord(stored: unknown): unknown {
+  const flags = flagsSchema.safeParse(stored).data;
+  if (!flags) return stored;
+  if (flags.wasLost) return { revision: 0, ...flags, status: "lost" };
+  return { revision: 0, ...flags, status: flags.isIssued ? "issued" : "reserved" };
+}
 
 const ID_RECORDS = {
   schema: z.array(storedRecordSchema),
@@ -97,16 +110,5 @@ async function readStoredRecords(hosts: readonly Host[], ensembleId: string): Pr
  */
 function compareOldestFirst(a: StoredRecord, b: StoredRecord): number {
   if (a.revision !== b.revision) return a.revision - b.revision;
-  if (a.isIssued === b.isIssued) return 0;
-  return a.isIssued ? -1 : 1;
-}
-
-function fromStoredRecord({ id, address, wasLost, isIssued }: StoredRecord): IdRecord {
-  if (wasLost) return { id, address, status: "lost" };
-  return { id, address, status: isIssued ? "issued" : "reserved" };
-}
-
-function toStoredRecord({ id, address, status }: IdRecord, revision: number): StoredRecord {
-  if (status === "issued") return { id, address, wasLost: false, isIssued: true, revision };
-  return { id, address, wasLost: status === "lost", revision };
+  return Number(b.status === "issued") - Number(a.status === "issued");
 }

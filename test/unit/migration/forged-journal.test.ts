@@ -161,14 +161,16 @@ test("a forged description of a genuine step is replaced with the real descripti
   });
 });
 
-test("lines that are not entries count as not written, and are not copied", async () => {
+test("lines that are not entries are refused, and are not copied", async () => {
   const args = buildMigrationArgs();
   const climbing = buildInterruptedMoveEntries(
     { host: "zk-new1", kind: "zk.backUpData", params: {} },
     { run: "x/../../../etc" },
   );
   writeJournal(args, [null, 7, {}, { ...climbing[0], run: "r", plan: { stages: 1 } }, ...climbing]);
-  expect(await readRunsUnderLock(args)).toEqual([]);
+  await expect(readRunsUnderLock(args)).rejects.toThrow(
+    /line 3 on zk-old3.*line 4 on.*line 5 on.*journal-line-unreadable/s,
+  );
   expect(findHostsWithTextInJournal(args, "null")).toEqual(["zk-old3"]);
 });
 

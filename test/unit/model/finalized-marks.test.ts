@@ -1,6 +1,6 @@
 /** A finalized migration counts only for its own ensemble, although its hosts may have a second one. */
 import "./operator";
-import { getFinalizedMarkFile } from "../../../core/journal/finalized-marks";
+import { EARLY_MARK_FILE, getFinalizedMarkFile } from "../../../core/journal/finalized-marks";
 import { findMigrationsOfEnsemble } from "../../../core/migration/ownership/found-migrations";
 import { withEnsembleRuntime } from "../../../core/operations/ensemble/ensemble-runtime";
 import { isFinalized, observeSituation } from "../../../core/operations/ensemble/situation";
@@ -64,6 +64,16 @@ describe("a mark", () => {
     const { cluster } = (await simulate(parseSequence(sequence))).driver;
     expect(await observe(cluster, names)).toMatchObject({ isMarked: true, state: "finalized" });
     expect(await observe(cluster, names, SECOND)).toEqual(UNRELATED);
+  });
+
+  test("of 0.5.0 or earlier, whose name has no ensemble, counts only for its own, and keeps it from being removed", async () => {
+    const simulation = await simulate(parseSequence(`${FINALIZED}; up source=false`));
+    const { cluster } = simulation.driver;
+    for (const { disk } of getMembers(cluster, "target")) disk.move(FINALIZED_MARK_FILE, EARLY_MARK_FILE);
+    expect(await observe(cluster, MEMBERS)).toMatchObject({ isMarked: true, state: "finalized" });
+    expect(await observe(cluster, MEMBERS, SECOND)).toEqual(UNRELATED);
+    expect((await simulation.perform(parseCommand("destroy"))).outcome?.error).toBe("");
+    expect(getMembers(cluster, "target").filter(({ process }) => process)).toHaveLength(3);
   });
 
   test("that is damaged on every host keeps the ensemble from being removed, until the advice is followed", async () => {
