@@ -29,6 +29,8 @@ export interface ConfigFile {
    * For an entry of the user's `files`, its name, such as `files.keytab`. The content is then Base64 and never shown.
    */
   readonly secret?: string;
+  /** The entries that no argument asks for, and that an installed file may therefore lack. @default none */
+  readonly builtInKeys?: readonly string[];
 }
 
 export function getFileEncoding({ secret }: ConfigFile): BufferEncoding {
@@ -59,6 +61,7 @@ export function renderConfigFiles(args: EnsembleArgs, name: string, java: HostJa
       content: renderZooCfg(args, name),
       mode: hasSecrets ? SECRET_MODE : "0644",
       owner,
+      builtInKeys: args.builtInKeys,
     },
     { path: `${conf}/java.env`, content: renderJavaEnv(args, java), mode: "0644", owner },
     { path: `${conf}/${logging.name}`, content: joinLines(logging.lines), mode: "0644", owner },

@@ -26,8 +26,10 @@ export function isEquivalent(installed: string | undefined, wanted: ConfigFile):
   const parse = PARSERS.get(posix.basename(wanted.path));
   if (installed === undefined || parse === undefined || wanted.secret !== undefined) return false;
   const [found, expected] = [parse(installed), parse(wanted.content)];
+  const isRequired = (name: string) => found.settings.has(name) || !wanted.builtInKeys?.includes(name);
+  const requiredSettings = new Map([...expected.settings].filter(([name]) => isRequired(name)));
   return (
-    isDeepStrictEqual(found.settings, expected.settings) &&
+    isDeepStrictEqual(found.settings, requiredSettings) &&
     found.otherLines.every((line) => expected.otherLines.includes(line))
   );
 }

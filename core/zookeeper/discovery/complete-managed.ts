@@ -66,6 +66,7 @@ export function completeEnsembleArgs(
     initLimit: chooseTickSetting("initLimit", written, inheritedInEffect),
     syncLimit: chooseTickSetting("syncLimit", written, inheritedInEffect),
     zooCfg: { ...zooCfg, ...compatibilityDefaults },
+    builtInKeys: Object.keys(compatibilityDefaults),
     jvm,
     logDir: written.logDir ?? kept.logDir ?? DEFAULT_LOG_DIR,
     log4j: { ...DEFAULT_LOG4J, ...omitUndefined(kept.log4j), ...omitUndefined(written.log4j) },

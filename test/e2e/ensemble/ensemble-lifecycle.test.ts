@@ -110,7 +110,9 @@ test("an adoption without any record restores nothing again, and keeps the serve
   await runOnMembers("rm -r /var/lib/pulumi-zookeeper/ensemble-*");
   expectSuccess(await pulumi.run(["state", "delete", "--yes", "--force", "--all"]));
 
-  const adopting = { ...release, takeOverFrom: "owner@unknown", zooCfg: {}, jvm: {} };
+  // The heap and zoo.cfg are left out. The lab's flags name a file of classes, which an adoption does not copy.
+  const { flags } = (stage.buildConfig()["target"] as { jvm: { flags?: string[] } }).jvm;
+  const adopting = { ...release, takeOverFrom: "owner@unknown", zooCfg: {}, jvm: { flags } };
   configureTarget({ ...restoreSettings, ...adopting });
   expect(expectRefusal(await pulumi.up())).toContain("[restore-loses-writes]");
   configureTarget(adopting);

@@ -444,6 +444,13 @@ describe("restoreFrom", () => {
     expect(countRestores(stack) - before).toBe(2);
   });
 
+  test("that has been applied needs no token to stay in the configuration", async () => {
+    const stack = await simulate(parseSequence(`${STANDING_ALONE}; up restoreFrom=1; up acceptLoss=false`));
+    const restores = countRestores(stack);
+    expect(await run(stack, "up --refresh", "up heap=640m")).toContain("restoreFrom has been applied before");
+    expect([stack.driver.ledger.restores.get(1), countRestores(stack)]).toEqual(["applied", restores]);
+  });
+
   const loseRecords = async (stack: Simulation) => {
     for (const { disk } of stack.driver.cluster.servers)
       for (const path of disk.listByAge(/\/(journal\.jsonl|discovered\.json)$/)) disk.remove(path);

@@ -89,6 +89,16 @@ describe.each(["3.7.1", "3.9.4"])("with ZooKeeper %s", (version) => {
     ]);
   });
 
+  test("zoo.cfg may lack the fips-mode that this package adds for logins, unless the user states it", () => {
+    const jvm = { flags: ["-Djava.security.auth.login.config=/etc/jaas.conf"] };
+    const added = buildEnsembleArgs({ ...base, jvm });
+    const stated = buildEnsembleArgs({ ...base, jvm, zooCfg: { "fips-mode": "false" } });
+    const installed = new Map(
+      [...render(added)].map(([path, text]) => [path, text.replace("fips-mode=false\n", "")]),
+    );
+    expect([listOutdated(installed, added), listOutdated(installed, stated)]).toEqual([[], ["zoo.cfg"]]);
+  });
+
   test("files for Java 8 do not suit a later Java", () => {
     expect(listOutdated(render(args, 8), args)).toEqual(["java.env"]);
   });
