@@ -185,7 +185,7 @@ function findUnsettledWork(runs: readonly EarlyRun[]): UnsettledWork | undefined
   if (hasSharedItsSource(move))
     return {
       run: move,
-      finding: "has copied the whole ensemble but left the source serving (fence: consumersOnly)",
+      finding: "has copied the whole ensemble but left the source serving (consumersOnly)",
       remedy: "finalize or roll back",
     };
   return undefined;

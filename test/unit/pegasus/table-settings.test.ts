@@ -126,7 +126,9 @@ describe("before the metas stop", () => {
   });
 
   test("ignores the envs that a meta reports during an unfinished recovery", async () => {
-    expect((await applyRecordStep(answerWithEnvs, { since: "move-1", earlier })).saved).toEqual(EARLIER);
+    expect((await applyRecordStep(answerWithEnvs, { since: "move-1", recordInPlan: earlier })).saved).toEqual(
+      EARLIER,
+    );
   });
 
   test("if no meta reports the envs, a migration fails and a rescue marks the saved envs as outdated", async () => {

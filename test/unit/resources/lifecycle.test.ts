@@ -23,7 +23,7 @@ test("undefined values are omitted from the checked inputs at any depth", () => 
 
 test("outputs omit undefined values and include the schema version", () => {
   expect(roundTripThroughProtobuf(toResourceOutputs({ report: undefined, timeline: [] }))).toEqual({
-    schemaVersion: 4,
+    schemaVersion: 5,
     timeline: [],
   });
 });
