@@ -90,6 +90,7 @@ const ALL_E2E = [];
 const SLOW_CONTRACT_FILES = [
   "backup",
   "data-tree",
+  "installation",
   "live-relay-divergence",
   "live-sessions",
   "pegasus-fake-failures",
