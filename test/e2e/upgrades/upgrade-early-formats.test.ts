@@ -41,7 +41,7 @@ describe("open, then rolled back", () => {
     expect(await listLeftovers(stack.stage, stack.stage.old)).toEqual([]);
   });
 
-  test("a second migration keeps every write", () => stack.move("target"));
+  test("a second migration keeps every write", () => stack.migrateAgain());
 
   test("finalizing leaves only the target running", async () => {
     await stack.finalize();
@@ -74,7 +74,7 @@ describe("at rest after a rollback", () => {
     await expectStatusOk(stack.stage, { active: "source" });
   });
 
-  test("a second migration keeps every write", () => stack.move("target"));
+  test("a second migration keeps every write", () => stack.migrateAgain());
 });
 
 describe("at rest after finalizing", () => {
@@ -119,17 +119,20 @@ function useEarlyStack() {
       await stage.startLoad();
       await move("target");
     },
+    /** A new move is checked by today's rules. They refuse a target of 0.5.0 or earlier, and name the setting that it lacks. */
+    async migrateAgain() {
+      const { version } = await findRelease(release);
+      if (lt(version, "0.6.0")) targetKeys["zooCfg"] = { "closeSessionTxn.enabled": "false" };
+      await move("target");
+    },
     async finalize() {
       await waitForForwardedClients(stage);
       configure({ finalized: true });
       expectSuccess(await stage.pulumi.up());
       await stage.expectNoWritesLost("new");
     },
-    /** Changes the stack file only as the changelog's steps demand. */
     async upgrade() {
       await stage.upgradeToCheckout();
-      const { version } = await findRelease(release);
-      if (lt(version, "0.4.0")) targetKeys["logDir"] = "/alidata1/log/zookeeper";
       configure();
     },
   };
