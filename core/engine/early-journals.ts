@@ -254,6 +254,8 @@ interface KeptStep {
   readonly kind: string;
   /** @default the step's own */
   readonly id?: string;
+  /** The params to keep besides `side`, `to` and `acceptsLoss`. */
+  readonly params?: readonly string[];
   /** Converts the result. @default no result is kept */
   readonly result?: z.ZodType<RawLine>;
 }
@@ -276,6 +278,13 @@ const VERIFY_COPY: KeptStep = {
   result: z.looseObject({ copiedZxid: z.string().default("0") }),
 };
 
+/** `restores` says which backup must not be restored again. */
+const STAGE_OLDER_DATA: KeptStep = {
+  kind: "zk.stageOlderData",
+  params: ["donors", "restores", "zxid", "epoch", "servers"],
+  result: z.object({ zxid: z.string() }),
+};
+
 /** The steps that later runs ask about, by their early kinds. */
 const KEPT_STEPS = new Map<string, KeptStep>([
   // The baselines: what the destination was given, and where the other ensemble's log ended.
@@ -286,7 +295,11 @@ const KEPT_STEPS = new Map<string, KeptStep>([
   ["zk.switchOver", TAIL],
   ["tree.verifyCopy", VERIFY_COPY],
   ["tree.prove", VERIFY_COPY],
-  ["zk.stageOlderData", { kind: "zk.stageOlderData", result: z.object({ zxid: z.string() }) }],
+  ["tree.copy", { kind: "tree.copy", id: "copy bulk", params: ["excluded"] }],
+  ["zk.stageOlderData", STAGE_OLDER_DATA],
+  ["zk.activateOlderData", { kind: "zk.activateOlderData" }],
+  // What a Pegasus cluster had, which its meta servers cannot tell while they are stopped.
+  ["pg.record", { kind: "pg.record", result: jsonObjectSchema }],
   // On which hosts the destination was.
   ["zk.start", { kind: "zk.start" }],
   ["zk.awaitQuorum", { kind: "zk.awaitQuorum" }],
@@ -315,7 +328,7 @@ function summarizeBegin(begin: EarlyBegin, run: EarlyRun): RawLine {
   const { plan } = begin;
   const steps = listSteps(begin).flatMap(({ id, host, kind, params }) => {
     const kept = KEPT_STEPS.get(kind);
-    return kept ? { id: kept.id ?? id, host, kind: kept.kind, params: selectKeptParams(params) } : [];
+    return kept ? { id: kept.id ?? id, host, kind: kept.kind, params: selectKeptParams(params, kept) } : [];
   });
   const summary = {
     ...plan,
@@ -326,10 +339,11 @@ function summarizeBegin(begin: EarlyBegin, run: EarlyRun): RawLine {
   return { ...begin, format: LAST_EARLY_FORMAT + 1, plan: summary };
 }
 
-function selectKeptParams(params: RawLine): RawLine {
+function selectKeptParams(params: RawLine, { params: names = [] }: KeptStep): RawLine {
   const { side, to, acceptsLoss } = params;
+  const own = Object.fromEntries(names.map((name) => [name, params[name]]));
   // Format 1 has lists of hosts under `to`.
-  return omitUndefined({ side, to: typeof to === "string" ? to : undefined, acceptsLoss });
+  return omitUndefined({ side, to: typeof to === "string" ? to : undefined, acceptsLoss, ...own });
 }
 
 /** Format 1 stored no route, so there it follows from the steps. */

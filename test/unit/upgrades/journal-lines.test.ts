@@ -1,9 +1,17 @@
 /** Journals of earlier releases in states that no fixture has, and damaged ones. Each starts from what a real release wrote. */
+import type { ConsumerHistory } from "../../../core/consumers/driver";
+import { readUpdatedClusterRecord } from "../../../core/consumers/pegasus/last-record";
 import { reconstructRuns } from "../../../core/engine/journal";
 import { parseJournal } from "../../../core/engine/read-entry";
 import { listSteps } from "../../../core/engine/step";
+import { getMigrationDirectory } from "../../../core/journal/state-directory";
 import { readHistory } from "../../../core/migration/state/history";
+import { wasBackupRestored } from "../../../core/operations/ensemble/restored-backups";
+import { findSessionsClosedOnRestart } from "../../../core/zookeeper/steps/cutover/session-answers";
+import { copyBulk } from "../../../core/zookeeper/steps/tree/copy-bulk";
 import { loadFixture, type FixtureState } from "../../fixtures/stored";
+import { buildPegasusArgs, RECORD } from "../pegasus/step-context";
+import { FakeRuntime } from "../runtime";
 
 interface Line {
   readonly event: string;
@@ -11,15 +19,37 @@ interface Line {
   readonly plan?: { readonly operation: { readonly kind: string } };
 }
 
-function loadLines(version: string, state: FixtureState): string[] {
+function loadLines(version: string, state: FixtureState, owner = "migration"): string[] {
   const { files } = loadFixture({ version, state }).hosts["zk-new1"]!;
-  const [, text] = Object.entries(files).find(([path]) => /migration-\w+\/journal/.test(path))!;
+  const [, text] = Object.entries(files).find(([path]) => new RegExp(`${owner}-\\w+/journal`).test(path))!;
   return text.split("\n").filter(Boolean);
 }
 
 const toText = (lines: readonly string[]) => lines.map((line) => `\n${line}\n`).join("");
 const findLine = (lines: readonly string[], isWanted: (line: Line) => boolean) =>
   lines.findIndex((line) => isWanted(JSON.parse(line) as Line));
+
+interface AddedStep {
+  readonly id: string;
+  readonly kind: string;
+  readonly params: object;
+  readonly result?: object;
+}
+
+/** Adds a step that no fixture has to the first run, as begun and done before the run's own steps. */
+function addStep(lines: readonly string[], { result, params, ...step }: AddedStep): string[] {
+  const index = findLine(lines, ({ event }) => event === "begin");
+  const begin = JSON.parse(lines[index]!) as Record<string, unknown> & { plan: { stages: object[] } };
+  const { run, seq, at, format } = begin;
+  const steps = [{ ...step, host: "zk-new1", [format ? "params" : "args"]: params }];
+  begin.plan.stages.unshift({ phase: "prepare", steps });
+  const entries = [
+    begin,
+    { run, seq, at, event: "intent", step: step.id },
+    { run, seq, at, event: "done", step: step.id, found: "done", result },
+  ];
+  return lines.toSpliced(index, 1, ...entries.map((entry) => JSON.stringify(entry)));
+}
 
 function parse(...texts: string[]) {
   const copies = texts.map((text, index) => ({ hostName: `zk${index + 1}`, text }));
@@ -94,6 +124,24 @@ describe.each([
     expect(() => parse(toText(paused.slice(0, moveEnd + 1)))).toThrow("has left clickhouse to be repointed");
     expect(readState(toText(paused)).getConsumerState("clickhouse")).toBe("settled");
   });
+
+  test("keeps the record of a Pegasus cluster, which stopped meta servers cannot give again", () => {
+    const step = { id: "record pegasus", kind: "pg.record", params: { consumer: "pegasus" }, result: RECORD };
+    const { findLastResult } = readState(toText(addStep(lines, step)));
+    const past = { findLastResult, precedingMove: { kind: "none" } } as ConsumerHistory;
+    const consumer = { ...buildPegasusArgs(["pg-meta1"]), name: "pegasus" };
+    expect(readUpdatedClusterRecord(consumer, past)).toEqual(RECORD);
+  });
+
+  test("keeps the paths that a copy of subtrees has left out", () => {
+    const params = { excluded: ["/pegasus/lock"] };
+    const { runs } = readState(toText(addStep(lines, { id: "copy the bulk", kind: "tree.copy", params })));
+    expect(copyBulk.findParams(runs[0]!.plan)).toEqual(params);
+  });
+
+  test("lets a generic consumer be repointed, with no session to close", () => {
+    expect(findSessionsClosedOnRestart(readState(toText(lines)).findLastResult)).toEqual([]);
+  });
 });
 
 describe("a journal of 0.6.0", () => {
@@ -110,6 +158,28 @@ describe("a journal of 0.6.0", () => {
       line.replace('"strategy":"live"', '"strategy":"snapshot","fromKeepsServing":true');
     expect(() => parse(toText(lines.map(share)))).toThrow(/consumersOnly.*finalize or roll back/);
     expect(readState(toText(loadLines("0.6.0", "finalized").map(share))).finalized).toBe(true);
+  });
+
+  test("whose last run has restored a backup shows that backup as restored, and no other", async () => {
+    const backup = { path: "backup", sha256: "ab".repeat(32), attempt: 1, replaceData: true };
+    const servers = ["zk-new1"];
+    const params = {
+      side: "target",
+      donors: [],
+      restores: `${backup.sha256}-1`,
+      zxid: "7",
+      epoch: 9,
+      servers,
+    };
+    const restore = [
+      { id: "exchange data zk-new1", kind: "zk.activateOlderData", params: { side: "target" } },
+      { id: "stage older data", kind: "zk.stageOlderData", params, result: { zxid: "38654705664" } },
+    ].reduce(addStep, loadLines("0.6.0", "finalized", "ensemble"));
+    const runtime = new FakeRuntime(servers);
+    const path = `${getMigrationDirectory(runtime.migration)}/journal.jsonl`;
+    runtime.host("zk-new1").files.set(path, Buffer.from(toText(restore)));
+    expect(await wasBackupRestored(runtime, backup, {})).toBe(true);
+    expect(await wasBackupRestored(runtime, { ...backup, attempt: 2 }, {})).toBe(false);
   });
 
   test("may have the consents of 0.5.0", () => {

@@ -86,7 +86,7 @@ export function findSessionsClosedOnRestart(
   for (const stepId of QUERY_STEP_IDS) {
     const entry = findLastResult(stepId);
     if (!entry) continue;
-    const { closedOnRestart = [] } = queryResults.parseResult(entry);
+    const { closedOnRestart = [] } = queryResults.parseResultIfAny(entry.result) ?? {};
     for (const consumerSession of closedOnRestart) sessionsById.set(consumerSession.session, consumerSession);
   }
   return [...sessionsById.values()];
