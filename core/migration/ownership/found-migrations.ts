@@ -67,7 +67,7 @@ function splitJournalFiles(stdout: string): JournalFile[] {
   const [, ...sections] = stdout.split("\u0001");
   return sections.map((section) => {
     const folder = section.slice(0, section.indexOf("\n"));
-    return { folder, text: section.slice(folder.length) };
+    return { folder, text: section.slice(folder.length + 1) };
   });
 }
 

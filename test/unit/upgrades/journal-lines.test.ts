@@ -4,7 +4,9 @@ import { readUpdatedClusterRecord } from "../../../core/consumers/pegasus/last-r
 import { reconstructRuns } from "../../../core/engine/journal";
 import { parseJournal } from "../../../core/engine/read-entry";
 import { listSteps } from "../../../core/engine/step";
+import { RemoteJournal } from "../../../core/journal/remote-journal";
 import { getMigrationDirectory } from "../../../core/journal/state-directory";
+import { mergeJournals, readJournalsScript } from "../../../core/migration/ownership/found-migrations";
 import { readHistory } from "../../../core/migration/state/history";
 import { wasBackupRestored } from "../../../core/operations/ensemble/restored-backups";
 import { findSessionsClosedOnRestart } from "../../../core/zookeeper/steps/cutover/session-answers";
@@ -189,6 +191,18 @@ describe("a journal of 0.6.0", () => {
   });
 });
 
+test("a journal that an editor has saved with CRLF and a byte order mark has the same lines as the other hosts' copies", async () => {
+  const lines = loadLines("0.9.0", "migrated");
+  const runtime = new FakeRuntime(["zk1", "zk2"]);
+  const path = `${getMigrationDirectory(runtime.migration)}/journal.jsonl`;
+  runtime.host("zk1").files.set(path, Buffer.from(toText(lines)));
+  runtime.host("zk2").files.set(path, Buffer.from(`\uFEFF${toText(lines).replaceAll("\n", "\r\n")}`));
+  const journal = new RemoteJournal(runtime.migration, [...runtime.hosts.values()]);
+  const { entries, missingLines } = await journal.readWithMissingLines();
+  expect(entries).toHaveLength(lines.length);
+  expect(Object.fromEntries(missingLines)).toEqual({ zk1: [], zk2: [] });
+});
+
 describe("a damaged line", () => {
   const lines = loadLines("0.9.0", "migrated");
   const end = findLine(lines, ({ event }) => event === "end");
@@ -196,6 +210,7 @@ describe("a damaged line", () => {
 
   describe.each([
     ["is not JSON", (line: string) => line.replace('"outcome":', '"outcome"')],
+    ["has lost its last brace", (line: string) => line.slice(0, -1)],
     ["has an unknown value", (line: string) => line.replace('"done"', '"dome"')],
     ["has an unknown event", (line: string) => line.replace('"end"', '"ended"')],
   ])("that %s", (_damage, damage) => {
@@ -204,6 +219,17 @@ describe("a damaged line", () => {
     test("is refused with its host and number, because the move would look unfinished", () => {
       expect(() => parse(damaged, damaged)).toThrow(
         new RegExp(`/journal.jsonl: line ${2 * end + 2} on zk1 .*zk1.*zk2.*journal-line-unreadable`),
+      );
+    });
+
+    test("is also refused in a file with CRLF line ends", () => {
+      expect(() => parse(damaged.replaceAll("\n", "\r\n"))).toThrow(`line ${2 * end + 2} on zk1 `);
+    });
+
+    test("has the same number when the journals of all migrations are searched", () => {
+      const files = readJournalsScript.parse({ code: 0, stdout: `\u0001/state\n${damaged}`, stderr: "" });
+      expect(() => mergeJournals([["zk1", { state: "known", value: files }]])).toThrow(
+        `line ${2 * end + 2} on zk1 `,
       );
     });
 
