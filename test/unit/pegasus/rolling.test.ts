@@ -4,6 +4,7 @@ import { pegasus } from "../../../core/consumers/pegasus/driver";
 import { compareFileAge } from "../../../core/consumers/pegasus/loaded-config";
 import { launchRestart } from "../../../core/consumers/pegasus/restart-command";
 import { HostUnreachable } from "../../../core/engine/errors";
+import { getMigrationDirectory } from "../../../core/journal/state-directory";
 import type { Route } from "../../../core/engine/route";
 import { listSteps, type JsonObject, type Plan, type Stage } from "../../../core/engine/step";
 import { removePathScript } from "../../../core/host/safe-paths";
@@ -239,6 +240,16 @@ describe("the restart of a meta", () => {
     });
     await restart.apply(context);
     expect(cluster).toMatchObject({ level: "lively", restarted: ["pg-meta1"] });
+  });
+
+  test("refuses a saved level that is damaged, and sets no other", async () => {
+    const cluster = fakeCluster("lively");
+    const path = `${getMigrationDirectory(cluster.runtime.migration)}/pegasus-level`;
+    cluster.runtime.host("pg-meta2").files.set(path, Buffer.from("stea"));
+    await expect(restart.apply(createContext(cluster.runtime, "pg-meta2"))).rejects.toThrow(
+      new RegExp(`pg-meta2:${path}.*record-damaged`, "s"),
+    );
+    expect(cluster.level).toBe("lively");
   });
 
   test("leaves the primary running if no backup could take over", async () => {
