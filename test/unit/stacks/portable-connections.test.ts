@@ -91,7 +91,11 @@ test("a resource gets the current login, and returns it neither in inputs, outpu
     createCommandContext(),
   );
 
-  expect((await lifecycle.check(portable, portable)).inputs).toEqual({ ...portable, plan: "reviewed" });
+  expect((await lifecycle.check(portable, portable)).inputs).toEqual({
+    ...portable,
+    plan: "reviewed",
+    schemaVersion: 5,
+  });
   expect(check).toHaveBeenCalledWith(completed, completed);
   expect((await lifecycle.create(portable)).outs).toEqual({
     ...portable,
