@@ -84,11 +84,11 @@ export function upgradeProperties(stored: Properties): Properties {
 
   const upgrades = Object.entries(STATE_UPGRADES).filter(([from]) => Number(from) >= version);
   const upgraded = upgrades.reduce((properties, [, upgrade]) => upgradeResource(properties, upgrade), stored);
-  const areOutputs = schemaVersion !== undefined;
-  if (!areOutputs) return upgraded;
+  if (schemaVersion === undefined) return upgraded;
   return omitUndefined({
     ...upgraded,
-    instance: completeInstanceToken(instance, selfUrn),
+    // The outputs have always had a token since version 3.
+    instance: version < 3 ? completeInstanceToken(instance, selfUrn) : instance,
     schemaVersion: SCHEMA_VERSION,
   });
 }
