@@ -8,7 +8,7 @@ import { createDirectoryAtomically } from "./steps.mjs";
 
 await runMain(async () => {
   const name = "sdk-generator";
-  const built = join(getCacheDir(), `${name}-${PULUMI_VERSION}-2`);
+  const built = join(getCacheDir(), `${name}-${PULUMI_VERSION}-3`);
   if (!existsSync(built))
     await createDirectoryAtomically(built, (directory) =>
       buildGoPrograms(requireGo(), directory, {

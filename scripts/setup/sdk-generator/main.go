@@ -1,4 +1,4 @@
-// sdk-generator SCHEMA FOLDER writes a typed Python SDK with Pulumi's own generator, as `pulumi package add` does.
+// sdk-generator python|go SCHEMA FOLDER writes a typed SDK with Pulumi's own generator, as `pulumi package add` does.
 // The language hosts that the set-up builds are too old for that command.
 package main
 
@@ -8,12 +8,13 @@ import (
 	"os"
 	"path/filepath"
 
+	gogen "github.com/pulumi/pulumi/pkg/v3/codegen/go"
 	"github.com/pulumi/pulumi/pkg/v3/codegen/python"
 	"github.com/pulumi/pulumi/pkg/v3/codegen/schema"
 )
 
 func main() {
-	schemaFile, folder := os.Args[1], os.Args[2]
+	language, schemaFile, folder := os.Args[1], os.Args[2], os.Args[3]
 	text, err := os.ReadFile(schemaFile)
 	must(err)
 	var spec schema.PackageSpec
@@ -25,13 +26,20 @@ func main() {
 		log.Fatal(diagnostics)
 	}
 	pkg.SupportPack = true
-	files, err := python.GeneratePackage("pulumi", pkg, nil, nil)
+	files, err := generate(language, pkg)
 	must(err)
 	for name, content := range files {
 		path := filepath.Join(folder, name)
 		must(os.MkdirAll(filepath.Dir(path), 0o755))
 		must(os.WriteFile(path, content, 0o644))
 	}
+}
+
+func generate(language string, pkg *schema.Package) (map[string][]byte, error) {
+	if language == "go" {
+		return gogen.GeneratePackage("pulumi", pkg, nil)
+	}
+	return python.GeneratePackage("pulumi", pkg, nil, nil)
 }
 
 func must(err error) {

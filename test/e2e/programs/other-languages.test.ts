@@ -1,6 +1,7 @@
 /**
  * A Python program migrates the lab's ensemble and ClickHouse. A YAML program uses the same plugin, and migrates to an
- * existing target. Both come from examples/, and are installed as docs/guides/pulumi-programs.md describes.
+ * existing target. Both come from examples/, and are installed as docs/guides/pulumi-programs.md describes. The Go
+ * example is only compiled.
  */
 import {
   cpSync,
@@ -91,6 +92,16 @@ test("the Python SDK passes a list of names as hosts", async () => {
   expect(JSON.parse(printed)).toEqual({ hosts: ["zk1", "zk2"] });
 });
 
+test("the Go example compiles", async () => {
+  const program = join(directory, "go");
+  cpSync(join(getCheckoutDir(), "examples/go"), program, { recursive: true });
+  symlinkSync(await installPlugin(), join(program, "node_modules"));
+  await generateSdk("go", program);
+  await runOrThrow(["go", "-C", program, "mod", "tidy"]);
+  await runOrThrow(["go", "-C", program, "build", "."]);
+  expect(existsSync(join(program, "move-zookeeper"))).toBe(true);
+});
+
 /**
  * Installs the language's example program, configures it for the lab, and returns a function that runs `pulumi` on it.
  */
@@ -124,7 +135,7 @@ async function installExample(
  *   Pulumi's `virtualenv` option
  */
 async function installPythonDependencies(program: string): Promise<string> {
-  await generateSdk(program);
+  await generateSdk("python", program);
   await runOrThrow(["python3", "-m", "venv", join(program, "venv")]);
   const bin = join(program, "venv/bin");
   const packages = ["-r", join(program, "requirements.txt"), join(program, SDK)];
@@ -133,12 +144,12 @@ async function installPythonDependencies(program: string): Promise<string> {
 }
 
 /** Imitates `pulumi package add`: passes the package's schema to Pulumi's SDK generator. */
-async function generateSdk(program: string): Promise<void> {
+async function generateSdk(language: "python" | "go", program: string): Promise<void> {
   const generator = getLastLine(
     await runOrThrow([process.execPath, join(getCheckoutDir(), "scripts/setup/sdk-generator.mjs")]),
   );
   const schema = join(program, "node_modules/pulumi-zookeeper/cli/plugin/schema.json");
-  await runOrThrow([generator, schema, join(program, SDK)]);
+  await runOrThrow([generator, language, schema, join(program, SDK)]);
 }
 
 /**
