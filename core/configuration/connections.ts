@@ -13,6 +13,7 @@ import { isMap } from "../arguments/schema-lookup";
 import { defineProblem, type Problem } from "../engine/errors";
 import type { SystemSsh } from "../host/contract";
 import { chooseClient, type OpenSshHost } from "./client-choice";
+import { isRevokedByFile } from "./known-hosts";
 import type { SshConfigLookup, SshEntry } from "./openssh";
 import { addSshEntry, lookUpSshEntry, toProxyChain } from "./ssh-entry";
 
@@ -162,18 +163,24 @@ function toJumpScope(scope: Scope, { namedBy }: JumpHost): Scope {
 }
 
 function checkHostKeyNotRevoked(
-  connection: PlainObject,
-  { revokedKeys = [] }: SshEntry,
+  { hostKey }: PlainObject,
+  { revokedKeys = [], revokedKeysFile }: SshEntry,
   where: string,
 ): Problem[] {
-  const isRevoked = revokedKeys.some((key) => String(connection["hostKey"]).includes(key));
-  return isRevoked ? [hostKeyRevokedProblem(where)] : [];
+  if (typeof hostKey !== "string") return [];
+  const key = hostKey.trim().split(/\s+/, 2).join(" ");
+  if (revokedKeys.includes(key)) return [hostKeyRevokedProblem(where)];
+  const isInFile = revokedKeysFile !== undefined && isRevokedByFile(key, revokedKeysFile);
+  return isInFile ? [hostKeyRevokedProblem(where, revokedKeysFile)] : [];
 }
 
-export const hostKeyRevokedProblem = defineProblem("host-key-revoked", (where: string) => ({
+export const hostKeyRevokedProblem = defineProblem("host-key-revoked", (where: string, file?: string) => ({
   where,
-  message: "known_hosts marks the host key as @revoked.",
-  fix: "Give the host a new key, and replace the old one in known_hosts and in the connection's hostKey.",
+  message:
+    file === undefined
+      ? "known_hosts marks the host key as @revoked."
+      : `${file}, the RevokedHostKeys of your SSH configuration, lists the host key or cannot be read.`,
+  fix: "If the key is revoked, give the host a new one, and replace the old one in known_hosts and in the connection's hostKey.",
 }));
 
 const proxyCommandProblem = defineProblem("proxy-command-unsupported", (where: string) => ({

@@ -3,8 +3,9 @@
  * hashed names work exactly as with `ssh`.
  */
 import { spawnSync } from "node:child_process";
-import { existsSync } from "node:fs";
-import { userInfo } from "node:os";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir, userInfo } from "node:os";
+import { join } from "node:path";
 import { resolveLocalPath } from "../host/local-path";
 
 export const DEFAULT_SSH_PORT = 22;
@@ -37,8 +38,11 @@ interface KnownHostLine {
  */
 const PREFERRED_KEY_TYPES = ["ssh-ed25519 ", "ecdsa-", "ssh-rsa "];
 
-/** Captures the mark and the key of `[@revoked] zk1 ssh-ed25519 AAAA…`, and does not match a comment. */
-const LINE_PATTERN = /^(?:(@\S+) )?[^#\s]\S* (\S+ \S+)/;
+/**
+ * Captures the mark and the key of `[@revoked] zk1 ssh-ed25519 AAAA…`, and does not match a comment. `ssh-keygen -F` prints a line
+ * as it is written, with any blanks.
+ */
+const LINE_PATTERN = /^\s*(?:(@\S+)\s+)?[^#\s]\S*\s+(\S+)\s+(\S+)/;
 
 /** @param files the known_hosts files as `ssh -G` prints them. They need not exist */
 export function lookUpKnownHost(identity: HostIdentity, files: readonly string[]): KnownHost {
@@ -53,6 +57,35 @@ export function lookUpKnownHost(identity: HostIdentity, files: readonly string[]
     hasHostAuthority: allLines.some(({ mark }) => mark === "@cert-authority"),
   };
   return revokedKeys.size > 0 ? { ...knownHost, revokedKeys: [...revokedKeys] } : knownHost;
+}
+
+/**
+ * Whether the file of the setting RevokedHostKeys, a list of keys or a binary KRL, revokes the key. As with `ssh`, a file that cannot be
+ * read revokes every key.
+ */
+export function isRevokedByFile(key: string, file: string): boolean {
+  const path = resolveLocalPath(file);
+  let content: string;
+  try {
+    content = readFileSync(path, "latin1");
+  } catch {
+    return true;
+  }
+  if (content.startsWith("SSHKRL")) return isRevokedByKrl(key, path);
+  const getBlob = (line: string) => line.trim().split(/\s+/)[1];
+  return content.split("\n").some((line) => !line.trim().startsWith("#") && getBlob(line) === getBlob(key));
+}
+
+/** `ssh-keygen -Q` reads the key only from a file. */
+function isRevokedByKrl(key: string, krl: string): boolean {
+  const directory = mkdtempSync(join(tmpdir(), "pulumi-zookeeper-key-"));
+  try {
+    const keyFile = join(directory, "host.pub");
+    writeFileSync(keyFile, `${key}\n`);
+    return spawnSync("ssh-keygen", ["-Q", "-f", krl, keyFile]).status !== 0;
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
 }
 
 /** Lists the names under which the host may be recorded, the most specific first. */
@@ -86,8 +119,8 @@ function findLines(name: string, file: string): KnownHostLine[] {
   const { stdout } = spawnSync("ssh-keygen", ["-F", name, "-f", file], { encoding: "utf8" });
   const lines: KnownHostLine[] = [];
   for (const line of (stdout ?? "").split("\n")) {
-    const [, mark, key] = LINE_PATTERN.exec(line) ?? [];
-    if (key !== undefined) lines.push({ mark, key });
+    const [, mark, type, blob] = LINE_PATTERN.exec(line) ?? [];
+    if (blob !== undefined) lines.push({ mark, key: `${type} ${blob}` });
   }
   return lines;
 }

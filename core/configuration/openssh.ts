@@ -22,6 +22,8 @@ export interface SshEntry extends KnownHost {
   readonly keyFiles: readonly string[];
   /** Socket of an SSH agent, if it is not the agent of the user's login. */
   readonly agent?: string;
+  /** The setting RevokedHostKeys. */
+  readonly revokedKeysFile?: string;
   /** The jump hosts: `ops@bastion:2222`. The last one is next to the host. */
   readonly jumps: readonly string[];
   /** Whether a program makes the connection. The command itself is left to `ssh`, and is never copied or shown. */
@@ -82,6 +84,7 @@ function resolveSshEntry(query: SshQuery, includes: string): SshEntry | undefine
     needsOpenSshLogin: needsOpenSshLogin(settings, keyFiles),
     configText: `${buildHostKeyOnlyConfig(query.host)}${includes}`,
     agent: agent === "SSH_AUTH_SOCK" ? undefined : agent,
+    revokedKeysFile: settings.get("revokedhostkeys"),
     ...parseJumpHosts(settings.get("proxyjump"), settings.get("proxycommand")),
     ...lookUpKnownHost({ host, port, alias: settings.get("hostkeyalias") }, listKnownHostsFiles(settings)),
   };

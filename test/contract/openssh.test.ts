@@ -4,6 +4,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import os, { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ConnectionResolver } from "../../core/configuration/connections";
+import { lookUpKnownHost } from "../../core/configuration/known-hosts";
 import { createSshConfigLookup } from "../../core/configuration/openssh";
 import { generateKeyPair, readPublicKey } from "./sshd";
 
@@ -106,4 +107,49 @@ test("reports an invalid or missing configuration", () => {
   expect(() => createSshConfigLookup(join(directory, "none-such"))).toThrow(
     /ssh.configFile: found no file .*none-such/,
   );
+});
+
+describe("known_hosts, as people align it by hand", () => {
+  const key = generateKey("aligned");
+  const [type, blob] = key.split(" ");
+
+  test.each([
+    ["a tab", `zk1\t${key}`, key],
+    ["two spaces", `zk1  ${type}  ${blob}  a comment`, key],
+    ["an indentation", `  zk1 ${key}`, key],
+    ["CRLF", `zk1 ${key}\r`, key],
+    ["a revocation with two spaces", `@revoked  *  ${type}\t${blob}\nzk1 ${key}`, undefined],
+  ])("with %s", (_form, lines, expected) => {
+    writeFileSync(known, `${lines}\n`);
+    expect(lookUpKnownHost({ host: "zk1", port: 22 }, [known]).hostKey).toBe(expected);
+  });
+});
+
+describe("RevokedHostKeys", () => {
+  const [stolen, sound] = [generateKey("stolen"), generateKey("sound")];
+  const list = join(directory, "stolen.pub");
+  const krl = join(directory, "stolen.krl");
+  execFileSync("ssh-keygen", ["-qk", "-f", krl, list]);
+
+  function listCodes(file: string, written: object): string[] {
+    writeFileSync(config, `RevokedHostKeys ${file}\nUserKnownHostsFile ${known}\n`);
+    writeFileSync(known, `zk1 ${stolen}\n`);
+    const resolver = new ConnectionResolver(createSshConfigLookup(config), {});
+    return resolver.complete("zk1", { host: "zk1", ...written }).problems.map(({ code }) => code);
+  }
+
+  test.each([
+    ["a list of keys", list],
+    ["a KRL", krl],
+  ])("as %s refuses a known or a pinned key, whichever client would connect", (_form, file) => {
+    expect(listCodes(file, {})).toEqual(["host-key-revoked"]);
+    expect(listCodes(file, { hostKey: `${stolen} a comment`, password: "secret" })).toEqual([
+      "host-key-revoked",
+    ]);
+    expect(listCodes(file, { hostKey: sound })).toEqual([]);
+  });
+
+  test("that cannot be read refuses every key, as ssh does", () => {
+    expect(listCodes(join(directory, "missing"), { hostKey: sound })).toEqual(["host-key-revoked"]);
+  });
 });
