@@ -8,7 +8,7 @@
  */
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { getCacheDir, CHECKOUT } from "./paths.mjs";
 import { createDirectoryAtomically, runLogged, SetupError, withSetupLock } from "./steps.mjs";
@@ -59,7 +59,6 @@ function copyDirectory(from, to) {
 }
 
 export async function ensureNativeClient() {
-  patchNativeClient(join(MODULES, "zookeeper/src/node-zk.cpp"));
   if (canLoadNativeClient()) return "reused: zookeeper, the native client, loads";
   // package.json denies all install scripts, because an installation from a git URL would run them. The flag lifts that for
   // the two named packages only. ssh2 has optional native ciphers, which many users' installations build too.
@@ -72,21 +71,6 @@ export async function ensureNativeClient() {
     throw new SetupError("zookeeper, the native client, was built but does not load in this Node.");
   await withSetupLock("node_modules", replaceCachedModules);
   return "built zookeeper, the native client, for this Node";
-}
-
-/**
- * Makes `zookeeper` 7.3.0 compile for Node 26, whose V8 has no `DEFAULT`. The comment in the replacement tells our patch
- * from the same repair in a later release.
- * @throws SetupError if the source has nothing to patch
- */
-export function patchNativeClient(sourceFile) {
-  const replacement = ", Nan::DEFAULT /* pulumi-zookeeper */, ";
-  const patched = readFileSync(sourceFile, "utf8").replaceAll(", DEFAULT, ", replacement);
-  if (!patched.includes(replacement))
-    throw new SetupError(
-      "This release of zookeeper no longer uses V8's DEFAULT. Delete patchNativeClient from scripts/setup/node-modules.mjs.",
-    );
-  writeFileSync(sourceFile, patched);
 }
 
 function isInstalledAsLocked() {

@@ -1,5 +1,5 @@
-/** How the set-up builds the tests' native ZooKeeper client: the patch of its source, and the report of a failed compiler. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+/** How the set-up reports a failed build of the tests' native ZooKeeper client. */
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { getCheckoutDir } from "../lab/layout";
@@ -8,27 +8,6 @@ import { runAndCapture } from "../lab/shell";
 const directory = mkdtempSync(join(tmpdir(), "native-client-"));
 const source = join(directory, "node-zk.cpp");
 afterAll(() => rmSync(directory, { recursive: true }));
-
-describe("the patch", () => {
-  const patch = () => callSetupFunction("node-modules.mjs", "patchNativeClient", source);
-  const renderCall = (access: string) =>
-    `Nan::SetAccessor(self, name, Getter, 0, data, ${access}, ReadOnly);\n`;
-
-  test("qualifies every DEFAULT, and may be repeated", async () => {
-    writeFileSync(source, renderCall("DEFAULT").repeat(2));
-    for (let round = 0; round < 2; round++) {
-      expect(await patch()).toMatchObject({ code: 0 });
-      expect(readFileSync(source, "utf8")).toBe(renderCall("Nan::DEFAULT /* pulumi-zookeeper */").repeat(2));
-    }
-  });
-
-  test("asks to be deleted once a release has the same repair", async () => {
-    writeFileSync(source, renderCall("Nan::DEFAULT"));
-    const { code, stderr } = await patch();
-    expect([code, stderr]).toEqual([1, expect.stringMatching(/^\nsetup: .* Delete patchNativeClient .*\n$/)]);
-    expect(readFileSync(source, "utf8")).toBe(renderCall("Nan::DEFAULT"));
-  });
-});
 
 describe("a failed build", () => {
   /** Returns the quoted lines. As under npm and node-gyp, other lines follow those of `command`. */
