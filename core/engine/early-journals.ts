@@ -10,7 +10,7 @@ import { defineProblem, Refusal } from "./errors";
 import { computeFingerprint } from "./fingerprint";
 import { omitUndefined } from "./json";
 import { formatOperation, type Operation } from "./operation";
-import { FORGERY_ADVICE } from "./stored-format-errors";
+import { UNKNOWN_RELEASE_ADVICE } from "./stored-format-errors";
 import { dropSupersededEntries } from "./superseded";
 
 /** A line that is a JSON object, and has not been validated. */
@@ -242,12 +242,13 @@ const unsettledProblem = defineProblem(
   (where: string, { run, finding, remedy }: UnsettledWork) => ({
     where,
     message: `the run ${run.id} (${formatOperation(run.begin.plan.operation)}) ${finding}. A release before 0.7 has begun it, and this release cannot continue it.`,
-    fix: `Nothing was changed. Install pulumi-zookeeper ${RELEASES[run.begin.format]}, ${remedy}, and upgrade again. ${FORGERY_ADVICE}`,
+    fix: `Nothing was changed. Install pulumi-zookeeper ${RELEASES[run.begin.format]}, ${remedy}, and upgrade again. ${UNKNOWN_RELEASE_ADVICE}`,
   }),
 );
 
 // Reducing them.
 
+/** The value that these releases assumed. An upgrade must not follow later changes of a default. */
 const DEFAULT_JUTE_MAX_BUFFER_BYTES = 1_048_575;
 
 interface KeptStep {

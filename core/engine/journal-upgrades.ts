@@ -12,7 +12,7 @@ import { JOURNAL_FORMAT } from "./stored-plan";
  * add a row.
  */
 export const JOURNAL_UPGRADES: Readonly<Record<number, (begin: RawBegin) => RawBegin>> = {
-  // Format 6 has only added to format 5.
+  // Format 6 added events and fields, and changed nothing that format 5 had.
   5: (begin) => begin,
   6: (begin) => mapSteps(begin, nameClickHousePeers),
   7: (begin) =>

@@ -18,10 +18,10 @@ const newerFormatProblem = defineProblem(
   ({ where, what, format, newest }: NewerFormat) => ({
     where,
     message: `${what} has format ${format}, so a newer release of pulumi-zookeeper has written it. This release reads formats up to ${newest}.`,
-    fix: `Nothing was changed. Install that release, or a later one. ${FORGERY_ADVICE}`,
+    fix: `Nothing was changed. Install that release, or a later one. ${UNKNOWN_RELEASE_ADVICE}`,
   }),
 );
 
 /** Root on one host can write any line, and must not be able to talk the operator into another release. */
-export const FORGERY_ADVICE =
+export const UNKNOWN_RELEASE_ADVICE =
   "If nobody on your team has used such a release here, the entry is forged: keep this release, and see SECURITY.md.";

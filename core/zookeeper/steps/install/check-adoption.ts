@@ -26,7 +26,7 @@ function wouldChange(args: EnsembleArgs, state: ServerState, name: string): bool
   );
 }
 
-/** Names no value, because it may be a secret. */
+/** Lists only the names of the settings, because their values may be secrets. */
 const settingsNotAdoptedProblem = defineProblem(
   "installed-settings-not-adopted",
   (names: readonly string[], { notInherited }: EnsembleArgs) => {

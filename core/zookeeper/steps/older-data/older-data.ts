@@ -49,7 +49,7 @@ export function chooseRestartEpoch(knownZxids: readonly (bigint | undefined)[]):
   return Number(getEpoch(maxZxid(knownZxids)) + EPOCH_MARGIN);
 }
 
-/** Returns a number that every restart on older data raises, and that elections all but never change. */
+/** Returns a number that every restart on older data raises. An election raises the epoch by only one, so it rarely changes this number. */
 export function getDataGeneration(zxid: bigint): number {
   return Number(getEpoch(zxid) / EPOCH_MARGIN);
 }
