@@ -4,7 +4,7 @@
  * Any user of a host controls the arguments, name, environment and working directory of their own processes. A path that
  * was read from a process must therefore run as that process's owner, and never with the rights of our login.
  */
-import { quoteCommand } from "./quote";
+import { quoteCommand } from "../engine/commands";
 
 /** Matches a user name that cannot be mistaken for an option. `stat` prints UNKNOWN for a uid without a name. */
 export const USER_NAME = /^(?!UNKNOWN$)\w[\w.@-]{0,63}\$?$/;

@@ -21,8 +21,8 @@
  */
 import { readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { quote } from "../engine/commands";
 import type { RunResult, Script, ShellText } from "./contract";
-import { quote } from "./quote";
 
 /** A boolean arrives as `yes` or as an empty string, and a missing value as an empty string. */
 type ScriptValue = string | number | boolean | undefined;

@@ -2,8 +2,8 @@
  * Root may run only programs that no other user can change. trusted-path.sh checks that on a host, and prints each violation as
  * a risk. This file turns those risks into a refusal, with the commands that remove them.
  */
+import { quoteCommand } from "../engine/commands";
 import { defineProblem } from "../engine/errors";
-import { quoteCommand } from "./quote";
 import { USER_NAME } from "./run-as";
 import { defineScript, splitFirstWord } from "./script";
 

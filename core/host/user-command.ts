@@ -7,7 +7,7 @@
  * `scripts/user-command.sh` runs it, and enforces its time limit by stopping the command and everything that it has started.
  */
 import { join } from "node:path";
-import { quote } from "./quote";
+import { quote } from "../engine/commands";
 import { readShellText } from "./script";
 
 /** Starts the shell that reads {@link renderUserCommand} from its standard input. */

@@ -3,7 +3,7 @@
  * in for that user, and `sleep 600` for a server. safe-paths.test.ts covers that user's symbolic links.
  */
 import { join } from "node:path";
-import { quote } from "../../core/host/quote";
+import { quote } from "../../core/engine/commands";
 import { checkForUnsafeSymlinks } from "../../core/host/safe-paths";
 import { defineScript, readShellText } from "../../core/host/script";
 import { renderUserCommand } from "../../core/host/user-command";

@@ -4,7 +4,7 @@
  */
 import { recognizeConsumer } from "../../core/consumers/drivers";
 import { findConnectedPrograms } from "../../core/host/programs";
-import { quote } from "../../core/host/quote";
+import { quote } from "../../core/engine/commands";
 import { findListeners } from "../../core/host/sockets";
 import { proposeScriptCommands } from "../../core/zookeeper/discovery/launch-script";
 import { findSupervisor } from "../../core/zookeeper/discovery/supervisor";

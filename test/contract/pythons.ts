@@ -5,7 +5,7 @@
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { quote } from "../../core/host/quote";
+import { quote } from "../../core/engine/commands";
 import { LIBRARY_DIR } from "../lab/assets";
 import { getCheckoutDir } from "../lab/layout";
 

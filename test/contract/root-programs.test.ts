@@ -3,7 +3,7 @@
  * who has run it.
  */
 import { readInstalledVersion } from "../../core/consumers/clickhouse/version";
-import { quote } from "../../core/host/quote";
+import { quote } from "../../core/engine/commands";
 import { defineScript } from "../../core/host/script";
 import { chooseProgramUserScript } from "../../core/host/trusted-path";
 import { checkPython } from "../../core/migration/preflight/hosts/check-python";

@@ -1,6 +1,6 @@
 /** Real files of other users, for tests of what root does in their directories. */
 import { chownSync, lchownSync, mkdirSync, symlinkSync } from "node:fs";
-import { quote } from "../../core/host/quote";
+import { quote } from "../../core/engine/commands";
 
 /** The uid and gid of `nobody`, who stands in for a service's user. */
 export const SERVICE_UID = 65534;

@@ -4,7 +4,7 @@
  */
 import { existsSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { quote } from "../../core/host/quote";
+import { quote } from "../../core/engine/commands";
 import { stopServer } from "../../core/zookeeper/server/stop-server";
 import { pollUntil } from "../lab/wait";
 import { fakeEnsemble } from "../unit/runtime";

@@ -6,7 +6,7 @@
  */
 import { existsSync, mkdirSync, renameSync } from "node:fs";
 import { join } from "node:path";
-import { quote } from "../../core/host/quote";
+import { quote } from "../../core/engine/commands";
 import { MigrationError } from "../../core/engine/errors";
 import { ensureMachineImage, ensurePackageGroup, LIBRARY_DIR } from "./assets";
 import { getClientKeyFile, getHostKeyFile } from "./disk";

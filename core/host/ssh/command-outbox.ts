@@ -4,8 +4,8 @@
  * - A script's text is sent only once. The shell keeps it in a variable, to which later commands refer.
  */
 import { setImmediate } from "node:timers/promises";
+import { quote } from "../../engine/commands";
 import type { ShellText } from "../contract";
-import { quote } from "../quote";
 import type { HostLock } from "./exec-context";
 import { renderMarkedCommand } from "./marked-command";
 import type { RemoteProgram } from "./program";

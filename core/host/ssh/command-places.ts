@@ -8,9 +8,9 @@
  *
  * Every request is counted with `reportRequest`, for tests and benchmarks. The two shells do that themselves.
  */
+import { quote } from "../../engine/commands";
 import { CommandFailed } from "../../engine/errors";
 import type { CommandOptions, HeldProcess, RunOptions, RunResult, ShellText } from "../contract";
-import { quote } from "../quote";
 import { ResidentPool, toResidentCall } from "../resident-pool";
 import { toArgv } from "../script";
 import { STDIN_SHELL_ARGV } from "../user-command";

@@ -16,6 +16,7 @@
  *
  * Each method's `context` has the caller's host lock, if it has one.
  */
+import { abbreviateCommand } from "../../engine/commands";
 import { CommandFailed } from "../../engine/errors";
 import type {
   CommandOptions,
@@ -27,7 +28,6 @@ import type {
   Script,
   ShellText,
 } from "../contract";
-import { abbreviateCommand } from "../quote";
 import { toArgv } from "../script";
 import { CommandPlaces, type NamedText } from "./command-places";
 import type { ExecContext } from "./exec-context";

@@ -8,8 +8,8 @@
  * the user wrote.
  */
 import { join } from "node:path";
+import { abbreviateCommand, quote } from "../../engine/commands";
 import { createOutputMark } from "../output";
-import { abbreviateCommand, quote } from "../quote";
 import { readShellText, toArgv } from "../script";
 import { renderUserCommand } from "../user-command";
 

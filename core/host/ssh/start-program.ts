@@ -1,6 +1,6 @@
 /** Starts a program on a host in an SSH channel of its own: under the host lock, through sudo, and inside a frame (`frame.ts`). */
+import { buildCommandLine } from "../../engine/commands";
 import type { Deadline } from "../deadline";
-import { buildCommandLine } from "../quote";
 import type { ExecContext } from "./exec-context";
 import { frameProgram, type FramedCommand } from "./frame";
 import { RemoteProgram } from "./program";

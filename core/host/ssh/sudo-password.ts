@@ -15,11 +15,11 @@
  * In the last case, the caller finds that the program has not begun, and explains why. `sudo-lockout.ts` keeps a wrong password
  * from locking the account.
  */
+import { buildCommandLine } from "../../engine/commands";
 import { defineProblem, HostUnreachable, LoginFailed } from "../../engine/errors";
 import type { Connection } from "../contract";
 import type { Deadline } from "../deadline";
 import { createOutputMark } from "../output";
-import { buildCommandLine } from "../quote";
 import type { ProgramChannel } from "./link";
 import { LockoutGuard } from "./sudo-lockout";
 import type { SshChannel } from "./transport";

@@ -8,10 +8,10 @@
  * The base class, `Coprocess`, starts the shell on the host, replaces it when it is old, and sends one batch at a time.
  */
 import { setImmediate } from "node:timers/promises";
+import { abbreviateCommand, quote } from "../../engine/commands";
 import { CommandFailed } from "../../engine/errors";
 import type { RunResult } from "../contract";
 import { createOutputMark } from "../output";
-import { abbreviateCommand, quote } from "../quote";
 import { Coprocess } from "./coprocess";
 import type { ExecContext, HostLock } from "./exec-context";
 import { renderMarkedCommand } from "./marked-command";

@@ -6,7 +6,7 @@
  * by default), only read-only four-letter words are allowed, connections per client are limited, old snapshots are
  * purged, JMX is off, and an empty server cannot form an ensemble of its own during a migration.
  */
-import { quote } from "../../host/quote";
+import { quote } from "../../engine/commands";
 import { INVALID_LOG_DIR, VERSION_DIR } from "../protocol/files/file-name";
 import { assignServerIds, getHostAddress, getReleaseDirectory, type EnsembleArgs } from "./args";
 import { NO_PORT } from "./client-ports";

@@ -10,8 +10,8 @@
  * once the operator has them in the stack's configuration.
  */
 import { posix } from "node:path";
+import { quoteCommand } from "../../engine/commands";
 import type { Host } from "../../host/contract";
-import { quoteCommand } from "../../host/quote";
 import { prefixWithUser } from "../../host/run-as";
 import type { Listener } from "../../host/sockets";
 import { mergeSettings } from "../config/jvm-properties";

@@ -5,9 +5,9 @@
  *
  * A supervisor counts only if it reports the process itself, and if its `stop` would end no other service.
  */
+import { quote } from "../../engine/commands";
 import { ABSENT, knownFact, tryObserve, unknownFact, type Fact } from "../../engine/fact";
 import type { Host } from "../../host/contract";
-import { quote } from "../../host/quote";
 import { quoteCommandAs } from "../../host/run-as";
 import { defineScript, type ScriptOutput } from "../../host/script";
 import type { OwnedProcess } from "../../host/sockets";

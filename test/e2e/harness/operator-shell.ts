@@ -4,7 +4,7 @@ import { writeFileSync } from "node:fs";
 import { basename } from "node:path";
 import { createInterface, type Interface } from "node:readline";
 import type { Readable, Writable } from "node:stream";
-import { quote } from "../../../core/host/quote";
+import { quote } from "../../../core/engine/commands";
 import { killProcessSession } from "../../lab/processes";
 import type { PulumiResult } from "../../lab/pulumi";
 import { runOrThrow } from "../../lab/shell";

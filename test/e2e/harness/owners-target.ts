@@ -1,5 +1,5 @@
 /** Installs ZooKeeper on the lab's new hosts as somebody else would. The lab needs systemd. */
-import { quote } from "../../../core/host/quote";
+import { quote } from "../../../core/engine/commands";
 import { ensurePackageGroup } from "../../lab/assets";
 import type { LabHost } from "../../lab/host";
 import { getLabJvmFlags, ZK_CLIENT_PORT, ZK_ELECTION_PORT, ZK_PEER_PORT } from "../../lab/layout";

@@ -6,9 +6,9 @@
  * failover.
  */
 import { posix } from "node:path";
+import { quoteCommand } from "../../../engine/commands";
 import { readOwnAddresses, resolveNames } from "../../../host/addresses";
 import { splitHostAndPort } from "../../../host/host-and-port";
-import { quoteCommand } from "../../../host/quote";
 import {
   buildCurlCommand,
   readEditableServers,

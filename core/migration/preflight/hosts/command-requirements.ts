@@ -2,7 +2,7 @@
  * Derives from a command's text what it needs on its host, and encodes that for `scripts/check-commands.sh`, which tests it.
  * For example, `sudo systemctl stop zookeeper` needs the program `sudo`, the permission to use it, and the unit. Pure.
  */
-import { quote } from "../../../host/quote";
+import { quote } from "../../../engine/commands";
 import type { Supervisor } from "../../../zookeeper/config/supervisor-schema";
 import { buildRegistrationCheck, formatSupervisor } from "../../../zookeeper/discovery/supervisor";
 import type { DeclaredCommand } from "./declared-commands";

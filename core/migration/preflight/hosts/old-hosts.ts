@@ -4,12 +4,12 @@
  * up and the tree has grown. Only reads.
  */
 import { ask, assumeIfUnknown } from "../../../engine/ask";
+import { quote } from "../../../engine/commands";
 import { defineProblem, type Problem } from "../../../engine/errors";
 import { formatMegabytes } from "../../../engine/progress";
 import { advise, repair } from "../../../engine/remedy";
 import type { ServerLaunch } from "../../../engine/step";
 import { unobservedProblem } from "../../../engine/unknown-answers";
-import { quote } from "../../../host/quote";
 import { defineScript } from "../../../host/script";
 import { readInitLimitMs, readInteger } from "../../../zookeeper/config/setting-values";
 import { countZnodes, type EnsembleFacts } from "../../../zookeeper/observation/observe";

@@ -7,10 +7,10 @@
  * 2. It holds nothing but the ensemble's own files.
  */
 import { posix } from "node:path";
+import { quote } from "../../../engine/commands";
 import { requestEach } from "../../../engine/concurrently";
 import { defineProblem, type Problem } from "../../../engine/errors";
 import type { Host } from "../../../host/contract";
-import { quote } from "../../../host/quote";
 import { defineScript } from "../../../host/script";
 import { getReleaseDirectory, type EnsembleArgs } from "../../config/args";
 import { listJvmLogFiles } from "../../config/jvm-flags";

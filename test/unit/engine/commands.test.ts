@@ -5,7 +5,7 @@
 import { execFileSync } from "node:child_process";
 import * as fc from "fast-check";
 import { frameProgram } from "../../../core/host/ssh/frame";
-import { buildCommandLine, quote, quoteCommand, abbreviateCommand } from "../../../core/host/quote";
+import { buildCommandLine, quote, quoteCommand, abbreviateCommand } from "../../../core/engine/commands";
 
 test("a shell gives any argument back unchanged", async () => {
   const argument = fc
