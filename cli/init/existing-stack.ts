@@ -3,6 +3,7 @@
  * project that `init` creates has the same name. Two folders with one stack name would therefore share one state.
  */
 import { z } from "zod";
+import { shell } from "../../core/engine/commands";
 import { defineProblem, Refusal } from "../../core/engine/errors";
 import { exportStackIfExists } from "../query-pulumi";
 import type { StackFile } from "./stack-file";
@@ -80,7 +81,7 @@ const stackConfiguredProblem = defineProblem(
     where,
     message: "this stack has settings already, and init overwrites nothing.",
     fix:
-      `To discard them, for example after a mistyped host, run \`${exists ? `pulumi stack rm --yes ${stack}` : `rm ${where}`}\`, and init again. ` +
-      `To keep them, run \`pulumi stack select --create ${stack}\`, and go on with the preview.`,
+      `To discard them, for example after a mistyped host, run \`${exists ? shell`pulumi stack rm --yes ${stack}` : shell`rm ${where}`}\`, and init again. ` +
+      `To keep them, run \`${shell`pulumi stack select --create ${stack}`}\`, and go on with the preview.`,
   }),
 );

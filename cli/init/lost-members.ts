@@ -2,6 +2,7 @@
  * For `init`: if some members of the source do not answer on SSH, offers to declare them lost (`source.lost`), so that
  * the migration leaves them out.
  */
+import { shell } from "../../core/engine/commands";
 import { defineProblem, MigrationError, Refusal } from "../../core/engine/errors";
 import { noSshServerProblem } from "./host-key-checks";
 import type { OperatorPrompt } from "./operator";
@@ -41,5 +42,5 @@ export async function offerLostMembers(
 const memberUnreachableProblem = defineProblem("init-member-unreachable", (addresses: string) => ({
   where: addresses,
   message: "this is a member of the source, but no SSH server answers at its address.",
-  fix: `If it needs another port or a jump host, add it to ~/.ssh/config. To migrate without it, run init again with --set source.lost=${addresses}.`,
+  fix: `If it needs another port or a jump host, add it to ~/.ssh/config. To migrate without it, run init again with ${shell`--set source.lost=${addresses}`}.`,
 }));

@@ -1,6 +1,7 @@
 /** Asks the operator the questions of `init`. Without a terminal, the answers come from the command line. */
 import { createInterface, type Interface } from "node:readline/promises";
 import { Writable } from "node:stream";
+import { quote } from "../../core/engine/commands";
 import { defineProblem, formatProblems, Refusal, type Problem } from "../../core/engine/errors";
 import { toPrintableLine } from "../../core/engine/printable";
 
@@ -153,7 +154,7 @@ const sudoPasswordMissingProblem = defineProblem("init-sudo-password-missing", (
 const answerMissingProblem = defineProblem("init-answer-missing", (where: string, question: string) => ({
   where,
   message: `init cannot detect this setting on the hosts, and has no terminal in which to ask for it. It is ${question}.`,
-  fix: `Run init again in a terminal, or with --set '${where}=…'.`,
+  fix: `Run init again in a terminal, or with --set ${quote(`${where}=…`)}.`,
 }));
 
 const answerUnusedProblem = defineProblem("init-answer-unused", (key: string, asked: readonly string[]) => ({

@@ -20,6 +20,7 @@ import {
   listMigrationKeys,
   type ConfiguredArgument,
 } from "../../core/configuration/operating-keys";
+import { formatConfigRemove } from "../../core/engine/commands";
 import { defineProblem, type Problem } from "../../core/engine/errors";
 import { addConfiguredArguments, checkConfiguredArguments, readProjectConfig } from "./configured-arguments";
 import * as pulumi from "./sdk";
@@ -115,6 +116,6 @@ const severalSteeredProblem = defineProblem(
   ({ name, key }: ConfiguredArgument, migrations: readonly string[]) => ({
     where: key,
     message: `this key of the stack's configuration would apply to several migrations: ${migrations.join(", ")}.`,
-    fix: `Make the program pass ${name} to each migration that it is meant for, and run: pulumi config rm ${key.includes(".") ? "--path " : ""}${key}`,
+    fix: `Make the program pass ${name} to each migration that it is meant for, and run: ${formatConfigRemove(key)}`,
   }),
 );

@@ -1,5 +1,6 @@
 /** The problem for a key that the schema does not have. It guesses whether the key is misspelt, misplaced or a whole path. */
 import { z } from "zod";
+import { formatConfigSet, shell } from "../engine/commands";
 import { defineProblem } from "../engine/errors";
 import type { ArgumentLocation } from "./argument-location";
 import { moveOptionsSchema } from "./move-options";
@@ -36,8 +37,7 @@ function listFieldNames(schema: unknown, value?: unknown): string[] {
 /** `pulumi config set` stores a path as one key, unless it gets `--path`. The value is not shown, since it may be secret. */
 function suggestNesting({ where }: ArgumentLocation, key: string): string {
   if (where !== "") return "Write each part of the path as a key of its own.";
-  const path = key.includes("[") ? `'${key}'` : key;
-  return `Set it with --path instead: pulumi config rm ${path} && pulumi config set --path ${path} VALUE`;
+  return `Set it with --path instead: ${shell`pulumi config rm ${key}`} && ${formatConfigSet(key, "VALUE")}`;
 }
 
 /**

@@ -8,6 +8,7 @@ import { z } from "zod";
 import { moveOptionsSchema } from "../arguments/move-options";
 import { readArguments } from "../arguments/read";
 import { isMap } from "../arguments/schema-lookup";
+import { formatConfigRemove } from "../engine/commands";
 import { defineProblem, type Problem } from "../engine/errors";
 import { mapValues } from "../engine/json";
 import { parseConfigValue } from "./stack-keys";
@@ -69,7 +70,7 @@ const contradictionProblem = defineProblem(
     message: `the stack's configuration sets ${key} to ${formatValue(value)}, but the program passes ${formatValue(written)}.`,
     fix:
       `To follow the configuration, make the program pass on the value of ${key}. ` +
-      `If the key is outdated, or meant for another migration in this program, run: pulumi config rm ${key.includes(".") ? "--path " : ""}${key}`,
+      `If the key is outdated, or meant for another migration in this program, run: ${formatConfigRemove(key)}`,
   }),
 );
 

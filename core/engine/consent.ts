@@ -13,6 +13,7 @@
  *     The source would continue on its own files, …. To accept this:
  *     pulumi config set --path options.acceptLoss a73f9c2e && pulumi up
  */
+import { formatConfigSet } from "./commands";
 import { computeFingerprint } from "./fingerprint";
 import type { ActiveSide } from "./operation";
 import { advise, applySetting, type Advice } from "./remedy";
@@ -86,8 +87,8 @@ export class Consent {
   private buildAcceptCommand(token: string, active: ActiveSide | undefined): Advice {
     // The command overwrites the setting, so it repeats the tokens that this operation has needed so far.
     const tokens = [...new Set([...this.accepted.keys(), token])];
-    const commands = [`pulumi config set --path ${this.key} ${tokens.join()}`, "pulumi up"];
-    if (active) commands.unshift(`pulumi config set active ${active}`);
+    const commands = [formatConfigSet(this.key, tokens.join()), "pulumi up"];
+    if (active) commands.unshift(formatConfigSet("active", active));
     return {
       fix: commands.join(" && "),
       // The tests follow an error's advice from this data. It records only the new token, and the `pulumi up`.

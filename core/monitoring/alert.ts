@@ -41,14 +41,19 @@ export function toAlertRule(alert: Alert, monitoring: Monitoring): AlertRule {
   const labels: Record<string, string> = { severity: alert.severity };
   const annotations: Record<string, string> = {
     summary: alert.summary,
-    runbook_url: `${runbook}#${alert.name.toLowerCase()}`,
+    runbook_url: `${escapeTemplate(runbook)}#${alert.name.toLowerCase()}`,
   };
   if (alert.announced) labels["announced"] = "true";
   if (onCall.length > 0) {
-    labels["on_call"] = onCall.map(({ name }) => name).join(", ");
-    annotations["on_call"] = onCall
-      .map(({ name, contact }) => (contact ? `${name}: ${contact}` : name))
-      .join("; ");
+    labels["on_call"] = escapeTemplate(onCall.map(({ name }) => name).join(", "));
+    annotations["on_call"] = escapeTemplate(
+      onCall.map(({ name, contact }) => (contact ? `${name}: ${contact}` : name)).join("; "),
+    );
   }
   return { alert: alert.name, expr: alert.expr, for: alert.for, labels, annotations };
+}
+
+/** Prometheus expands every label and annotation as a Go template, in which only `{{` begins an action. */
+function escapeTemplate(text: string): string {
+  return text.replace(/\{{2,}/g, '{{ "$&" }}');
 }

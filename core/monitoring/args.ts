@@ -190,17 +190,16 @@ function checkSidesDiffer(args: MonitoringArgs): Problem[] {
   return problems;
 }
 
-/** Refuses empty names, line breaks and `{{`, which Prometheus would read as a template in the alert's label. */
 function checkContacts(onCall: readonly OnCall[]): Problem[] {
   const problems: Problem[] = [];
   for (const [index, { name, contact = "" }] of onCall.entries()) {
-    if (name.trim() !== "" && !/\{\{|[\r\n]/.test(name + contact)) continue;
+    if (name.trim() !== "" && !/[\r\n]/.test(name + contact)) continue;
     problems.push({
       code: "monitoring-contact-invalid",
       where: `monitoring.onCall[${index}]`,
       found: JSON.stringify({ name, contact }),
-      expected: "a name that is not empty, and no line break or {{ in the name or the contact",
-      fix: "Correct this entry. Both values go into an alert label, where Prometheus reads {{ as a template.",
+      expected: "a name that is not empty, and no line break in the name or the contact",
+      fix: "Correct this entry. Both values appear on one line of an alert.",
     });
   }
   return problems;

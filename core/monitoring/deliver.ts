@@ -7,6 +7,7 @@
  * stopped before it checked its files. The previous files are kept in memory during this call.
  */
 import { posix } from "node:path";
+import { shell } from "../engine/commands";
 import { getErrorText, MigrationError, Refusal } from "../engine/errors";
 import type { Host, RunResult } from "../host/contract";
 import { prefixWithUser } from "../host/run-as";
@@ -75,8 +76,8 @@ export async function deliverMonitoring(
 }
 
 async function requireOldConfigValid(host: Host, target: Required<PrometheusHost>): Promise<void> {
-  const checkCommand = `${target.promtool} check config ${target.config}`;
-  const fix = `It was like this before. Nothing was changed. Fix it until '${checkCommand}' succeeds.`;
+  const checkCommand = shell`${target.promtool} check config ${target.config}`;
+  const fix = `It was like this before. Nothing was changed. Fix it until \`${checkCommand}\` succeeds.`;
   refuseIfConfigInvalid(`${host.name}:${target.config}`, await runPromtoolCheck(host, target), fix);
 }
 

@@ -1,9 +1,12 @@
 /**
- * This project's own rule for oxlint, which loads it through `jsPlugins` in .oxlintrc.json. The API is that of ESLint.
+ * This project's own rules for oxlint, which loads them through `jsPlugins` in .oxlintrc.json. The API is that of ESLint.
  *
  * `no-index-join` reports a list that is indexed with the position of an element in another list, as in
  * `hosts.filter((_, index) => answers[index])`. Such a join goes wrong silently once either list is filtered or sorted.
  * Looking at a neighbour in the same list is allowed, and so are counting loops, such as those over bytes.
+ *
+ * `no-unquoted-command` reports a template that puts a value into the arguments of a well-known program, as in
+ * `Run chown -R root ${path}`. A path with a space would make the operator's shell act on another file.
  */
 
 /** For each array method, which parameter of its callback is the index. The parameter after it is the array. */
@@ -38,7 +41,46 @@ const noIndexJoin = {
   },
 };
 
-export default { meta: { name: "project" }, rules: { "no-index-join": noIndexJoin } };
+/** Programs that messages advise. Those whose names are also common words in a sentence, such as `kill`, are left out. */
+const PROGRAMS =
+  "cd|chage|chattr|chcon|chgrp|chmod|chown|cp|curl|journalctl|ln|mkdir|mv|restorecon|rm|rmdir|runuser|setfacl|" +
+  "ssh-add|ssh-keygen|ssh-keyscan|ssh(?= -)|systemctl|tail(?= -)|pulumi (?:config|stack|state)";
+/** Stands for a value in a template's text. */
+const VALUE = "\uFFFC";
+/** Matches text that ends among a program's arguments. Those end at a backtick, at punctuation, or at `&&` and the like. */
+const OPEN_COMMAND = new RegExp(`(?:^|[\\s\`(])(?:${PROGRAMS}) (?:(?![.,:;] )[^\`&|\\n])*$`);
+const QUOTING_FUNCTIONS = new Set(["quote", "quoteCommand"]);
+
+const noUnquotedCommand = {
+  meta: {
+    messages: {
+      unquoted: "This value becomes part of a command. Build the command with core/engine/commands.ts.",
+    },
+  },
+  create(context) {
+    return {
+      TemplateLiteral({ parent, quasis, expressions }) {
+        if (parent.tag?.name === "shell") return;
+        let textBefore = "";
+        for (const [index, value] of expressions.entries()) {
+          textBefore += quasis[index].value.cooked;
+          if (OPEN_COMMAND.test(textBefore) && !isQuoted(value))
+            context.report({ node: value, messageId: "unquoted" });
+          textBefore += VALUE;
+        }
+      },
+    };
+  },
+};
+
+export default {
+  meta: { name: "project" },
+  rules: { "no-index-join": noIndexJoin, "no-unquoted-command": noUnquotedCommand },
+};
+
+function isQuoted(value) {
+  return value.tag?.name === "shell" || QUOTING_FUNCTIONS.has(value.callee?.name);
+}
 
 /**
  * @typedef {object} Iteration

@@ -20,6 +20,17 @@ function listReported(file: string, samples: readonly string[], nodeArgs: readon
   return samples.filter((_, index) => stdout.includes(`${file}:${index + 1}:`));
 }
 
+function listReportedByRule(rule: string, samples: readonly string[]): string[] {
+  const config = {
+    jsPlugins: [join(CHECKOUT, "scripts/lint/oxlint-plugin.mjs")],
+    categories: { correctness: "off" },
+    rules: { [`project/${rule}`]: "error" },
+  };
+  writeFileSync(join(directory, ".oxlintrc.json"), JSON.stringify(config));
+  const oxlint = [join(CHECKOUT, "node_modules/oxlint/bin/oxlint"), "--format=unix", "sample.ts"];
+  return listReported("sample.ts", samples, oxlint);
+}
+
 test("no-index-join reports a list that is indexed with a position in another list", () => {
   const joins = [
     "hosts.filter((_, index) => flags[index]);",
@@ -40,15 +51,26 @@ test("no-index-join reports a list that is indexed with a position in another li
     "for (const [name, host] of Object.entries(hosts)) use(host, answers[name]);",
     "for (let index = 0; index < bytes.length; index++) copy[index] = bytes[index];",
   ];
-  const config = {
-    jsPlugins: [join(CHECKOUT, "scripts/lint/oxlint-plugin.mjs")],
-    categories: { correctness: "off" },
-    rules: { "project/no-index-join": "error" },
-  };
-  writeFileSync(join(directory, ".oxlintrc.json"), JSON.stringify(config));
-  const oxlint = [join(CHECKOUT, "node_modules/oxlint/bin/oxlint"), "--format=unix", "sample.ts"];
 
-  expect(listReported("sample.ts", [...joins, ...allowed], oxlint)).toEqual(joins);
+  expect(listReportedByRule("no-index-join", [...joins, ...allowed])).toEqual(joins);
+});
+
+test("no-unquoted-command reports a value among the arguments of a program", () => {
+  const unquoted = [
+    "`Run chown -R root ${path}, and try again.`;",
+    "`Try \\`curl -v ${url}\\` on the host.`;",
+    "`rm -rf ${quote(directory)}/log.* && mv ${from} myid`;",
+    "advise`Run: pulumi config set ${key} true`;",
+  ];
+  const allowed = [
+    "shell`chown -R root ${path}`;",
+    "`Try \\`${shell`curl -v ${url}`}\\` on ${host}.`;",
+    "`rm -rf ${quote(directory)}`;",
+    "`Run pulumi stack rm --force. Then start ${host}.`;",
+    "`the form of ${name} is wrong`;",
+  ];
+
+  expect(listReportedByRule("no-unquoted-command", [...unquoted, ...allowed])).toEqual(unquoted);
 });
 
 test("the check of shell lists reports those that mix && and ||", () => {

@@ -6,7 +6,6 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { stringify } from "yaml";
-import { toAlertRule } from "../../core/monitoring/alert";
 import { applyMonitoringDefaults, type MonitoringArgs } from "../../core/monitoring/args";
 import { buildAlertGroups, buildMonitoringFiles, RULES_PATH } from "../../core/monitoring/files";
 import { AVAILABILITY_CASES } from "./monitoring-alert-cases/availability";
@@ -34,7 +33,9 @@ const args: MonitoringArgs = {
     metrics: { kind: "textfile" },
   },
   new: { ensemble: "zk-new", servers: { zk1: "fd00::21" }, role: "idle", metrics: { kind: "prometheus" } },
-  onCall: [{ name: "Ada", contact: "+44 20 7946 0000" }, { name: "Grace" }],
+  // Prometheus would expand or reject these as templates.
+  onCall: [{ name: "Ada", contact: "{{ $labels.host }}" }, { name: "{{{Grace}}" }],
+  runbook: "https://wiki.example.com/{{team}}/alerts",
   directory: folder,
 };
 const monitoring = applyMonitoringDefaults(args);
@@ -124,10 +125,13 @@ function runPromtoolRuleTests(tests: readonly unknown[], evaluation_interval: st
 function toPromtoolTest({ alert: alertname, description, interval = "15s", input, at, fires }: AlertCase) {
   const alert = alerts.find(({ name }) => name === alertname);
   if (!alert) throw new Error(`no alert is called ${alertname}`);
-  const rule = toAlertRule(alert, monitoring);
   const exp_alerts = fires.map(({ labels, summary }) => ({
-    exp_labels: { ...labels, severity: alert.severity, on_call: "Ada, Grace" },
-    exp_annotations: { ...rule.annotations, summary },
+    exp_labels: { ...labels, severity: alert.severity, on_call: "Ada, {{{Grace}}" },
+    exp_annotations: {
+      summary,
+      on_call: "Ada: {{ $labels.host }}; {{{Grace}}",
+      runbook_url: `https://wiki.example.com/{{team}}/alerts#${alertname.toLowerCase()}`,
+    },
   }));
   return {
     name: `${alertname}: ${description}`,

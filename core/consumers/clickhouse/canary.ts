@@ -17,7 +17,7 @@ import {
   STATEMENT_TIMEOUT_MS,
   type Replica,
 } from "./canary-statements";
-import { query, queryValue, quoteSqlString, type ClickHouseServer } from "./query";
+import { formatIdentifier, query, queryValue, quoteSqlString, type ClickHouseServer } from "./query";
 
 const TABLE_PREFIX = "pulumi_zookeeper_canary_";
 
@@ -32,7 +32,7 @@ export function matchCanaryTable(column: string): string {
  */
 export async function listCanaryTables(server: ClickHouseServer): Promise<string[]> {
   const sql = `SELECT database, name FROM system.tables WHERE ${matchCanaryTable("name")}`;
-  return (await query(server, sql)).map((row) => row.join("."));
+  return (await query(server, sql)).map((row) => formatIdentifier(...row));
 }
 
 export interface CanaryOptions {

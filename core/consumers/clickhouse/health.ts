@@ -2,11 +2,18 @@
 import type { Problem } from "../../engine/errors";
 import { groupBy } from "../../engine/group-by";
 import { matchCanaryTable } from "./canary";
-import { ignoreUnknownIdentifier, query, QueryFailed, quoteSqlString, type ClickHouseServer } from "./query";
+import {
+  formatIdentifier,
+  ignoreUnknownIdentifier,
+  query,
+  QueryFailed,
+  quoteSqlString,
+  type ClickHouseServer,
+} from "./query";
 
 /** What a server knows about a replicated table without asking ZooKeeper. */
 interface LocalReplicaState {
-  /** As `database.table`. */
+  /** As `database.table`, quoted where SQL needs it. */
   readonly table: string;
   readonly isReadonly: boolean;
   readonly isExpired: boolean;
@@ -50,8 +57,12 @@ export async function readLocalReplicaStates(
 
 const LOCAL_COLUMNS = "database, table, is_readonly, is_session_expired";
 
-function toLocalState([database, table, readonly, expired]: readonly string[]): LocalReplicaState {
-  return { table: `${database}.${table}`, isReadonly: readonly !== "0", isExpired: expired !== "0" };
+function toLocalState([database = "", table = "", readonly, expired]: readonly string[]): LocalReplicaState {
+  return {
+    table: formatIdentifier(database, table),
+    isReadonly: readonly !== "0",
+    isExpired: expired !== "0",
+  };
 }
 
 /**

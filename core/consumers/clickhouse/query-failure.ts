@@ -5,7 +5,7 @@ import { HostUnreachable, type MigrationError } from "../../engine/errors";
 import { DialFailed, formatEndpoint } from "../../host/contract";
 import { TlsFailed } from "../../host/http";
 import type { HealthProblem } from "./health";
-import { QueryFailed, type ClickHouseServer } from "./query";
+import { formatIdentifier, QueryFailed, type ClickHouseServer } from "./query";
 
 /** Why a server could not be queried, and how to fix that. */
 export interface QueryProblem extends HealthProblem {
@@ -18,7 +18,7 @@ export function explainQueryFailure(error: MigrationError, server: ClickHouseSer
   if (error instanceof QueryFailed) {
     const fix = error.is("UNKNOWN_USER", "WRONG_PASSWORD", "REQUIRED_PASSWORD", "AUTHENTICATION_FAILED")
       ? "Correct query.user, and set query.password. In a project from init, set the password with `pulumi config set --secret clickhousePassword`."
-      : `Run GRANT SELECT ON system.* TO ${user}; GRANT SHOW ON *.* TO ${user}; or name another query.user.`;
+      : `Run GRANT SELECT ON system.* TO ${formatIdentifier(user)}; GRANT SHOW ON *.* TO ${formatIdentifier(user)}; or name another query.user.`;
     return {
       code: "clickhouse-user-refused",
       found: `ClickHouse refused the user ${user}: ${error.reason}`,

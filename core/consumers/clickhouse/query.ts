@@ -68,6 +68,16 @@ export function quoteSqlString(text: string): string {
   return `'${text.replace(/[\\']/g, "\\$&")}'`;
 }
 
+/** Encloses a name in backticks, and escapes the backticks and backslashes in it. */
+export function quoteIdentifier(name: string): string {
+  return `\`${name.replace(/[\\`]/g, "\\$&")}\``;
+}
+
+/** Returns a name such as `db.events` for a message. Parts are quoted where a statement with that name needs it. */
+export function formatIdentifier(...parts: readonly string[]): string {
+  return parts.map((part) => (/^[A-Za-z_]\w*$/.test(part) ? part : quoteIdentifier(part))).join(".");
+}
+
 /** Returns the rows of the answer, with each cell as text. The format is TabSeparated, and its escapes are decoded. */
 export async function query(
   server: ClickHouseServer,

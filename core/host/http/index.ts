@@ -8,6 +8,7 @@ import { request, type IncomingHttpHeaders, type IncomingMessage } from "node:ht
 import { isIP } from "node:net";
 import type { Duplex } from "node:stream";
 import { checkServerIdentity, connect } from "node:tls";
+import { shell } from "../../engine/commands";
 import { HostUnreachable, MigrationError } from "../../engine/errors";
 import { formatEndpoint, type Endpoint } from "../contract";
 import { Deadline, formatMs } from "../deadline";
@@ -151,6 +152,6 @@ function createHttpError(endpoint: Endpoint, path: string, reason: string): Host
     code: "http-failed",
     failureCause: "server",
     reason: `${url}: ${reason}`,
-    fix: `Try \`curl -v ${url}\` on the host.`,
+    fix: `Try \`${shell`curl -v ${url}`}\` on the host.`,
   });
 }

@@ -5,6 +5,7 @@
  * In this file, `where` is the path of the connection in the arguments, such as `hosts.zk1.connection`.
  */
 import { isIP } from "node:net";
+import { shell } from "../../engine/commands";
 import { defineProblem, LoginFailed, type Problem } from "../../engine/errors";
 import {
   advise,
@@ -43,7 +44,7 @@ export function checkHostKeyArgument(connection: Connection, where: string): Pro
 export const hostKeyUnknownProblem = defineProblem("host-key-unknown", (where: string, host?: string) => ({
   where,
   message: "no host key is known. Each host needs its public key in ~/.ssh/known_hosts, or as its hostKey.",
-  fix: `Run \`pulumi-zookeeper host-keys${host === undefined ? "" : ` ${host}`}\`. It prints the keys, and says how to compare them.`,
+  fix: `Run \`pulumi-zookeeper host-keys${host === undefined ? "" : shell` ${host}`}\`. It prints the keys, and says how to compare them.`,
 }));
 
 // During a login.
@@ -121,5 +122,5 @@ function adviseRestoringAddress(name: string, address: string): Advice {
 }
 
 function formatKeyscanCommand(connection: Connection): string {
-  return `ssh-keyscan -t ed25519 -p ${connection.port ?? 22} ${connection.host}`;
+  return shell`ssh-keyscan -t ed25519 -p ${connection.port ?? 22} ${connection.host}`;
 }

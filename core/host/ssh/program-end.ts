@@ -15,7 +15,7 @@
 import { HostUnreachable } from "../../engine/errors";
 import type { MarkedStream } from "../output";
 import type { SshLink } from "./link";
-import { explainStartFailure, type Login } from "./start-failure";
+import { explainStartFailure, quoteSudoersName, type Login } from "./start-failure";
 import type { StartedCommand } from "./sudo-password";
 
 interface RunningProgram {
@@ -113,6 +113,6 @@ function createOutputCutError({ login: { name, user }, description }: RunningPro
     code: "command-output-incomplete",
     failureCause: "failed",
     reason: `the end of the output of \`${description}\` was lost`,
-    fix: `Run the same command again. If sudo logs the output there, add \`Defaults:${user} !log_output\` to sudoers.`,
+    fix: `Run the same command again. If sudo logs the output there, add \`Defaults:${quoteSudoersName(user)} !log_output\` to sudoers.`,
   });
 }

@@ -1,6 +1,7 @@
 /** One attempt to log in with the library ssh2. `dial.ts` adds jump hosts and retries. */
 import type { Duplex } from "node:stream";
 import { Client } from "ssh2";
+import { shell } from "../../engine/commands";
 import { HostUnreachable } from "../../engine/errors";
 import type { Connection } from "../contract";
 import { findAgentSocket, listAuthMethods } from "./auth-methods";
@@ -148,6 +149,6 @@ function createAgentError(
     code: "ssh-agent-failed",
     failureCause: "login",
     reason: `the SSH agent at ${findAgentSocket(connection)} failed: ${error.message}`,
-    fix: `Try \`SSH_AUTH_SOCK=${findAgentSocket(connection)} ssh-add -l\`, or set ${where}.privateKey instead.`,
+    fix: `Try \`${shell`SSH_AUTH_SOCK=${findAgentSocket(connection) ?? ""} ssh-add -l`}\`, or set ${where}.privateKey instead.`,
   });
 }

@@ -1,4 +1,5 @@
 /** Explains why a host did not start a program, from what sudo or the login shell has printed. */
+import { shell } from "../../engine/commands";
 import { LoginFailed, type ErrorCode, type UnlocatedProblem } from "../../engine/errors";
 import { repair } from "../../engine/remedy";
 import { SudoNeedsPassword } from "../contract";
@@ -47,7 +48,7 @@ interface SudoFailure {
 }
 
 const formatSudoersFix = (user: string) =>
-  `Allow it in sudoers (\`visudo\`): \`${user} ALL=(root) NOPASSWD: /usr/bin/sh, /bin/sh\`, or log in as root.`;
+  `Allow it in sudoers (\`visudo\`): \`${quoteSudoersName(user)} ALL=(root) NOPASSWD: /usr/bin/sh, /bin/sh\`, or log in as root.`;
 
 /** The failures of sudo and sudo-rs that are recognized. English patterns suffice, because `buildCommandLine` sets LANGUAGE. */
 const SUDO_FAILURES: readonly SudoFailure[] = [
@@ -56,13 +57,13 @@ const SUDO_FAILURES: readonly SudoFailure[] = [
     pattern: /^sudo: .*must have a tty/m,
     describe: () => "sudo wants a terminal (requiretty)",
     fix: (user) =>
-      `Add this line to sudoers (\`visudo\`): \`Defaults:${user} !requiretty\`, or log in as root.`,
+      `Add this line to sudoers (\`visudo\`): \`Defaults:${quoteSudoersName(user)} !requiretty\`, or log in as root.`,
   },
   {
     code: "sudo-account-locked",
     pattern: /^sudo: account validation failure/m,
     describe: (user) => `the account of ${user} is locked or expired, according to sudo`,
-    fix: (user) => `Check it with \`chage -l ${user}\` as root.`,
+    fix: (user) => `Check it with \`${shell`chage -l ${user}`}\` as root.`,
   },
   {
     code: "sudo-needs-password",
@@ -91,3 +92,8 @@ const SUDO_FAILURES: readonly SudoFailure[] = [
     fix: () => "Try `sudo -n sh -c id` there by hand.",
   },
 ];
+
+/** In sudoers, a backslash keeps a special character in the name of a directory account, such as `CORP\ana lee`. */
+export function quoteSudoersName(user: string): string {
+  return user.replace(/[\s!=:,()\\#"]/g, "\\$&");
+}

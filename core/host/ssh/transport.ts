@@ -1,5 +1,6 @@
 /** What {@link SshLink} needs from an SSH client. `ssh2-transport.ts` and `openssh/` implement it. */
 import type { Duplex, Readable } from "node:stream";
+import { shell } from "../../engine/commands";
 import { HostUnreachable } from "../../engine/errors";
 import type { Connection } from "../contract";
 import { joinHostAndPort } from "../host-and-port";
@@ -80,7 +81,7 @@ export function createLoginRefusedError(
     failureCause: "login",
     reason: `${formatAddress(connection)} refuses the login of ${user} (${detail})`,
     fix:
-      `Try \`ssh -o BatchMode=yes -p ${connection.port ?? 22} ${user}@${destination}\`, which must work without a prompt. ` +
+      `Try \`${shell`ssh -o BatchMode=yes -p ${connection.port ?? 22} ${user}@${destination}`}\`, which must work without a prompt. ` +
       `Renew an expired certificate, add a locked key to your agent, or correct the user in ~/.ssh/config or ${where}.`,
   });
 }

@@ -94,7 +94,7 @@ function explainDisabledServers(args: EnsembleArgs, { isMigrationTarget }: StopF
   // A migration's target gets no command for enabling its servers, because they would then run beside the source.
   if (isMigrationTarget) return reason;
   const enableCommand = formatEnableCommand({ ...args, alone: listHostNames(args.hosts).length === 1 });
-  return `${reason}. To use them for something else, run on each host: ${enableCommand}`;
+  return `${reason}. To use them for something else, run on each host: \`${enableCommand}\``;
 }
 
 /** Whether a migration has brought its data to these servers, or that cannot be ruled out because no host is reachable. */

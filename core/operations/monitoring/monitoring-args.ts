@@ -66,6 +66,8 @@ const optionFields = {
     .default("monitoring")
     .describe("the directory of the files on the machine that runs Pulumi"),
   directory: absolutePath
+    // Prometheus reads the paths of rules and targets as patterns, and Grafana expands variables in those of dashboards.
+    .refine((path) => !/[*?[\\$]/.test(path), "a path without * ? [ \\ or $")
     .default("/etc/prometheus/zookeeper")
     .describe("the directory of the files on the Prometheus host"),
   host: hostsSchema

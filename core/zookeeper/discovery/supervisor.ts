@@ -5,7 +5,7 @@
  *
  * A supervisor counts only if it reports the process itself, and if its `stop` would end no other service.
  */
-import { quote } from "../../engine/commands";
+import { quote, shell } from "../../engine/commands";
 import { ABSENT, knownFact, tryObserve, unknownFact, type Fact } from "../../engine/fact";
 import type { Host } from "../../host/contract";
 import { quoteCommandAs } from "../../host/run-as";
@@ -77,7 +77,7 @@ export function buildRegistrationCheck(supervisor: Supervisor): string | undefin
     }
     case "docker":
     case "podman":
-      return `${supervisor.kind} container inspect ${supervisor.unit}`;
+      return shell`${supervisor.kind} container inspect ${supervisor.unit}`;
     case "runit":
       return buildSupervisorCommand(supervisor, "status");
     default:

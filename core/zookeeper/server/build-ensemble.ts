@@ -3,6 +3,7 @@
  * existing source; and an existing target, whose arguments also have the version and settings of its running servers.
  */
 import { listHostNames } from "../../arguments/hosts";
+import { shell } from "../../engine/commands";
 import type { ActiveSide } from "../../engine/operation";
 import {
   getEnsembleId,
@@ -162,6 +163,6 @@ function hasDigestsEnabled(args: EnsembleArgs): boolean {
 }
 
 export function formatServiceCommand(args: EnsembleArgs, verb: "start" | "stop"): string {
-  if (args.service === "systemd") return `systemctl ${verb} zookeeper`;
-  return `runuser -u ${args.runAs} -- ${getReleaseDirectory(args)}/bin/zkServer.sh ${verb}`;
+  if (args.service === "systemd") return shell`systemctl ${verb} zookeeper`;
+  return shell`runuser -u ${args.runAs} -- ${getReleaseDirectory(args)}/bin/zkServer.sh ${verb}`;
 }

@@ -22,6 +22,7 @@ import {
   isDisabled,
   disableServer,
   enableServer,
+  formatDisableCommand,
   formatEnableCommand,
   enableServerScript,
   RENAMED_MYID,
@@ -95,6 +96,25 @@ test("the manual command for the operator enables a server too", async () => {
     execFileSync("sh", ["-c", formatEnableCommand(server)]);
     expect(listDataDirEntries()).toEqual(["myid", "version-2"]);
   }
+});
+
+test("the printed commands act on directories whose names a shell would split or expand, and on nothing else", async () => {
+  const { dataDir } = directories;
+  const oddDir = `${dataDir} it's $(touch x) *`;
+  const server = { dataDir: oddDir, dataLogDir: oddDir, alone: false };
+  mkdirSync(join(oddDir, "version-2"), { recursive: true });
+  writeFileSync(join(oddDir, "myid"), "2\n");
+  const paste = (command: string) => execFileSync("sh", ["-c", command], { cwd: dataDir });
+
+  paste(formatDisableCommand(oddDir));
+  expect(await isDisabled(host, server)).toBe(true);
+  await disableServer(host, server);
+  const notice = readFileSync(join(oddDir, "version-2", INVALID_LOG_DIR, "README"), "utf8");
+  expect(notice).toContain(`\n${formatEnableCommand({ ...server, alone: true })}\n`);
+  paste(formatEnableCommand(server));
+
+  expect(await isDisabled(host, server)).toBe(false);
+  expect(listDataDirEntries()).toEqual(["myid", "version-2"]);
 });
 
 test("does not fail on a read-only disk, and reports the server as not disabled", async () => {

@@ -5,7 +5,16 @@
 import { execFileSync } from "node:child_process";
 import * as fc from "fast-check";
 import { frameProgram } from "../../../core/host/ssh/frame";
-import { buildCommandLine, quote, quoteCommand, abbreviateCommand } from "../../../core/engine/commands";
+import {
+  buildCommandLine,
+  quote,
+  quoteCommand,
+  abbreviateCommand,
+  shell,
+  formatConfigSet,
+  formatConfigSetSecret,
+  formatConfigRemove,
+} from "../../../core/engine/commands";
 
 test("a shell gives any argument back unchanged", async () => {
   const argument = fc
@@ -57,4 +66,27 @@ test("abbreviates a command to one line for messages", () => {
   expect(abbreviateCommand(["sh", "-c", "set -e\necho x"])).toBe("sh -c 'set -e…");
   expect(abbreviateCommand(["echo", "x".repeat(500)]).length).toBeLessThan(170);
   expect(abbreviateCommand(["x".repeat(150), "--password=hunter2"])).not.toContain("--pass");
+});
+
+test("a value in a shell template stays one word, also as part of a word", async () => {
+  const value = fc.string({ unit: fc.constantFrom(..." \t\n'\"`$\\*?[]{}~!#&;|<>()=-a/é".split("")) });
+  await fc.assert(
+    fc.property(value, value, (directory, name) => {
+      const printed = execFileSync("sh", ["-c", shell`printf '%s\\0' ${directory}/log ${name}`]).toString();
+      expect(printed).toBe(`${directory}/log\0${name}\0`);
+    }),
+    { numRuns: 40, seed: 1 },
+  );
+});
+
+test.each([
+  [formatConfigSet("active", "source"), "pulumi config set active source"],
+  [formatConfigSet("onCall[0]", "Li Wei"), "pulumi config set --path 'onCall[0]' 'Li Wei'"],
+  [
+    formatConfigSetSecret('target.secretSettings["a.b"]'),
+    `pulumi config set --secret --path 'target.secretSettings["a.b"]'`,
+  ],
+  [formatConfigRemove("options.acceptLoss"), "pulumi config rm --path options.acceptLoss"],
+])("a command for the stack's configuration: %s", (command, expected) => {
+  expect(command).toBe(expected);
 });

@@ -117,8 +117,15 @@ describe("invalid arguments are refused with all their problems", () => {
     ],
     ["two serving sides", { ...BOTH_SIDES, new: { ...BOTH_SIDES.new, role: "serving" } }, ["monitoring"]],
     [
-      "contacts that a template would swallow",
-      { ...BOTH_SIDES, onCall: [{ name: "" }, { name: "Ada", contact: "{{ x }}" }, { name: "Grace" }] },
+      "an empty name, and a contact of two lines",
+      {
+        ...BOTH_SIDES,
+        onCall: [
+          { name: "" },
+          { name: "Ada", contact: "ada@example.com\n+44 20 7946 0000" },
+          { name: "Grace" },
+        ],
+      },
       ["monitoring.onCall[0]", "monitoring.onCall[1]"],
     ],
   ])("%s", (_title, args, places) => {

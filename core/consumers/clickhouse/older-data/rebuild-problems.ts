@@ -3,7 +3,7 @@
  * tables cannot get new metadata automatically (the *rebuild*), and what the operator can do instead.
  */
 import { defineProblem, formatHostList, formatTruncatedList } from "../../../engine/errors";
-import type { ClickHouseServer, QueryFailed } from "../query";
+import { formatIdentifier, type ClickHouseServer, type QueryFailed } from "../query";
 import { getHeldTablesPath } from "./held-tables";
 import { formatTable, type Replica } from "./tables";
 
@@ -46,7 +46,7 @@ export const grantsMissingProblem = defineProblem(
   ({ host, user }: ClickHouseServer, { reason }: QueryFailed) => ({
     where: host.name,
     message: `${user} may not rebuild the tables: ${reason}. ${REBUILD_REASON}`,
-    fix: `Run GRANT SELECT, INSERT, CREATE TABLE, DROP TABLE, ALTER DELETE, SYSTEM DROP REPLICA, SYSTEM RESTORE REPLICA, SYSTEM SYNC REPLICA, SYSTEM REPLICATION QUEUES, SYSTEM WAIT LOADING PARTS ON *.* TO ${user}, or name another query.user.`,
+    fix: `Run GRANT SELECT, INSERT, CREATE TABLE, DROP TABLE, ALTER DELETE, SYSTEM DROP REPLICA, SYSTEM RESTORE REPLICA, SYSTEM SYNC REPLICA, SYSTEM REPLICATION QUEUES, SYSTEM WAIT LOADING PARTS ON *.* TO ${formatIdentifier(user)}, or name another query.user.`,
   }),
 );
 

@@ -3,7 +3,7 @@
  * and in messages. The folder protects those tables when ZooKeeper restarts on older data (see `steps.ts`).
  */
 import { groupBy } from "../../../engine/group-by";
-import { quoteSqlString, type ClickHouseServer } from "../query";
+import { quoteIdentifier, quoteSqlString, type ClickHouseServer } from "../query";
 import type { Table } from "./held-tables";
 
 /** The timeout of a statement that loads or moves a table's parts, which takes long for a large table. */
@@ -32,12 +32,6 @@ export function formatTable({ database, table }: TableName): string {
 /** Returns the name for SQL statements. */
 export function quoteTable({ database, table }: TableName): string {
   return `${quoteIdentifier(database)}.${quoteIdentifier(table)}`;
-}
-
-/** Encloses a name in backticks, and escapes the backticks and backslashes in it. */
-function quoteIdentifier(name: string): string {
-  const escaped = name.replace(/[\\`]/g, "\\$&");
-  return `\`${escaped}\``;
 }
 
 /** Returns the condition that selects the table's rows in a system table. */

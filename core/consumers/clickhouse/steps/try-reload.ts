@@ -7,7 +7,7 @@ import { getErrorText, Refusal, type MigrationError, type Problem } from "../../
 import type { Observation, Step } from "../../../engine/step";
 import { isAboutToApply } from "../../../zookeeper/steps/definition/define-step";
 import { isRollback } from "../../driver";
-import { QueryFailed, reloadConfig } from "../query";
+import { formatIdentifier, QueryFailed, reloadConfig } from "../query";
 import { toClickHouseServer } from "../server";
 import type { ServerFacts } from "../server-facts";
 import { defineClickHouseStep, type Context, type Subject } from "./define";
@@ -74,7 +74,7 @@ function lacksGrant(error: QueryFailed): boolean {
 
 function cannotReloadProblem({ host, consumer }: Context, error: QueryFailed): Problem {
   const fix = lacksGrant(error)
-    ? `Run GRANT SYSTEM RELOAD CONFIG ON *.* TO ${consumer.query.user}, or name another query.user.`
+    ? `Run GRANT SYSTEM RELOAD CONFIG ON *.* TO ${formatIdentifier(consumer.query.user)}, or name another query.user.`
     : "Repair its configuration, until SYSTEM RELOAD CONFIG works.";
   return {
     code: "clickhouse-cannot-reload",

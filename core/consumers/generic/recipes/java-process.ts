@@ -5,6 +5,7 @@
 import { posix } from "node:path";
 import { readServers } from "../../../editors/connect-string/connect-string";
 import { findSetting, type Format } from "../../../editors/connect-string/find-setting";
+import { quoteCommand } from "../../../engine/commands";
 import type { JsonObject } from "../../../engine/step";
 import type { Host } from "../../../host/contract";
 import { holdsServerPort, type Program } from "../../../host/programs";
@@ -139,5 +140,6 @@ export function readEditableServers({ text }: TextFile, format: Format, key: str
  * @param url may contain shell substitutions, so it must not contain text from the host
  */
 export function buildCurlCommand(url: string): string {
-  return `curl -fsS${url.startsWith("https:") ? "k" : ""} --noproxy '*' "${url}"`;
+  const curl = quoteCommand(["curl", url.startsWith("https:") ? "-fsSk" : "-fsS", "--noproxy", "*"]);
+  return `${curl} "${url}"`;
 }

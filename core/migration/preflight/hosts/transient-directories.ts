@@ -4,6 +4,7 @@
  * directory's path on the host.
  */
 import { posix } from "node:path";
+import { shell } from "../../../engine/commands";
 import { defineProblem, type Problem } from "../../../engine/errors";
 import { getKnownValue } from "../../../engine/fact";
 import type { Host } from "../../../host/contract";
@@ -144,7 +145,7 @@ const transientDirectoryProblem = defineProblem(
     message: `${configured} (${setting}) ${reason}. The move stops the server and reads its files, so they must outlive it.`,
     fix:
       "Do not stop or restart this server yet: that may destroy its data. If it is the only server, first stop its clients. " +
-      `Copy the data while it runs, with \`cp -a ${resolveProcessPath(pid, configured)}/. NEW_DIR\`. Then set ${setting} to NEW_DIR ` +
+      `Copy the data while it runs, with \`${shell`cp -a ${resolveProcessPath(pid, configured)}/. NEW_DIR`}\`. Then set ${setting} to NEW_DIR ` +
       "(with DynamicUser, its StateDirectory; in a container, mount NEW_DIR as a volume), and restart it. " +
       "Do one server at a time, and wait until each has rejoined.",
   }),

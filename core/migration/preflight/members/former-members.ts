@@ -96,6 +96,6 @@ const formerMemberRunsProblem = defineProblem(
       `the former member with id ${id}, which could not be disabled, is running. ` +
       "It may serve clients outside the ensemble's control.",
     ...advise`${disableServerAt(address, "Keep it from running")}, and run ${SAME_COMMAND} again. A pulumi up without other
-      changes disables the server, if this stack has replaced the member and can log in there. Otherwise switch that host off, or stop the server and run there: ${formatDisableCommand(dataLogDir)}`,
+      changes disables the server, if this stack has replaced the member and can log in there. Otherwise switch that host off, or stop the server and run there: \`${formatDisableCommand(dataLogDir)}\``,
   }),
 );

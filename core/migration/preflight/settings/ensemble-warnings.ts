@@ -34,7 +34,7 @@ export function listLostMemberWarnings({ args, lost, wanted }: Roster): string[]
   const hostWarnings = lost.map(
     (name) =>
       `${getHostAddress(args.hosts, name)} cannot be reached, so its server is not disabled, but it loses its vote. ` +
-      `If the host comes back, run pulumi up, or stop the server and run there: ${formatDisableCommand(args.dataLogDir)}`,
+      `If the host comes back, run pulumi up, or stop the server and run there: \`${formatDisableCommand(args.dataLogDir)}\``,
   );
   if (lost.length <= wanted.length / 2) return hostWarnings;
   return [

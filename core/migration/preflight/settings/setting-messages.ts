@@ -2,6 +2,7 @@
  * Words the refusals and warnings about settings that the target lacks. `judge-setting.ts` decides which of them a setting
  * gets. Keys and values come from the hosts, so keys are sanitized, and values that may be secrets are left out. Pure.
  */
+import { formatConfigSetSecret } from "../../../engine/commands";
 import { defineProblem } from "../../../engine/errors";
 import { advise, setting as adviseSetting, OR } from "../../../engine/remedy";
 import { CLOSE_SESSION_TXN } from "../../../zookeeper/config/releases";
@@ -45,7 +46,7 @@ function formatAddingAdvice(setting: Setting, target: TargetArgs): string {
   const { key, value, kind } = setting;
   const name = sanitizeKey(key);
   if (isManaged(target) && SUPERUSER_SECRET.test(key))
-    return `It is a secret, so add it to the target's secretSettings. In a project from init, run: pulumi config set --secret --path 'target.secretSettings["${name}"]'`;
+    return `It is a secret, so add it to the target's secretSettings. In a project from init, run: ${formatConfigSetSecret(`target.secretSettings["${name}"]`)}`;
   const addSetting = formatSettingAdvice(target, name, mayShowValue(setting) ? value : undefined);
   if (kind === "site" && NAMES_JAVA_CLASS.test(key))
     return `Put its jar on the class path of each new host, and ${addSetting}`;

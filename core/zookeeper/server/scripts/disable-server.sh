@@ -1,7 +1,7 @@
 #!/bin/sh
 # Keeps a server from starting (disable.ts). It takes three measures, on each of which ZooKeeper exits at start:
 #   1. It renames myid in $data_dir, unless the server is $alone in its ensemble, and so needs no myid.
-#   2. It adds $INVALID_LOG, a file with the name of a transaction log. Its text tells the operator how to start the server anyway.
+#   2. It adds $INVALID_LOG, a file with the name of a transaction log. Its text, $notice, tells the operator how to start the server anyway.
 #   3. It adds $INVALID_LOG_DIR, a directory with the name of a log, which survives clean-up jobs. Its README has the same text.
 #
 # Prints nothing, and never fails, because any single measure is enough: myid may be a mount point, or the log disk may be full.
@@ -12,13 +12,12 @@
 #   enter_scratch NAME     creates a subdirectory that no other user can access, and changes to it
 #   flush_paths PATH…      calls fsync
 #   $txn_log_dir           version-2 in $data_log_dir
-#   $INVALID_LOG_PATTERN   a glob that matches $INVALID_LOG and $INVALID_LOG_DIR
 #   $RENAMED_MYID          the name that myid gets
 #   $FUTURE_TIMESTAMP      a date that clean-up jobs never find old
 . ../../../host/flush.sh
 . ../../../host/safe-paths.sh
 . ./disabled-state.sh
-: "${data_dir?}" "${data_log_dir?}" "${alone?}"
+: "${data_dir?}" "${data_log_dir?}" "${alone?}" "${notice?}"
 
 # The server's user controls $txn_log_dir, and could replace an entry with a link while we write to it. So the file and the
 # directory are first built under these names in a private subdirectory, and are then renamed into place.
@@ -76,11 +75,7 @@ enter_fresh_scratch_dir() {
 
 stage_entries() {
   mkdir "$STAGED_DIR"
-  tee "$STAGED_FILE" "$STAGED_DIR/README" > /dev/null <<END
-This ZooKeeper was stopped by pulumi-zookeeper, which moves data between it and another ensemble.
-It does not start while $INVALID_LOG or $INVALID_LOG_DIR is here. To start it anyway, run as root:
-rm -rf $txn_log_dir/$INVALID_LOG_PATTERN
-END
+  printf %s "$notice" | tee "$STAGED_FILE" "$STAGED_DIR/README" > /dev/null
   touch -t "$FUTURE_TIMESTAMP" "$STAGED_FILE" "$STAGED_DIR/README" "$STAGED_DIR"
 }
 

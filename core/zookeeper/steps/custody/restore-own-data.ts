@@ -93,6 +93,6 @@ const copyLeftProblem = defineProblem(
       "somebody has enabled these servers of the target since the rollback, and their files have znodes.",
     fix:
       "If that is only the migration's outdated copy, stop them, and run there: " +
-      `${formatDisableCommand(dataLogDir)}. Then run the same command again, which sets those files aside.`,
+      `\`${formatDisableCommand(dataLogDir)}\`. Then run the same command again, which sets those files aside.`,
   }),
 );

@@ -70,7 +70,7 @@ async function findServedZxid(runtime: RuntimeContext, server: Server): Promise<
 /** Returns the instructions for stopping an abandoned ensemble that is serving again. */
 export function formatStopInstructions({ servers, getCommands, dataLogDir }: Ensemble): string {
   const stop = [...new Set(servers.map(({ name }) => getCommands(name).stop))].join(" or ");
-  return `Stop it again, on each of its hosts: ${formatDisableCommand(dataLogDir)}; ${stop}; then run the same command again.`;
+  return `Stop it again, on each of its hosts: \`${formatDisableCommand(dataLogDir)}; ${stop}\`. Then run the same command again.`;
 }
 
 /**
@@ -82,7 +82,7 @@ export async function formatSupervisorStopHints(ensemble: Ensemble): Promise<str
     const process = (await findServerProcesses(endpoint)).find(canBeZooKeeper);
     const supervisor = getKnownValue(process && (await findSupervisor(host, process)));
     if (!supervisor) return "";
-    return `${host.name} is run by ${formatSupervisor(supervisor)}: stop it by ${buildSupervisorCommands(supervisor).stop}. `;
+    return `${host.name} is run by ${formatSupervisor(supervisor)}: stop it by \`${buildSupervisorCommands(supervisor).stop}\`. `;
   });
   return listEvidence(sentences).join("");
 }

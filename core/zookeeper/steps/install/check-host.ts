@@ -1,4 +1,5 @@
 /** Checks what `preflight.ts` has observed on one host against the requirements for installing ZooKeeper. Contacts no host. */
+import { shell } from "../../../engine/commands";
 import { defineProblem, type Problem } from "../../../engine/errors";
 import { advise, repair } from "../../../engine/remedy";
 import type { Listener } from "../../../host/sockets";
@@ -155,7 +156,7 @@ function checkDataOwner(args: EnsembleArgs, name: string, seen: ObservedHost): P
     problems.push({
       code: "old-data-owner-differs",
       message: `this older data belongs to ${owner}, but the server runs and reads it as ${args.runAs}.`,
-      fix: `Choose other directories. Or, if no other server uses this data, run \`chown -R ${args.runAs}: ${versionDir}\`.`,
+      fix: `Choose other directories. Or, if no other server uses this data, run \`${shell`chown -R ${args.runAs}: ${versionDir}`}\`.`,
       where: `${name}:${path}`,
     });
   }

@@ -1,4 +1,5 @@
 /** Reports host settings that would keep a newly installed server from running. */
+import { shell } from "../../../engine/commands";
 import type { Problem } from "../../../engine/errors";
 import { splitFirstWord } from "../../../host/script";
 
@@ -8,7 +9,7 @@ const OBSTACLE_MESSAGES: Readonly<Record<string, (path: string) => readonly [fou
   inodes: (path) => [`fewer than 1000 free inodes for ${path}`, "Free some, or choose another directory."],
   closed: (path) => [
     `${path}, which the servers' user may not enter`,
-    `Run chmod o+x ${path}, or choose other directories.`,
+    `Run \`${shell`chmod o+x ${path}`}\`, or choose other directories.`,
   ],
   sharedLogs: (path) => [`the logs of another ZooKeeper in ${path}`, "Choose another logDir."],
   fileSize: () => [

@@ -2,6 +2,7 @@
  * Checks that a source server could use the files that a rollback writes for it. A 3.4 server that may not read its only
  * snapshot starts with an empty tree.
  */
+import { shell } from "../../../engine/commands";
 import { defineProblem, Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { defineScript } from "../../../host/script";
@@ -55,11 +56,11 @@ export const checkFileAccess = defineServerStep({
 
 const filesUnreadableProblem = defineProblem(
   "rollback-files-unreadable",
-  (host: string, { directory, owner, user }: DeniedAccess) => ({
+  (host: string, { directory, owner, user = "USER" }: DeniedAccess) => ({
     where: `${host}:${directory}`,
     message:
       `the server runs as ${user}, and cannot use files that belong to ${owner}. ` +
       "The files of a rollback would get that owner, from its newest data file.",
-    fix: `Run chown -R ${user} on its dataDir and dataLogDir, and run the same command again.`,
+    fix: `Run \`${shell`chown -R ${user}`}\` on its dataDir and dataLogDir, and run the same command again.`,
   }),
 );

@@ -59,7 +59,7 @@ test("names the supervisor of a running server, and the command that stops it fo
     createTestContext(checkFencedStep(buildEnsembleForSide("source"), undefined), hosts),
   );
   await expect(applied).rejects.toThrow(
-    "zk-new2 is run by systemd (zk.service): stop it by systemctl stop zk.service. Stop it again",
+    "zk-new2 is run by systemd (zk.service): stop it by `systemctl stop zk.service`. Stop it again",
   );
 });
 
@@ -67,7 +67,7 @@ test("in a rollback, advises stopping the target again, and says that its writes
   const back = await applyStepAndGetErrorMessage(checkFencedStep(buildEnsembleForSide("target"), undefined));
   expect(back).toContain("is not on the source. It stays in the files on those hosts");
   expect(back).toContain(
-    "Stop it again, on each of its hosts: echo disabled-by-pulumi-zookeeper >/opt/zookeeper/log/version-2/log.7fffffffffffffff; systemctl stop zookeeper; then run the same command",
+    "Stop it again, on each of its hosts: `echo disabled-by-pulumi-zookeeper >/opt/zookeeper/log/version-2/log.7fffffffffffffff; systemctl stop zookeeper`. Then run the same command",
   );
   expect(back).not.toContain("active: source");
 });

@@ -204,7 +204,7 @@ describe("the stop step of an abandoned server", () => {
     runtime.host("zk1").down = "no route";
     const undone = stop.handler.undo!(buildFenceContext(runtime));
     await expect(undone).rejects.toThrow(
-      /^zk1: no route\. .*\n .* mv \/data\/myid\.stopped\S* \/data\/myid && zkServer\.sh start\n\[undo-start-host-unreachable\]$/,
+      /^zk1: no route\. .*\n .* mv \/data\/myid\.stopped\S* \/data\/myid && zkServer\.sh start`\n\[undo-start-host-unreachable\]$/,
     );
   });
 });
