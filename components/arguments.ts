@@ -867,7 +867,7 @@ export interface Migration {
    */
   readonly postponeTtlRestart?: boolean;
   /**
-   * How long a live cutover may pause writes before it is aborted; a move by snapshot gets at least the time to load the data.
+   * How long a live cutover may pause writes before it is aborted; unless you raise it, short session timeouts lower it; a move by snapshot gets at least the time to load the data.
    * @default 3
    */
   readonly maxPauseSeconds?: number;

@@ -20,7 +20,7 @@ import { digestDiffersProblem } from "../../zookeeper/server/digest-agreement";
 import { cutover } from "../../zookeeper/steps/cutover/cutover";
 import { keepSessions } from "../../zookeeper/steps/cutover/keep-sessions";
 import { CutoverGivenUp } from "../../zookeeper/steps/cutover/prepare-attempt";
-import { replicate } from "../../zookeeper/steps/cutover/replicate";
+import { brokersRestartedProblem, replicate } from "../../zookeeper/steps/cutover/replicate";
 import { restoreTimeouts } from "../../zookeeper/steps/cutover/timeout-steps";
 import { leaderChangedProblem } from "../../zookeeper/steps/fence/check-leader";
 import { treeDiffersProblem } from "../../zookeeper/steps/verify/loaded-tree";
@@ -33,6 +33,7 @@ const OUTDATED_COPY_PROBLEMS = [
   logGapProblem,
   treeDiffersProblem,
   digestDiffersProblem,
+  brokersRestartedProblem,
 ];
 
 /**
@@ -62,7 +63,7 @@ export function canKeepStandby(run: OperationRun<Move>, error: MigrationError): 
 
 /**
  * Whether the step has failed because the copy no longer fits: the replicas have diverged, a server has lost the copy, the
- * donor no longer leads, or its logs no longer reach back to the copy.
+ * donor no longer leads, its logs no longer reach back to the copy, or several Kafka brokers have restarted since.
  */
 export function isCopyOutdated(error: MigrationError): boolean {
   if (error instanceof StepReverted || isDivergence(error)) return true;

@@ -30,6 +30,7 @@ import type { MigrationSession } from "../../migration/session/open";
 import type { MigrationContext } from "../../migration/state/context";
 import { isDivergence } from "../../zookeeper/relay/diverged";
 import type { Relay } from "../../zookeeper/relay/relay";
+import { computePauseLimitMs } from "../../zookeeper/steps/cutover/pause-limit";
 import { tryCutover } from "../../zookeeper/steps/cutover/try-cutover";
 import { removeForwardingStep } from "../../zookeeper/steps/forwarding/steps";
 import { previewMigration } from "./preview";
@@ -148,7 +149,7 @@ function requirePauseWithinLimit(
     relay,
     to,
     forwards,
-    limitMs: args.maxPauseSeconds * 1000,
+    limitMs: computePauseLimitMs(args.maxPauseSeconds, relay.sessions.findShortestTimeoutMs()),
     log: (line) => showProgress(progress, line),
   });
 }

@@ -33,6 +33,7 @@ import { LogTailer, type Checkpoint } from "./log-tailer";
 import { RelayVerifier, type ReplicationSetup, type VerifyOptions } from "./relay-verifier";
 import { ReplicationLoop } from "./replication-loop";
 import { readReplicationStatus, type ReplicationStatus } from "./replication-status";
+import type { SessionTable } from "./sessions";
 import { TxnApplier, type EndedSessions } from "./txn-applier";
 import type { ComparisonResult } from "./txn-pairing";
 
@@ -57,6 +58,8 @@ export class Relay {
   /** The error that has ended replication. */
   failure: Error | undefined;
   readonly expiryGuard: ExpiryGuard;
+  /** The sessions that are open on the destination. */
+  readonly sessions: SessionTable;
   private readonly tailer: LogTailer;
   private readonly loop: ReplicationLoop;
   private readonly applier: TxnApplier;
@@ -72,6 +75,7 @@ export class Relay {
   private constructor(options: RelayOptions, status: ReplicationStatus) {
     const { signal } = this.relayEnd;
     const { position, comparisonSearch } = status;
+    this.sessions = status.sessions;
     this.applier = new TxnApplier(options.to, status, options.supportsContainers);
     this.verifier = new RelayVerifier(this.applier, { ...options, comparisonSearch, signal });
     this.tailer = new LogTailer(options.from, position, options.bookmark);

@@ -61,6 +61,17 @@ export class SessionTable {
     return extendSessionTimeout(storedMs, RELAYED_SESSION_EXTENSION_MS);
   }
 
+  /** The shortest timeout that a client has asked for, or `Infinity` if no session is open. */
+  findShortestTimeoutMs(): number {
+    return this.open
+      .entries()
+      .filter(([id]) => !this.endingAtCutover.has(id))
+      .reduce(
+        (shortest, [, storedMs]) => Math.min(shortest, decodeOriginalTimeout(storedMs) ?? storedMs),
+        Infinity,
+      );
+  }
+
   /** Updates the table with a transaction that the destination has committed. */
   update({ type, clientId, body }: Txn): void {
     if (type === OpCode.createSession) {

@@ -1,4 +1,5 @@
 /** Compares the session timeouts of the source's clients with the time limit of the write pause. */
+import { DEFAULT_MAX_PAUSE_SECONDS } from "../../../arguments/move-options";
 import { ask, askEach, listEvidence, RETHROW_FAILED } from "../../../engine/ask";
 import type { ComparedWarning } from "../../../engine/compared-warning";
 import { formatMs } from "../../../host/deadline";
@@ -6,29 +7,24 @@ import { parseCons } from "../../../zookeeper/protocol/four-letter-words";
 import { readLeaderSessions } from "../../../zookeeper/relay/replication-status";
 import { findQuorumAddress } from "../../../zookeeper/relay/served-tree";
 import type { Ensemble } from "../../../zookeeper/server/ensemble";
+import { computePauseLimitMs, TIMEOUT_PER_PAUSE } from "../../../zookeeper/steps/cutover/pause-limit";
 import type { MigrationArgs } from "../../inputs/args";
 import { findLeaderFacts, type MigrationFacts } from "../facts";
 
-/**
- * How many times longer than the pause a session's timeout must be. An idle client pings after a third of its timeout,
- * and gives up on its server after two thirds (`ClientCnxn.SendThread`). If the servers are frozen just before a ping,
- * only the third in between is left.
- */
-const TIMEOUT_PER_PAUSE = 3;
-
-/** Warns if an aborted cutover could expire a session, whose deadline keeps running while the servers are frozen. */
+/** Warns if an aborted cutover could expire a session, because the cutover cannot lower its limit far enough. */
 export async function warnOfShortSessions(
   { maxPauseSeconds }: MigrationArgs,
   facts: MigrationFacts,
 ): Promise<ComparedWarning[]> {
-  const neededMs = TIMEOUT_PER_PAUSE * maxPauseSeconds * 1000;
+  const neededMs = TIMEOUT_PER_PAUSE * computePauseLimitMs(maxPauseSeconds, 0);
   const timeouts = (await readTimeoutsFromCons(facts.source)) ?? (await readTimeoutsFromLeader(facts));
   const consequence = `an aborted cutover may expire sessions whose timeout is under ${formatMs(neededMs)}`;
   if (!timeouts) return [`the clients' session timeouts could not be read: ${consequence}`];
   const shortestMs = timeouts.reduce((shortest, ms) => Math.min(shortest, ms), Infinity);
   if (shortestMs >= neededMs) return [];
+  const alternative = maxPauseSeconds > DEFAULT_MAX_PAUSE_SECONDS ? ", or remove maxPauseSeconds" : "";
   return [
-    `a client has a session timeout of ${formatMs(shortestMs)}: ${consequence}. Raise it, or lower maxPauseSeconds`,
+    `a client has a session timeout of ${formatMs(shortestMs)}: ${consequence}. Raise it${alternative}`,
   ];
 }
 

@@ -8,7 +8,7 @@
  * 1. `prepare-attempt.ts` does whatever can be done while `from` still serves.
  * 2. `run-attempt.ts` freezes `from`, replays its last transactions on the destination, and pins it.
  *
- * The second part may take `maxPauseSeconds`, and is otherwise aborted. That is a normal outcome: the same processes of
+ * The second part is aborted at its time limit (`pause-limit.ts`). That is a normal outcome: the same processes of
  * `from` serve on, with their sessions, and the next attempt follows.
  */
 import { setTimeout as sleep } from "node:timers/promises";
@@ -21,6 +21,7 @@ import { createAlwaysApplyObserver, defineMoveStep, type StepContextFor } from "
 import type { MoveArgs, MoveFacts } from "../definition/move";
 import { getArmedFence } from "../fence/arm";
 import { tail, tailResultSchema } from "../tail/tail";
+import { computePauseLimitMs } from "./pause-limit";
 import { pinResultSchema } from "./pin";
 import { CutoverGivenUp, prepareAttempt } from "./prepare-attempt";
 import { runAttempt } from "./run-attempt";
@@ -82,12 +83,15 @@ export const cutover = defineMoveStep({
 /** @throws CutoverGivenUp if all attempts were aborted */
 async function attemptUntilPinned(context: Context) {
   const { runtime, from, to, params, log } = context;
-  const limitMs = runtime.options.maxPauseSeconds * 1000;
   const relay = await ensureRelay(context);
   const abortedMs: number[] = [];
   // An earlier step has armed the fence: it has started, on each host of `from`, the watchdog that enforces the limit.
   let fence = getArmedFence(from, context);
   for (;;) {
+    const limitMs = computePauseLimitMs(
+      runtime.options.maxPauseSeconds,
+      relay.sessions.findShortestTimeoutMs(),
+    );
     const attempt = await prepareAttempt({
       fence,
       relay,

@@ -10,8 +10,11 @@
  * znodes by their own clock (`server/expiry.ts`), and pauses replication for each such restart.
  */
 import { z } from "zod";
+import { defineProblem, Refusal } from "../../../engine/errors";
+import { advise, SAME_COMMAND } from "../../../engine/remedy";
 import type { Observation, Step } from "../../../engine/step";
 import type { Relay } from "../../relay/relay";
+import type { SessionTable } from "../../relay/sessions";
 import type { EnsemblePair } from "../../server/ensemble";
 import { defineMoveStep, type StepContextFor } from "../definition/define-step";
 import type { MoveArgs, MoveFacts } from "../definition/move";
@@ -91,7 +94,25 @@ function observeLag(relay: Relay): Observation<never> {
 async function startReplicating(context: Context): Promise<void> {
   const relay = await ensureRelay(context, { guardsExpiry: true });
   await catchUpAndCompareLogs(relay, context);
+  requireBrokersKeepSessions(relay.sessions, context.to.side);
 }
+
+/**
+ * The cutover ends the session of each Kafka broker that has registered since the seed (`relay/sessions.ts`). A cluster
+ * tolerates that for one broker, but several could be all the replicas of a partition. A new seed keeps their sessions.
+ */
+export function requireBrokersKeepSessions({ endingAtCutover }: SessionTable, side: string): void {
+  if (endingAtCutover.size > 1) throw new Refusal([brokersRestartedProblem(side, endingAtCutover.size)]);
+}
+
+export const brokersRestartedProblem = defineProblem(
+  "live-brokers-restarted",
+  (side: string, count: number) => ({
+    where: side,
+    message: `${count} Kafka brokers have restarted since the data was copied there, and would all lose their sessions at the cutover.`,
+    ...advise`Let the brokers run undisturbed, and run ${SAME_COMMAND} again, which copies the data again.`,
+  }),
+);
 
 async function catchUpBeforeFreeze(context: Context): Promise<void> {
   const relay = await ensureRelay(context);
