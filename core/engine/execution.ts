@@ -19,6 +19,17 @@ export interface Execution<Runtime> {
   readonly cancelled?: AbortSignal;
   /** Tells whether a host on which a step has failed is down. See `Stage.maxDownHosts`. @default no host counts as down */
   readonly isHostDown?: (host: string) => Promise<boolean>;
+  /** See `Stage.defersSickHosts`. @default a silent host is waited for */
+  readonly sickHosts?: SickHosts<Runtime>;
+}
+
+export interface SickHosts<Runtime> {
+  /** Whether the host of a running step gives a sign of life. It need not settle if the host is silent. */
+  probe(step: Step): Promise<boolean>;
+  /** Returns a runtime through which the step can no longer reach its host once it is abandoned. */
+  limitRuntime(step: Step, abandoned: AbortSignal): Runtime;
+  /** Tells the other steps not to wait for the host. @param cause absent if an earlier stage has deferred the host */
+  defer(host: string, cause?: unknown): void;
 }
 
 /** An execution together with the state of one pass through the stages of its plan. */
@@ -30,8 +41,13 @@ export interface PlanPass<Runtime> extends Execution<Runtime> {
    * has left its files on the host.
    */
   readonly startedOver: boolean;
-  /** Hosts on which an earlier stage has deferred a step, that is, left it to a later run. Grows with each stage. */
+  /** Hosts on which an earlier stage with a quorum has deferred a step, that is, left it to a later run. Grows with each stage. */
   readonly deferredHosts: Set<string>;
+  /**
+   * The steps that stages with `maxDownHosts` have deferred. They are kept apart, because a host on which a consumer is broken
+   * may also have a ZooKeeper server, or another consumer, that works.
+   */
+  readonly deferredConsumerSteps: Step[];
   /** The failures for which this pass has deferred steps. */
   readonly toleratedFailures: StepFailed[];
 }

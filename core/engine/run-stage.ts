@@ -13,44 +13,72 @@ import { CommandFailed, getFailureReason, MigrationError } from "./errors";
 import { createHandlerContext, getHandler, getSecondsSince, toError, type PlanPass } from "./execution";
 import type { JournalEvent } from "./journal";
 import { emitStepEvent, formatHostCount, showWhileRunning } from "./progress";
-import { findFatalFailure } from "./stage-failure";
-import { listSteps, toleratesDownHosts, type Handler, type JsonObject, type Stage, type Step } from "./step";
+import { SilenceWatch } from "./silence-watch";
+import { canDoWithout, findFatalFailure, isSkipped } from "./stage-failure";
+import { listSteps, toleratesDownHosts, type JsonObject, type Stage, type Step } from "./step";
 import { StepFailed } from "./step-errors";
 
 /** @throws the stage's first fatal failure, when all its steps have ended */
 export async function runStage<Runtime>(pass: PlanPass<Runtime>, stage: Stage): Promise<void> {
-  const { journal, deferredHosts } = pass;
-  // Writes may be paused in these two phases, so the journal does not wait for more hosts than a majority.
-  const isUrgent = stage.phase === "fence" || stage.phase === "cutover";
+  const { journal } = pass;
+  // Writes may be paused in these stages, so the journal does not wait for more hosts than a majority.
+  const isUrgent = stage.phase === "fence" || stage.phase === "cutover" || stage.defersSickHosts === true;
   const intents = stage.steps.map(({ id }): JournalEvent => ({ event: "intent", step: id }));
   await journal.write(intents, { isUrgent });
 
-  const canDefer = stage.quorum !== undefined || toleratesDownHosts(stage);
-  const skippedSteps = canDefer ? stage.steps.filter(({ host }) => deferredHosts.has(host)) : [];
+  const skippedSteps = stage.steps.filter((step) => isSkipped(pass, stage, step));
+  if (stage.defersSickHosts) for (const { host } of skippedSteps) pass.sickHosts?.defer(host);
   const stepsToRun = stage.steps.filter((step) => !skippedSteps.includes(step));
-  const failures = await runSteps(pass, stepsToRun, { isUrgent });
+  const failures = await runSteps(pass, stepsToRun, { isUrgent, apply: createStepApplier(pass, stage) });
 
   const fatalFailure = await findFatalFailure(pass, stage, failures);
   if (fatalFailure) {
     await journal.flush();
     throw fatalFailure;
   }
-  for (const step of skippedSteps) deferStep(pass, step, "an earlier step on this host was deferred");
+  const defer = (step: Step, reason: string) => deferStep(pass, stage, { step, reason });
+  for (const step of skippedSteps) defer(step, "an earlier step on this host was deferred");
   for (const failure of failures.filter((error) => error instanceof StepFailed)) {
     pass.toleratedFailures.push(failure);
-    deferStep(pass, failure.failed, getFailureReason(failure.cause));
+    defer(failure.failed, getFailureReason(failure.cause));
   }
+}
+
+type StepApplier = (step: Step) => Promise<StepOutcome>;
+
+/** In a stage that defers sick hosts, the applier gives up on a silent host. */
+function createStepApplier<Runtime>(pass: PlanPass<Runtime>, stage: Stage): StepApplier {
+  const { sickHosts } = pass;
+  if (!stage.defersSickHosts || !sickHosts) return (step) => applyUnlessDone(pass, step);
+
+  const failedSteps: Step[] = [];
+  const watch = new SilenceWatch({
+    probe: (step) => sickHosts.probe(step),
+    canDoWithout: (steps) => canDoWithout(pass, stage, [...failedSteps, ...steps]),
+  });
+  return async (step) => {
+    try {
+      return await watch.run(step, (abandoned) =>
+        applyUnlessDone({ ...pass, runtime: sickHosts.limitRuntime(step, abandoned) }, step),
+      );
+    } catch (error) {
+      failedSteps.push(step);
+      // At once, because the other steps of this stage may be waiting for the host.
+      if (canDoWithout(pass, stage, failedSteps)) sickHosts.defer(step.host, error);
+      throw error;
+    }
+  };
 }
 
 /** @returns the errors of the steps that have failed, once all steps have ended */
 async function runSteps<Runtime>(
   pass: PlanPass<Runtime>,
   steps: readonly Step[],
-  { isUrgent }: { readonly isUrgent: boolean },
+  { isUrgent, apply }: { readonly isUrgent: boolean; readonly apply: StepApplier },
 ): Promise<Error[]> {
   const runningSteps = new Set(steps);
   const runAndJournal = async (step: Step) => {
-    const doneEvent = await runStep(pass, step).finally(() => runningSteps.delete(step));
+    const doneEvent = await runStep(pass, step, apply).finally(() => runningSteps.delete(step));
     // A "done" entry is normally written at once, so that it survives if this process is killed while the other steps run.
     // Each write takes a round trip to the hosts, though, so in two cases the entry waits for the next write, which is
     // usually that of the next stage's intents: after the stage's last step, because that write follows immediately, and
@@ -64,23 +92,28 @@ async function runSteps<Runtime>(
 }
 
 function deferStep<Runtime>(
-  { journal, progress, deferredHosts }: PlanPass<Runtime>,
-  step: Step,
-  reason: string,
+  pass: PlanPass<Runtime>,
+  stage: Stage,
+  { step, reason }: { readonly step: Step; readonly reason: string },
 ): void {
-  journal.buffer([{ event: "deferred", step: step.id, reason }]);
-  if (!deferredHosts.has(step.host)) progress.log(`${step.host}  deferred "${step.description}": ${reason}`);
-  deferredHosts.add(step.host);
+  pass.journal.buffer([{ event: "deferred", step: step.id, reason }]);
+  if (!isSkipped(pass, stage, step))
+    pass.progress.log(`${step.host}  deferred "${step.description}": ${reason}`);
+  if (toleratesDownHosts(stage)) pass.deferredConsumerSteps.push(step);
+  else pass.deferredHosts.add(step.host);
 }
 
 /** Runs one step, and reports its progress or journals its failure. @returns its "done" event, for the caller to journal */
-async function runStep<Runtime>(pass: PlanPass<Runtime>, step: Step): Promise<JournalEvent> {
+async function runStep<Runtime>(
+  pass: PlanPass<Runtime>,
+  step: Step,
+  apply: StepApplier,
+): Promise<JournalEvent> {
   const { plan, journal, progress, results } = pass;
   const startedAt = performance.now();
-  const handler = getHandler(pass, step);
   const stopShowing = showWhileRunning(progress, step);
   try {
-    const { state, found, result } = await applyUnlessDone(pass, step, handler);
+    const { state, found, result } = await apply(step);
     results.set(step.id, result);
     const hostCount = formatHostCount(listSteps(plan), step, ({ id }) => results.has(id));
     emitStepEvent(progress, { step, state, plan, seconds: getSecondsSince(startedAt), result }, hostCount);
@@ -107,11 +140,8 @@ interface StepOutcome {
  * Skips the step if its host shows that it is already done. Otherwise applies it, and verifies that it has had its
  * effect.
  */
-async function applyUnlessDone<Runtime>(
-  pass: PlanPass<Runtime>,
-  step: Step,
-  handler: Handler<Runtime>,
-): Promise<StepOutcome> {
+async function applyUnlessDone<Runtime>(pass: PlanPass<Runtime>, step: Step): Promise<StepOutcome> {
+  const handler = getHandler(pass, step);
   const context = createHandlerContext(pass, step, pass.results);
   if (canTrustFirstObservation(step, pass)) {
     const before = await handler.observe(context);

@@ -2,7 +2,8 @@
  * Decides whether the failed steps of a stage fail the run. By default any failure does, but two kinds of stage can do without
  * some hosts, whose steps `run-stage.ts` then defers:
  *
- * - A stage with `maxDownHosts` tolerates that many hosts that are down, and no other failure.
+ * - A stage with `maxDownHosts` tolerates that many hosts that are down, and with `defersSickHosts` also those that
+ *   are broken or silent.
  * - A stage with a `quorum` tolerates any failure of a step, within two limits. At least `needs` of the quorum's hosts must
  *   succeed, and at most `maxBroken` hosts may be _broken_, which means that the host is reachable, but the step fails there.
  *
@@ -11,10 +12,14 @@
 import { filterConcurrently } from "./concurrently";
 import { HostUnreachable, MigrationError } from "./errors";
 import type { PlanPass } from "./execution";
-import type { Stage, StageQuorum } from "./step";
+import { groupBy } from "./group-by";
+import { getStepConsumer, toleratesDownHosts, type Stage, type StageQuorum, type Step } from "./step";
 import { StepFailed } from "./step-errors";
 
-type PassHistory = Pick<PlanPass<unknown>, "deferredHosts" | "toleratedFailures" | "isHostDown">;
+type PassHistory = Pick<
+  PlanPass<unknown>,
+  "deferredHosts" | "deferredConsumerSteps" | "toleratedFailures" | "isHostDown"
+>;
 
 /**
  * @param errors what the stage's steps have thrown. An error that is no {@link StepFailed} is never tolerated.
@@ -25,10 +30,32 @@ export async function findFatalFailure(
   stage: Stage,
   errors: readonly Error[],
 ): Promise<Error | undefined> {
-  const { quorum, maxDownHosts } = stage;
+  const { quorum } = stage;
   if (quorum) return checkQuorumStage(pass, { ...stage, quorum }, errors);
-  if (maxDownHosts !== undefined) return checkDownHostLimit(pass, maxDownHosts, errors);
+  if (toleratesDownHosts(stage)) return checkDownHostLimit(pass, stage, errors);
   return errors[0];
+}
+
+/** Whether the step is deferred without being tried. */
+export function isSkipped(pass: PassHistory, stage: Stage, step: Step): boolean {
+  if (stage.quorum) return pass.deferredHosts.has(step.host);
+  const isSamePlace = (other: Step) =>
+    other.host === step.host && getStepConsumer(other) === getStepConsumer(step);
+  return toleratesDownHosts(stage) && pass.deferredConsumerSteps.some(isSamePlace);
+}
+
+/** Whether deferring these steps too would keep each of their consumers within the stage's `maxDownHosts`. */
+export function canDoWithout(
+  pass: PassHistory,
+  { maxDownHosts = 0 }: Stage,
+  steps: readonly Step[],
+): boolean {
+  const consumers = new Set(steps.map(getStepConsumer));
+  const earlierSteps = pass.deferredConsumerSteps.filter((step) => consumers.has(getStepConsumer(step)));
+  const countHosts = (ownSteps: readonly Step[]) => new Set(ownSteps.map(({ host }) => host)).size;
+  return groupBy([...earlierSteps, ...steps], getStepConsumer).every(
+    (own) => countHosts(own) <= maxDownHosts,
+  );
 }
 
 function checkQuorumStage(
@@ -91,21 +118,18 @@ function checkEnoughSucceeded(
   return new MigrationError("stage-quorum-missed", text, { cause, step: cause?.step });
 }
 
-/**
- * Probes the hosts of the failed steps, to see whether they are down. `maxDownHosts` is a limit for the whole run, so every host
- * that an earlier stage has deferred counts as down too, without a probe.
- */
+/** Unless the stage defers every sick host, probes the hosts of the failed steps, to see whether they are down. */
 async function checkDownHostLimit(
-  { deferredHosts, isHostDown }: PassHistory,
-  maxDownHosts: number,
+  pass: PassHistory,
+  stage: Stage,
   errors: readonly Error[],
 ): Promise<Error | undefined> {
-  const failedHosts = listFailedHosts(errors.filter((error) => error instanceof StepFailed));
-  const newlyDown = isHostDown ? await filterConcurrently(failedHosts, isHostDown) : [];
-  const downHosts = new Set([...deferredHosts, ...newlyDown]);
-  if (downHosts.size > maxDownHosts) return errors[0];
-  const isOnDownHost = (error: Error) => error instanceof StepFailed && downHosts.has(error.failed.host);
-  return errors.find((error) => !isOnDownHost(error));
+  const isExcused = async ({ host }: Step) =>
+    stage.defersSickHosts ?? (await pass.isHostDown?.(host)) ?? false;
+  const failedSteps = errors.filter((error) => error instanceof StepFailed).map(({ failed }) => failed);
+  const excusedSteps = await filterConcurrently(failedSteps, isExcused);
+  if (!canDoWithout(pass, stage, excusedSteps)) return errors[0];
+  return errors.find((error) => !(error instanceof StepFailed && excusedSteps.includes(error.failed)));
 }
 
 function listFailedHosts(failures: readonly StepFailed[]): string[] {

@@ -1732,7 +1732,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a repointing defers most of its hosts",
     file: "core/engine/stage-failure.ts",
-    text: "if (downHosts.size > maxDownHosts) return errors[0];",
+    text: "if (!canDoWithout(pass, stage, excusedSteps)) return errors[0];",
     instead: "",
     caughtBy: "test/unit/model/deferred-hosts.test.ts",
   },

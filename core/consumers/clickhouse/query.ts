@@ -107,6 +107,15 @@ export async function queryValue(server: ClickHouseServer, sql: string): Promise
   return firstRow?.[0];
 }
 
+/** Resolves once the server answers, or its host says that no server listens, as during a restart. */
+export async function pingServer(server: ClickHouseServer): Promise<void> {
+  try {
+    await query(server, "SELECT 1");
+  } catch (error) {
+    if (!(error instanceof DialFailed && error.kind === "refused")) throw error;
+  }
+}
+
 /**
  * Runs SYSTEM RELOAD CONFIG.
  * @returns the error if the reload failed

@@ -5,8 +5,8 @@
  * - A host is down before planning. The migration removes it from the arguments, with the driver's `omitHosts`.
  * - A host goes down during the repointing. The run continues if the driver has planned with {@link tolerateDownHosts}.
  */
-import type { Stage } from "../../engine/step";
-import type { Hosts } from "../../host/contract";
+import { toleratesDownHosts, type Stage } from "../../engine/step";
+import type { Host, Hosts } from "../../host/contract";
 import type { ConsumerMove, ConsumerState } from "./move";
 
 export interface DownHostSupport<Args, Facts> {
@@ -24,6 +24,12 @@ export interface DownHostSupport<Args, Facts> {
    * meanwhile are down. Called only if hosts were omitted. @default none
    */
   warnOfRestartOutages?(move: ConsumerMove<Args, Facts>): string[];
+
+  /**
+   * Asks the consumer's program on one host for a sign of life, while writers wait for a step there. It must also resolve while
+   * that program is stopped or restarts. @default the host runs an empty script
+   */
+  ping?(context: { readonly host: Host; readonly consumer: Args }): Promise<void>;
 }
 
 /** Implements `omitHosts` for a consumer whose argument `hosts` lists all its hosts. */
@@ -45,4 +51,16 @@ export function tolerateDownHosts(
   // On older data, the consumer's znodes are rebuilt from what all its hosts have on disk, so no host may be missing.
   if (meetsOlderData) return [...stages];
   return stages.map((stage) => ({ ...stage, maxDownHosts }));
+}
+
+/**
+ * Like {@link tolerateDownHosts}, for stages that paused writers wait for. If the old addresses are forwarded, a host that fails
+ * or falls silent is deferred too, because it reaches the data whatever its files say.
+ */
+export function tolerateSickHosts(move: ConsumerMove<unknown>, stages: readonly Stage[]): Stage[] {
+  const tolerantStages = tolerateDownHosts(move, stages);
+  if (!move.route.forwards) return tolerantStages;
+  return tolerantStages.map((stage) =>
+    toleratesDownHosts(stage) ? { ...stage, defersSickHosts: true } : stage,
+  );
 }

@@ -8,10 +8,15 @@ export interface Stage {
   /** Lets the stage succeed without some of its hosts. By default, every step must succeed. */
   readonly quorum?: StageQuorum;
   /**
-   * An alternative to `quorum` that excuses only hosts which are down, and no more than this number in the whole run. Their
-   * steps are journaled as deferred. @default every step must succeed
+   * An alternative to `quorum` that excuses only hosts which are down, and no more than this number of each consumer in the
+   * whole run. Their steps are journaled as deferred. @default every step must succeed
    */
   readonly maxDownHosts?: number;
+  /**
+   * Makes `maxDownHosts` also excuse _sick_ hosts: those on which a step fails, and those that give no sign of life for about 2 s.
+   * It is for stages that paused writers wait for, if a host that is left behind keeps working through the forwarding.
+   */
+  readonly defersSickHosts?: true;
 }
 
 /**
@@ -40,6 +45,11 @@ export function tolerateBrokenMinority(hostCount: number): StageQuorum {
 
 export function toleratesDownHosts({ maxDownHosts }: Stage): boolean {
   return maxDownHosts !== undefined;
+}
+
+/** @returns undefined for a step that is not a consumer's */
+export function getStepConsumer({ params }: Pick<Step, "params">): string | undefined {
+  return typeof params["consumer"] === "string" ? params["consumer"] : undefined;
 }
 
 /** Builds one stage from each non-empty list of steps. */

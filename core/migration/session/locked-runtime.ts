@@ -38,6 +38,11 @@ export function bindToLock(
         guardScripts(guardUncheckedCommands(lock.getLockedView(opened.host(name)), state), beforeChange),
       );
     },
+    giveUpHost(name, error) {
+      const isGivenUp = opened.giveUpHost?.(name, error) ?? false;
+      if (isGivenUp) lockedHosts.set(name, opened.host(name));
+      return isGivenUp;
+    },
     async command(command) {
       // Once the lock is lost, the hosts refuse this run's commands. A user's command may run on this machine instead,
       // where nothing would refuse it, so the lock is checked here.

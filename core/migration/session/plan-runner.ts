@@ -20,6 +20,7 @@ import { findRecordedTraits } from "../inputs/traits";
 import type { PreparedUndo } from "./check-run";
 import { getOperationHandlers } from "./handlers";
 import type { Caller } from "./progress";
+import { createSickHosts } from "./sick-hosts";
 
 export interface RunOptions {
   /** Awaited once the plan's phase `release` has resumed a consumer's writers, before any later stage. @default nothing */
@@ -150,6 +151,7 @@ export class PlanRunner {
       progress: caller,
       cancelled: caller.cancelled,
       isHostDown: (host: string) => isHostDown(runtime, host),
+      sickHosts: createSickHosts(runtime),
     };
   }
 

@@ -92,6 +92,14 @@ function buildRuntime(options: RuntimeOptions, hosts: readonly Host[], ending: A
       if (Object.hasOwn(lostAddresses, name)) return createLostHost(name, lostAddresses[name] as string);
       throw new UnknownHost(name, [...hostsByName.keys()]);
     },
+    giveUpHost(name, error) {
+      const host = hostsByName.get(name);
+      if (!host || !options.deferrable?.includes(name)) return false;
+      hostsByName.set(name, createLostHost(name, host.address, error));
+      // `withRuntime` closes the host again, and awaits that.
+      host.close().catch(() => undefined);
+      return true;
+    },
     command: (command) => runUserCommand(runtime, command),
     secret: (name) => options.secrets?.[name],
   };

@@ -3,7 +3,7 @@
  * without it. A later `pulumi up` completes the step in a *maintenance* run, under the same id. Pure.
  */
 import type { Run } from "../../engine/journal";
-import type { Stage, Step } from "../../engine/step";
+import { toleratesDownHosts, type Stage, type Step } from "../../engine/step";
 import { startsForwarding } from "../../zookeeper/steps/forwarding/steps";
 
 /** Returns the deferred steps that no later run has completed, in their original stages. */
@@ -12,7 +12,9 @@ export function listOutstandingStages(move: Run, runs: readonly Run[]): Stage[] 
   // `planMaintenance` does both by itself.
   const isOutstanding = (step: Step) =>
     move.deferred.has(step.id) && !startsForwarding(step) && !isCompletedSince(runs, move, step.id);
+  // What a move has deferred on a consumer's host is left to that consumer's repointing, which plans from the host's state.
   return move.plan.stages
+    .filter((stage) => !toleratesDownHosts(stage))
     .map((stage) => ({ ...stage, steps: stage.steps.filter(isOutstanding) }))
     .filter(({ steps }) => steps.length > 0);
 }

@@ -4,6 +4,7 @@
  */
 import type { MoveOptions } from "../../../arguments/move-options";
 import type { Consent } from "../../../engine/consent";
+import type { HostUnreachable } from "../../../engine/errors";
 import type { ActiveSide } from "../../../engine/operation";
 import type { Connections, UserCommand } from "../../../host/contract";
 import type { EnsembleArgs } from "../../config/args";
@@ -80,4 +81,9 @@ export class SessionState {
  */
 export interface RuntimeContext extends Connections, Arguments {
   readonly state: SessionState;
+  /**
+   * Closes the connection to a silent host, and lets all further requests to it fail at once with that error.
+   * @returns false, and does nothing, if the operation needs the host for more than its consumers' own steps.
+   */
+  giveUpHost?(name: string, error: HostUnreachable): boolean;
 }
