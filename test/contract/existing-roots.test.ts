@@ -23,7 +23,7 @@ import { readHistory } from "../../core/migration/state/history";
 import { reviewRepoint } from "../../core/operations/repoint/review-repoint";
 import type { ZooKeeperClient } from "../../core/zookeeper/protocol/client";
 import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
-import { openNamespace } from "../../core/zookeeper/steps/custody/own-znodes";
+import { openNamespace } from "../../core/zookeeper/steps/tree/tree-clients";
 import { checkRootsEmpty, claimRootsStep, observeRootClaim } from "../../core/zookeeper/steps/custody/roots";
 import { copyBulkStep } from "../../core/zookeeper/steps/tree/copy-bulk";
 import { saveDump } from "../../core/zookeeper/steps/tree/save-dump";
@@ -50,6 +50,11 @@ jest.mock("../../core/migration/prepare/repoint", () => ({ planRepoint: jest.fn(
 const OWNERS_ACL = [
   { perms: 31, scheme: "world", id: "anyone" },
   { perms: 1, scheme: "ip", id: "192.0.2.1" },
+];
+/** Everybody may use the root, but only its owner may administer it. */
+const PROTECTING_ACL = [
+  { perms: 15, scheme: "world", id: "anyone" },
+  { perms: 31, scheme: "digest", id: "owner:Vj++wdU3sMAbt+g9TyKj1BT+usI=" },
 ];
 const WRITTEN = [{ code: "target-root-written" }];
 const progress = { log: () => undefined };
@@ -88,6 +93,13 @@ beforeEach(async () => {
 const openTarget = () => openNamespace(runtime, runtime.ensemble("target"));
 const changeSource = () => source.setData(`${root}/table`, Buffer.from("second"));
 const writeAsOtherApplication = () => target.create(`${root}/theirs`, Buffer.from("theirs"));
+
+/** Gives all permissions only to a login, which the migration then uses. */
+async function protectSourceRoot(): Promise<void> {
+  Object.assign(runtime, { secret: () => "app:secret" });
+  for (const client of [source, target]) await client.addAuth("digest", Buffer.from("app:secret"));
+  await source.setACL(root, [{ perms: 31, scheme: "auth", id: "" }]);
+}
 
 function readContext(): MigrationContext {
   const { strategy } = runtime.options;
@@ -220,10 +232,11 @@ test("a repointing that would replace znodes is refused, also in its preview, if
   await expect(reviewRepoint(args as RepointArgs)).rejects.toThrow("[target-root-written]");
 });
 
-test("a root that the owner has created is handed back empty, and with its original ACL", async () => {
+test("an owner's open root gets the source's protection, and is handed back empty with its original ACL", async () => {
   await target.create(root, null, { acl: OWNERS_ACL });
+  await protectSourceRoot();
   await migrate("tree");
-  expect((await target.getACL(root)).acl).not.toEqual(OWNERS_ACL);
+  expect((await target.getACL(root)).acl).toEqual((await source.getACL(root)).acl);
   await runPlan(planMove("source", "tree"));
   await handBack();
   expect(await target.getACL(root)).toMatchObject({
@@ -233,13 +246,25 @@ test("a root that the owner has created is handed back empty, and with its origi
   expect(JSON.stringify(store.entries)).not.toContain("192.0.2.1");
 });
 
-test("an empty root whose ACL is hidden is refused, because it could not be restored", async () => {
-  const acl = [
-    { perms: 15, scheme: "world", id: "anyone" },
-    { perms: 31, scheme: "digest", id: "owner:Vj++wdU3sMAbt+g9TyKj1BT+usI=" },
-  ];
-  await target.create(root, null, { acl });
-  expect(await checkRootsEmpty(openTarget(), [root])).toMatchObject([{ code: "target-root-acl-hidden" }]);
+test("an owner's protected root keeps its ACL throughout, even a hidden one, and the source does not get it", async () => {
+  await target.create(root, null, { acl: PROTECTING_ACL });
+  expect(await checkRootsEmpty(openTarget(), [root])).toEqual([]);
+  await migrate("tree");
+  expect(await target.getChildren(root)).toMatchObject({ children: ["table"] });
+  await runPlan(planMove("source", "tree"));
+  await handBack();
+  expect(await target.exists(root)).toMatchObject({ aversion: 0, dataLength: 0, numChildren: 0 });
+  expect(await source.exists(root)).toMatchObject({ aversion: 0 });
+});
+
+test("an ACL that the owner sets during the migration survives the rollback and the hand-back", async () => {
+  await target.create(root, null);
+  await migrate("tree");
+  await target.setACL(root, PROTECTING_ACL);
+  await runPlan(planMove("source", "tree"));
+  await handBack();
+  expect(await target.exists(root)).toMatchObject({ aversion: 1, numChildren: 0 });
+  expect(await source.exists(root)).toMatchObject({ aversion: 0 });
 });
 
 test.each(["the owner", "the migration"])(

@@ -954,8 +954,8 @@ const EXISTING_TARGET_MUTANTS: readonly Mutant[] = [
   {
     name: "existing target: the owner's root keeps the ACL of the copy",
     file: "core/zookeeper/steps/custody/return-roots.ts",
-    text: "acl && !isSameAcl(",
-    instead: "acl && isSameAcl(",
+    text: "if (!isSameAcl(acl,",
+    instead: "if (isSameAcl(acl,",
     caughtBy: EXISTING_ROOTS_TESTS,
     title: "original ACL",
   },

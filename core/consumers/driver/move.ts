@@ -77,7 +77,7 @@ export interface Deferral {
   readonly spareHostCount: number;
 }
 
-/** Most facts mean something only to their driver. The migration itself reads these three. */
+/** Most facts mean something only to their driver. The migration itself reads these. */
 export interface CommonFacts {
   /** False if waiting cannot make the consumer healthy, for example after a rejected password. @default true */
   readonly mayRecover?: boolean;
@@ -88,4 +88,9 @@ export interface CommonFacts {
    * subtrees that it overwrites there, such as the root of a Pegasus cluster. @default none
    */
   readonly rebuiltPaths?: readonly string[];
+  /**
+   * The znodes that the consumer creates at each start, without a login and even if they exist. Before a partial move,
+   * the destination must allow that, and the use of `rebuiltPaths`. @default nothing is checked
+   */
+  readonly ensuredPaths?: readonly string[];
 }

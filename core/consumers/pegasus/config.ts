@@ -83,6 +83,13 @@ function readNumber(config: Buffer | undefined, section: string, key: string): n
   return Number(getIniValue(decodeText(config).text, section, key)) || undefined;
 }
 
+/** Whether the meta logs in to ZooKeeper. `enable_zookeeper_kerberos` is the older of the two settings. */
+export function usesSasl(config: Buffer): boolean {
+  const { text } = decodeText(config);
+  const usesKerberos = getIniValue(text, "security", "enable_zookeeper_kerberos")?.toLowerCase() === "true";
+  return usesKerberos || Boolean(getIniValue(text, "zookeeper", "sasl_mechanisms_type"));
+}
+
 export function readExplicitHostAddress(config: Buffer): string | undefined {
   return getIniValue(decodeText(config).text, "network", "explicit_host_address");
 }

@@ -14,6 +14,7 @@
 import { ask, isConfirmed, RETHROW_FAILED } from "../../engine/ask";
 import type { CommonFacts, ConsumerContext } from "../driver";
 import type { PegasusArgs } from "./args";
+import { usesSasl } from "./config";
 import {
   areMetasUnexpectedlyDown,
   wereMetasStoppedEarlier,
@@ -32,7 +33,7 @@ import { toRepointing } from "./repointing";
 import { areAllMetasDown } from "./running-metas";
 import { toShellLocation, type ShellLocation } from "./shell-location";
 import { hasConfig, type Survey } from "./survey";
-import { listLockQueuePaths, listRebuiltPaths } from "./znodes";
+import { findAnyConfig, listEnsuredPaths, listLockQueuePaths, listRebuiltPaths } from "./znodes";
 
 type PegasusContext = ConsumerContext<PegasusArgs>;
 
@@ -50,7 +51,14 @@ export async function observePegasus(context: PegasusContext): Promise<PegasusFa
     strayMetas,
     excludedPaths: listLockQueuePaths(consumer, facts),
     rebuiltPaths: listRebuiltPaths(consumer, facts),
+    ensuredPaths: returnsWithLogin(context, facts) ? undefined : listEnsuredPaths(consumer, facts),
   };
+}
+
+/** We cannot try a meta's SASL login, and must not refuse its rollback to ACLs that may name that login. */
+function returnsWithLogin(context: PegasusContext, facts: PegasusFacts): boolean {
+  const config = findAnyConfig(facts);
+  return context.to.side === "source" && config !== undefined && usesSasl(config);
 }
 
 /** Unless the user has chosen where Pegasus's shell runs, it is tried first on a meta's host that has just answered. */

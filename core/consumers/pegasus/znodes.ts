@@ -57,3 +57,22 @@ export function listRebuiltPaths(consumer: PegasusArgs, facts: PegasusFacts): st
   const chroot = readChroot(config);
   return paths.map((path) => `${chroot}${path}`.replace(/\/+$/, ""));
 }
+
+/**
+ * Lists every component of the root and of the lock's path, with the chroot. A meta creates them at each start, and exits
+ * on any answer but "exists" (`meta_service::remote_storage_initialize`, `distributed_lock_service_zookeeper::initialize`).
+ */
+export function listEnsuredPaths(consumer: PegasusArgs, facts: PegasusFacts): string[] {
+  const config = findAnyConfig(facts);
+  const root = getClusterRoot(consumer, facts);
+  if (!config || root === undefined) return [];
+  const paths = new Set<string>();
+  for (const path of [root, readLockPath(config, root)]) {
+    let component = readChroot(config);
+    for (const name of path.split("/").filter(Boolean)) {
+      component += `/${name}`;
+      paths.add(component);
+    }
+  }
+  return [...paths];
+}

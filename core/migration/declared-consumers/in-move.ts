@@ -8,6 +8,8 @@ import { getConsumerDriver } from "../../consumers/drivers";
 import { checkConsumerPortAvailable, selectPlainOrTlsEnsembles } from "../../consumers/secure";
 import type { Problem } from "../../engine/errors";
 import type { Route } from "../../engine/route";
+import { isAtOrBelow } from "../../zookeeper/protocol/znode-path";
+import type { ConsumerAccess } from "../../zookeeper/steps/tree/check-access";
 import type { MigrationArgs } from "../inputs/args";
 import { getMoveEnsembles } from "../inputs/sides";
 import { warnOfDownHosts } from "../state/deferred-hosts";
@@ -73,4 +75,23 @@ export function resumesSessions(consumer: ConsumerArgs): boolean {
 /** Lists the subtrees that the consumers replace on the destination of a move that copies nothing. */
 export function listRebuiltRoots(consumers: readonly ConsumerState[]): string[] {
   return consumers.flatMap(({ facts }) => facts?.rebuiltPaths ?? []);
+}
+
+/** Lists what the consumers must be allowed to do on the destination of a partial move. */
+export function listConsumerAccess(consumers: readonly ConsumerState[]): ConsumerAccess[] {
+  return consumers.flatMap(({ consumer: { name }, facts }) =>
+    facts?.ensuredPaths?.length
+      ? [{ name, roots: facts.rebuiltPaths ?? [], ensured: facts.ensuredPaths }]
+      : [],
+  );
+}
+
+/**
+ * Lists the subtrees that a partial move fills on the target: those that it copies, and any others in which consumers
+ * rebuild their znodes, such as a lock outside the copied roots.
+ */
+export function listBorrowedRoots({ roots = [] }: Route, rebuilt: readonly string[]): string[] {
+  const overlapsCopy = (path: string) =>
+    roots.some((root) => isAtOrBelow(path, root) || isAtOrBelow(root, path));
+  return [...roots, ...rebuilt.filter((path) => !overlapsCopy(path))];
 }

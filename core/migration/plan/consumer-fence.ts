@@ -15,7 +15,12 @@ import { sortForStopping } from "../../consumers/order";
 import { commandSteps, userCommand } from "../../consumers/steps/command";
 import { buildStages, type Stage, type Step } from "../../engine/step";
 import { awaitWritersDisconnectedStep } from "../../zookeeper/steps/fence/await-writers-disconnected";
-import { buildConsumerMove, isForwardedDuringMove, listRebuiltRoots } from "../declared-consumers";
+import {
+  buildConsumerMove,
+  isForwardedDuringMove,
+  listConsumerAccess,
+  listRebuiltRoots,
+} from "../declared-consumers";
 import type { DataMove } from "./data-move";
 
 /**
@@ -25,7 +30,8 @@ import type { DataMove } from "./data-move";
 const RESUME_TIMEOUT_MS = { whileOthersWait: 2_000, otherwise: 30_000 };
 
 /** The fields of a move that depend on its consumers. */
-type ConsumerField = "consumerFence" | "excluded" | "rebuilt" | "forwardedConsumers" | "resumeChecks";
+type ConsumerField =
+  "consumerFence" | "excluded" | "rebuilt" | "consumerAccess" | "forwardedConsumers" | "resumeChecks";
 
 /**
  * Completes a move with all that depends on its consumers: the stages that fence them, the znodes that are not copied
@@ -53,6 +59,7 @@ export function addConsumerFence(
     consumerFence: { check: checkStages, stop: stopStages },
     excluded: consumers.flatMap(({ facts }) => facts?.excludedPaths ?? []),
     rebuilt: listRebuiltRoots(consumers),
+    consumerAccess: listConsumerAccess(consumers),
     forwardedConsumers: forwarded.map(({ consumer }) => consumer.name),
     resumeChecks: forwarded.flatMap((consumerMove) => planResumeChecks(consumerMove, timeoutMs)),
   };

@@ -2,6 +2,7 @@
 import type { Route } from "../../engine/route";
 import type { Stage, Step } from "../../engine/step";
 import type { EnsemblePair } from "../../zookeeper/server/ensemble";
+import type { ConsumerAccess } from "../../zookeeper/steps/tree/check-access";
 import type { MigrationArgs } from "../inputs/args";
 import type { MigrationFacts } from "../preflight/facts";
 
@@ -17,6 +18,8 @@ export interface DataMove extends EnsemblePair {
   readonly excluded: readonly string[];
   /** The subtrees in which the consumers rebuild their data if nothing is copied. */
   readonly rebuilt: readonly string[];
+  /** What the consumers must be allowed to do on the destination of a partial move. */
+  readonly consumerAccess: readonly ConsumerAccess[];
   /** See {@link MigrationFacts.clients}. Missing for an offline plan. */
   readonly clients?: MigrationFacts["clients"];
   readonly args: MigrationArgs;

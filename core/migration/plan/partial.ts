@@ -7,6 +7,7 @@ import { buildStages, type Plan, type Stage } from "../../engine/step";
 import { claimRootsStep, type RootClaim } from "../../zookeeper/steps/custody/roots";
 import { removeForwardingStep } from "../../zookeeper/steps/forwarding/steps";
 import { planTargetStart } from "../../zookeeper/steps/tree/start-target";
+import { listBorrowedRoots } from "../declared-consumers";
 import { findNonServingServerNames, omitServers } from "../inputs/sides";
 import type { MigrationFacts } from "../preflight/facts";
 import type { DataMove } from "./data-move";
@@ -27,12 +28,12 @@ export function planPartialMigration(move: DataMove, facts: MigrationFacts, clai
  * @param notServing servers that are not serving although a quorum is. The move skips them.
  */
 export function planPartialMove(
-  { route, from, to, excluded, rebuilt, consumerFence }: DataMove,
+  { route, from, to, excluded, rebuilt, consumerAccess, consumerFence }: DataMove,
   notServing?: ReadonlySet<string>,
 ): Plan {
   const target = route.to === "target" ? to : from;
   // An existing target belongs to somebody else, and only lends the subtrees that are copied or rebuilt there.
-  const borrowed = target.managed ? [] : (route.roots ?? rebuilt);
+  const borrowed = target.managed ? [] : listBorrowedRoots(route, rebuilt);
   const operation = createMoveOperation(route.to);
   const roots = route.roots ?? [];
   const plan = planTreeMove({
@@ -43,6 +44,7 @@ export function planPartialMove(
     roots,
     excluded,
     borrowed,
+    consumerAccess,
     fence: consumerFence,
   });
   return { ...plan, route };

@@ -18,6 +18,7 @@ import { formatServers, listServerNames, type Ensemble } from "../../zookeeper/s
 import { recordWriteBoundStep } from "../../zookeeper/steps/custody/own-znodes";
 import { awaitQuorumStep } from "../../zookeeper/steps/service/await-quorum";
 import { backUpDataStep } from "../../zookeeper/steps/tree/back-up-data";
+import { checkAccessStep, type ConsumerAccess } from "../../zookeeper/steps/tree/check-access";
 import { copyBulkStep } from "../../zookeeper/steps/tree/copy-bulk";
 import { copyRestAndVerifyStep } from "../../zookeeper/steps/tree/verify-copy";
 import { getMemberAddresses } from "../inputs/sides";
@@ -35,6 +36,8 @@ export interface TreeMoveArgs {
   readonly excluded: readonly string[];
   /** The roots that the migration uses on a target that somebody else has installed. @default none */
   readonly borrowed?: readonly string[];
+  /** What the consumers must be allowed to do on the destination. @default nothing */
+  readonly consumerAccess?: readonly ConsumerAccess[];
   /** The consumers' stages: checks that run before anything is copied, and steps that stop the consumers. */
   readonly fence: { readonly check: readonly Stage[]; readonly stop: readonly Stage[] };
 }
@@ -47,7 +50,9 @@ export function planTreeMove(move: TreeMoveArgs): Plan {
   const stages: Stage[] = [
     { phase: "prepare", steps: [awaitQuorumStep(servingTo, firstServer)] },
     ...move.fence.check,
-    ...(copiesData(move) ? planCopy(move, servingFrom, servingTo) : planStopWithoutCopy(move, servingFrom)),
+    ...(copiesData(move)
+      ? planCopy(move, servingFrom, servingTo)
+      : planStopWithoutCopy(move, servingFrom, servingTo)),
   ];
   return {
     title: copiesData(move) ? formatCopyTitle(move) : formatTitleWithoutCopy(move),
@@ -71,6 +76,7 @@ function planCopy(move: TreeMoveArgs, from: Ensemble, to: Ensemble): Stage[] {
     ...planBoundAfterCopy(move, to, { phase: "prepare", stepId: "record zxid after bulk" }),
 
     // Stop the consumers, copy the difference, and verify that both sides are equal.
+    planAccessCheck(move, to),
     ...move.fence.stop,
     ...planBoundAfterConsumersStop(move, from),
     { phase: "copy", steps: [copyRestAndVerifyStep(subtrees)] },
@@ -79,8 +85,16 @@ function planCopy(move: TreeMoveArgs, from: Ensemble, to: Ensemble): Stage[] {
 }
 
 /** For a consumer that rebuilds its own data. */
-function planStopWithoutCopy(move: TreeMoveArgs, from: Ensemble): Stage[] {
-  return [...move.fence.stop, ...planBoundAfterConsumersStop(move, from)];
+function planStopWithoutCopy(move: TreeMoveArgs, from: Ensemble, to: Ensemble): Stage[] {
+  return [planAccessCheck(move, to), ...move.fence.stop, ...planBoundAfterConsumersStop(move, from)];
+}
+
+/** A target that we install has no owner who could have restricted it, and may not even run yet. */
+function planAccessCheck({ roots, borrowed = [], consumerAccess = [] }: TreeMoveArgs, to: Ensemble): Stage {
+  const isMigration = to.side === "target";
+  const access = { borrowed: isMigration ? borrowed : [], copied: roots, consumers: consumerAccess };
+  const isNeeded = isMigration ? !to.managed : consumerAccess.length > 0;
+  return { phase: "prepare", steps: isNeeded ? [checkAccessStep(to, access)] : [] };
 }
 
 /** In a migration, it is the copy that writes to the target. */

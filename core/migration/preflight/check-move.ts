@@ -3,7 +3,7 @@
  * that its heap is large enough, and that a quorum of its hosts is reachable. Pure.
  */
 import { gt } from "semver";
-import type { Problem } from "../../engine/errors";
+import { defineProblem, type Problem } from "../../engine/errors";
 import { findHandshakeObstacle, hasReleaseTrait, RECOMMENDED_VERSION } from "../../zookeeper/config/releases";
 import { isEnabled } from "../../zookeeper/config/setting-values";
 import { MAX_HEAP } from "../../zookeeper/config/settings";
@@ -108,15 +108,21 @@ export function checkHeapFitsTree(target: TargetArgs, { znodes, bytes }: TreeSiz
   if (maxHeap === undefined || !HEAP_SIZE.test(maxHeap)) return [];
   const mebibytes = estimateHeapMebibytes({ znodes, bytes });
   if (mebibytes * 1024 <= parseHeapKiB(maxHeap)) return [];
-  return [
-    {
-      code: "heap-too-small",
-      where: locateSetting(target, MAX_HEAP),
-      message: `${maxHeap} is too small a Java heap for the source's ${znodes} znodes that take about ${mebibytes} MiB.`,
-      fix: `To go on, ${formatSettingAdvice(target, MAX_HEAP, `${mebibytes * 2}m`)}.`,
-    },
-  ];
+  const message = `${maxHeap} is too small a Java heap for the source's ${znodes} znodes that take about ${mebibytes} MiB.`;
+  return [heapTooSmallProblem(target, { message, advisedMiB: mebibytes * 2 })];
 }
+
+export const heapTooSmallProblem = defineProblem(
+  "heap-too-small",
+  (
+    target: TargetArgs,
+    { message, advisedMiB }: { readonly message: string; readonly advisedMiB: number },
+  ) => ({
+    where: locateSetting(target, MAX_HEAP),
+    message,
+    fix: `To go on, ${formatSettingAdvice(target, MAX_HEAP, `${advisedMiB}m`)}.`,
+  }),
+);
 
 /** @param reachable the names of the destination's servers whose hosts answer over SSH */
 export function checkQuorumReachable(ensemble: Ensemble, reachable: readonly string[]): Problem[] {

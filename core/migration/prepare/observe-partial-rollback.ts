@@ -3,7 +3,7 @@
  * nothing. Both ensembles keep serving. `rollback.ts` calls this, and `observe-rollback.ts` for a whole ensemble.
  */
 import type { Route } from "../../engine/route";
-import { findNonServingServerNames } from "../inputs/sides";
+import { findNonServingServerNames, omitServers } from "../inputs/sides";
 import { applyObservedTraits } from "../inputs/traits";
 import { planPartialMove } from "../plan/partial";
 import { checkTreeRootsNotReplaced } from "../preflight/data/replaced-roots";
@@ -22,10 +22,15 @@ export async function observePartialRollback(
   const problems = await checkPartialRollback(ensembles, route);
   const notServing = findNonServingServerNames(ensembles.source, ensembles.target);
   if (problems.length === 0) problems.push(...(await checkTreeRootsNotReplaced(context, route, notServing)));
-  if (problems.length === 0) problems.push(...(await checkTreeRollback(context, route, notServing)));
+  const source = applyObservedTraits(context.runtime.ensemble("source"), ensembles.source);
+  const sides = {
+    from: omitServers(context.runtime.ensemble("target"), notServing),
+    to: omitServers(source, notServing),
+  };
+  if (problems.length === 0) problems.push(...(await checkTreeRollback(context, route, sides)));
   return {
     problems,
-    source: applyObservedTraits(context.runtime.ensemble("source"), ensembles.source),
+    source,
     plan: (move) => planPartialMove(move, notServing),
   };
 }

@@ -34,6 +34,11 @@ export function isRestricted(acl: readonly Acl[], identities: readonly Identity[
   return (sumPermissions(acl, identities) & ALL) !== ALL;
 }
 
+/** Whether `acl` grants everybody a permission that `other` does not. */
+export function isWiderForWorld(acl: readonly Acl[], other: readonly Acl[]): boolean {
+  return (sumPermissions(acl, []) & ~sumPermissions(other, [])) !== 0;
+}
+
 /**
  * Builds the ACL to use while creating children that the final ACL would forbid. Without an identity, it is open to
  * all.

@@ -5,7 +5,8 @@
  * has is one difference, and its descendants are not visited. Ephemerals are ignored on both sides. A sequence counter
  * that is ahead on the target does not count as a difference: it cannot be set back, and never gives a number twice.
  */
-import { formatAcl, hasMaskedDigest, isSameAcl } from "./acl";
+import { formatAcl, hasMaskedDigest } from "./acl";
+import { isAclSettled } from "./copy-job";
 import { Frontier, type Child, type Directory, type TreeVisitor } from "./frontier";
 import {
   addRootsToFrontier,
@@ -108,7 +109,8 @@ class Comparison implements TreeVisitor<Directory> {
       else if (source) this.recordDifference({ kind: "missing", path, expected: "a znode", found: "none" });
       else if (target) this.recordDifference({ kind: "extra", path, expected: "none", found: "a znode" });
     }
-    const estimateBytes = ({ source }: ZnodePair) => ZNODE_OVERHEAD_BYTES + source.stat.dataLength;
+    const estimateBytes = ({ path, source }: ZnodePair) =>
+      ZNODE_OVERHEAD_BYTES + path.length + source.stat.dataLength;
     for (const batch of splitIntoBatches(pairs, BATCH_LIMITS, estimateBytes)) await this.compareZnodes(batch);
   }
 
@@ -174,7 +176,7 @@ class Comparison implements TreeVisitor<Directory> {
   private compareAcls({ path, source, target }: ZnodePair): void {
     if (hasMaskedDigest(source.acl)) throw maskedAclError(this.sourceReader.namespace, path);
     if (hasMaskedDigest(target.acl)) throw maskedAclError(this.targetReader.namespace, path);
-    if (isSameAcl(source.acl, target.acl)) return;
+    if (isAclSettled(source, target, [])) return;
     this.recordDifference({
       kind: "acl",
       path,

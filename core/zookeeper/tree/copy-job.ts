@@ -1,6 +1,6 @@
 /** Decides which writes make one znode on the target equal to the source's, for `copy-visitor.ts`. Pure. */
 import type { MultiOp } from "../protocol/client";
-import { buildTemporaryAcl, canManageChildren, isSameAcl } from "./acl";
+import { buildTemporaryAcl, canManageChildren, isRestricted, isSameAcl } from "./acl";
 import type { CopyDirectory } from "./copy-directory";
 import type { Child } from "./frontier";
 import type { Identity } from "./namespace";
@@ -32,11 +32,29 @@ export function planAcl(
   target: ZnodeMetadata | undefined,
   identities: readonly Identity[],
 ): AclPlan {
-  if (target && isSameAcl(target.acl, source.acl)) return "keep";
+  if (target && isAclSettled(source, target, identities)) return "keep";
   // Former children count too, because the sequence counter is raised by creating and deleting a child.
   const hasOrHadChildren = countChildrenEverCreated(source.stat) > 0 || (target?.stat.numChildren ?? 0) > 0;
   if (hasOrHadChildren && !canManageChildren(source.acl, identities)) return "deferred";
   return target ? "setNow" : "atCreate";
+}
+
+/**
+ * Whether a copy leaves the target's ACL as it is. The ACL of a lent root is never replaced, and never copied back. But if
+ * it protects nothing, the root gets the source's, so that the move removes no protection.
+ */
+export function isAclSettled(
+  source: ZnodeMetadata,
+  target: ZnodeMetadata,
+  identities: readonly Identity[],
+): boolean {
+  if (source.isLent || isSameAcl(target.acl, source.acl)) return true;
+  if (!target.isLent) return false;
+  const isOpen = !isRestricted(target.acl, []);
+  if (isOpen) return !isRestricted(source.acl, []);
+  // A killed copy may have left its temporary ACL on a root that it has created.
+  const isDeferred = !canManageChildren(source.acl, identities);
+  return !(isDeferred && isSameAcl(target.acl, buildTemporaryAcl(source.acl, identities)));
 }
 
 interface ZnodeData {

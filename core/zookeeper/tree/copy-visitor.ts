@@ -135,7 +135,9 @@ export class CopyVisitor implements TreeVisitor<CopyDirectory> {
 
   /** Stops at an ACL that would keep a later copy, or a rollback, from changing the znode (`rights.ts`). */
   private async requireNoRestrictedAcl(jobs: readonly CopyJob[]): Promise<void> {
-    const restricted = jobs.find(({ source }) => isRestricted(source.acl, this.access.identities));
+    const restricted = jobs.find(
+      ({ source }) => !source.isLent && isRestricted(source.acl, this.access.identities),
+    );
     if (!restricted) return;
     const enforcing = await this.access.listSidesEnforcingAcls();
     if (enforcing.length > 0)

@@ -13,7 +13,7 @@ export class TreeStoppedError extends MigrationError {
   }
 }
 
-/** The operation stopped at an ACL. A retry fails at the same znode, even after all writers have stopped. */
+/** The operation stopped at an ACL or a quota. A retry fails at the same znode, even after all writers have stopped. */
 export class TreeAclError extends TreeStoppedError {}
 
 /** The fix for an ACL that is masked or that denies access. */
@@ -27,8 +27,7 @@ export function explainKeeperError(namespace: Namespace, error: unknown): unknow
   if (!advice) return error;
   const { code, explanation, fix } = advice;
   const where = `${namespace.name}, ${error.host}: ${error.path || "/"}`;
-  const isAclProblem = error.keeperCode === Code.noAuth || error.keeperCode === Code.invalidAcl;
-  const ErrorClass = isAclProblem ? TreeAclError : TreeStoppedError;
+  const ErrorClass = POLICY_CODES.includes(error.keeperCode) ? TreeAclError : TreeStoppedError;
   return new ErrorClass(
     {
       where,
@@ -39,6 +38,8 @@ export function explainKeeperError(namespace: Namespace, error: unknown): unknow
     error,
   );
 }
+
+const POLICY_CODES: readonly number[] = [Code.noAuth, Code.invalidAcl, Code.quotaExceeded];
 
 type Advice = Pick<Problem, "code" | "fix"> & { readonly explanation: string };
 
@@ -57,6 +58,11 @@ const ADVICE: Readonly<Record<number, Advice>> = {
     code: "tree-access-denied",
     explanation: "The copy needs the right to read, create, delete and administer every znode of the tree.",
     fix: ADD_DIGEST_FIX,
+  },
+  [Code.quotaExceeded]: {
+    code: "tree-quota-exceeded",
+    explanation: "The copy has reached the hard quota of this znode or of an ancestor.",
+    fix: "Have the ensemble's owner raise that quota (`listquota` in zkCli.sh shows it), and run the same command again.",
   },
   [Code.nodeExists]: {
     code: "tree-znode-created",

@@ -9,7 +9,7 @@ import { HostUnreachable, MigrationError } from "../../engine/errors";
 import { withClient, type ConnectOptions, type ZooKeeperClient } from "../protocol/client";
 import type { Server } from "../server/ensemble";
 
-export interface Namespace {
+export interface Namespace extends SharingRules {
   /** Names the ensemble in errors: `zk-old`. */
   readonly name: string;
   /** The prefix of every path, such as `/clickhouse`. @default none */
@@ -20,12 +20,20 @@ export interface Namespace {
   identities?(): Promise<readonly Identity[]>;
 }
 
+/** What to respect on an ensemble that also serves others. */
+interface SharingRules {
+  /** The roots whose ACL is their owner's to choose, and is neither copied nor compared. @default none */
+  readonly lentRoots?: readonly string[];
+  /** The most sessions that one reader or writer may open. @default no limit */
+  readonly maxSessions?: number;
+}
+
 export interface Identity {
   readonly scheme: string;
   readonly id: string;
 }
 
-export interface NamespaceOptions {
+export interface NamespaceOptions extends SharingRules {
   readonly name: string;
   /** Sessions are spread over these servers round-robin. An unreachable server is skipped from then on. */
   readonly servers: readonly Pick<Server, "connect">[];
@@ -37,7 +45,7 @@ export interface NamespaceOptions {
 
 /** A namespace on the servers of one ensemble. @throws MigrationError if the chroot is not a path */
 export function createNamespace(options: NamespaceOptions): Namespace {
-  const { name, servers, digest = () => [] } = options;
+  const { name, servers, lentRoots, maxSessions, digest = () => [] } = options;
   const chroot = options.chroot?.replace(/\/+$/, "") ?? "";
   if (chroot !== "" && !isValidZnodePath(chroot))
     throw new MigrationError(
@@ -48,6 +56,8 @@ export function createNamespace(options: NamespaceOptions): Namespace {
   return {
     name,
     chroot,
+    lentRoots,
+    maxSessions,
     open: async () => {
       const client = await rotation.connect(options.connect);
       try {

@@ -6,7 +6,7 @@ import { OPEN_ACL } from "../protocol/client";
 import { hasMaskedDigest } from "./acl";
 import { ADD_DIGEST_FIX, TreeAclError } from "./errors";
 import { splitPath, toServerPath } from "./namespace";
-import type { TreeReader } from "./read";
+import { isExisting, type TreeReader } from "./read";
 import type { TreeWriter } from "./write";
 
 /**
@@ -17,7 +17,7 @@ import type { TreeWriter } from "./write";
 export async function createParents(source: TreeReader, writer: TreeWriter, root: string): Promise<void> {
   const ancestors = pairAncestors(toServerPath(source.namespace, root), toServerPath(writer.namespace, root));
   const missing = await writer.withClient((client) =>
-    filterConcurrently(ancestors, async ({ targetPath }) => !(await client.exists(targetPath))),
+    filterConcurrently(ancestors, async ({ targetPath }) => !(await isExisting(client, targetPath))),
   );
   for (const { sourcePath, targetPath } of missing.reverse()) {
     const acl = sourcePath === undefined ? OPEN_ACL : await source.readAclByServerPath(sourcePath);
@@ -30,7 +30,7 @@ export async function createParents(source: TreeReader, writer: TreeWriter, root
 export async function createEmptyParents(writer: TreeWriter, root: string): Promise<void> {
   for (const path of listAncestors(toServerPath(writer.namespace, root)).reverse()) {
     await writer.withClient(async (client) => {
-      if (!(await client.exists(path))) await client.create(path, null);
+      if (!(await isExisting(client, path))) await client.create(path, null);
     });
   }
 }

@@ -14,6 +14,7 @@ import {
   type Stat,
   type ZooKeeperClient,
 } from "../protocol/client";
+import { hasMaskedDigest } from "./acl";
 import { isReservedPath, joinChildPath, toServerPath, type Namespace } from "./namespace";
 import type { TreeOptions } from "./options";
 import { SessionPool } from "./session-pool";
@@ -21,6 +22,8 @@ import { SessionPool } from "./session-pool";
 export interface ZnodeMetadata {
   readonly acl: readonly Acl[];
   readonly stat: BriefStat;
+  /** Set for one of the namespace's `lentRoots`. Its `acl` then lacks the entries that the server has masked. */
+  readonly isLent?: true;
 }
 
 export interface ChildListing {
@@ -59,7 +62,14 @@ export class TreeReader {
     const znodes = await this.readInSlices(paths, (client, slice) =>
       client.getACLBatch(slice.map((path) => toServerPath(this.namespace, path))),
     );
-    return new Map(pairByPosition(paths, znodes));
+    const metadata = new Map<string, ZnodeMetadata | undefined>(pairByPosition(paths, znodes));
+    for (const root of this.namespace.lentRoots ?? []) {
+      const znode = metadata.get(root);
+      if (!znode) continue;
+      const acl = znode.acl.filter((entry) => !hasMaskedDigest([entry]));
+      metadata.set(root, { acl, stat: znode.stat, isLent: true });
+    }
+    return metadata;
   }
 
   /** The ACL of a path on the server. The path may be above the chroot. */
@@ -152,6 +162,16 @@ export function isSameData(left: Buffer | null | undefined, right: Buffer | null
   return left && right ? left.equals(right) : left === right;
 }
 
+/** From 3.8.4 and 3.9.2 on, `exists` needs the right to read. Only a znode that exists can deny that. */
+export async function isExisting(client: ZooKeeperClient, path: string): Promise<boolean> {
+  try {
+    return (await client.exists(path)) !== undefined;
+  } catch (error) {
+    if (error instanceof KeeperError && error.keeperCode === Code.noAuth) return true;
+    throw error;
+  }
+}
+
 async function ignoreNoNode<T>(work: Promise<T>): Promise<T | undefined> {
   try {
     return await work;
@@ -169,7 +189,7 @@ async function ignoreNoNode<T>(work: Promise<T>): Promise<T | undefined> {
 async function supportsMultiRead(namespace: Namespace): Promise<boolean> {
   const client = await namespace.open();
   try {
-    await Promise.all([client.multiRead(["/"]), client.exists("/")]);
+    await Promise.all([client.multiRead(["/"]), isExisting(client, "/")]);
     return true;
   } catch (error) {
     const isUnimplemented = error instanceof KeeperError && error.keeperCode === Code.unimplemented;

@@ -47,6 +47,16 @@ export async function removeTree(
   );
 }
 
+/** Lists the paths of the children of these znodes. One that does not exist has none. */
+export function listChildPaths(namespace: Namespace, parents: readonly string[]): Promise<string[]> {
+  return withTreeReader(namespace, 1, async (reader) => {
+    const listings = [...(await reader.listChildrenByPath(parents))];
+    return listings.flatMap(([parent, listing]) =>
+      (listing?.children ?? []).map((name) => joinChildPath(parent, name)),
+    );
+  });
+}
+
 /**
  * Deletes these paths and their descendants. Ephemerals among `paths` are left in place.
  * @throws TreeStoppedError if a descendant is ephemeral, or was written after `upToZxid`

@@ -4,16 +4,14 @@
  */
 import { randomUUID } from "node:crypto";
 import { filterConcurrently } from "../../engine/concurrently";
-import { OPEN_ACL, withClient, type Acl } from "../protocol/client";
+import { OPEN_ACL, withClient, type Acl, type MultiOp, type ZooKeeperClient } from "../protocol/client";
 import { Code, MultiFailed } from "../protocol/client/errors";
 import type { TreeAclError } from "./errors";
-import type { Namespace } from "./namespace";
+import { joinChildPath, type Namespace } from "./namespace";
 import type { TreeSurvey } from "./survey";
 import { maskedAclError, restrictedAclError, unknownSchemeError } from "./znode-errors";
 
 const READ_ONLY_ACL: readonly Acl[] = [{ perms: 1, scheme: "world", id: "anyone" }];
-/** A znode that was created and set once has the version 1. */
-const WRONG_VERSION = 2;
 
 /** One side of a copy, as far as its treatment of ACLs is concerned. */
 export interface AclSubject {
@@ -60,29 +58,43 @@ export function toAclSubject(namespace: Namespace): AclSubject {
   return {
     name: namespace.name,
     // Only a session that is exempt from ACLs can change a read-only znode.
-    isExempt: () => canCreateAndChange(namespace, READ_ONLY_ACL),
-    acceptsEntry: (entry) => canCreateAndChange(namespace, [entry, ...OPEN_ACL]),
+    isExempt: async () => (await tryAcl(namespace, READ_ONLY_ACL)) === undefined,
+    // A server validates the new ACL before it checks the parent's, which the ensemble's owner may have restricted.
+    acceptsEntry: async (entry) =>
+      (await tryAcl(namespace, [entry, ...OPEN_ACL]))?.keeperCode !== Code.invalidAcl,
   };
 }
 
 /**
- * Tests whether we can create a znode with this ACL and then set its data, without changing anything. Both operations are
- * in a multi that ends with a check for a wrong version. If that check is what fails, the first two were allowed.
+ * Asks the server whether it would apply the operations, without changing anything: their multi ends with a check that
+ * always fails.
+ * @returns the failure of the first operation that it refuses, or undefined if it allows all
  */
-async function canCreateAndChange(namespace: Namespace, acl: readonly Acl[]): Promise<boolean> {
-  const path = `/zookeeper/pulumi-zookeeper-${randomUUID()}`;
-  return withClient(namespace.open(), async (client) => {
-    try {
-      await client.multi([
-        { kind: "create", path, data: null, acl },
-        { kind: "setData", path, data: null },
-        { kind: "check", path, version: WRONG_VERSION },
-      ]);
-      // Not reached, because the check always fails.
-      return false;
-    } catch (error) {
-      if (!(error instanceof MultiFailed)) throw error;
-      return error.keeperCode === Code.badVersion;
-    }
-  });
+export async function tryOperations(
+  client: ZooKeeperClient,
+  operations: readonly MultiOp[],
+): Promise<MultiFailed | undefined> {
+  try {
+    await client.multi([...operations, { kind: "check", path: buildTrialPath("/"), version: 0 }]);
+  } catch (error) {
+    if (!(error instanceof MultiFailed)) throw error;
+    return error.index === operations.length ? undefined : error;
+  }
+  throw new Error("a check of a znode that does not exist has succeeded");
+}
+
+/** Returns the path of a child that does not exist. */
+export function buildTrialPath(parent: string): string {
+  return joinChildPath(parent, `pulumi-zookeeper-${randomUUID()}`);
+}
+
+/** Tries to create a znode with this ACL, and then to set its data. */
+function tryAcl(namespace: Namespace, acl: readonly Acl[]): Promise<MultiFailed | undefined> {
+  const path = buildTrialPath("/zookeeper");
+  return withClient(namespace.open(), (client) =>
+    tryOperations(client, [
+      { kind: "create", path, data: null, acl },
+      { kind: "setData", path, data: null },
+    ]),
+  );
 }

@@ -25,7 +25,8 @@ export class SessionPool {
 
   /** Opens one session, synced with the leader. More are opened on demand, up to `maxSessions` in total. */
   static async open(namespace: Namespace, maxSessions: number): Promise<SessionPool> {
-    return new SessionPool(namespace, maxSessions, [await openSyncedSession(namespace)]);
+    const limit = Math.min(maxSessions, namespace.maxSessions ?? Infinity);
+    return new SessionPool(namespace, limit, [await openSyncedSession(namespace)]);
   }
 
   async withSession<T>(work: (client: ZooKeeperClient) => Promise<T>): Promise<T> {

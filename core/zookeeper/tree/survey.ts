@@ -13,13 +13,22 @@ import {
   WALK_OPTIONS,
   type TreeOptions,
 } from "./options";
-import { withTreeReader, type TreeReader, type ZnodeMetadata } from "./read";
+import { countChildrenEverCreated, withTreeReader, type TreeReader, type ZnodeMetadata } from "./read";
+import { estimateOperationBytes } from "./write";
 
 export interface TreeSurvey {
   /** The number of znodes, excluding ephemerals. */
   readonly znodes: number;
   /** The total size of the znodes' data. */
   readonly bytes: number;
+  /** The total length of the znodes' paths. */
+  readonly pathBytes: number;
+  /** How many children the znodes have had and lost. A copy creates and deletes as many, to restore the sequence counters. */
+  readonly formerChildren: number;
+  /** The znode that takes the largest request to create. */
+  readonly largest?: SizedPath;
+  /** The znode whose list of children takes the largest answer. */
+  readonly widest?: SizedPath;
   /** The znode that was created or set last, excluding ephemerals. */
   readonly newest?: { readonly path: string; readonly zxid: bigint };
   readonly ephemerals: number;
@@ -34,7 +43,14 @@ export interface TreeSurvey {
   readonly optionalSchemes: readonly { readonly path: string; readonly entry: Acl }[];
 }
 
+interface SizedPath {
+  readonly path: string;
+  readonly bytes: number;
+}
+
 const MAX_EXAMPLES = 20;
+/** The length that precedes each name in a list of children. */
+const NAME_OVERHEAD_BYTES = 4;
 
 /**
  * Counts the znodes below the roots, and finds masked and restricted ACLs. Roots that do not exist count as empty. Also throws the
@@ -58,6 +74,10 @@ class Survey implements TreeVisitor<Directory> {
   readonly frontier = new Frontier<Directory>(WALK_OPTIONS);
   private znodes = 0;
   private bytes = 0;
+  private pathBytes = 0;
+  private formerChildren = 0;
+  private largest: SizedPath | undefined;
+  private widest: SizedPath | undefined;
   private newest: TreeSurvey["newest"];
   private ephemerals = 0;
   private readonly masked: string[] = [];
@@ -85,18 +105,21 @@ class Survey implements TreeVisitor<Directory> {
     const listings = await this.reader.listChildrenByPath(directories.map(({ path }) => path));
     for (const directory of directories) {
       const children = listings.get(directory.path)?.children ?? [];
+      const bytes = children.reduce((sum, name) => sum + NAME_OVERHEAD_BYTES + Buffer.byteLength(name), 0);
+      if (bytes > (this.widest?.bytes ?? 0)) this.widest = { path: directory.path, bytes };
       const names = this.reader.selectVisited(directory.path, children, this.options);
       this.frontier.addChildren(directory, names);
     }
   }
 
   result(): TreeSurvey {
-    const { znodes, bytes, newest, ephemerals, masked, restricted } = this;
+    const { znodes, bytes, pathBytes, largest, widest, newest, ephemerals, masked, restricted } = this;
     const optionalSchemes = [...this.schemes.values()];
-    return { znodes, bytes, newest, ephemerals, masked, restricted, optionalSchemes };
+    const sizes = { znodes, bytes, pathBytes, formerChildren: this.formerChildren, largest, widest };
+    return { ...sizes, newest, ephemerals, masked, restricted, optionalSchemes };
   }
 
-  private countZnode(path: string, { acl, stat }: ZnodeMetadata): void {
+  private countZnode(path: string, { acl, stat, isLent }: ZnodeMetadata): void {
     if (stat.ephemeralOwner !== 0n) {
       this.ephemerals++;
       return;
@@ -104,6 +127,11 @@ class Survey implements TreeVisitor<Directory> {
     this.znodes++;
     this.bytes += stat.dataLength;
     if (stat.mzxid > (this.newest?.zxid ?? 0n)) this.newest = { path, zxid: stat.mzxid };
+    this.pathBytes += path.length;
+    this.formerChildren += countChildrenEverCreated(stat) - stat.numChildren;
+    const bytes = estimateOperationBytes({ kind: "create", path, data: null, acl }) + stat.dataLength;
+    if (bytes > (this.largest?.bytes ?? 0)) this.largest = { path, bytes };
+    if (isLent) return;
     if (hasMaskedDigest(acl) && this.masked.length < MAX_EXAMPLES) this.masked.push(path);
     if (isRestricted(acl, this.identities) && this.restricted.length < MAX_EXAMPLES)
       this.restricted.push(path);

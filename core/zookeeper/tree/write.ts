@@ -15,7 +15,13 @@ export interface BatchLimits {
   readonly count: number;
 }
 
-export const BATCH_LIMITS: BatchLimits = { bytes: 512 * 1024, count: 500 };
+/**
+ * Every server keeps its last 500 transactions in the heap, each in about three copies (`ZKDatabase.committedLog`). With
+ * multis of 512 KiB that would be 750 MiB, whatever the size of the tree.
+ */
+export const BATCH_LIMITS: BatchLimits = { bytes: 32 * 1024, count: 500 };
+/** The servers commit in order, so another client's write waits for all that we have sent before it. */
+export const MAX_BYTES_IN_FLIGHT = 256 * 1024;
 /** What to allow for a znode besides its path and data, when znodes are split into batches before they are read. */
 export const ZNODE_OVERHEAD_BYTES = 128;
 /** Upper bounds for the fixed fields of an operation in a multi, and for those of an ACL entry. */
@@ -33,6 +39,8 @@ export async function withTreeWriter<T>(
 }
 
 export class TreeWriter {
+  private readonly window = new SendWindow();
+
   constructor(
     readonly namespace: Namespace,
     private readonly sessions: SessionPool,
@@ -70,7 +78,12 @@ export class TreeWriter {
 
   private async send(multis: readonly (readonly MultiOp[])[]): Promise<void> {
     if (multis.length === 0) return;
-    await this.withClient((client) => Promise.all(multis.map((item) => client.multi(item))));
+    await this.withClient((client) => Promise.all(multis.map((multi) => this.sendMulti(client, multi))));
+  }
+
+  private sendMulti(client: ZooKeeperClient, multi: readonly MultiOp[]): Promise<unknown> {
+    const bytes = multi.reduce((sum, operation) => sum + estimateOperationBytes(operation), 0);
+    return this.window.send(bytes, () => client.multi(multi));
   }
 
   private readonly addChroot = (operation: MultiOp): MultiOp => ({
@@ -80,6 +93,34 @@ export class TreeWriter {
 
   private estimateBytes(operation: MultiOp): number {
     return estimateOperationBytes(operation) + (this.namespace.chroot?.length ?? 0);
+  }
+}
+
+/** Sends requests in the order of the calls, with at most {@link MAX_BYTES_IN_FLIGHT} unanswered. A larger one goes alone. */
+class SendWindow {
+  private bytesInFlight = 0;
+  private readonly waiting: { readonly bytes: number; readonly start: () => void }[] = [];
+
+  async send<T>(bytes: number, request: () => Promise<T>): Promise<T> {
+    await new Promise<void>((start) => {
+      this.waiting.push({ bytes, start });
+      this.startWaitingRequests();
+    });
+    try {
+      return await request();
+    } finally {
+      this.bytesInFlight -= bytes;
+      this.startWaitingRequests();
+    }
+  }
+
+  private startWaitingRequests(): void {
+    for (let next = this.waiting[0]; next; next = this.waiting[0]) {
+      if (this.bytesInFlight > 0 && this.bytesInFlight + next.bytes > MAX_BYTES_IN_FLIGHT) return;
+      this.waiting.shift();
+      this.bytesInFlight += next.bytes;
+      next.start();
+    }
   }
 }
 
@@ -106,7 +147,7 @@ export function splitIntoBatches<T>(
 }
 
 /** Estimates the size of an operation in a multi, erring on the high side. */
-function estimateOperationBytes(operation: MultiOp): number {
+export function estimateOperationBytes(operation: MultiOp): number {
   const dataBytes = "data" in operation ? (operation.data?.length ?? 0) : 0;
   const acl = operation.kind === "create" ? (operation.acl ?? []) : [];
   const aclBytes = acl.reduce((sum, { id }) => sum + ACL_ENTRY_OVERHEAD_BYTES + id.length, 0);

@@ -26,7 +26,8 @@ export function restrictedAclError(
       "If the znode changed, the final copy or a rollback would fail while the consumers are stopped.",
     fix:
       "Add the user:password of an owner with all permissions to strategy.digests. If there is none, as with SASL or ip ACLs, " +
-      "add that of a superuser, and set its DigestAuthenticationProvider.superDigest on the source and in target.secretSettings. Then run pulumi up.",
+      "add that of a superuser, and set its DigestAuthenticationProvider.superDigest on the servers of both ensembles. " +
+      "A target that this package installs takes it from its secretSettings. Then run pulumi up.",
   });
 }
 

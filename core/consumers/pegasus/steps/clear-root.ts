@@ -1,7 +1,7 @@
 /**
  * A step of `method: recover`: empties the znode on the destination in which Pegasus will rebuild its metadata (the
  * cluster's *root*), because a meta server that finds tables there does not wait for a recovery. The old contents are
- * backed up as a dump.
+ * backed up as a dump. The root itself stays, because the ensemble's owner may have given it an ACL.
  *
  * The root then gets one child, the {@link RECOVERY_MARKER}, which Pegasus ignores. The marker tells later steps and runs
  * that the rebuilt tables do not have the user's settings yet. `restore-settings.ts` deletes it once they do.
@@ -14,6 +14,8 @@ import { listServerNames } from "../../../zookeeper/server/ensemble";
 import { saveDump } from "../../../zookeeper/steps/tree/save-dump";
 import { createDigestCredentialsReader } from "../../../zookeeper/steps/tree/tree-clients";
 import { createNamespace, dumpTree, removeTree, surveyTree, type Namespace } from "../../../zookeeper/tree";
+import { isExisting } from "../../../zookeeper/tree/read";
+import { listChildPaths } from "../../../zookeeper/tree/remove";
 import { readLockPath, readZooKeeperSettings } from "../config";
 import { withEnsembleClient } from "../ensemble-client";
 import type { PegasusMove } from "../facts";
@@ -51,11 +53,9 @@ export const clearRoot = definePegasusStep({
   },
   async observe(context) {
     const { namespace, roots } = await locateSubtrees(context);
-    const { znodes: znodeCount } = await surveyTree(namespace, roots);
-    const hasMarker = await hasRecoveryMarker(context);
-    // Only the root and its marker remain. A lock path outside the root is removed altogether.
-    const isEmptied = hasMarker && znodeCount === 2;
-    const contents = isEmptied ? "nothing" : `${znodeCount} znodes`;
+    const children = await listChildPaths(namespace, roots);
+    const isEmptied = children.length === 1 && children[0] === getRecoveryMarkerPath(context);
+    const contents = isEmptied ? "nothing" : `${children.length} children`;
     return { done: isEmptied, found: `${contents} below ${roots.join(", ")}` };
   },
   async apply(context) {
@@ -85,13 +85,15 @@ async function locateSubtrees(context: ClearRootContext): Promise<Subtrees> {
     );
   const root = getMetadataRoot(context);
   const lock = readLockPath(config, root);
+  const roots = isAtOrBelow(lock, root) ? [root] : [root, lock];
   const namespace = createNamespace({
     name: listServerNames(to).join(", "),
     servers: to.servers,
     chroot: parseChroot(readZooKeeperSettings(config).hostsList),
     digest: createDigestCredentialsReader(runtime),
+    lentRoots: roots,
   });
-  return { namespace, roots: isAtOrBelow(lock, root) ? [root] : [root, lock] };
+  return { namespace, roots };
 }
 
 /**
@@ -118,15 +120,9 @@ async function backUpAndRemove(
 ) {
   const name = `${consumer.name}-root-${run}`;
   const { path, bytes, sha256 } = await saveDump(runtime, { host, name }, dumpTree(namespace, roots));
-  const removed = await removeTree(namespace, roots);
+  const children = await listChildPaths(namespace, roots);
+  const removed = children.length > 0 ? await removeTree(namespace, children) : 0;
   return { dump: path, sha256, bytes, removed };
-}
-
-async function hasRecoveryMarker(context: ClearRootContext): Promise<boolean> {
-  const stat = await withEnsembleClient(context.to, (client) =>
-    client.exists(getRecoveryMarkerPath(context)),
-  );
-  return stat !== undefined;
 }
 
 /** Creates the recovery marker and any missing parents, with the same open ACL that a meta would use. */
@@ -135,7 +131,7 @@ function createRecoveryMarker(context: ClearRootContext): Promise<void> {
     let path = "";
     for (const name of getRecoveryMarkerPath(context).split("/").slice(1)) {
       path += `/${name}`;
-      if (!(await client.exists(path))) await client.create(path, Buffer.alloc(0));
+      if (!(await isExisting(client, path))) await client.create(path, Buffer.alloc(0));
     }
   });
 }

@@ -4,7 +4,7 @@
  */
 import { hasLeader } from "../../../zookeeper/protocol/srvr";
 import { listServerNames, type Ensemble } from "../../../zookeeper/server/ensemble";
-import { openNamespace } from "../../../zookeeper/steps/custody/own-znodes";
+import { openNamespace } from "../../../zookeeper/steps/tree/tree-clients";
 import type { Namespace } from "../../../zookeeper/tree/namespace";
 import { findNonServingServerNames, omitServers } from "../../inputs/sides";
 import type { MigrationContext } from "../../state/context";
@@ -17,6 +17,9 @@ export async function selectServingTarget({ runtime }: Pick<MigrationContext, "r
 }
 
 /** Returns a client's view of the target's tree, through the servers that were serving when it was observed. */
-export function openServingTarget({ runtime, target, targetFacts }: ObservedMigration): Namespace {
-  return openNamespace(runtime, omitServers(target, findNonServingServerNames(targetFacts)));
+export function openServingTarget(
+  { runtime, target, targetFacts }: ObservedMigration,
+  roots?: readonly string[],
+): Namespace {
+  return openNamespace(runtime, omitServers(target, findNonServingServerNames(targetFacts)), roots);
 }

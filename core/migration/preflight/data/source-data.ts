@@ -13,8 +13,8 @@ import { USUAL_SCHEMES, type TreeSummary } from "../../../zookeeper/protocol/fil
 import { decompressSnapshot } from "../../../zookeeper/protocol/files/unpack";
 import { readSnapshotAclSchemes } from "../../../zookeeper/server/acl-schemes";
 import { getDataFilePath, type NamedFile } from "../../../zookeeper/server/data/data-directory";
-import { createDigestCredentialsReader } from "../../../zookeeper/steps/tree/tree-clients";
-import { createNamespace, surveyTree } from "../../../zookeeper/tree";
+import { openNamespace } from "../../../zookeeper/steps/tree/tree-clients";
+import { surveyTree } from "../../../zookeeper/tree";
 import { createAddressSearch } from "../clients/stored-addresses";
 import { findLeaderFacts, memoizePerObservation, type ObservedMigration } from "../facts";
 
@@ -55,11 +55,7 @@ export const mayHaveUnusualAcls = memoizePerObservation(
 /** Walks the subtrees that a `tree` move copies. */
 export const surveyRoots = memoizePerObservation(
   async ({ runtime, source, consumers, route }: ObservedMigration) => {
-    const namespace = createNamespace({
-      name: "source",
-      servers: source.servers,
-      digest: createDigestCredentialsReader(runtime),
-    });
+    const namespace = openNamespace(runtime, source);
     const roots = route.roots ?? [];
     const excluded = consumers.flatMap(({ facts }) => facts?.excludedPaths ?? []);
     const survey = await surveyTree(namespace, roots, { excluded: (path) => excluded.includes(path) });

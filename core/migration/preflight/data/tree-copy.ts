@@ -12,7 +12,8 @@
 import type { Problem } from "../../../engine/errors";
 import type { Route } from "../../../engine/route";
 import { isEnabled } from "../../../zookeeper/config/setting-values";
-import { getTargetSettings, isManaged } from "../../../zookeeper/config/target";
+import { formatSettingAdvice, getTargetSettings, isManaged } from "../../../zookeeper/config/target";
+import type { EnsemblePair } from "../../../zookeeper/server/ensemble";
 import { copyBulk } from "../../../zookeeper/steps/tree/copy-bulk";
 import { checkNoExpiringZnodes } from "../../../zookeeper/steps/tree/expiring-znodes";
 import { buildTreeCopySpec } from "../../../zookeeper/steps/tree/tree-clients";
@@ -24,11 +25,11 @@ import {
   type Namespace,
 } from "../../../zookeeper/tree";
 import type { TreeSurvey } from "../../../zookeeper/tree/survey";
-import { omitServers } from "../../inputs/sides";
 import type { MigrationContext } from "../../state/context";
 import type { History } from "../../state/history";
 import type { ObservedMigration } from "../facts";
 import { hasAuthProvider } from "../settings/check-live";
+import { checkHeapFitsCopy, checkQuotas, checkRequestsFit, EMPTY_SIZE } from "./copy-fits";
 import { openServingTarget } from "./serving-target";
 import { surveyRoots } from "./source-data";
 
@@ -38,43 +39,58 @@ export async function checkTreeMigration(migration: ObservedMigration): Promise<
   const { namespace: sourceNamespace, roots, excluded } = survey;
 
   const bothSides = [toAclSubject(sourceNamespace), toTargetAclSubject(migration, sourceNamespace)];
-  const aclProblems = await checkAcls(sourceNamespace, survey, bothSides);
-  if (args.makeZnodesPersistent) return aclProblems;
+  const problems = [
+    ...(await checkAcls(sourceNamespace, survey, bothSides)),
+    ...(await checkManagedTargetHasRoom(migration, survey)),
+  ];
+  if (args.makeZnodesPersistent) return problems;
   const expiring = await checkNoExpiringZnodes(source, { roots, excluded });
-  return [...aclProblems, ...expiring.problems];
+  return [...problems, ...expiring.problems];
+}
+
+/** `target-roots.ts` checks an existing target. An earlier copy on this one is not measured, and so counts twice. */
+async function checkManagedTargetHasRoom(
+  migration: ObservedMigration,
+  incoming: TreeSurvey,
+): Promise<Problem[]> {
+  const { args, source, target, targetFacts: facts } = migration;
+  if (!isManaged(args.target)) return [];
+  const formatAdvice = (value: number) => formatSettingAdvice(args.target, "-Djute.maxbuffer", value);
+  return [
+    ...(await checkHeapFitsCopy(args.target, { target, facts }, { incoming, present: EMPTY_SIZE })),
+    ...checkRequestsFit({ from: source, to: target }, incoming, formatAdvice),
+  ];
 }
 
 /**
  * Surveys the trees of both ensembles, because the rollback reads the target's znodes and replaces the source's.
- * @param notServing the servers of both sides that do not serve
+ * Of the source's limits, only those refuse it at which the copy would certainly fail.
+ * @param sides the servers that serve, with their observed limits
  */
 export async function checkTreeRollback(
   { runtime, args, history }: MigrationContext,
   { roots = [] }: Route,
-  notServing: ReadonlySet<string>,
+  sides: EnsemblePair,
 ): Promise<Problem[]> {
   if (roots.length === 0) return [];
-  const target = omitServers(runtime.ensemble("target"), notServing);
-  const source = omitServers(runtime.ensemble("source"), notServing);
   const excluded = listPathsExcludedByMigration(history);
-  const {
-    from: targetNamespace,
-    to: sourceNamespace,
-    isExcluded,
-  } = buildTreeCopySpec(runtime, { from: target, to: source, roots, excluded });
+  const spec = buildTreeCopySpec(runtime, { ...sides, roots, excluded });
+  const survey = (side: Namespace) => surveyTree(side, roots, { excluded: spec.isExcluded });
+  const [incoming, present] = await Promise.all([survey(spec.from), survey(spec.to)]);
 
-  const surveyAndCheckAcls = async (namespace: Namespace) => {
-    const survey = await surveyTree(namespace, roots, { excluded: isExcluded });
-    return checkAcls(namespace, survey, [toAclSubject(targetNamespace), toAclSubject(sourceNamespace)]);
-  };
-  const problemsBySide = await Promise.all([
-    surveyAndCheckAcls(targetNamespace),
-    surveyAndCheckAcls(sourceNamespace),
-  ]);
-  const aclProblems = problemsBySide.flat();
-  if (args.makeZnodesPersistent) return aclProblems;
-  const expiring = await checkNoExpiringZnodes(target, { roots, excluded });
-  return [...aclProblems, ...expiring.problems];
+  const bothSides = [spec.from, spec.to].map(toAclSubject);
+  const problems = [
+    ...(await checkAcls(spec.from, incoming, bothSides)),
+    ...(await checkAcls(spec.to, present, bothSides)),
+  ];
+  if (sides.to.enforcesQuotas)
+    problems.push(...(await checkQuotas({ ...spec, incoming, present }, ({ isHard }) => isHard)));
+  const formatAdvice = (value: number) =>
+    `make it smaller on the target, or restart the source's servers with -Djute.maxbuffer=${value}`;
+  problems.push(...checkRequestsFit(sides, { ...incoming, widest: undefined }, formatAdvice));
+  if (args.makeZnodesPersistent) return problems;
+  const expiring = await checkNoExpiringZnodes(sides.from, { roots, excluded });
+  return [...problems, ...expiring.problems];
 }
 
 /** A rollback leaves out the same paths below the roots as the migration did. */

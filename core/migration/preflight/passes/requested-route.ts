@@ -16,7 +16,7 @@ import { checkConsumersMoveAlone } from "../clients/check-consumers";
 import { checkSecureSetting, checkWriterAddresses } from "../clients/consumer-connections";
 import { scanLeaderSnapshot } from "../data/source-data";
 import { checkTargetReplaceable } from "../data/target-data";
-import { checkRootsUnused } from "../data/target-roots";
+import { checkTargetRoots } from "../data/target-roots";
 import type { ObservedMigration } from "../facts";
 import { checkUserCommands } from "../hosts/check-commands";
 import { checkMigrationPython } from "../hosts/check-python";
@@ -111,7 +111,7 @@ const WHOLE_ENSEMBLE_CHECKS: readonly Check[] = [
 const PARTIAL_CHECKS: readonly Check[] = [
   ({ args }) => checkConsumersMoveAlone(args),
   checkAddedAccessSettings,
-  checkRootsUnused,
+  checkTargetRoots,
 ];
 
 /** For the strategy `tree`, which reads the znodes as a client and so needs a source that serves. */

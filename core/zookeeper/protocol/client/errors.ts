@@ -87,6 +87,7 @@ export const Code = {
   sessionMoved: -118,
   notReadOnly: -119,
   loginRequired: -124,
+  quotaExceeded: -125,
 } as const;
 
 const NAMES: Readonly<Record<number, string>> = {

@@ -11,7 +11,7 @@ import { ask, assumeIfUnknown, isConfirmed } from "../../../engine/ask";
 import type { Step } from "../../../engine/step";
 import type { Stat } from "../../protocol/client";
 import { listServerNames, type Ensemble } from "../../server/ensemble";
-import { createNamespace, joinChildPath, readLastZxid, type Namespace } from "../../tree/namespace";
+import { joinChildPath, readLastZxid, type Namespace } from "../../tree/namespace";
 import { READER_SESSIONS } from "../../tree/options";
 import { isSameData, withTreeReader, type TreeReader } from "../../tree/read";
 import { listReplacedRoots, readRootStamps, rootStampSchema } from "../../tree/root-stamps";
@@ -19,7 +19,7 @@ import { BATCH_LIMITS, splitIntoBatches } from "../../tree/write";
 import { createAlwaysApplyObserver, defineEnsembleStep, zxidParam } from "../definition/define-step";
 import { namesParam } from "../definition/params";
 import type { RuntimeContext } from "../definition/runtime";
-import { createDigestCredentialsReader } from "../tree/tree-clients";
+import { openNamespace } from "../tree/tree-clients";
 
 export const writeBoundSchema = z.object({
   /** The target's last transaction when the migration stopped writing. */
@@ -29,11 +29,6 @@ export const writeBoundSchema = z.object({
 });
 
 export type WriteBound = z.output<typeof writeBoundSchema>;
-
-/** Opens an ensemble, or a view of its serving members, with the logins of the strategy `tree`. */
-export function openNamespace(runtime: RuntimeContext, { side, servers }: Ensemble): Namespace {
-  return createNamespace({ name: side, servers, digest: createDigestCredentialsReader(runtime) });
-}
 
 /**
  * Plan this step right after the migration's last write, because whatever anybody writes before it counts as the

@@ -6,22 +6,22 @@
  *
  * 1. A root with znodes that may be another application's is _foreign_. It is left as it is.
  * 2. The znodes below the other roots are dumped to a file, and deleted.
- * 3. A root that existed before the claim stays. Its data is cleared, and its original ACL is restored.
+ * 3. A root that existed before the claim stays. Its data is cleared. If the copy has replaced its ACL, that is restored.
  * 4. A root that the migration has created is deleted, and so are the ancestors that were created for it.
  *
  * Steps 3 and 4 leave out a znode whose data another application has set.
  */
 import { z } from "zod";
+import { ask } from "../../../engine/ask";
 import type { Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import { withClient, type Acl, type Stat } from "../../protocol/client";
 import { isAtOrBelow } from "../../protocol/znode-path";
 import { listServerNames, type Ensemble } from "../../server/ensemble";
-import { isSameAcl } from "../../tree/acl";
+import { hasMaskedDigest, isSameAcl } from "../../tree/acl";
 import { dumpTree } from "../../tree/dump";
-import { joinChildPath, readLastZxid, type Namespace } from "../../tree/namespace";
-import { withTreeReader } from "../../tree/read";
-import { removeTree } from "../../tree/remove";
+import { readLastZxid, type Namespace } from "../../tree/namespace";
+import { listChildPaths, removeTree } from "../../tree/remove";
 import { surveyTree } from "../../tree/survey";
 import {
   createAlwaysApplyObserver,
@@ -31,6 +31,7 @@ import {
 } from "../definition/define-step";
 import { namesParam } from "../definition/params";
 import { saveDump } from "../tree/save-dump";
+import { openNamespace } from "../tree/tree-clients";
 import { listForeignRoots, writeBoundSchema } from "./own-znodes";
 import {
   claimSchema,
@@ -161,17 +162,6 @@ function surveyOnceEphemeralsExpire(target: Namespace, roots: readonly string[])
   return waitFor(observeEphemeralsGone, { timeoutMs: SESSION_EXPIRY_TIMEOUT_MS, everyMs: 500 });
 }
 
-function listChildPaths(namespace: Namespace, parents: readonly string[]): Promise<string[]> {
-  return withTreeReader(namespace, 1, async (reader) => {
-    const paths: string[] = [];
-    for (const parent of parents) {
-      const [listing] = await reader.listChildren([parent]);
-      paths.push(...(listing?.children ?? []).map((name) => joinChildPath(parent, name)));
-    }
-    return paths;
-  });
-}
-
 /** Restores the roots that existed before the claim, with the ACLs that the claiming runs have recorded. */
 async function resetRoots(
   context: RootsContext,
@@ -194,8 +184,24 @@ async function resetRoots(
       context.warn(
         `${root} keeps its present ACL on the target, because no host has a record of its original one`,
       );
-    await resetRoot(target, root, { acl, mayClear });
+    const restoresAcl = acl !== undefined && (await mayHaveCopiedAcl(context, target, root));
+    await resetRoot(target, root, { acl: restoresAcl ? acl : undefined, mayClear });
   }
+}
+
+/** Whether the root may have the ACL of the source's root. Any other is one that its owner has set, perhaps since the claim. */
+async function mayHaveCopiedAcl(
+  { runtime }: RootsContext,
+  target: Namespace,
+  root: string,
+): Promise<boolean> {
+  const readAcl = (side: Namespace) =>
+    withClient(side.open(), async (client) => (await client.getACL(root)).acl);
+  const source = openNamespace(runtime, runtime.ensemble("source"));
+  const [original, present] = await Promise.all([ask(readAcl(source)), ask(readAcl(target))]);
+  return (
+    original.state === "unknown" || present.state === "unknown" || isSameAcl(original.value, present.value)
+  );
 }
 
 /**
@@ -210,7 +216,9 @@ function resetRoot(
     const stat = await client.exists(root);
     if (!stat || !mayClear(root, stat)) return;
     if (stat.dataLength > 0) await client.setData(root, Buffer.alloc(0), stat.version);
-    if (acl && !isSameAcl(acl, (await client.getACL(root)).acl)) await client.setACL(root, acl);
+    // An ACL that was masked at the claim has denied us the right to replace it.
+    if (!acl || hasMaskedDigest(acl)) return;
+    if (!isSameAcl(acl, (await client.getACL(root)).acl)) await client.setACL(root, acl);
   });
 }
 

@@ -4,6 +4,7 @@
  */
 import { z } from "zod";
 import { askEach, listEvidence } from "../../../engine/ask";
+import { filterConcurrently } from "../../../engine/concurrently";
 import { defineProblem, Refusal, type Problem } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { createMigrationDirectory, getMigrationDirectory } from "../../../journal/state-directory";
@@ -12,7 +13,7 @@ import { withClient } from "../../protocol/client";
 import { listServerNames, type Ensemble, type Server } from "../../server/ensemble";
 import { isValidZnodePath, type Namespace } from "../../tree/namespace";
 import { listAncestors } from "../../tree/parents";
-import { readRootStamps } from "../../tree/root-stamps";
+import { isExisting } from "../../tree/read";
 import { surveyTree } from "../../tree/survey";
 import {
   createAlwaysApplyObserver,
@@ -20,7 +21,7 @@ import {
   type StepContextFor,
 } from "../definition/define-step";
 import { namesParam } from "../definition/params";
-import { openNamespace } from "./own-znodes";
+import { openNamespace } from "../tree/tree-clients";
 
 const pathsParam = z.array(z.string().refine((path) => path !== "/" && isValidZnodePath(path))).readonly();
 
@@ -47,22 +48,24 @@ export type RootsContext = StepContextFor<typeof params, { readonly ensemble: En
 
 /**
  * Refuses the roots that have data, children or an ephemeral. A root that exists but is empty is accepted, because the
- * target's owner may have created it to set its ACL or quota. That ACL must be readable, so that it can be restored.
+ * target's owner may have created it to set its ACL or quota.
  */
 export async function checkRootsEmpty(target: Namespace, roots: readonly string[]): Promise<Problem[]> {
   const problems: Problem[] = [];
   for (const root of roots) {
-    const { znodes, bytes, ephemerals, masked } = await surveyTree(target, [root]);
+    const { znodes, bytes, ephemerals } = await surveyTree(target, [root]);
     if (znodes > 1 || bytes > 0 || ephemerals > 0) problems.push(rootInUseProblem(root, znodes + ephemerals));
-    else if (masked.length > 0) problems.push(rootAclHiddenProblem(root));
   }
   return problems;
 }
 
 export async function observeRootClaim(target: Namespace, roots: readonly string[]): Promise<RootClaim> {
   const paths = [...new Set(roots.flatMap((root) => [root, ...listAncestors(root)]))];
-  const present = (await readRootStamps(target, paths)).map(({ path }) => path);
-  return { roots, absent: paths.filter((path) => !present.includes(path)) };
+  const absent = await withClient(target.open(), async (client) => {
+    await client.sync();
+    return filterConcurrently(paths, async (path) => !(await isExisting(client, path)));
+  });
+  return { roots, absent };
 }
 
 /** @param serving the servers of the target that serve */
@@ -134,7 +137,7 @@ function selectServingServers({ ensemble, params: { servers } }: RootsContext): 
 }
 
 export function openStepNamespace(context: RootsContext): Namespace {
-  return openNamespace(context.runtime, selectServingServers(context));
+  return openNamespace(context.runtime, selectServingServers(context), context.params.roots);
 }
 
 const rootInUseProblem = defineProblem("target-root-in-use", (root: string, znodes: number) => ({
@@ -143,11 +146,4 @@ const rootInUseProblem = defineProblem("target-root-in-use", (root: string, znod
   fix:
     "Check that source and target are not swapped, and that no other application uses this path. " +
     "Name only the consumer's own root, and not a parent that it shares. If nobody needs these znodes, have the target's owner delete them.",
-}));
-
-const rootAclHiddenProblem = defineProblem("target-root-acl-hidden", (root: string) => ({
-  where: `target: ${root}`,
-  message:
-    "the ACL of this empty znode has a digest that the server hides, so it could not be restored after a rollback.",
-  fix: "Have the target's owner delete the znode. With the strategy tree, you can instead set strategy.digests to a login that may administer it.",
 }));

@@ -25,15 +25,13 @@ export interface TreeCopySpec {
 
 /** Opens no session yet. A step of the strategy uses `resolveStepTreeCopySpec` (`define-tree-step.ts`), which calls this. */
 export function buildTreeCopySpec(
-  runtime: Pick<RuntimeContext, "secret">,
+  runtime: RuntimeContext,
   { from, to, roots, excluded }: TreePart,
 ): TreeCopySpec {
-  const toNamespace = (ensemble: Ensemble) =>
-    createNamespace({
-      name: listServerNames(ensemble).join(","),
-      servers: ensemble.servers,
-      digest: createDigestCredentialsReader(runtime),
-    });
+  const toNamespace = (ensemble: Ensemble) => ({
+    ...openNamespace(runtime, ensemble, roots),
+    name: listServerNames(ensemble).join(","),
+  });
   const excludedPaths = new Set(excluded);
   return {
     from: toNamespace(from),
@@ -41,6 +39,33 @@ export function buildTreeCopySpec(
     roots,
     isExcluded: (path) => excludedPaths.has(path),
   };
+}
+
+/**
+ * A copy has a reader and a writer, and the sessions of its previous walk may still be closing. Each takes at most this
+ * share of `maxClientCnxns`, which leaves the last quarter to other clients on the server's own host.
+ */
+export const POOLS_PER_CONNECTION_LIMIT = 4;
+
+/**
+ * Opens an ensemble, or a view of its serving members, with the logins of the strategy `tree`.
+ * @param roots the subtrees that the migration uses. On an existing target, their own ACLs belong to its owner
+ */
+export function openNamespace(
+  runtime: RuntimeContext,
+  { side, servers, managed, juteMaxBuffer, maxClientCnxns }: Ensemble,
+  roots: readonly string[] = [],
+): Namespace {
+  // A limit of 0 means that there is none.
+  const sessionsPerServer = Math.floor((maxClientCnxns || Infinity) / POOLS_PER_CONNECTION_LIMIT);
+  return createNamespace({
+    name: side,
+    servers,
+    digest: createDigestCredentialsReader(runtime),
+    connect: { maxRequestBytes: juteMaxBuffer },
+    maxSessions: Math.max(1, sessionsPerServer * servers.length),
+    lentRoots: side === "target" && !managed ? roots : [],
+  });
 }
 
 /** The name of the secret that holds one `user:password` per line. */
