@@ -1017,6 +1017,22 @@ const EXISTING_TARGET_MUTANTS: readonly Mutant[] = [
     title: "still empty",
   },
   {
+    name: "existing target: it reopens empty although a job uses its addresses",
+    file: "core/operations/migration/hand-back.ts",
+    text: "if (!borrowed?.wereTakenOver) return [];",
+    instead: 'if (!borrowed?.wereTakenOver || context.args.active === "source") return [];',
+    caughtBy: "test/unit/model/hand-back.test.ts",
+    title: "keeps destroy from opening the target",
+  },
+  {
+    name: "existing target: it starts below its own earlier epoch",
+    file: "core/zookeeper/steps/seed/distribute.ts",
+    text: "ownEpoch > seedEpoch",
+    instead: "ownEpoch > seedEpoch + 100_000n",
+    caughtBy: "test/unit/model/hand-back.test.ts",
+    title: "the destination starts above its own epoch",
+  },
+  {
     name: "existing target: it reopens empty although a consumer names it",
     file: "core/migration/prepare/hand-back.ts",
     text: "[...(await checkConsumersAvoidTarget(context)), ",

@@ -62,15 +62,15 @@ export async function planFinalHandBack(context: MigrationContext): Promise<Plan
 }
 
 /**
- * Refuses to give borrowed servers back while a consumer's files still name them. They reopen without the migrated
- * data, so that consumer could write to either ensemble. Also refuses while somebody has them serve the outdated copy,
- * because the hand-back leaves an enabled server as it is.
+ * Refuses while a consumer's files still name the target. It is left without the migrated data, so that consumer could
+ * write to either ensemble. Also refuses while somebody has borrowed servers serve the outdated copy, because the
+ * hand-back leaves an enabled server as it is.
  */
 export async function checkReopening(
   context: MigrationContext,
   { borrowedServers }: Custody,
 ): Promise<Problem[]> {
-  if (!borrowedServers) return [];
+  if (!borrowedServers) return checkConsumersAvoidTarget(context);
   return [...(await checkConsumersAvoidTarget(context)), ...(await checkAbandonedSideStopped(context))];
 }
 

@@ -68,7 +68,7 @@ export function isForwardingEndDue({ args, history }: MigrationContext): boolean
 /** @throws Refusal if clients still use the new addresses */
 export async function planForwardingRemoval(context: MigrationContext): Promise<Stage[]> {
   const { kept, missing, unwanted } = await findForwardingDrift(context);
-  const problems = await checkNewAddressesUnused(context);
+  const problems = await checkNewAddressesUnused(context, "stays stopped");
   if (problems.length > 0) throw new Refusal(problems);
   // A host in `missing` is included, because it may still have a part of the forwarding.
   const servers = [...kept, ...missing, ...unwanted];

@@ -18,6 +18,7 @@
  * | any of these, and an interrupted hand-back    | `handing back` | by the next run               |
  */
 import type { Run } from "../../engine/journal";
+import type { ClientSighting } from "../../engine/operation";
 import { listSteps } from "../../engine/step";
 import { recordWriteBound, type WriteBound } from "../../zookeeper/steps/custody/own-znodes";
 import { restoreOwnData } from "../../zookeeper/steps/custody/restore-own-data";
@@ -39,6 +40,10 @@ export interface BorrowedServers {
   readonly backupRunId: string;
   /** Whether a finished migration has replaced the servers' own data with a copy, so that the hand-back must restore the backup. */
   readonly isOwnDataReplaced: boolean;
+  /** False if every attempt to take the servers over has failed. */
+  readonly wereTakenOver: boolean;
+  /** The clients that were seen at their addresses while the source had the data, each once. */
+  readonly clients: readonly ClientSighting[];
 }
 
 export interface BorrowedRoots {
@@ -79,13 +84,32 @@ function readCustodyState(runs: readonly Run[]): Custody["state"] {
 
 function readBorrowedServers(runs: readonly Run[]): BorrowedServers | undefined {
   const takeOvers = runs.filter(hasBegunTakeOver);
-  // The first move that has finished has replaced the owner's data, so that move's backup is the one to restore.
+  // The first move that has finished has replaced the owner's data, so that move's backup is the one to restore. Without one,
+  // every move is under way or was undone, and an undo restores the owner's data by itself.
   const firstFinished = takeOvers.find(isDone);
-  if (firstFinished) return { backupRunId: firstFinished.id, isOwnDataReplaced: true };
-  // Every move so far is under way or was undone, and an undo restores the owner's data by itself.
-  const [firstAttempt] = takeOvers;
-  if (firstAttempt) return { backupRunId: firstAttempt.id, isOwnDataReplaced: false };
-  return undefined;
+  const backupRun = firstFinished ?? takeOvers[0];
+  if (!backupRun) return undefined;
+  return {
+    backupRunId: backupRun.id,
+    isOwnDataReplaced: firstFinished !== undefined,
+    wereTakenOver: !takeOvers.every(hasFailedToTakeOver),
+    clients: listSightedClients(runs),
+  };
+}
+
+function listSightedClients(runs: readonly Run[]): ClientSighting[] {
+  const clients = new Map<string, ClientSighting>();
+  for (const { operation } of runs.map(({ plan }) => plan))
+    for (const sighting of (operation.kind === "maintenance" && operation.clients) || []) {
+      const earlier = clients.get(sighting.client);
+      clients.set(sighting.client, {
+        client: sighting.client,
+        lastSeen: earlier && earlier.lastSeen > sighting.lastSeen ? earlier.lastSeen : sighting.lastSeen,
+        // The watch during which a steady client leaves sees it in only some rounds.
+        isSteady: sighting.isSteady || earlier?.isSteady === true,
+      });
+    }
+  return [...clients.values()];
 }
 
 function readBorrowedRoots(runs: readonly Run[]): BorrowedRoots {
@@ -150,6 +174,12 @@ function hasBorrowed(run: Run): boolean {
 /** The step changes the servers, so it counts from the journal's entry `intent`, which is written before a step begins. */
 function hasBegunTakeOver({ entries }: Run): boolean {
   return entries.some((entry) => entry.event === "intent" && entry.step === requireStepId(takeOver));
+}
+
+function hasFailedToTakeOver({ entries }: Run): boolean {
+  const hasEntry = (event: "done" | "failed") =>
+    entries.some((entry) => entry.event === event && entry.step === requireStepId(takeOver));
+  return hasEntry("failed") && !hasEntry("done");
 }
 
 /** The step finds out whether the roots are free, so it counts only once it has a result. */

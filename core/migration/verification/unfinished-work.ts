@@ -80,7 +80,7 @@ export function describeDeferredHosts({ args, history }: MigrationContext): Find
 const HAND_BACK_OVERDUE = createFinding(
   "warning",
   "the target has yet to be handed back to its owner.",
-  advise`Once all its hosts are up and no consumer names it, run: ${activate("source")}`,
+  advise`Once all its hosts are up, and no consumer or other client uses it, run: ${activate("source")}`,
 );
 
 export async function describeOverdueHandBack(context: MigrationContext): Promise<Finding[]> {

@@ -5,19 +5,21 @@
  * 2. Bring the data and every consumer back to the source.
  * 3. Check that no host which was down still depends on the migration.
  * 4. End the forwarding, and give up the migration's _claim_, which has kept other migrations away from its two ensembles.
+ * 5. Hand an existing target back to its owner. That fails if the target is gone for good, which must not keep the source claimed.
  *
  * Nothing is changed if the migration is no longer this resource's business. That happens in two ways:
  * - Another Pulumi resource has taken the migration over, for example after a rename.
  * - Another migration has claimed one of the ensembles, and this resource has no move of its own to roll back.
  */
+import type { Consent } from "../../engine/consent";
 import { Refusal } from "../../engine/errors";
 import { requireEditedCommandsTrusted } from "../../migration/declared-consumers";
 import { deleteMigrationDiscovery } from "../../migration/discovery/saved-values";
 import { omitLossTokens, type MigrationArgs } from "../../migration/inputs/args";
+import { toStepArguments } from "../../migration/inputs/step-arguments";
 import { findClaimingMove, RELEASE_PLAN } from "../../migration/ownership/claims";
 import { requirePausedConsumersDeclared } from "../../migration/preflight/clients/check-consumers";
 import { checkNoDeferredHosts } from "../../migration/preflight/clients/deferred-hosts";
-import { planFinalHandBack } from "../../migration/prepare/hand-back";
 import { planForwardingRemovalForDestroy } from "../../migration/prepare/maintain-forwarding";
 import { requireMovesJournaled } from "../../migration/prepare/missing-journal";
 import { checkNoStaleForwarding } from "../../migration/prepare/stale-forwarding";
@@ -25,6 +27,7 @@ import { EnsembleClaimed } from "../../migration/session/claim-guard";
 import type { MigrationSession } from "../../migration/session/open";
 import { formatPreviousOwnerMessage } from "../../migration/session/owner";
 import { runPlanIfDue } from "./actions/maintenance";
+import { handBackForDestroy } from "./hand-back";
 import { runOperation, type OperationCaller } from "./operation";
 import { returnToSource } from "./return-to-source";
 
@@ -34,11 +37,12 @@ import { returnToSource } from "./return-to-source";
  */
 export async function rollBack(configured: MigrationArgs, caller: OperationCaller): Promise<boolean> {
   // A loss of writes may be accepted only after a preview has shown it, and the preview of `pulumi destroy` shows none. So the tokens
-  // in `acceptLoss` do not apply here.
+  // in `acceptLoss` do not apply to the rollback. Only the hand-back takes one, which an earlier refusal has printed.
+  const handBackConsent = toStepArguments(configured).consent;
   const args: MigrationArgs = { ...omitLossTokens(configured), active: "source" };
   try {
     const { result } = await runOperation(args, caller, {
-      act: (session) => rollBackIfOwner(session, args),
+      act: (session) => rollBackIfOwner(session, args, handBackConsent),
       skipsReport: (wasOwner) => !wasOwner,
       destroys: true,
     });
@@ -54,7 +58,11 @@ export async function rollBack(configured: MigrationArgs, caller: OperationCalle
 }
 
 /** @returns whether this resource owns the migration */
-async function rollBackIfOwner(session: MigrationSession, args: MigrationArgs): Promise<boolean> {
+async function rollBackIfOwner(
+  session: MigrationSession,
+  args: MigrationArgs,
+  handBackConsent: Consent,
+): Promise<boolean> {
   const otherOwner = await session.findOtherOwner("migration");
   if (otherOwner !== undefined) {
     session.progress.log(formatPreviousOwnerMessage("migration", otherOwner));
@@ -63,7 +71,8 @@ async function rollBackIfOwner(session: MigrationSession, args: MigrationArgs): 
   await requireReadyToRollBack(session, args);
   await returnToSource(session);
   await requireNoHostLeftBehind(session);
-  await endMigration(session, args);
+  await handBackForDestroy(session, handBackConsent, () => releaseEnsembles(session));
+  await deleteMigrationDiscovery(session.runtime, args);
   return true;
 }
 
@@ -88,14 +97,9 @@ async function requireNoHostLeftBehind(session: MigrationSession): Promise<void>
   if (problems.length > 0) throw new Refusal(problems);
 }
 
-async function endMigration(session: MigrationSession, args: MigrationArgs): Promise<void> {
+async function releaseEnsembles(session: MigrationSession): Promise<void> {
   // After a live rollback, the target's hosts forward to the source. This refuses while clients still depend on that.
   await runPlanIfDue(session, planForwardingRemovalForDestroy);
-
   const hasClaim = findClaimingMove(await session.readHistory()) !== undefined;
   if (hasClaim) await session.run(RELEASE_PLAN);
-  // An existing target goes back to its owner. This comes after giving up the claim, because it fails if the target is gone for good,
-  // which must not keep the source claimed.
-  await runPlanIfDue(session, planFinalHandBack);
-  await deleteMigrationDiscovery(session.runtime, args);
 }

@@ -12,7 +12,7 @@ import type { Run } from "../../engine/journal";
 import { getOppositeSide } from "../../engine/operation";
 import { BEST_EFFORT } from "../../engine/step";
 import type { MigrationArgs } from "../../migration/inputs/args";
-import { planDeferred } from "../../migration/prepare/deferred";
+import { planDeferredSteps } from "../../migration/prepare/deferred";
 import { listDeferredSteps } from "../../migration/prepare/deferred-steps";
 import { planForwardingRepair } from "../../migration/prepare/maintain-forwarding";
 import type { MigrationSession } from "../../migration/session/open";
@@ -42,9 +42,9 @@ export async function completeOnMissedHosts(session: MigrationSession): Promise<
   const context = await session.readContext();
   if (!isCompletionDue(context)) return false;
 
-  // `planDeferred` takes its goal from `args.active`. If that names the side without the data, it would prepare the next move.
+  // `planDeferredSteps` takes its goal from `args.active`. If that names the side without the data, it would prepare the next move.
   const argsForActiveSide = { ...context.args, active: context.history.active };
-  const plan = await planDeferred({ ...context, args: argsForActiveSide });
+  const plan = await planDeferredSteps({ ...context, args: argsForActiveSide });
   if (!plan) return false;
 
   // A host that is back may also lack the forwarding of its client port. A failure to restore that must not fail the run.

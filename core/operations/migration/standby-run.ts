@@ -18,7 +18,6 @@ import { defineProblem, Refusal } from "../../engine/errors";
 import type { Move } from "../../engine/operation";
 import { advise, SAME_COMMAND, UP } from "../../engine/remedy";
 import type { MigrationArgs } from "../../migration/inputs/args";
-import { planDeferred } from "../../migration/prepare/deferred";
 import { toGoal } from "../../migration/prepare/goal";
 import type { MigrationSession } from "../../migration/session/open";
 import { requireAllowed } from "../../migration/state/allowed-operations";
@@ -27,7 +26,7 @@ import type { OperationRun } from "../../migration/state/operation-run";
 import { readSituation } from "../../migration/state/situation";
 import { isManaged } from "../../zookeeper/config/target";
 import { isChangeUnfinishedOrRemoved } from "../ensemble/ensemble-journal";
-import { runPlanIfDue } from "./actions/maintenance";
+import { runDeferred } from "./actions/maintenance";
 import { checkBeforeActions } from "./checks";
 import { withUndoOnFailure } from "./failed-move";
 import { continueOrCopyAgain } from "./outdated-copy";
@@ -102,7 +101,7 @@ async function requireStandbyAllowed(args: MigrationArgs, history: History): Pro
 async function cleanUpEarlierRuns(session: MigrationSession, history: History): Promise<void> {
   const earlierRun = history.standby ?? history.pendingMove;
   if (earlierRun) await undoToleratingDestinationFailures(session, earlierRun, { to: session.args.active });
-  await runPlanIfDue(session, planDeferred);
+  await runDeferred(session);
 }
 
 const changeUnfinishedProblem = defineProblem("standby-during-change", () => ({

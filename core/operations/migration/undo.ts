@@ -12,11 +12,11 @@ import { getErrorText } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
 import { UndoFailed } from "../../engine/undo";
-import { planOverdueHandBack } from "../../migration/prepare/hand-back";
 import { recordFailedWrites } from "../../migration/session/failed-writes";
 import type { MigrationSession } from "../../migration/session/open";
 import { hasBegunWriting } from "../../migration/state/begun-writes";
 import type { AcceptedLoss } from "../../zookeeper/steps/definition/arguments";
+import { handBackIfOverdue } from "./hand-back";
 
 interface UndoOptions {
   /** The destination of the move that is undone. */
@@ -63,18 +63,9 @@ async function releaseExistingTarget(
   const hasJustCopiedZnodes = hasJustFailed && to === "target" && hasBegunWriting(run);
   if (hasJustCopiedZnodes) await recordFailedWrites(session);
 
-  const handBack = await ask(handBackTargetIfUnused(session));
+  const handBack = await ask(handBackIfOverdue(session));
   if (handBack.state === "unknown") return leaveForNextRun(session, [handBack.error.text]);
   return [];
-}
-
-/**
- * Hands the target back to its owner if no migration to it has finished, and no move or standby still needs it. This
- * cannot wait for `pulumi destroy`, because a first migration that has failed leaves no resource to destroy.
- */
-async function handBackTargetIfUnused(session: MigrationSession): Promise<void> {
-  const plan = await planOverdueHandBack(await session.readContext());
-  if (plan) await session.run(plan);
 }
 
 function leaveForNextRun({ progress }: MigrationSession, failureTexts: readonly string[]): LeftOverFailures {

@@ -50,10 +50,14 @@ export interface ForwardedClients {
 /**
  * Lists every open forwarded connection, and every other client address that was seen in the last week.
  * @param move its `from` is the inactive ensemble, whose hosts forward
+ * @param forwarders @default all of those hosts
  */
-export async function observeForwardedClients(move: EnsemblePair): Promise<ForwardedClients> {
+export async function observeForwardedClients(
+  move: EnsemblePair,
+  forwarders: readonly Server[] = move.from.servers,
+): Promise<ForwardedClients> {
   const lists = await Promise.all(
-    move.from.servers.map((server) =>
+    forwarders.map((server) =>
       listClientsForwardedByHost(server, getForwardingDestination(move, server.name)),
     ),
   );

@@ -14,15 +14,27 @@ const OWNERS_PATHS = [
   ...["/etc/zookeeper", "/etc/default/zookeeper", "/etc/init.d/zookeeper", "/usr/share/zookeeper"],
 ];
 
+interface OwnersHistory {
+  /** Further lines of zoo.cfg, without spaces. @default none */
+  readonly settings?: readonly string[];
+  /** Stands for this many earlier elections. @default 0 */
+  readonly epoch?: number;
+}
+
 /** Unpacks the lab's target release as a typical Ansible role does, with a unit that always restarts it. */
-export function installTargetByHand(stage: Stage): Promise<void> {
+export function installTargetByHand(
+  stage: Stage,
+  { settings = [], epoch = 0 }: OwnersHistory = {},
+): Promise<void> {
   return installOnEachHost(stage, async (host, id) => {
     const unpack = "mkdir -p /usr/local/zk && tar -xzC /usr/local/zk --strip-components 1 --no-same-owner";
     await pipeToHost(["cat", stage.lab.inventory.distribution.path], host, unpack);
     await runScript(
       host,
-      `useradd -r keeper; mkdir -p /srv/zk /var/log/zk /etc/zk; echo ${id} >/srv/zk/myid; chown -R keeper /srv/zk /var/log/zk
-      printf '%s\\n' dataDir=/srv/zk admin.enableServer=false '4lw.commands.whitelist=*' ${listSettings(stage)} >/etc/zk/zoo.cfg
+      `useradd -r keeper; mkdir -p /srv/zk/version-2 /var/log/zk /etc/zk; echo ${id} >/srv/zk/myid
+      printf ${epoch} | tee /srv/zk/version-2/acceptedEpoch >/srv/zk/version-2/currentEpoch
+      chown -R keeper /srv/zk /var/log/zk ${settings.includes("reconfigEnabled=true") ? "/etc/zk" : ""}
+      printf '%s\\n' dataDir=/srv/zk admin.enableServer=false '4lw.commands.whitelist=*' ${listSettings(stage)} ${settings.join(" ")} >/etc/zk/zoo.cfg
       printf '%s\\n' '[Service]' User=keeper Restart=always 'ExecStart=/usr/local/zk/bin/zkServer.sh start-foreground' \\
         'Environment=ZOOCFGDIR=/etc/zk ZOO_LOG_DIR=/var/log/zk "SERVER_JVMFLAGS=${JVM_FLAGS}"' \\
         '[Install]' WantedBy=multi-user.target >/etc/systemd/system/zk.service

@@ -2,12 +2,17 @@
  * Migrates with the real Pulumi CLI to ensembles that somebody else has installed. In each group, a test continues from the state
  * that the previous one left. test/unit/model/existing-target.test.ts has the races with the target's owner.
  */
+import { createHash } from "node:crypto";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { RECOMMENDED_VERSION } from "../../../core/zookeeper/config/releases";
 import { PEGASUS_ROOT } from "../../lab/pegasus-hosts";
 import { listPegasusAnswers } from "../harness/pegasus-answers";
 import { buildInitOptions, type StackOptions } from "../../lab/stack-config";
 import { StandbyProcess } from "../../lab/standby";
+import { pollUntil } from "../../lab/wait";
+import { openNativeSession } from "../../lab/zookeeper-session";
+import { readLossTokens } from "../../loss-tokens";
 import { PegasusCluster } from "../direct/pegasus";
 import { readChildren, withZooKeeperSession } from "../direct/tree";
 import { expectRefusal, expectSuccess } from "../harness/expect";
@@ -48,6 +53,45 @@ function readMemberships(connectString: string): Promise<string[]> {
         withZooKeeperSession(server, async (client) => String((await client.get("/zookeeper/config")).data)),
       ),
   );
+}
+
+/** Starts an undeclared job that knows only the new addresses, and opens a session for each write. */
+function startJob(stage: Stage) {
+  const acknowledged: string[] = [];
+  const stopping = new AbortController();
+  const write = async (name: string) => {
+    const session = await openNativeSession(stage.lab.inventory.new, { connectWithinMs: 8_000 });
+    await session
+      .create(`/${name}`, "")
+      .then(() => acknowledged.push(name))
+      .finally(() => session.close());
+  };
+  const running = (async () => {
+    for (let count = 0; !stopping.signal.aborted; count++) {
+      // The job's attempts are meant to fail while the target is closed.
+      await write(`job-${count}`).catch(() => undefined);
+      await sleep(2_000);
+    }
+  })();
+  return { acknowledged, stop: () => (stopping.abort(), running) };
+}
+
+/** Expects `destroy` to roll back and leave the target closed while a job runs, and to hand it back afterwards. */
+async function expectHandBackToAwaitJob(stage: Stage): Promise<void> {
+  const job = startJob(stage);
+  try {
+    const refusal = expectRefusal(await stage.pulumi.destroy());
+    expect(refusal).toMatch(/still uses the new addresses: \d+\.\d+.*\[hand-back-client-remains\]/s);
+    expect(await listServerPids(stage)).toEqual(["", "", ""]);
+  } finally {
+    await job.stop();
+  }
+  expect(job.acknowledged.length).toBeGreaterThan(0);
+  expect(await readChildren(stage.lab.inventory.old, "/")).toEqual(expect.arrayContaining(job.acknowledged));
+
+  expectSuccess(await stage.pulumi.destroy());
+  expect(await listTargetZnodes(stage)).toEqual(["zookeeper"]);
+  expect(await findForwardingLeftovers(stage.lab)).toEqual([]);
 }
 
 describe("a target that was installed by hand", () => {
@@ -115,6 +159,75 @@ describe("a target that was installed by hand", () => {
     expect(await listTargetZnodes(stage)).toEqual(["zookeeper"]);
     expect(await findForwardingLeftovers(stage.lab)).toEqual([]);
     expect(await hashOwnersFiles(stage)).toEqual(files);
+  });
+});
+
+describe("a target whose addresses an undeclared job has been given", () => {
+  const stage = useStage({ scenario: "zookeeper", systemd: true, znodes: 50 });
+  beforeAll(() => installTargetByHand(stage));
+
+  async function runUp(active: string, options: object = {}): Promise<void> {
+    configure(stage, (config) => {
+      const accepting = { acceptForeignClients: true, rehearseRollback: false, ...options };
+      Object.assign(config, { active, options: { ...(config["options"] as object), ...accepting } });
+    });
+    expectSuccess(await stage.pulumi.up());
+  }
+
+  test("stays closed until a job that writes all the time has gone, despite acceptForeignClients", async () => {
+    await runUp("target");
+    await expectHandBackToAwaitJob(stage);
+  });
+
+  test("stays closed after a single visit, until the operator vouches for that client", async () => {
+    await runUp("target");
+    await runUp("source");
+    await withZooKeeperSession(stage.lab.inventory.new, (client) => client.create("/nightly", ""));
+    const refusal = expectRefusal(await stage.pulumi.destroy());
+    expect(refusal).toContain("[hand-back-client-may-return]");
+    await runUp("source", { acceptLoss: readLossTokens(refusal)[0] });
+    expectSuccess(await stage.pulumi.destroy());
+    expect(await listTargetZnodes(stage)).toEqual(["zookeeper"]);
+  });
+});
+
+describe("a target that is reconfigured dynamically, and has had more elections than the source", () => {
+  const stage = useStage({ scenario: "zookeeper", systemd: true, znodes: 50 });
+  const superDigest = `super:${createHash("sha1").update("super:pw").digest("base64")}`;
+  const settings = ["reconfigEnabled=true", `DigestAuthenticationProvider.superDigest=${superDigest}`];
+  beforeAll(() => installTargetByHand(stage, { settings, epoch: 20 }));
+
+  /** Commits the same members again as their owner, and expects every server to adopt the new version. */
+  async function expectReconfigToWork(): Promise<void> {
+    const readDynamicFiles = () =>
+      Promise.all(
+        stage.new.map(async ({ name }) => {
+          const { stdout } = await stage.lab
+            .host(name)
+            .exec(["grep", "^dynamicConfigFile=", "/etc/zk/zoo.cfg"]);
+          return stdout.trim().split("=")[1];
+        }),
+      );
+    const [before] = await readDynamicFiles();
+    const commands = `printf '%s\\n' 'addauth digest super:pw' 'reconfig -file ${before}' quit`;
+    await stage.lab.host(stage.new[0]!.name).exec(["sh", "-c", `${commands} | /usr/local/zk/bin/zkCli.sh`]);
+    await pollUntil("a new configuration on every server", async () =>
+      (await readDynamicFiles()).includes(before) ? `one still has ${before}` : undefined,
+    );
+  }
+
+  test("its owner's reconfig works after a move by snapshot", async () => {
+    configure(stage, (config) => {
+      const options = { strategy: "snapshot", acceptForeignClients: true, rehearseRollback: false };
+      config["options"] = { ...(config["options"] as object), ...options };
+    });
+    expectSuccess(await stage.pulumi.up());
+    await expectReconfigToWork();
+  });
+
+  test("it stays closed while a job dials its stopped servers, and reconfig works after the hand-back", async () => {
+    await expectHandBackToAwaitJob(stage);
+    await expectReconfigToWork();
   });
 });
 

@@ -11,6 +11,7 @@ import type { FenceState } from "../../../core/zookeeper/server/fence/fence";
 import { buildEnsembleArgs, buildHostArgs, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 import type { Tree, Txn } from "./data-files";
 import { Disk, type Entry } from "./disk";
+import type { Job } from "./job";
 
 /** What a server read from its files when it started. */
 export interface StartupConfig {
@@ -151,6 +152,8 @@ export interface Forwarding {
   /** Whether the TPROXY rule is in the kernel. */
   readonly hasRule: boolean;
   readonly hasKeeper: boolean;
+  /** When the proxy has last forwarded the job of `job.ts`, on the clock of `Date.now()`. */
+  readonly sawJobAtMs?: number;
 }
 
 export interface ConsumerMachine extends Machine {
@@ -215,6 +218,8 @@ export interface Cluster {
   readonly consumer: ConsumerMachine;
   /** The hosts of a replicated consumer, if the scenario has one. */
   readonly replicas: ReplicaMachine[];
+  /** An undeclared client of the new addresses. */
+  job?: Job;
   readonly leaders: Partial<Record<EnsembleName, string>>;
   /** The owner of the lock that `status` sees. It stands for a killed command, as if that were still at its last step. */
   lockOwner?: string;

@@ -12,6 +12,7 @@ import {
   type ForwardedClient,
   type ForwardedClients,
 } from "../../../zookeeper/observation/forwarded-clients";
+import type { EnsemblePair, Server } from "../../../zookeeper/server/ensemble";
 import { listClientHosts } from "../../declared-consumers";
 import type { MigrationContext } from "../../state/context";
 import { findForwardingPair } from "../../state/forwarding";
@@ -20,9 +21,17 @@ import { isRepointed } from "../../state/state-table";
 /** @returns undefined if neither ensemble should forward */
 export async function listForwardedClients(context: MigrationContext): Promise<ForwardedClients | undefined> {
   const forwardingPair = findForwardingPair(context);
-  if (!forwardingPair) return undefined;
+  return forwardingPair && listClientsForwardedBy(context, forwardingPair);
+}
+
+/** @param forwarders @default all servers of `pair.from` */
+export async function listClientsForwardedBy(
+  context: MigrationContext,
+  pair: EnsemblePair,
+  forwarders?: readonly Server[],
+): Promise<ForwardedClients> {
   const [{ clients, unobserved }, repointedHosts] = await Promise.all([
-    observeForwardedClients(forwardingPair),
+    observeForwardedClients(pair, forwarders),
     listRepointedHosts(context),
   ]);
   const isObsolete = (client: ForwardedClient) =>

@@ -3,15 +3,18 @@
  * forwarding while clients still use it, which means that they are connected through it, or have been within the last
  * minute.
  *
- * The forwarding ends on two occasions, which differ in what the option `acceptForeignClients` waives:
+ * The forwarding ends on three occasions, which differ in what the option `acceptForeignClients` waives:
  *
  * | occasion                           | hosts that forward | the option waives                                              |
  * | ---------------------------------- | ------------------ | -------------------------------------------------------------- |
  * | finalizing, which cannot be undone | the old hosts      | only a host that cannot list its clients, never a known client |
- * | any removal after a rollback       | the new hosts      | the whole check                                                |
+ * | a removal after a rollback         | the new hosts      | the whole check, because the target stays stopped              |
+ * | a partial move after a rollback    | the new hosts      | only a host that cannot list its clients, as the target opens  |
+ *
+ * The hand-back of an existing target opens it too, and has a stricter check (`operations/migration/hand-back.ts`).
  */
 import { defineProblem, type Problem } from "../../../engine/errors";
-import { advise, moveOption, OR, SAME_COMMAND } from "../../../engine/remedy";
+import { activate, advise, appendAlternative, moveOption, SAME_COMMAND } from "../../../engine/remedy";
 import { formatForwardedClients } from "../../../zookeeper/observation/format-forwarded-clients";
 import type { ForwardedClient, ForwardedClients } from "../../../zookeeper/observation/forwarded-clients";
 import type { MigrationContext } from "../../state/context";
@@ -28,18 +31,26 @@ export async function checkOldAddressesUnused(context: MigrationContext): Promis
   return [...listingFailures.map(offerCuttingOff), ...clientProblems];
 }
 
-/** Runs before the forwarding that a rollback has left on the new hosts is removed. */
-export async function checkNewAddressesUnused(context: MigrationContext): Promise<Problem[]> {
-  if (context.args.acceptForeignClients) return [];
+/**
+ * Runs before the forwarding that a rollback has left on the new hosts is removed.
+ * @param target what becomes of the target's servers then
+ */
+export async function checkNewAddressesUnused(
+  context: MigrationContext,
+  target: "stays stopped" | "opens",
+): Promise<Problem[]> {
+  const { acceptForeignClients } = context.args;
+  if (acceptForeignClients && target === "stays stopped") return [];
   if (findForwardingSide(context.history) !== "target") return [];
   const { clients, unobserved: listingFailures } = (await listForwardedClients(context)) ?? NOTHING_FORWARDED;
-  if (listingFailures.length > 0) return listingFailures.map(offerCuttingOff);
+  if (listingFailures.length > 0 && !acceptForeignClients) return listingFailures.map(offerCuttingOff);
 
   const currentClients = formatCurrentClients(clients);
-  if (currentClients.length > 0) return currentClients.map(newAddressesInUseProblem);
-  // No proxy has a current client. But right after the rollback, clients may simply not have reconnected yet.
-  const reconnecting = await listReconnectingClients(context);
-  return reconnecting.map(newAddressesInUseProblem);
+  // If no proxy has a current client right after the rollback, clients may simply not have reconnected yet.
+  const users = currentClients.length > 0 ? currentClients : await listReconnectingClients(context);
+  const problems = users.map(newAddressesInUseProblem);
+  if (target === "opens") return problems;
+  return problems.map((problem) => appendAlternative(problem, CUT_OFF_ADVICE));
 }
 
 const NOTHING_FORWARDED: ForwardedClients = { clients: [], unobserved: [] };
@@ -65,8 +76,12 @@ const newAddressesInUseProblem = defineProblem("new-addresses-in-use", (client: 
   where: "target",
   message:
     `a client has used the new addresses within the last minute: ${client}. ` +
-    "The source is active, and removing the forwarding from the new hosts would cut this client off.",
+    "The source is active, and removing the forwarding from the new hosts would take this client away from its data.",
   ...advise`Give it the old addresses, and restart it. If its DNS names lead to the old hosts again, run
     pulumi-zookeeper reconnect instead. pulumi-zookeeper status lists who is left. A minute after the last one
-    has gone, run ${SAME_COMMAND} again. ${OR}Or set ${moveOption("acceptForeignClients", true)}, to cut it off.`,
+    has gone, run ${SAME_COMMAND} again.`,
 }));
+
+/** `pulumi destroy` knows only the options of the last `pulumi up`. */
+const CUT_OFF_ADVICE = advise`Or cut it off: set ${moveOption("acceptForeignClients", true)}, and first run
+  ${activate("source")}. An existing target is still not handed back before the client has gone.`;

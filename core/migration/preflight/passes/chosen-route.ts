@@ -24,7 +24,7 @@ export async function checkChosenRoute(move: ObservedMigration & RouteChoice): P
 const CHOSEN_ROUTE_CHECKS: readonly Check[] = [
   ({ args, route }) => checkForwardingRoute(args, route),
   checkNoClientIsCutOff,
-  (move) => (movesWholeEnsemble(move.route) ? [] : checkNewAddressesUnused(move)),
+  (move) => (movesWholeEnsemble(move.route) ? [] : checkNewAddressesUnused(move, "opens")),
   checkConsumers,
   ({ args, consumers }) => checkCommandHostsUp(args, consumers),
   checkDownConsumerHostsStopped,

@@ -14,6 +14,7 @@ import {
 import { checkHandshakesSupported, checkSessionIdsFitExtendedTypes, checkTargetVersion } from "../check-move";
 import { checkConsumersMoveAlone } from "../clients/check-consumers";
 import { checkSecureSetting, checkWriterAddresses } from "../clients/consumer-connections";
+import { checkEpochRoom } from "../data/epoch-room";
 import { scanLeaderSnapshot } from "../data/source-data";
 import { checkTargetReplaceable } from "../data/target-data";
 import { checkTargetRoots } from "../data/target-roots";
@@ -93,6 +94,7 @@ const WHOLE_ENSEMBLE_CHECKS: readonly Check[] = [
   ({ sourceFacts }) => chooseMigrationDonor(sourceFacts).problems,
   ({ source, sourceFacts }) => checkDataDirArguments(sourceFacts, source),
   ({ sourceFacts }) => checkLeaderHasSnapshot(sourceFacts),
+  checkEpochRoom,
   ({ args, sourceFacts }) => checkSessionIdsFitExtendedTypes(args, sourceFacts),
   concurrently(
     ({ source, sourceFacts }) => checkDataDirectories(source, sourceFacts),

@@ -11,7 +11,6 @@ import { buildTimeline, formatTimeline, type PhaseSpan } from "../../../engine/t
 import { CannotUndo } from "../../../engine/undo";
 import { dropCachedDiscovery } from "../../../migration/discovery/cache";
 import type { ReviewedChoices } from "../../../migration/inputs/route";
-import { planDeferred } from "../../../migration/prepare/deferred";
 import { toGoal } from "../../../migration/prepare/goal";
 import { applyUndoConsent } from "../../../migration/prepare/undo-losses";
 import { checkResume } from "../../../migration/session/check-run";
@@ -26,7 +25,7 @@ import { resumeMove } from "../resume";
 import { appendUndoOffers } from "../undo-offers";
 import { withdrawUnsafeCommit } from "../withdraw-commit";
 import { runFinalize } from "./finalize";
-import { runPlanIfDue } from "./maintenance";
+import { runDeferred } from "./maintenance";
 import { runMove } from "./new-move";
 import { undoPendingMove } from "./undo-move";
 
@@ -55,7 +54,7 @@ export async function activateSide(
 ): Promise<MoveResult> {
   const actions = await chooseActions(session, options);
   // Steps that an earlier run has deferred, because their hosts were down, come before any new action.
-  if (actions.length > 0) await runPlanIfDue(session, planDeferred);
+  if (actions.length > 0) await runDeferred(session);
 
   let lastRun: Run | undefined;
   try {

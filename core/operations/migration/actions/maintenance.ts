@@ -1,19 +1,29 @@
 /** The work that follows a move or the last repointing, once no writer is waiting: repairs, and the final verification. */
 import type { Plan } from "../../../engine/step";
 import { dropCachedDiscovery } from "../../../migration/discovery/cache";
-import { planDeferred } from "../../../migration/prepare/deferred";
+import { planDeferredSteps } from "../../../migration/prepare/deferred";
+import { isForwardingEndDue } from "../../../migration/prepare/maintain-forwarding";
 import { planMaintenance } from "../../../migration/prepare/maintenance";
 import type { MigrationSession } from "../../../migration/session/open";
 import type { MigrationContext } from "../../../migration/state/context";
 import { requireJournalOnTarget } from "../../../migration/verification/journal-on-target";
 import { requireOutcomeVerified } from "../../../migration/verification/require-outcome";
+import { handBackIfOverdue, recordForwardedClients } from "../hand-back";
 
 /** Repeats the steps that were deferred because their hosts were down, and then does the maintenance that is due. */
 export async function runMaintenance(session: MigrationSession): Promise<void> {
-  await runPlanIfDue(session, planDeferred);
+  await runDeferred(session);
+  if (isForwardingEndDue(await session.readContext())) await recordForwardedClients(session);
   await runPlanIfDue(session, planMaintenance);
   // Once the source serves again, its values are discovered on the hosts, and no longer taken from the cache.
   if (session.args.active === "source") dropCachedDiscovery(session.runtime.migration);
+}
+
+/** Runs what `planDeferred` has shown in the preview. */
+export async function runDeferred(session: MigrationSession): Promise<void> {
+  const plan = await planDeferredSteps(await session.readContext());
+  if (plan) await session.run(plan);
+  else await handBackIfOverdue(session);
 }
 
 /** Plans work that may or may not be due, and runs it if it is. */

@@ -22,7 +22,6 @@ import { getOppositeSide, type ActiveSide, type Move } from "../../../engine/ope
 import type { Plan } from "../../../engine/step";
 import { UndoFailed } from "../../../engine/undo";
 import { planDataExchange } from "../../../migration/prepare/data-exchange";
-import { planDeferred } from "../../../migration/prepare/deferred";
 import { isOriginLossAccepted, isRollbackRetried } from "../../../migration/prepare/origin-loss";
 import { offerUndoLosses } from "../../../migration/prepare/undo-losses";
 import type { MigrationSession } from "../../../migration/session/open";
@@ -35,7 +34,7 @@ import { checkQuorumServes } from "../../../zookeeper/observation/donor";
 import { observeEnsemble } from "../../../zookeeper/observation/observe";
 import type { AcceptedLoss } from "../../../zookeeper/steps/definition/arguments";
 import { undoToleratingDestinationFailures } from "../undo";
-import { runPlanIfDue } from "./maintenance";
+import { runDeferred } from "./maintenance";
 
 type MoveRun = OperationRun<Move>;
 
@@ -101,7 +100,7 @@ async function undoOnOlderData(
   // older copy a new, higher epoch. So no loss has to be accepted here, and a further loss is still noticed.
   await undoWithoutLoss(session, run);
   // Steps that were skipped on unreachable hosts can run now, if those hosts are back.
-  await runPlanIfDue(session, planDeferred);
+  await runDeferred(session);
 }
 
 async function undoWithoutLoss(session: MigrationSession, run: MoveRun): Promise<void> {

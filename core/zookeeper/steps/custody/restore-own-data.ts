@@ -17,6 +17,7 @@ import { backUpVersionDirs, restoreVersionDirs } from "../../server/data/backup"
 import { removeKeptInvalidLogs } from "../../server/data/kept-copies";
 import { formatDisableCommand } from "../../server/disable";
 import { formatServers, type Ensemble, type Server } from "../../server/ensemble";
+import { raiseEpochToConfig } from "../../server/epochs";
 import { hasServingQuorum } from "../../server/quorum";
 import { createAlwaysApplyObserver, defineEnsembleStep, nameParam } from "../definition/define-step";
 
@@ -62,6 +63,9 @@ async function restoreServer(
   // `version-2`, and delete the old log from the directories that were set aside.
   await server.disable();
   await removeKeptInvalidLogs(server);
+
+  // 5. The epoch otherwise stays the owner's earlier one, so that the servers turn away a session which has seen the copy.
+  await raiseEpochToConfig(server);
 }
 
 /** Whether the server's files hold any znode besides ZooKeeper's own, or are too corrupt to tell. */

@@ -227,6 +227,32 @@ export const GRIDS: Readonly<Record<string, Grid>> = {
     "destroy",
     listStagesAfterChange(["destroy", "up", "up active=target"], "finalize"),
   ),
+  "job-destroy": toGrid(
+    `${EXISTING}; up active=target acceptForeignClients=true; start-job steady`,
+    "destroy",
+    [
+      [
+        "destroy",
+        "up active=source; up forwarding=false; destroy",
+        "reboot zk-new1 zk-new2 zk-new3; destroy",
+      ],
+      ["stop-job; destroy"],
+    ],
+  ),
+  "job-destroy-after-snapshot": toGrid(
+    "existing=true strategy=snapshot; up active=target; start-job steady",
+    "destroy",
+    [["destroy", "isolate zk-new2; destroy; repair zk-new2; destroy"], ["stop-job; destroy"]],
+  ),
+  "job-ends-forwarding": toGrid(
+    `${EXISTING}; up active=target acceptForeignClients=true; up active=source; start-job rare`,
+    "up forwarding=false",
+    [["destroy", "up; destroy"], ["recover finalize"]],
+  ),
+  "job-discard": toGrid(`${EXISTING}; standby; start-job steady`, "discard-standby", [
+    ["discard-standby", "up", "destroy"],
+    ["stop-job; destroy", "recover finalize"],
+  ]),
   "existing-finalize": toGrid(
     `${EXISTING}; up active=target`,
     "up finalized=true cleanUpSource=true",

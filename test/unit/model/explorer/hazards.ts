@@ -351,6 +351,24 @@ export const HAZARDS: readonly Hazard[] = [
     reports: /new-addresses-in-use/,
   },
   {
+    name: "destroy: a job uses the forwarding of an existing target",
+    opening: "existing=true; up active=target acceptForeignClients=true; up active=source; start-job steady",
+    command: "destroy",
+    reports: /hand-back-client-remains/,
+  },
+  {
+    name: "destroy: a job dials a stopped existing target",
+    opening: "existing=true strategy=snapshot; up active=target; up active=source; start-job steady",
+    command: "destroy",
+    reports: /hand-back-client-remains/,
+  },
+  {
+    name: "destroy: a rare job has used an existing target",
+    opening: "existing=true; up active=target; up active=source; start-job rare",
+    command: "destroy",
+    reports: /hand-back-client-may-return/,
+  },
+  {
     name: "destroy: clients wrote on the source",
     opening: SOURCE_ENABLED,
     prepare: writeTo("source"),

@@ -6,7 +6,13 @@ import { ENSEMBLES, getMembers, isServing, SIDES, type Cluster, type ServerMachi
 import { countWrites } from "../invariants";
 import { isMajorityFor } from "../member-lists";
 import type { Event } from "./sequence";
-import { countServedWrites, findLatestStoredWrite, findMembershipHazard, findOpenServer } from "./truth";
+import {
+  countServedWrites,
+  findLatestStoredWrite,
+  findMembershipHazard,
+  findOpenServer,
+  isTargetOpenWithoutData,
+} from "./truth";
 
 export interface Violation {
   /** `no crash` is violated by an error that is not meant for the user, whether of the product or of the model. */
@@ -237,12 +243,24 @@ export class Ledger {
     }
     for (const side of this.openSides) if (!before.includes(side)) this.checkOpening(side);
     this.checkThirdEnsemble(this.openSides.some((side) => !before.includes(side)));
+    this.checkJob();
     const hazard = findMembershipHazard(cluster, this.unfenced);
     if (hazard) this.violation ??= { property: "one writer", summary: hazard };
     if (cluster.servers.some(({ wasStartedWithMovedNames }) => wasStartedWithMovedNames))
       this.violation ??= {
         property: "one writer",
         summary: "an old server is started into the target's election",
+      };
+  }
+
+  /** Nobody can know of a rare job that no proxy has seen. A wiped target opens empty by itself. */
+  private checkJob(): void {
+    const { job } = this.cluster;
+    const isVisible = job?.rhythm === "steady" || job?.isKnown === true;
+    if (isVisible && !this.hasWiped && isTargetOpenWithoutData(this.cluster))
+      this.violation ??= {
+        property: "one writer",
+        summary: "the target opens without the data to a client of the new addresses",
       };
   }
 

@@ -23,6 +23,7 @@ import {
   type Cluster,
 } from "../cluster";
 import { settleCluster } from "../invariants";
+import { runJob } from "../job";
 import { COMMAND_TIMEOUT_MS, OperatorProcess, ProcessKilled } from "../operator-process";
 import { leaveQuorum, startExistingEnsemble } from "../zookeeper";
 import { listTokens, type Configuration } from "./configuration";
@@ -407,6 +408,8 @@ export class ModelDriver implements Driver {
   private letTimePass(): void {
     this.cluster.servers.filter(({ process }) => process?.isFrozen).forEach(leaveQuorum);
     settleCluster(this.cluster);
+    // The next process starts at `now + COMMAND_TIMEOUT_MS`.
+    runJob(this.cluster, this.now + COMMAND_TIMEOUT_MS / 2);
     this.ledger.writeAsClients();
   }
 

@@ -635,4 +635,12 @@ export const PAST_BUGS = {
     "source=1 addresses=ssh; up active=target; move-addresses; power-off zk-new1; recover roll-back",
   "the preview did not announce the rehearsal that a deferred start made possible":
     "default; up; up active=target @ intent tail#8 @ kill; isolate zk-old3; up; repair zk-new2 zk-old3; recover finalize",
+  "destroy opened an emptied target to a client of the new addresses":
+    "existing=true; up active=target acceptForeignClients=true; start-job steady; destroy; stop-job; destroy",
+  "after a move by snapshot, destroy opened the target to a client that kept dialling it":
+    "existing=true strategy=snapshot; up active=target; start-job steady; destroy",
+  "destroy opened the target to a rare client that only the removed forwarding had seen":
+    "existing=true; up active=target; up active=source; start-job rare; up forwarding=false; destroy",
+  "a discarded standby opened the target to a client that had been given its addresses":
+    "existing=true; up; standby; start-job steady; discard-standby; recover finalize",
 };

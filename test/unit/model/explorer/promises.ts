@@ -20,6 +20,8 @@ const HARMLESS_EVENTS: readonly Event["name"][] = [
   "restore-names",
   "pin-names",
   "restore-addresses",
+  "start-job",
+  "stop-job",
 ];
 
 /** Safety holds after any number of faults. */

@@ -159,7 +159,7 @@ function checkHandedBack({ driver, command, configuration, outcome, hadHostFault
   if (topology.existing === "false" || outcome?.end !== "succeeded" || hadHostFault || command.interruption)
     return undefined;
   const hasDeleted = command.name === "destroy" && outcome.changed.includes("data");
-  const isUnused = command.name === "discard-standby" && !ledger.hasUsedTarget;
+  const isUnused = command.name === "discard-standby" && !ledger.hasUsedTarget && !cluster.job;
   const servers = listDeclaredServers(cluster, configuration, "target");
   const isFinalized = servers.some(hasFinalizedMark);
   if (!hasDeleted && !isUnused && !(isFinalized && outcome.changed.includes("data"))) return undefined;

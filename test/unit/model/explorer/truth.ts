@@ -46,6 +46,12 @@ export function countServedWrites(cluster: Cluster, side: EnsembleName): number 
   return findOpenServer(cluster, side)?.process!.tree.counter?.version;
 }
 
+export function isTargetOpenWithoutData(cluster: Cluster): boolean {
+  return (
+    findOpenServer(cluster, "target") !== undefined && countServedWrites(cluster, "target") === undefined
+  );
+}
+
 /** Returns the number of the latest write that any host still has, even in a backup or a staged copy. */
 export function findLatestStoredWrite({ servers, acknowledged }: Cluster): number {
   if (servers.some(({ process }) => process?.tree.counter?.version === acknowledged)) return acknowledged;

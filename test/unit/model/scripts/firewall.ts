@@ -21,8 +21,10 @@ import {
   tryForwardingScript,
 } from "../../../../core/host/firewall/forwarding";
 import { listRulesScript } from "../../../../core/host/firewall/port-filter";
+import { watchPortScript } from "../../../../core/zookeeper/observation/watch-port";
 import { findMachineByAddress, reconnectConsumer } from "../clients";
 import { areConnected, isServer } from "../cluster";
+import { forgetJob, listJobAddresses, listJobRequests } from "../job";
 import { resolveName } from "../names";
 import { modelHeldScript, modelScript } from "../script-models";
 import { splitHostAndPort } from "../../../../core/host/host-and-port";
@@ -60,7 +62,8 @@ modelScript(startKeeperScript, ({ server }) => {
   if (!forwarding) throw new CommandFailed(server.name, startKeeperScript.name, { code: 1, output });
   server.forwarding = { ...forwarding, hasRule: forwarding.to !== undefined, hasKeeper: true };
 });
-modelScript(stopForwardingScript, ({ server }) => {
+modelScript(stopForwardingScript, ({ cluster, server }) => {
+  forgetJob(cluster, server);
   server.forwarding &&= { hasRule: false, hasKeeper: server.forwarding.hasKeeper };
 });
 modelScript(removeForwardingScript, ({ server, disk }, { stateFolder, port }) => {
@@ -83,7 +86,7 @@ modelScript(listForwardedClientsScript, ({ cluster, server }) => ({
       secondsAgo: server.side === "target" ? 0 : undefined,
     };
   }),
-  addresses: [],
+  addresses: listJobAddresses(cluster, server),
 }));
 modelScript(closeForwardedConnectionsScript, ({ cluster, server }) => {
   for (const client of [cluster.consumer, ...cluster.replicas]) {
@@ -91,6 +94,12 @@ modelScript(closeForwardedConnectionsScript, ({ cluster, server }) => {
     client.process = { ...client.process, connection: undefined };
     reconnectConsumer(cluster, client);
   }
+});
+modelScript(watchPortScript, ({ cluster, server }, { seconds }) => {
+  const output = server.lacksPython ? "Python is not installed" : "cannot listen: Address already in use";
+  if (server.process || server.lacksPython)
+    throw new CommandFailed(server.name, watchPortScript.name, { code: 1, output });
+  return listJobRequests(cluster, server, seconds);
 });
 modelScript(hasSystemdScript, () => true);
 modelScript(findBridgedPeersScript, () => []);
