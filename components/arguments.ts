@@ -102,9 +102,18 @@ export interface Writers {
    */
   readonly pause?: (string | Command)[];
   /**
-   * The commands that start those jobs again, run from the last to the first.
+   * The commands that start those jobs again, run from the last to the first; $PAUSE_OUTPUT has what the pause command at the same position has printed.
    */
   readonly resume?: (string | Command)[];
+  /**
+   * The commands that test whether the jobs write again, in this order; each is repeated until it succeeds, and $RESUMED_AT has the Unix time at which the jobs were resumed.
+   */
+  readonly check?: (string | Command)[];
+  /**
+   * For how long each check is repeated before it counts as failed.
+   * @default 300
+   */
+  readonly checkTimeoutSeconds?: number;
   /**
    * The addresses from which writers themselves are connected to ZooKeeper.
    */
@@ -552,9 +561,18 @@ export interface PegasusWriters {
    */
   readonly pause?: (string | Command)[];
   /**
-   * The commands that start those jobs again, run from the last to the first.
+   * The commands that start those jobs again, run from the last to the first; $PAUSE_OUTPUT has what the pause command at the same position has printed.
    */
   readonly resume?: (string | Command)[];
+  /**
+   * The commands that test whether the jobs write again, in this order; each is repeated until it succeeds, and $RESUMED_AT has the Unix time at which the jobs were resumed.
+   */
+  readonly check?: (string | Command)[];
+  /**
+   * For how long each check is repeated before it counts as failed.
+   * @default 300
+   */
+  readonly checkTimeoutSeconds?: number;
 }
 
 export interface Pegasus {

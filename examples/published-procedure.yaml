@@ -33,6 +33,7 @@ config:
       writers: # the jobs that write to ClickHouse are stopped during the copy
         pause: [{ run: systemctl stop datax, on: ck1 }]
         resume: [{ run: systemctl start datax, on: ck1 }]
+        check: [{ run: systemctl is-active datax, on: ck1 }] # examples/clickhouse/ also has Flink's jobs, and waits for their inserts
 
   pulumi-zookeeper:verify:
     clickhouse: # your own business checks; examples/clickhouse/index.ts has the procedure's

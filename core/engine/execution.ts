@@ -15,6 +15,8 @@ export interface Execution<Runtime> {
   readonly progress: Progress;
   /** Awaited between the phase `release`, which resumes the writers, and any stages that follow it. @default nothing */
   readonly afterRelease?: () => Promise<void>;
+  /** Awaited before the phase `clean up`. @default nothing */
+  readonly beforeCleanUp?: () => Promise<void>;
   /** Aborted when the operator asks to stop. See `cancellation.ts`. @default never */
   readonly cancelled?: AbortSignal;
   /** Tells whether a host on which a step has failed is down. See `Stage.maxDownHosts`. @default no host counts as down */
@@ -50,6 +52,8 @@ export interface PlanPass<Runtime> extends Execution<Runtime> {
   readonly deferredConsumerSteps: Step[];
   /** The failures for which this pass has deferred steps. */
   readonly toleratedFailures: StepFailed[];
+  /** What steps want journaled if they fail, by step id. */
+  readonly partialResults: Map<string, JsonObject>;
 }
 
 /** @param results the results of earlier steps, by step id */

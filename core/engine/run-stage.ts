@@ -121,7 +121,8 @@ async function runStep<Runtime>(
   } catch (thrown) {
     const error = toError(thrown);
     const host = error instanceof CommandFailed ? error.host : undefined;
-    await journal.write([{ event: "failed", step: step.id, reason: error.message, host }]);
+    const result = pass.partialResults.get(step.id);
+    await journal.write([{ event: "failed", step: step.id, reason: error.message, host, result }]);
     if (error instanceof StepFailed) throw error;
     throw error instanceof MigrationError ? new StepFailed(step, error) : error;
   } finally {
@@ -142,7 +143,10 @@ interface StepOutcome {
  */
 async function applyUnlessDone<Runtime>(pass: PlanPass<Runtime>, step: Step): Promise<StepOutcome> {
   const handler = getHandler(pass, step);
-  const context = createHandlerContext(pass, step, pass.results);
+  const context = {
+    ...createHandlerContext(pass, step, pass.results),
+    setPartialResult: (result: JsonObject) => void pass.partialResults.set(step.id, result),
+  };
   if (canTrustFirstObservation(step, pass)) {
     const before = await handler.observe(context);
     if (before.done) return { state: "already done", found: before.found, result: before.result ?? {} };

@@ -1,18 +1,22 @@
 /** Runs a user's command on the machine that runs Pulumi, in the same way as on a host. */
 import { spawn } from "node:child_process";
 import type { Readable } from "node:stream";
-import type { RunResult } from "./contract";
+import type { CommandEnvironment, RunResult } from "./contract";
 import { createOutputMark, MarkedStream } from "./output";
 import { renderUserCommand, STDIN_SHELL_ARGV } from "./user-command";
 
 /** Resolves with any exit code. 124 means that the command took too long. */
-export function runLocally(text: string, seconds: number, args: readonly string[] = []): Promise<RunResult> {
+export function runLocally(
+  text: string,
+  seconds: number,
+  { args = [], env }: { readonly args?: readonly string[]; readonly env?: CommandEnvironment } = {},
+): Promise<RunResult> {
   const mark = createOutputMark();
   const [program, ...shellArgs] = STDIN_SHELL_ARGV;
   // The command gets its own session, so that a timeout can stop all of its children.
   const child = spawn(program, shellArgs, { stdio: "pipe", detached: true });
   child.stdin.on("error", () => {});
-  child.stdin.end(renderUserCommand(text, { outputMark: mark, timeoutSeconds: seconds, args }));
+  child.stdin.end(renderUserCommand(text, { outputMark: mark, timeoutSeconds: seconds, args, env }));
   return new Promise((resolve, reject) => {
     let code: number | undefined;
     const stdout = new OutputCollector(child.stdout, mark, finishIfEnded);

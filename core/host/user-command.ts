@@ -8,6 +8,7 @@
  */
 import { join } from "node:path";
 import { quote } from "../engine/commands";
+import type { CommandEnvironment } from "./contract";
 import { readShellText } from "./script";
 
 /** Starts the shell that reads {@link renderUserCommand} from its standard input. */
@@ -19,12 +20,14 @@ export const STDIN_SHELL_ARGV = ["sh", "-c", 'eval "$(cat)"'] as const;
  */
 export const KILL_GRACE_SECONDS = 10;
 
-export interface UserCommandOptions {
+interface FrameOptions {
   /** A random word that is printed before and after the command's output, which tells that output from a login script's. */
   readonly outputMark: string;
   readonly timeoutSeconds: number;
   /** The command's positional parameters. */
   readonly args: readonly string[];
+  /** The command's additional environment variables. @default none */
+  readonly env?: CommandEnvironment;
   /**
    * Shell text that runs first, for example to take the host lock. It may hold a lock on descriptor 9 while the command runs. The
    * command does not inherit that descriptor, so that a daemon which it starts cannot hold the lock forever.
@@ -34,8 +37,9 @@ export interface UserCommandOptions {
 
 export function renderUserCommand(
   text: string,
-  { outputMark, timeoutSeconds, args, prelude = "" }: UserCommandOptions,
+  { outputMark, timeoutSeconds, args, env = {}, prelude = "" }: FrameOptions,
 ): string {
   const words = [outputMark, String(timeoutSeconds), prelude, text, ...args].map(quote).join(" ");
-  return `set -- ${words}\n${readShellText(join(__dirname, "scripts/user-command.sh"))}`;
+  const exports = Object.entries(env).map(([name, value]) => `export ${quote(`${name}=${value}`)}\n`);
+  return `${exports.join("")}set -- ${words}\n${readShellText(join(__dirname, "scripts/user-command.sh"))}`;
 }

@@ -123,15 +123,19 @@ config:
       canary: true # test before and after the move: create, fill and drop a replicated table
       writers: # examples; commands that stop and start the jobs that cannot wait. They may run twice after an interruption
         pause:
-          - run: flink stop 2948 # without `on`, it runs on the machine that runs Pulumi
+          - run: flink-job.sh pause orders # from examples/clickhouse/. Without `on`, it runs on the machine that runs Pulumi
           - run: systemctl stop datax
             on: ck1 # the short name of a host
             timeoutSeconds: 60
             expect: stopped # a regular expression that the output must match
         resume: # these run from the last to the first
-          - run: flink run 2948
+          - run: flink-job.sh resume orders /opt/jobs/orders.jar # $PAUSE_OUTPUT has what the first pause command has printed
           - run: systemctl start datax
             on: ck1
+        check: # after the resumption, each is repeated until it succeeds. $RESUMED_AT has the Unix time of the resumption
+          - run: systemctl is-active datax
+            on: ck1
+        checkTimeoutSeconds: 300 # for how long each check is repeated
         addresses: [192.0.2.47] # of writers that connect to ZooKeeper themselves
 
     # A Pegasus cluster. See docs/guides/pegasus.md.

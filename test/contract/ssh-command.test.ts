@@ -26,6 +26,20 @@ async function runOnHost(text: string, seconds: number, sudo: boolean): Promise<
   return host.userCommand(text, { timeoutMs: seconds * 1000, accept: "any" });
 }
 
+test.each(["on this machine", "on a host", "on a host, by sudo"])(
+  "%s, a variable's value stays data",
+  async (place) => {
+    const marker = scene.path("executed");
+    const env = { PAUSE_OUTPUT: `it's $(touch ${marker}) \`touch ${marker}\` "电" \\\n; touch ${marker}` };
+    const text = `sh -c 'printf %s "$PAUSE_OUTPUT"'`;
+    const { stdout } =
+      place === "on this machine"
+        ? await runLocally(text, 20, { env })
+        : await (await scene.open({}, {}, place.endsWith("sudo"))).userCommand(text, { env });
+    expect([stdout, existsSync(marker)]).toEqual([env.PAUSE_OUTPUT, false]);
+  },
+);
+
 describe.each(runners)("%s", (_, run) => {
   test("returns the command's exact output and exit code", async () => {
     const half = 'i=0; while [ $i -lt 3000 ]; do printf "电"; i=$((i + 1)); done';

@@ -1,5 +1,5 @@
 /**
- * The step `user.command` runs one of the user's own commands for a consumer. There are five *occasions* for that:
+ * The step `user.command` runs one of the user's own commands for a consumer. There are six *occasions* for that:
  *
  * | occasion    | commands                           | when                                               |
  * | ----------- | ---------------------------------- | -------------------------------------------------- |
@@ -8,6 +8,7 @@
  * | `verify`    | `verify`                           | after the move, before the writers resume          |
  * | `resume`    | `writers.resume`, in reverse order | once the consumer works on the destination         |
  * | `final`     | `verify`                           | after restarts that follow the writers' resumption |
+ * | `check`     | `writers.check`, until each passes | at the end of the repointing                       |
  *
  * A plan is stored in the journal, which is not trusted with commands. So a step stores only the consumer's name, the occasion
  * and the command's position, and looks the command up in the current arguments when it runs.
@@ -15,18 +16,34 @@
  * A command leaves no trace that we could observe, so a resumed run may repeat it. The documentation therefore asks for
  * idempotent commands.
  */
+import { setTimeout as sleep } from "node:timers/promises";
 import { z } from "zod";
-import { HostUnreachable, isRemovedHostError, MigrationError } from "../../engine/errors";
+import {
+  CommandFailed,
+  getFailureReason,
+  HostUnreachable,
+  isRemovedHostError,
+  MigrationError,
+} from "../../engine/errors";
 import { LOCAL_HOST, type Role, type Step } from "../../engine/step";
-import type { UserCommand } from "../../host/contract";
+import { findWritersResumedTime } from "../../engine/timeline";
+import type { CommandEnvironment, UserCommand, UserCommandOptions } from "../../host/contract";
 import {
   createAlwaysApplyObserver,
   createStepDefiner,
   nameParam,
+  type StepContext,
 } from "../../zookeeper/steps/definition/define-step";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { isHostDown } from "../down-hosts";
 import type { ConsumerArgs } from "../driver";
+import { DEFAULT_CHECK_TIMEOUT_SECONDS } from "../writers";
+import {
+  limitPauseOutput,
+  MAX_PAUSE_OUTPUT_LENGTH,
+  readPauseOutputs,
+  toResumeEnvironment,
+} from "./pause-output";
 
 /** Where the commands are found: the writers' commands are among the consumer's arguments, and `verify` is separate. */
 interface CommandSource {
@@ -34,7 +51,7 @@ interface CommandSource {
   readonly verify?: readonly UserCommand[];
 }
 
-const OCCASIONS = ["pause", "resume", "verify", "preflight", "final"] as const;
+const OCCASIONS = ["pause", "resume", "verify", "preflight", "final", "check"] as const;
 type Occasion = (typeof OCCASIONS)[number];
 
 /** Identifies a command. The journal calls the occasion `list`, and `index` is the position among that occasion's commands. */
@@ -43,6 +60,21 @@ type CommandPosition = z.output<typeof positionSchema>;
 
 /** How many characters of the expected output the journal keeps. */
 const MAX_MATCH_LENGTH = 200;
+
+const CHECK_INTERVAL_MS = 2_000;
+
+const resultSchema = z.object({
+  exitCode: z.int(),
+  expected: z.string().optional(),
+  matched: z.string().optional(),
+  /** What a pause command has printed. */
+  printed: z.string().optional(),
+  /** How often a check has run. */
+  attempts: z.int().optional(),
+});
+type CommandResult = z.output<typeof resultSchema>;
+
+type CommandContext = StepContext<CommandPosition> & CommandSource;
 
 /** Plans one step for each command of the occasion, in the order in which they run. */
 export function commandSteps(source: CommandSource, occasion: Occasion): Step[] {
@@ -72,40 +104,42 @@ export const userCommand = defineCommandStep({
   // Only `preflight` commands are among the checks that a preview could run. It lists them under this name as not run.
   preview: { name: "your verify commands", runs: "never" },
   params: positionSchema,
-  result: z.object({ exitCode: z.int(), expected: z.string().optional(), matched: z.string().optional() }),
+  result: resultSchema,
   describe: (context) => describeCommand(context, context.params),
   observe: createAlwaysApplyObserver("it succeeded", "not run by this process"),
-  async apply(context) {
-    const { runtime, consumer, params, log } = context;
-    const command = getCommand(context, params);
-    try {
-      return await runCommand(runtime, command);
-    } catch (error) {
-      if (params.list === "resume" && (await hasLostHost(runtime, command, error))) {
-        // The run ends here until the host is back, and the writers on other hosts must not wait for that.
-        const laterCommands = listCommands({ consumer }, "resume").slice(params.index + 1);
-        await tryCommands(
-          runtime,
-          laterCommands.filter(({ on }) => on !== command.on),
-          log,
-        );
-      }
-      throw error;
+  apply(context) {
+    const command = getCommand(context, context.params);
+    switch (context.params.list) {
+      case "pause":
+        return runPause(context, command);
+      case "resume":
+        return runResume(context, command);
+      case "check":
+        return repeatCheck(context, command);
+      default:
+        return runCommand(context.runtime, command);
     }
   },
-  async undo({ runtime, consumer, params, log }) {
-    if (isFirstPause(params)) await resumeAllWriters(runtime, consumer, log);
+  async undo(context) {
+    if (!isFirstPause(context.params)) return;
+    const firstFailure = await tryResumeCommands(context, await prepareResumeCommands(context));
+    if (firstFailure) throw firstFailure;
   },
 });
 
 function describeCommand(source: CommandSource, position: CommandPosition) {
   const { list: occasion } = position;
   const role = getRole(occasion);
+  const { run } = getCommand(source, position);
+  if (occasion === "check") {
+    const action = `${formatPurpose(source, occasion)}, for up to ${getCheckTimeoutSeconds(source)} s: ${run}`;
+    return { role, action, verifies: "your check of the writers passes" };
+  }
   const undoCommands = isFirstPause(position) ? listCommands(source, "resume") : [];
   return {
     role,
-    action: `${formatPurpose(source, occasion)}: ${getCommand(source, position).run}`,
-    undo: undoCommands.length > 0 ? undoCommands.map(({ run }) => run).join("; ") : undefined,
+    action: `${formatPurpose(source, occasion)}: ${run}`,
+    undo: undoCommands.length > 0 ? undoCommands.map((command) => command.run).join("; ") : undefined,
     verifies: role === "verify" ? "your verify command passes" : undefined,
   };
 }
@@ -117,14 +151,96 @@ function getRole(occasion: Occasion): Role {
 }
 
 /** @returns what the journal records of the command's success */
-async function runCommand(runtime: RuntimeContext, command: UserCommand) {
+async function runCommand(
+  runtime: RuntimeContext,
+  command: UserCommand,
+  options?: UserCommandOptions,
+): Promise<CommandResult> {
   // This throws unless the command exits with 0, and its output matches the pattern `expect`.
-  const { code, stdout } = await runtime.command(command);
+  const { code, stdout } = await runtime.command(command, options);
   const { expect } = command;
   if (expect === undefined) return { exitCode: code };
   // Store only the matched part of the output, because the rest may be private.
   const matched = new RegExp(expect).exec(stdout)?.[0] ?? "";
   return { exitCode: code, expected: `/${expect}/`, matched: matched.slice(0, MAX_MATCH_LENGTH) };
+}
+
+/** A command that fails may still have stopped some jobs, so its output is journaled in either case. */
+async function runPause(context: CommandContext, command: UserCommand): Promise<CommandResult> {
+  let printed: string | undefined;
+  const onOutput = (stdout: string) => {
+    const { text, isCut } = limitPauseOutput(stdout);
+    if (isCut) {
+      context.warn(
+        `${context.step.id} has printed more than ${MAX_PAUSE_OUTPUT_LENGTH} characters, so $PAUSE_OUTPUT lacks its first lines`,
+      );
+    }
+    if (text === "") return;
+    printed = text;
+    context.setPartialResult?.({ printed });
+  };
+  const result = await runCommand(context.runtime, command, { onOutput });
+  return printed === undefined ? result : { ...result, printed };
+}
+
+interface ResumeCommand {
+  readonly command: UserCommand;
+  readonly env: CommandEnvironment;
+}
+
+/** Returns the resume commands in the order in which they run, each with what the pause commands have printed. */
+async function prepareResumeCommands({ runtime, consumer }: CommandContext): Promise<ResumeCommand[]> {
+  const outputs = readPauseOutputs(await runtime.state.readRuns(), consumer.name);
+  return (consumer.writers?.resume ?? [])
+    .map((command, position) => ({ command, env: toResumeEnvironment(outputs, position) }))
+    .toReversed();
+}
+
+async function runResume(context: CommandContext, command: UserCommand): Promise<CommandResult> {
+  const { runtime, params } = context;
+  const [own, ...later] = (await prepareResumeCommands(context)).slice(params.index);
+  try {
+    return await runCommand(runtime, command, { env: own?.env });
+  } catch (error) {
+    // The run ends here until the host is back, and the writers on other hosts must not wait for that.
+    if (await hasLostHost(runtime, command, error)) {
+      await tryResumeCommands(
+        context,
+        later.filter((other) => other.command.on !== command.on),
+      );
+    }
+    throw error;
+  }
+}
+
+/** A job needs time to start, so the check is repeated until it passes, or until an attempt fails after the deadline. */
+async function repeatCheck(context: CommandContext, command: UserCommand): Promise<CommandResult> {
+  const { runtime, consumer, log } = context;
+  const resumedAt = findWritersResumedTime(await runtime.state.readRuns(), consumer.name);
+  const resumedAtMs = Date.parse(resumedAt ?? new Date().toISOString());
+  const env = { RESUMED_AT: String(Math.floor(resumedAtMs / 1000)) };
+  const timeoutSeconds = getCheckTimeoutSeconds(context);
+  const deadline = performance.now() + timeoutSeconds * 1000;
+  for (let attempts = 1; ; attempts++) {
+    try {
+      return { ...(await runCommand(runtime, command, { env })), attempts };
+    } catch (error) {
+      if (!(error instanceof CommandFailed || error instanceof HostUnreachable)) throw error;
+      const remainingMs = deadline - performance.now();
+      if (remainingMs <= 0) {
+        const message = `it has not passed within ${timeoutSeconds} s (writers.checkTimeoutSeconds). The last attempt: ${getFailureReason(error)}`;
+        throw new MigrationError("writers-check-failed", message, { cause: error });
+      }
+      log(
+        `${context.step.id}: not passed yet, ${Math.ceil(remainingMs / 1000)} s left: ${getFailureReason(error)}`,
+      );
+      await sleep(Math.min(CHECK_INTERVAL_MS, remainingMs));
+    }
+  }
+}
+
+function getCheckTimeoutSeconds({ consumer }: CommandSource): number {
+  return consumer.writers?.checkTimeoutSeconds ?? DEFAULT_CHECK_TIMEOUT_SECONDS;
 }
 
 async function hasLostHost(runtime: RuntimeContext, { on }: UserCommand, error: unknown): Promise<boolean> {
@@ -137,28 +253,17 @@ function isFirstPause({ list: occasion, index }: CommandPosition): boolean {
 }
 
 /**
- * Continues after a failed command, so that one lost host does not keep the writers on other hosts paused.
- * @throws MigrationError the first failure, after all commands have run
+ * Continues after a failed command and logs it, so that one lost host does not keep the writers on other hosts paused.
+ * @returns the first failure
  */
-async function resumeAllWriters(
-  runtime: RuntimeContext,
-  consumer: ConsumerArgs,
-  log: (line: string) => void,
-): Promise<void> {
-  const firstFailure = await tryCommands(runtime, listCommands({ consumer }, "resume"), log);
-  if (firstFailure) throw firstFailure;
-}
-
-/** Runs every command, and logs those that fail. @returns the first failure */
-async function tryCommands(
-  runtime: RuntimeContext,
-  commands: readonly UserCommand[],
-  log: (line: string) => void,
+async function tryResumeCommands(
+  { runtime, log }: CommandContext,
+  commands: readonly ResumeCommand[],
 ): Promise<MigrationError | undefined> {
   let firstFailure: MigrationError | undefined;
-  for (const command of commands) {
+  for (const { command, env } of commands) {
     try {
-      await runtime.command(command);
+      await runtime.command(command, { env });
     } catch (error) {
       if (!(error instanceof MigrationError)) throw error;
       if (command.on !== undefined && isRemovedHostError(error, command.on)) {
@@ -184,11 +289,13 @@ function getCommand(source: CommandSource, { list: occasion, index }: CommandPos
 function listCommands({ consumer, verify = [] }: CommandSource, occasion: Occasion): readonly UserCommand[] {
   if (occasion === "pause") return consumer.writers?.pause ?? [];
   if (occasion === "resume") return (consumer.writers?.resume ?? []).toReversed();
+  if (occasion === "check") return consumer.writers?.check ?? [];
   return verify;
 }
 
 function formatPurpose({ consumer: { name } }: CommandSource, occasion: Occasion): string {
-  if (occasion === "pause" || occasion === "resume") return `${occasion} writers of ${name}`;
+  if (occasion === "pause" || occasion === "resume" || occasion === "check")
+    return `${occasion} writers of ${name}`;
   if (occasion === "final") return `verify ${name} after its restarts`;
   if (occasion === "preflight") return `verify ${name} before the move`;
   return `verify ${name}`;

@@ -35,8 +35,14 @@ export type JournalEvent =
   | { readonly event: "intent"; readonly step: string }
   /** `found` is what the step last observed on its host, in words. */
   | { readonly event: "done"; readonly step: string; readonly result?: JsonObject; readonly found: string }
-  /** `host` is where a command has failed, which need not be the step's own host. */
-  | { readonly event: "failed"; readonly step: string; readonly reason: string; readonly host?: string }
+  /** `host` is where a command has failed, which need not be the step's own host. `result` is what the step had got until then. */
+  | {
+      readonly event: "failed";
+      readonly step: string;
+      readonly reason: string;
+      readonly host?: string;
+      readonly result?: JsonObject;
+    }
   /**
    * The run continued without the step because its host was unreachable or broken. During an undo, its undo was deferred.
    */

@@ -50,6 +50,8 @@ export interface HandlerContext<Runtime> {
   result(stepId: string): JsonObject;
   /** Whether that step has a result. */
   has(stepId: string): boolean;
+  /** Sets what the journal records of the step's work if `apply` goes on to fail. Absent outside a run. */
+  setPartialResult?(result: JsonObject): void;
   /** Shows a transient progress line to the user. */
   log(line: string): void;
   /** Shows a warning that stays in the output. */

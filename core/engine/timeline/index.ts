@@ -8,3 +8,4 @@ export * from "./pause";
 export * from "./phases";
 export * from "./step-results";
 export * from "./write-times";
+export * from "./writers";

@@ -83,7 +83,12 @@ export interface CommandOptions extends Omit<RunOptions, "stdin"> {
    * @default false
    */
   readonly survivesDisconnect?: boolean;
+  /** Only for a user's command, and not with `isBrief`. @default none */
+  readonly env?: CommandEnvironment;
 }
+
+/** Additional environment variables. Their values appear in no process's arguments, and are never shell syntax. */
+export type CommandEnvironment = Readonly<Record<string, string>>;
 
 // --- Results
 

@@ -1,5 +1,5 @@
 /** What an operation has at hand once it has connected to its hosts. */
-import type { RunResult } from "./commands";
+import type { CommandEnvironment, RunResult } from "./commands";
 import type { Host } from "./host";
 
 /** The opened hosts of one operation, the user's commands, and secrets. */
@@ -9,7 +9,7 @@ export interface Connections {
   /** The names of all hosts: the source's, then the target's, then the consumers'. */
   readonly hostNames: readonly string[];
   /** Runs a user's command on its host, and checks exit code and output. @throws CommandFailed */
-  command(command: UserCommand): Promise<RunResult>;
+  command(command: UserCommand, options?: UserCommandOptions): Promise<RunResult>;
   /** A secret by its name: `clickhouse/password`. Steps use this, because plans must not contain secrets. */
   secret(name: string): string | undefined;
   /** Name of the migration, and of its directory on every host. */
@@ -29,4 +29,11 @@ export interface UserCommand {
   readonly timeoutSeconds?: number;
   /** A regular expression that its standard output must match. @default none */
   readonly expect?: string;
+}
+
+export interface UserCommandOptions {
+  /** @default none */
+  readonly env?: CommandEnvironment;
+  /** Receives the standard output once the command has ended, even if it has failed. */
+  readonly onOutput?: (stdout: string) => void;
 }

@@ -9,6 +9,7 @@
  */
 import { join } from "node:path";
 import { abbreviateCommand, quote } from "../../engine/commands";
+import type { CommandEnvironment } from "../contract";
 import { createOutputMark } from "../output";
 import { readShellText, toArgv } from "../script";
 import { renderUserCommand } from "../user-command";
@@ -62,6 +63,7 @@ export function frameProgram(
 export interface UserCommandFrame {
   /** The command's positional parameters. */
   readonly args: readonly string[];
+  readonly env?: CommandEnvironment;
   /** After this time, the host stops the command and its children. */
   readonly seconds: number;
   readonly hostLock?: HostLockArgs;
@@ -79,7 +81,7 @@ export interface UserCommandFrame {
  */
 export function frameUserCommand(
   userText: string,
-  { args, seconds, hostLock, survivesDisconnect }: UserCommandFrame,
+  { args, env, seconds, hostLock, survivesDisconnect }: UserCommandFrame,
 ): FramedCommand {
   const mark = createOutputMark();
   const lockCheck = hostLock ? renderHostLockCheck(hostLock) : undefined;
@@ -88,6 +90,7 @@ export function frameUserCommand(
     outputMark: mark,
     timeoutSeconds: seconds,
     args,
+    env,
     prelude: lockCheck,
   });
   return {

@@ -31,13 +31,20 @@ export async function runUserCommand(
   text: string,
   {
     args,
+    env,
     timeoutMs = DEFAULT_TIMEOUT_MS,
     accept = [0],
     survivesDisconnect,
   }: CommandOptions & { readonly args: readonly string[] },
 ): Promise<RunResult> {
   const seconds = Math.ceil(timeoutMs / 1000);
-  const framed = frameUserCommand(text, { args, seconds, hostLock: host.hostLock?.args, survivesDisconnect });
+  const framed = frameUserCommand(text, {
+    args,
+    env,
+    seconds,
+    hostLock: host.hostLock?.args,
+    survivesDisconnect,
+  });
   const runOptions = { timeoutMs: (seconds + KILL_GRACE_SECONDS) * 1000 };
   // The exit code is checked here instead of in `collectOutput`, whose error would quote only one stream.
   const result = await collectOutput(host, framed, { ...runOptions, accept: "any" });

@@ -35,7 +35,7 @@ export function planRepointStages(args: MigrationArgs, state: ConsumerState, rou
   const nonEmptyStages = stages.filter(({ steps }) => steps.length > 0);
   // The user's `verify` commands are inserted before the consumer may write again, and once more at the end if part 5
   // restarts it.
-  return insertVerifyStages(nonEmptyStages, args, state.consumer);
+  return [...insertVerifyStages(nonEmptyStages, args, state.consumer), ...planWriterChecks(state)];
 }
 
 /** Splits the stages after the last one in the phase `release`. If there is none, all stages are in the first part. */
@@ -63,4 +63,10 @@ function planWriterResumption(move: ConsumerMove): Stage[] {
   const isRepair = move.staleHosts !== undefined;
   if (isRepair) return [];
   return buildStages("release", ...commandSteps(move, "resume").map((step) => [step]));
+}
+
+/** Runs the user's checks of the jobs one at a time, whichever run has resumed them. A repair has disturbed no job. */
+function planWriterChecks({ consumer, staleHosts }: ConsumerState): Stage[] {
+  if (staleHosts !== undefined) return [];
+  return buildStages("clean up", ...commandSteps({ consumer }, "check").map((step) => [step]));
 }

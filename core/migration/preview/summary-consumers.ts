@@ -56,8 +56,10 @@ function listChecks({ verify }: MigrationArgs, state: ConsumerState, stages: rea
   const builtInChecks = listSteps({ stages })
     .filter(({ kind, verifies }) => verifies !== undefined && kind !== userCommand.kind)
     .map(getShortDescription);
-  const userChecks = (verify[state.consumer.name] ?? []).map(({ run }) => run);
-  return [...builtInChecks, ...userChecks];
+  const { name, writers } = state.consumer;
+  const userChecks = (verify[name] ?? []).map(({ run }) => run);
+  const writerChecks = (writers?.check ?? []).map(({ run }) => `once the writers have resumed, ${run}`);
+  return [...builtInChecks, ...userChecks, ...writerChecks];
 }
 
 function formatStepsOnOneLine(steps: readonly Step[]): string {

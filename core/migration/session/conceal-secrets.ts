@@ -8,7 +8,7 @@ import { concealSecrets } from "../../report/conceal";
 import type { Caller } from "./progress";
 
 /**
- * The journal fields that are only displayed. Other fields are not masked, because a password such as `zookeeper` may
+ * The journal fields that are only displayed, or hold what a user's command has printed. Other fields are not masked, because a password such as `zookeeper` may
  * also be part of a name that a resumed run needs.
  */
 const DISPLAY_FIELDS = new Set([
@@ -17,6 +17,7 @@ const DISPLAY_FIELDS = new Set([
   "found",
   "expected",
   "matched",
+  "printed",
   "stopped",
   "hints",
   "diff",

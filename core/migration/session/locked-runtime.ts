@@ -43,11 +43,11 @@ export function bindToLock(
       if (isGivenUp) lockedHosts.set(name, opened.host(name));
       return isGivenUp;
     },
-    async command(command) {
+    async command(command, options) {
       // Once the lock is lost, the hosts refuse this run's commands. A user's command may run on this machine instead,
       // where nothing would refuse it, so the lock is checked here.
       lock.lost.throwIfAborted();
-      return runUserCommand(locked, command);
+      return runUserCommand(locked, command, options);
     },
   };
   return locked;

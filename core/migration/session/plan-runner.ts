@@ -25,6 +25,8 @@ import { createSickHosts } from "./sick-hosts";
 export interface RunOptions {
   /** Awaited once the plan's phase `release` has resumed a consumer's writers, before any later stage. @default nothing */
   readonly afterRelease?: () => Promise<void>;
+  /** Awaited before the plan's phase `clean up`, which in a repointing only checks. @default nothing */
+  readonly beforeCleanUp?: () => Promise<void>;
 }
 
 /** Validates runs that were read from the hosts. See `session/check-run.ts`. */

@@ -100,7 +100,7 @@ function buildRuntime(options: RuntimeOptions, hosts: readonly Host[], ending: A
       host.close().catch(() => undefined);
       return true;
     },
-    command: (command) => runUserCommand(runtime, command),
+    command: (command, options) => runUserCommand(runtime, command, options),
     secret: (name) => options.secrets?.[name],
   };
   return runtime;

@@ -2,7 +2,7 @@
 import { CommandFailed } from "../../engine/errors";
 import { runChange } from "../../engine/observation";
 import { LOCAL_HOST } from "../../engine/step";
-import type { Connections, RunResult, UserCommand } from "../../host/contract";
+import type { Connections, RunResult, UserCommand, UserCommandOptions } from "../../host/contract";
 import { runLocally } from "../../host/local";
 
 /**
@@ -12,15 +12,16 @@ import { runLocally } from "../../host/local";
 export async function runUserCommand(
   hosts: Pick<Connections, "host">,
   command: UserCommand,
+  { env, onOutput }: UserCommandOptions = {},
 ): Promise<RunResult> {
   const { run, on, timeoutSeconds = 60 } = command;
-  if (on === undefined) {
-    // A local command may change the hosts too, so `runChange` discards the facts that were cached about them.
-    const result = await runChange(() => runLocally(run, timeoutSeconds));
-    return requireCommandSuccess(LOCAL_HOST, command, result);
-  }
-  const result = await hosts.host(on).userCommand(run, { timeoutMs: timeoutSeconds * 1000, accept: "any" });
-  return requireCommandSuccess(on, command, result);
+  // A local command may change the hosts too, so `runChange` discards the facts that were cached about them.
+  const result =
+    on === undefined
+      ? await runChange(() => runLocally(run, timeoutSeconds, { env }))
+      : await hosts.host(on).userCommand(run, { timeoutMs: timeoutSeconds * 1000, accept: "any", env });
+  onOutput?.(result.stdout);
+  return requireCommandSuccess(on ?? LOCAL_HOST, command, result);
 }
 
 function requireCommandSuccess(place: string, command: UserCommand, result: RunResult): RunResult {

@@ -107,8 +107,12 @@ function isRepointingOf({ plan: { operation } }: Run, consumer: string): boolean
   return operation.kind === "repoint" && operation.consumer === consumer;
 }
 
-/** A repointing resumes the writers in its phase `release`. A step that was skipped because its host was down counts as done. */
-function hasResumedWriters({ plan, results, deferred }: Run): boolean {
+/**
+ * A repointing resumes the writers in its phase `release`, and nobody waits for its phase `clean up`. A step that was skipped
+ * because its host was down counts as done.
+ */
+function hasResumedWriters({ plan, results, deferred, begunSteps }: Run): boolean {
+  if (listPhaseSteps(plan, "clean up").some((step) => begunSteps.includes(step))) return true;
   const release = listPhaseSteps(plan, "release");
   return release.length > 0 && release.every(({ id }) => results.has(id) || deferred.has(id));
 }

@@ -49,7 +49,7 @@ export function getDeferralLimit(consumer: ConsumerArgs): number {
   return getConsumerDriver(consumer).omitHosts ? countDeferrableHosts(hostCount) : 0;
 }
 
-/** Lists the commands that writers wait for, by argument. The hosts that run them cannot be deferred. */
+/** Lists the commands that pause, gate, resume and check writers, by argument. The hosts that run them cannot be deferred. */
 export function listWriterCommands({
   consumers,
   verify,
@@ -57,6 +57,7 @@ export function listWriterCommands({
   return consumers.flatMap(({ name, writers }: ConsumerArgs) => [
     { where: `consumers.${name}.writers.pause`, commands: writers?.pause ?? [] },
     { where: `consumers.${name}.writers.resume`, commands: writers?.resume ?? [] },
+    { where: `consumers.${name}.writers.check`, commands: writers?.check ?? [] },
     { where: `verify.${name}`, commands: getVerifyCommands({ verify }, name) },
   ]);
 }

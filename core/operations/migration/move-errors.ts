@@ -170,7 +170,11 @@ export function createRolledBackError(cause: Error): RunFailedError {
 }
 
 /** The error for a failed repointing whose automatic rollback has failed too. */
-export function createRollbackFailedError(repointError: Error, rollbackError: Error): RunFailedError {
+export function createRollbackFailedError(
+  repointError: Error,
+  rollbackError: Error,
+  { mayBePaused }: { readonly mayBePaused: boolean },
+): RunFailedError {
   const describeBothFailures = (rollbackText: string) =>
     `${getCauseMessage(repointError)}\nRolling back, as onFailure: rollBack asks for, failed too: ${rollbackText}`;
   // Our facts quote the rollback's facts, and our cause quotes its cause. Its advice is left out: it says to repeat the command, but
@@ -178,7 +182,7 @@ export function createRollbackFailedError(repointError: Error, rollbackError: Er
   const rollbackFacts = rollbackError instanceof RunFailedError ? rollbackError.facts : rollbackError.message;
   const causeText = describeBothFailures(getCauseMessage(rollbackError));
   return new RunFailedError("not-rolled-back", {
-    facts: `${describeBothFailures(rollbackFacts)}\nConsumers may still be paused, and unable to write.`,
+    facts: `${describeBothFailures(rollbackFacts)}\n${mayBePaused ? "Consumers may still be paused, and unable to write." : "No consumer is paused."}`,
     advice: advise`Fix the cause. Then resume the rollback: ${activate("source")}. ${OR}Or try the target again: ${UP}.`,
     cause: new MigrationError("automatic-rollback-failed", causeText, { cause: repointError }),
   });

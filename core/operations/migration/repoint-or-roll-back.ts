@@ -7,7 +7,7 @@ import { requiresDecision } from "../../engine/advice";
 import { showProgress } from "../../engine/progress";
 import { omitLossTokens, type RepointArgs } from "../../migration/inputs/args";
 import type { MigrationSession } from "../../migration/session/open";
-import { listUnsettledConsumers } from "../../migration/state/context";
+import { listPausedConsumers, listUnsettledConsumers } from "../../migration/state/context";
 import { toRepointRequest } from "../repoint/repoint";
 import { RepointFailed } from "../repoint/repoint-errors";
 import { repointInOrder } from "../repoint/repoint-order";
@@ -56,10 +56,18 @@ async function rollBackIfChosen(session: MigrationSession, error: unknown): Prom
   progress.log("onFailure: rollBack: rolling back to the source");
   // Accept disconnecting the target's other clients, so that they cannot block the rollback.
   const forced = session.withArguments({ ...args, acceptForeignClients: true });
-  await returnToSource(forced).catch((rollbackError: Error) => {
-    throw createRollbackFailedError(error, rollbackError);
+  await returnToSource(forced).catch(async (rollbackError: Error) => {
+    throw createRollbackFailedError(error, rollbackError, {
+      mayBePaused: await mayHavePausedConsumers(session),
+    });
   });
   throw createRolledBackError(error);
+}
+
+/** A check of the jobs can fail on both sides, and then leaves nobody paused. */
+async function mayHavePausedConsumers(session: MigrationSession): Promise<boolean> {
+  const context = await session.readContext().catch(() => undefined);
+  return !context || context.history.pendingMove !== undefined || listPausedConsumers(context).length > 0;
 }
 
 /** The next consumer may still be fenced, so only the last repointing repairs hosts and verifies. */

@@ -38,12 +38,12 @@ export abstract class RepointFailed extends RunFailedError {
   readonly isOriginGone: boolean = false;
 }
 
-/** The consumer had already reconnected by itself when its repointing failed, so its writers are not paused. */
+/** The repointing has failed after the consumer's writers had resumed, or without ever pausing them. They are left running. */
 export class FailedWhileWriting extends RepointFailed {
   constructor({ consumer, to, cause, downForwarders }: FailureDetails) {
     super("consumer-not-restarted", {
       facts: `${cause.message}\nThe data is on the ${to}, and this run has not left ${consumer} paused. Check whether it works.`,
-      advice: advise`${adviseRestoringForwarding(downForwarders)}Fix the cause and run ${SAME_COMMAND} again.`,
+      advice: advise`${adviseRestoringForwarding(downForwarders)}${to === "target" ? RETRY_OR_GO_BACK.target : RETRY}`,
       cause,
     });
   }

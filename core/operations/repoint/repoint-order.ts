@@ -7,7 +7,8 @@
  *
  * 1. The consumers that the requested one is declared to come `after` go first.
  * 2. If the requested consumer can still write, all paused consumers go first too.
- * 3. After its release, a repointing is _suspended_ while the consumers that are still paused are repointed.
+ * 3. After its release, a repointing is _suspended_ while the consumers that are still paused are repointed. Those that come
+ *    `after` it have their turn once it is repointed, before it checks its jobs, which can take minutes.
  *
  * With the paused consumers A and B, a request for A runs as follows:
  *
@@ -35,6 +36,8 @@ interface Level {
   readonly goal: Omit<RepointRequest, "consumer">;
   /** The names of the consumers whose repointings are suspended on the levels above. */
   readonly suspended: readonly string[];
+  /** The names of the consumers whose repointings on the levels above have only their checks left. Nobody waits for those. */
+  readonly repointed: readonly string[];
 }
 
 /** @returns the result for the requested consumer */
@@ -42,26 +45,31 @@ export function repointInOrder(
   session: Session,
   { consumer, ...goal }: RepointRequest,
 ): Promise<RepointResult> {
-  return repointAfterEarlierConsumers({ session, goal, suspended: [] }, consumer);
+  return repointAfterEarlierConsumers({ session, goal, suspended: [], repointed: [] }, consumer);
 }
 
 /** Rules 1 and 2, which `listEarlierRepointings` applies. */
 async function repointAfterEarlierConsumers(level: Level, consumer: Consumer): Promise<RepointResult> {
   const history = await level.session.readHistory();
   const earlierConsumers = listEarlierRepointings(history, level.goal.migration.consumers, consumer.name);
-  for (const earlier of earlierConsumers) await repointAndSuspendAfterRelease(level, earlier);
+  for (const earlier of earlierConsumers) {
+    if (!level.repointed.includes(earlier.name)) await repointAndSuspendAfterRelease(level, earlier);
+  }
   return repointAndSuspendAfterRelease(level, consumer);
 }
 
 /** Rule 3. */
 function repointAndSuspendAfterRelease(level: Level, consumer: Consumer): Promise<RepointResult> {
-  const nextLevel = { ...level, suspended: [...level.suspended, consumer.name] };
-  const afterRelease = () => repointPausedConsumers(nextLevel);
-  return repointConsumer(level.session, { ...level.goal, consumer }, afterRelease);
+  const hooks = {
+    afterRelease: () => repointPausedConsumers({ ...level, suspended: [...level.suspended, consumer.name] }),
+    beforeCleanUp: () => repointPausedConsumers({ ...level, repointed: [...level.repointed, consumer.name] }),
+  };
+  return repointConsumer(level.session, { ...level.goal, consumer }, hooks);
 }
 
 async function repointPausedConsumers(level: Level): Promise<void> {
   for (const consumer of sortForRepointing(level.goal.migration.consumers)) {
+    if (level.repointed.includes(consumer.name)) continue;
     const isPaused = await mayBePaused(level.session, consumer);
     const mustWait = isSuspended(level, consumer) || comesAfterSuspended(level, consumer);
     if (isPaused && !mustWait) await repointAfterEarlierConsumers(level, consumer);

@@ -16,6 +16,7 @@ import type { RepointArgs } from "../../migration/inputs/args";
 import { hasSameChoices } from "../../migration/plan/choices";
 import { checkRootsBeforeRepointing } from "../../migration/preflight/data/claimed-roots";
 import { planRepoint, type RepointRequest } from "../../migration/prepare/repoint";
+import type { RunOptions as RunHooks } from "../../migration/session/plan-runner";
 import type { Session } from "../../migration/session/session";
 import type { MigrationContext } from "../../migration/state/context";
 import type { History } from "../../migration/state/history";
@@ -25,14 +26,11 @@ import { createDataNotMovedError } from "./repoint-errors";
 import { concludeFailedRepointing } from "./repoint-failure";
 import { reportRepointing, type RepointResult } from "./repoint-report";
 
-/**
- * @param afterRelease awaited once the consumer's writers have resumed, and before its servers are restarted one by one, if the
- *   plan does that. @default nothing
- */
+/** @param hooks let the caller repoint other consumers while this one does what nobody has to wait for. @default none */
 export async function repointConsumer(
   session: Session,
   request: RepointRequest,
-  afterRelease?: () => Promise<void>,
+  hooks?: RunHooks,
 ): Promise<RepointResult> {
   const history = await session.readHistory();
   if (!history.isSettledOn(request.to)) throw createDataNotMovedError(request.to, history);
@@ -41,8 +39,8 @@ export async function repointConsumer(
   try {
     const run =
       action.kind === "resume"
-        ? await resumeRepointing(session, request, { history, afterRelease, interrupted: action.run })
-        : await startRepointing(session, request, { history, afterRelease });
+        ? await resumeRepointing(session, request, { history, hooks, interrupted: action.run })
+        : await startRepointing(session, request, { history, hooks });
     return await reportRepointing(session, request, { history, run });
   } catch (error) {
     throw await concludeFailedRepointing(session, request, { history, error });
@@ -58,30 +56,30 @@ export function decideAction({ consumer, migration, to }: RepointRequest, histor
 interface RunOptions {
   readonly history: History;
   /** See {@link repointConsumer}. */
-  readonly afterRelease: (() => Promise<void>) | undefined;
+  readonly hooks: RunHooks | undefined;
 }
 
 async function startRepointing(
   session: Session,
   request: RepointRequest,
-  { history, afterRelease }: RunOptions,
+  { history, hooks }: RunOptions,
 ): Promise<Run> {
   const { runtime } = session;
   const { plan } = await planRepoint(runtime, request, history);
   await requireRootsReplaceable({ runtime, args: request.migration, history }, plan);
-  return session.run(plan, { afterRelease });
+  return session.run(plan, hooks);
 }
 
 async function resumeRepointing(
   session: Session,
   { migration: args, consumer }: RepointRequest,
-  { history, afterRelease, interrupted }: RunOptions & { readonly interrupted: Run },
+  { history, hooks, interrupted }: RunOptions & { readonly interrupted: Run },
 ): Promise<Run> {
   const { runtime } = session;
   // A resumed run is not planned again, but its steps run the current commands, which may have been edited.
   await requireTrustedCommands({ runtime, args }, consumer, { skipsAlreadyChecked: true });
   await requireRootsReplaceable({ runtime, args, history }, interrupted.plan);
-  return session.resume(interrupted, { afterRelease });
+  return session.resume(interrupted, hooks);
 }
 
 /** @throws Refusal if the plan would replace znodes on the target that must be kept */

@@ -141,10 +141,10 @@ test("a consumer is repointed before its data is there: up moves first", async (
   await clearFailuresAndExpectUpToSucceed("target");
 });
 
-test("a repointing fails after the writers were resumed: the same command finishes it", async () => {
+test("a repointing fails after the writers were resumed: up finishes it", async () => {
   failing = { restart: BROKEN };
   expect(await simulatePulumiUp("target")).toMatch(
-    /Check whether it works.*same command again. \[consumer-not-restarted\]\n.* toy may be down/,
+    /Check whether it works.*pulumi up again. Roll back: .* \[consumer-not-restarted\]\n.* toy may be down/,
   );
   await clearFailuresAndExpectUpToSucceed("target");
 });

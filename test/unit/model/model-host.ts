@@ -11,6 +11,7 @@ import type {
   ByteRange,
   ReadOptions,
   RunOptions,
+  CommandOptions,
   RunResult,
   Script,
   WrittenFile,
@@ -165,7 +166,7 @@ export class ModelHost implements Host {
     return getScriptModel(script)(this.context, params);
   }
 
-  async userCommand(command: string, options?: RunOptions): Promise<RunResult> {
+  async userCommand(command: string, options?: CommandOptions): Promise<RunResult> {
     return this.runCommandModel(getUserCommandModel(command), options);
   }
 

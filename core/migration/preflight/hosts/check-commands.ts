@@ -96,7 +96,9 @@ async function runCommandCheckScript(
       runtime.host(on).exec(checkCommandsScript, { args }, { timeoutMs: CHECK_TIMEOUT_SECONDS * 1000 }),
     );
   const script = checkCommandsScript.render({ args });
-  return checkCommandsScript.parse(await runLocally(script.text, CHECK_TIMEOUT_SECONDS, script.args));
+  return checkCommandsScript.parse(
+    await runLocally(script.text, CHECK_TIMEOUT_SECONDS, { args: script.args }),
+  );
 }
 
 /** Whether the script itself has failed. If it has given no answer, another request tells whether its host is up. */

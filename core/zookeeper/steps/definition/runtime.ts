@@ -5,6 +5,7 @@
 import type { MoveOptions } from "../../../arguments/move-options";
 import type { Consent } from "../../../engine/consent";
 import type { HostUnreachable } from "../../../engine/errors";
+import type { Run } from "../../../engine/journal";
 import type { ActiveSide } from "../../../engine/operation";
 import type { Connections, UserCommand } from "../../../host/contract";
 import type { EnsembleArgs } from "../../config/args";
@@ -62,6 +63,8 @@ export class SessionState {
    * reported if the lock is lost during the undo.
    */
   undoneFailure?: Error;
+  /** Reads the session's journal, oldest run first, for a step that continues the work of another run. */
+  readRuns: () => Promise<readonly Run[]> = async () => [];
   /** The consumers' hosts whose health check has passed, each as `CONSUMER HOST`. */
   readonly healthyHosts = new Set<string>();
   /** The names of the consumers' hosts that were found down. See `consumers/down-hosts.ts`. */
