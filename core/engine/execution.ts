@@ -58,7 +58,7 @@ export interface PlanPass<Runtime> extends Execution<Runtime> {
 
 /** @param results the results of earlier steps, by step id */
 export function createHandlerContext<Runtime>(
-  execution: Omit<Execution<Runtime>, "earlier" | "handlers">,
+  execution: Omit<Execution<Runtime>, "earlier" | "handlers"> & { readonly startedOver?: boolean },
   step: Step,
   results: ReadonlyMap<string, JsonObject>,
 ): HandlerContext<Runtime> {
@@ -68,6 +68,7 @@ export function createHandlerContext<Runtime>(
     sourceTraits: execution.plan.sourceTraits,
     run: execution.journal.run,
     applied: false,
+    startedOver: execution.startedOver,
     cancelled: execution.cancelled,
     result(stepId) {
       const result = results.get(stepId);

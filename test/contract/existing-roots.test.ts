@@ -2,16 +2,18 @@
  * Below the roots on a shared target, only what is provably the migration's is replaced or deleted: the real plans and engine,
  * from a real 3.4.14 to a real 3.7.1. The journal is in memory, there are no consumers, and dumps are not kept.
  */
+import { Consent } from "../../core/engine/consent";
 import { execute } from "../../core/engine/execute";
 import { Journal } from "../../core/engine/journal";
 import type { ActiveSide } from "../../core/engine/operation";
-import { buildStages, type Plan } from "../../core/engine/step";
+import { buildStages, type Plan, type Step } from "../../core/engine/step";
 import type { DataMove } from "../../core/migration/plan/data-move";
 import { planPartialMove } from "../../core/migration/plan/partial";
 import {
   checkClaimedRoots,
   checkRootsBeforeRepointing,
 } from "../../core/migration/preflight/data/claimed-roots";
+import { reviewSourceWrites } from "../../core/migration/preflight/data/replaced-roots";
 import { planFinalHandBack } from "../../core/migration/prepare/hand-back";
 import { planRepoint } from "../../core/migration/prepare/repoint";
 import { recordFailedWrites } from "../../core/migration/session/failed-writes";
@@ -23,11 +25,14 @@ import { readHistory } from "../../core/migration/state/history";
 import { reviewRepoint } from "../../core/operations/repoint/review-repoint";
 import type { ZooKeeperClient } from "../../core/zookeeper/protocol/client";
 import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
-import { openNamespace } from "../../core/zookeeper/steps/tree/tree-clients";
+import { copyAndVerify } from "../../core/zookeeper/steps/tree/verify-copy";
+import { readLastZxid } from "../../core/zookeeper/tree/namespace";
+import { buildTreeCopySpec, openNamespace } from "../../core/zookeeper/steps/tree/tree-clients";
 import { checkRootsEmpty, claimRootsStep, observeRootClaim } from "../../core/zookeeper/steps/custody/roots";
 import { copyBulkStep } from "../../core/zookeeper/steps/tree/copy-bulk";
 import { saveDump } from "../../core/zookeeper/steps/tree/save-dump";
 import { removeTree } from "../../core/zookeeper/tree/remove";
+import { readLossTokens } from "../loss-tokens";
 import { fixedClock, MemoryStore } from "../unit/engine/fake-execution";
 import { parseMigration } from "../unit/inputs";
 import { fakeEnsemble, FakeRuntime } from "../unit/runtime";
@@ -107,14 +112,28 @@ function readContext(): MigrationContext {
   return { runtime, args, history: readHistory(store.runs) };
 }
 
-/** @param killedAt the id of the step before which the process dies */
-async function runPlan(plan: Plan, killedAt?: string): Promise<void> {
+/** The bulk copy has written its znodes, but the journal does not know. */
+const KILLED_IN_COPY = "copy bulk, applied";
+
+/**
+ * @param killedAt the id of the step before which the process dies, or {@link KILLED_IN_COPY}
+ * @param before what happens before a step, by its id
+ */
+async function runPlan(
+  plan: Plan,
+  killedAt?: string,
+  before: Record<string, () => Promise<unknown>> = {},
+): Promise<void> {
   const run = `run-${store.runs.length + 1}`;
   const journal = await Journal.begin(store, { run, number: 0, owner: "ana", plan }, fixedClock);
   const kill = new Error("killed");
   const mortalHandlers = Object.entries(handlers).map(([kind, handler]) => {
-    const observe: typeof handler.observe = (context) =>
-      context.step.id === killedAt ? Promise.reject(kill) : handler.observe(context);
+    const observe: typeof handler.observe = async (context) => {
+      const point = context.applied ? `${context.step.id}, applied` : context.step.id;
+      if (point === killedAt) throw kill;
+      await before[point]?.();
+      return handler.observe(context);
+    };
     return [kind, { ...handler, observe }] as const;
   });
   const execution = execute({
@@ -128,21 +147,40 @@ async function runPlan(plan: Plan, killedAt?: string): Promise<void> {
   else await expect(execution).rejects.toThrow("killed");
 }
 
-function planMove(to: ActiveSide, strategy: "tree" | "none"): Plan {
-  return planPartialMove({
-    route: { to, strategy, roots: strategy === "tree" ? [root] : undefined },
-    from: runtime.ensemble(to === "target" ? "source" : "target"),
-    to: runtime.ensemble(to),
-    excluded: [],
-    rebuilt: [root],
-    consumerFence: { check: [], stop: [] },
-  } as unknown as DataMove);
+function planMove(to: ActiveSide, strategy: "tree" | "none", reviewedZxid?: string): Plan {
+  return planPartialMove(
+    {
+      route: { to, strategy, roots: strategy === "tree" ? [root] : undefined },
+      from: runtime.ensemble(to === "target" ? "source" : "target"),
+      to: runtime.ensemble(to),
+      excluded: [],
+      rebuilt: [root],
+      consumerFence: { check: [], stop: [] },
+    } as unknown as DataMove,
+    undefined,
+    reviewedZxid,
+  );
 }
 
-async function migrate(strategy: "tree" | "none", killedAt?: string): Promise<void> {
-  const claim = claimRootsStep(runtime.ensemble("target"), await observeRootClaim(openTarget(), [root]));
+const getPart = () => ({
+  from: runtime.ensemble("source"),
+  to: runtime.ensemble("target"),
+  roots: [root],
+  excluded: [],
+});
+
+async function planClaim(): Promise<Step> {
+  return claimRootsStep(runtime.ensemble("target"), await observeRootClaim(openTarget(), [root]));
+}
+
+async function migrate(
+  strategy: "tree" | "none",
+  killedAt?: string,
+  before?: Record<string, () => Promise<unknown>>,
+): Promise<void> {
+  const claim = await planClaim();
   const plan = planMove("target", strategy);
-  await runPlan({ ...plan, stages: [...buildStages("prepare", [claim]), ...plan.stages] }, killedAt);
+  await runPlan({ ...plan, stages: [...buildStages("prepare", [claim]), ...plan.stages] }, killedAt, before);
 }
 
 async function handBack(): Promise<void> {
@@ -151,13 +189,31 @@ async function handBack(): Promise<void> {
 
 /** Each history ends with the migration's last write on the target. */
 const HISTORIES: Record<string, () => Promise<unknown>> = {
-  "a move that was killed in its copy": () => migrate("tree", "record zxid after bulk"),
+  async "a move that was killed in its copy"() {
+    await source.create(`${root}/dropped`, Buffer.from("first"));
+    await migrate("tree", KILLED_IN_COPY);
+    await changeSource();
+    await source.delete(`${root}/dropped`);
+  },
   async "a move that was killed after its copy"() {
-    await migrate("tree", "verify copy");
+    await migrate("tree", "remove receipts");
     await changeSource();
   },
-  async "a move that has failed in its copy"() {
-    await migrate("tree", "record zxid after bulk");
+  async "a move that was killed in its final copy"() {
+    await migrate("tree", "verify copy");
+    await changeSource();
+    const spec = buildTreeCopySpec(runtime, getPart());
+    await copyAndVerify(spec, progress.log, await readLastZxid(spec.to));
+    await source.setData(`${root}/table`, Buffer.from("third"));
+  },
+  async "a move without receipts, as those of 0.9.0, that has failed in its copy"() {
+    await runPlan(
+      {
+        ...planMove("target", "tree"),
+        stages: buildStages("prepare", [await planClaim()], [copyBulkStep(getPart())]),
+      },
+      KILLED_IN_COPY,
+    );
     const session = { runtime, progress, readHistory: async () => readContext().history, run: runPlan };
     await recordFailedWrites(session as unknown as Session);
     await changeSource();
@@ -194,7 +250,7 @@ describe.each(Object.entries(HISTORIES))("after %s", (_, arrange) => {
 });
 
 test("another's data at a path that the source has too is refused, until the owner deletes the subtree", async () => {
-  await migrate("tree", "record zxid after bulk");
+  await migrate("tree", KILLED_IN_COPY);
   await target.setData(`${root}/table`, Buffer.from("theirs"));
   expect(await checkClaimedRoots(readContext())).toMatchObject(WRITTEN);
   await removeTree(openTarget(), [root]);
@@ -202,23 +258,18 @@ test("another's data at a path that the source has too is refused, until the own
 });
 
 test("a recorded zxid does not cover a root that was recreated, as after a reset of the target", async () => {
-  await migrate("tree", "verify copy");
+  await migrate("tree");
   await changeSource();
   const context = readContext();
   const { found } = context.history.runs[0]!;
-  const { bound } = found.get("record zxid after bulk") as { bound: { stamps: { ctime: number }[] } };
-  bound.stamps[0]!.ctime--;
+  const { stamps } = found.get("verify copy") as { stamps: { ctime: number }[] };
+  stamps[0]!.ctime--;
   expect(await checkClaimedRoots(context)).toMatchObject(WRITTEN);
 });
 
 test("a repointing that would replace znodes is refused, also in its preview, if another has written since a move that copies nothing", async () => {
   await migrate("none");
-  const rebuilding = copyBulkStep({
-    from: runtime.ensemble("source"),
-    to: runtime.ensemble("target"),
-    roots: [root],
-    excluded: [],
-  });
+  const rebuilding = copyBulkStep(getPart());
   const operation = { kind: "repoint", consumer: "app", to: "target" } as const;
   const plan: Plan = { title: "repoint", operation, stages: buildStages("repoint", [rebuilding]) };
   await target.create(root, null);
@@ -263,7 +314,7 @@ test("an ACL that the owner sets during the migration survives the rollback and 
   await target.setACL(root, PROTECTING_ACL);
   await runPlan(planMove("source", "tree"));
   await handBack();
-  expect(await target.exists(root)).toMatchObject({ aversion: 1, numChildren: 0 });
+  expect(await target.getData(root)).toMatchObject({ data: null, stat: { aversion: 1, numChildren: 0 } });
   expect(await source.exists(root)).toMatchObject({ aversion: 0 });
 });
 
@@ -281,3 +332,73 @@ test.each(["the owner", "the migration"])(
     expect(await target.exists(root)).toMatchObject({ dataLength: "theirs".length, numChildren: 0 });
   },
 );
+
+describe.each(["copy bulk, applied", "verify copy"])("what another application writes at %s", (point) => {
+  test.each([
+    ["a new znode", "theirs", writeAsOtherApplication],
+    ["new data", "table", () => target.setData(`${root}/table`, Buffer.from("theirs"))],
+  ])("stops the move, and is kept: %s", async (_, name, write) => {
+    await expect(migrate("tree", undefined, { [point]: write })).rejects.toThrow("[tree-znode-written]");
+    await handBack();
+    expect(String((await target.getData(`${root}/${name}`)).data)).toBe("theirs");
+  });
+});
+
+test("receipts do not outlast the move, and take the place of a former child in the sequence counter", async () => {
+  await source.delete(await source.create(`${root}/gone`, null));
+  await migrate("tree");
+  const { cversion } = (await source.exists(root))!;
+  expect(await target.getChildren(root)).toMatchObject({ children: ["table"], stat: { cversion } });
+});
+
+describe("a rollback by tree", () => {
+  const review = () =>
+    reviewSourceWrites(
+      readContext(),
+      { to: "source", strategy: "tree", roots: [root] },
+      { from: runtime.ensemble("target"), to: runtime.ensemble("source") },
+    );
+  const writeOnSource = (name: string) => source.create(`${root}/${name}`, Buffer.from("theirs"));
+  beforeEach(async () => {
+    await migrate("tree");
+    await target.setData(`${root}/table`, Buffer.from("on the target"));
+  });
+
+  test("needs no consent for what only the consumers have written, even after it was killed", async () => {
+    const { problems, reviewedZxid } = await review();
+    expect(problems).toEqual([]);
+    await runPlan(planMove("source", "tree", reviewedZxid), KILLED_IN_COPY);
+    await target.setData(`${root}/table`, Buffer.from("changed again"));
+    expect((await review()).problems).toEqual([]);
+    await runPlan(planMove("source", "tree", (await review()).reviewedZxid));
+    expect(await source.getChildren(root)).toMatchObject({ children: ["table"] });
+  });
+
+  test("replaces another client's writes only with the token for just those", async () => {
+    runtime.withArguments({ consent: new Consent("", "options.acceptLoss", []) });
+    await writeOnSource("theirs");
+    const { problems } = await review();
+    expect(problems).toMatchObject([
+      { code: "tree-source-written", fix: expect.stringContaining(`${root}/theirs`) },
+    ]);
+    const tokens = readLossTokens(problems[0]!.fix);
+    runtime.withArguments({ consent: new Consent("", "options.acceptLoss", tokens) });
+    const accepted = await review();
+    expect(accepted.problems).toEqual([]);
+
+    await writeOnSource("later");
+    expect((await review()).problems).toHaveLength(1);
+    await expect(runPlan(planMove("source", "tree", accepted.reviewedZxid))).rejects.toThrow(
+      "[tree-znode-written]",
+    );
+
+    await source.delete(`${root}/later`);
+    await runPlan(planMove("source", "tree", (await review()).reviewedZxid));
+    expect(await source.getChildren(root)).toMatchObject({ children: ["table"] });
+  });
+
+  test("needs no consent for a write that was repeated on the target", async () => {
+    await Promise.all([writeOnSource("theirs"), writeAsOtherApplication()]);
+    expect((await review()).problems).toEqual([]);
+  });
+});

@@ -25,7 +25,7 @@ import { pollUntil } from "../lab/wait";
 import { allocatePort } from "./free-port";
 
 /** A standalone server has no `CommitProcessor`, so ZOOKEEPER-4537 cannot affect this 3.7.1. */
-export type Version = "3.4.14" | "3.7.1";
+export type Version = "3.4.14" | "3.7.1" | typeof RECOMMENDED_VERSION;
 
 export interface ZooKeeper {
   readonly version: Version;

@@ -44,6 +44,8 @@ export interface HandlerContext<Runtime> {
   readonly run: string;
   /** True in the `observe` call that directly follows `apply` in the same process. */
   readonly applied: boolean;
+  /** Whether the run has gone back to its first stage, after a later step had already run. @default false */
+  readonly startedOver?: boolean;
   /** Limits how long a check waits for its condition. @default the step's own timeout */
   readonly maxWaitMs?: number;
   /** Returns the result of an earlier step of this run, and throws if that step has no result. */

@@ -26,10 +26,12 @@ export function planPartialMigration(move: DataMove, facts: MigrationFacts, clai
 /**
  * Plans a move of subtrees, or of no data, in either direction.
  * @param notServing servers that are not serving although a quorum is. The move skips them.
+ * @param reviewedZxid the destination's last write that the checks have allowed to replace
  */
 export function planPartialMove(
   { route, from, to, excluded, rebuilt, consumerAccess, consumerFence }: DataMove,
   notServing?: ReadonlySet<string>,
+  reviewedZxid?: string,
 ): Plan {
   const target = route.to === "target" ? to : from;
   // An existing target belongs to somebody else, and only lends the subtrees that are copied or rebuilt there.
@@ -44,6 +46,7 @@ export function planPartialMove(
     roots,
     excluded,
     borrowed,
+    reviewedZxid,
     consumerAccess,
     fence: consumerFence,
   });

@@ -8,10 +8,11 @@
  *
  * The rollback is the same plan with the sides swapped.
  *
- * On a target that somebody else has installed, other applications may later write below the same roots, and their znodes
- * must never be deleted as ours. So whenever we or our consumers have finished writing there, the plan records the
- * target's zxid as the *write bound*. A znode that was last written up to that zxid is ours. Pure.
+ * Other applications may write below the same roots on the source, or on a target that somebody else has installed. Their
+ * znodes must never be taken for ours. So a copy to either leaves receipts until it is verified, and a rollback records
+ * the target's zxid as the *write bound* once our consumers have stopped writing there. Pure.
  */
+import { omitUndefined } from "../../engine/json";
 import type { Move } from "../../engine/operation";
 import type { Plan, Stage, Step } from "../../engine/step";
 import { formatServers, listServerNames, type Ensemble } from "../../zookeeper/server/ensemble";
@@ -20,6 +21,7 @@ import { awaitQuorumStep } from "../../zookeeper/steps/service/await-quorum";
 import { backUpDataStep } from "../../zookeeper/steps/tree/back-up-data";
 import { checkAccessStep, type ConsumerAccess } from "../../zookeeper/steps/tree/check-access";
 import { copyBulkStep } from "../../zookeeper/steps/tree/copy-bulk";
+import { removeReceiptsStep } from "../../zookeeper/steps/tree/remove-receipts";
 import { copyRestAndVerifyStep } from "../../zookeeper/steps/tree/verify-copy";
 import { getMemberAddresses } from "../inputs/sides";
 import { getSourceTraits } from "../inputs/traits";
@@ -36,6 +38,8 @@ export interface TreeMoveArgs {
   readonly excluded: readonly string[];
   /** The roots that the migration uses on a target that somebody else has installed. @default none */
   readonly borrowed?: readonly string[];
+  /** The destination's last write that the checks have allowed to replace. @default its last one when the copy begins */
+  readonly reviewedZxid?: string;
   /** What the consumers must be allowed to do on the destination. @default nothing */
   readonly consumerAccess?: readonly ConsumerAccess[];
   /** The consumers' stages: checks that run before anything is copied, and steps that stop the consumers. */
@@ -69,18 +73,19 @@ function copiesData({ roots }: TreeMoveArgs): boolean {
 
 function planCopy(move: TreeMoveArgs, from: Ensemble, to: Ensemble): Stage[] {
   const subtrees = { from, to, roots: move.roots, excluded: move.excluded };
+  const keepsReceipts = !to.managed;
+  const recording = keepsReceipts ? omitUndefined({ keepsReceipts, reviewedZxid: move.reviewedZxid }) : {};
   return [
     // Back up the destination's subtrees, and copy the bulk while the consumers still write.
     { phase: "prepare", steps: [backUpDataStep(subtrees)] },
-    { phase: "prepare", steps: [copyBulkStep(subtrees)] },
-    ...planBoundAfterCopy(move, to, { phase: "prepare", stepId: "record zxid after bulk" }),
+    { phase: "prepare", steps: [copyBulkStep(subtrees, recording)] },
 
     // Stop the consumers, copy the difference, and verify that both sides are equal.
     planAccessCheck(move, to),
     ...move.fence.stop,
     ...planBoundAfterConsumersStop(move, from),
     { phase: "copy", steps: [copyRestAndVerifyStep(subtrees)] },
-    ...planBoundAfterCopy(move, to, { phase: "copy", stepId: "record zxid after copy" }),
+    { phase: "copy", steps: keepsReceipts ? [removeReceiptsStep(subtrees)] : [] },
   ];
 }
 
@@ -97,26 +102,10 @@ function planAccessCheck({ roots, borrowed = [], consumerAccess = [] }: TreeMove
   return { phase: "prepare", steps: isNeeded ? [checkAccessStep(to, access)] : [] };
 }
 
-/** In a migration, it is the copy that writes to the target. */
-function planBoundAfterCopy(
-  move: TreeMoveArgs,
-  to: Ensemble,
-  { phase, stepId }: { readonly phase: Stage["phase"]; readonly stepId: string },
-): Stage[] {
-  const isMigration = to.side === "target";
-  return isMigration ? [{ phase, steps: planWriteBound(move, to, stepId) }] : [];
-}
-
-/** In a rollback, it is our consumers that have been writing to the target, until they are stopped. */
-function planBoundAfterConsumersStop(move: TreeMoveArgs, from: Ensemble): Stage[] {
-  const isRollback = from.side === "target";
-  return isRollback ? [{ phase: "copy", steps: planWriteBound(move, from, "record zxid before copy") }] : [];
-}
-
-function planWriteBound({ borrowed = [] }: TreeMoveArgs, target: Ensemble, stepId: string): Step[] {
-  const hasBorrowedRoots = borrowed.length > 0;
-  if (!hasBorrowedRoots || target.servers.length === 0) return [];
-  return [recordWriteBoundStep(target, borrowed, stepId)];
+/** In a rollback, our consumers have been writing to the target, until they are stopped. */
+function planBoundAfterConsumersStop({ borrowed = [] }: TreeMoveArgs, from: Ensemble): Stage[] {
+  const isNeeded = from.side === "target" && borrowed.length > 0 && from.servers.length > 0;
+  return isNeeded ? [{ phase: "copy", steps: [recordWriteBoundStep(from, borrowed)] }] : [];
 }
 
 function selectServing({ notServing }: TreeMoveArgs, ensemble: Ensemble): Ensemble {

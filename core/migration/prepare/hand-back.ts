@@ -116,6 +116,7 @@ async function planRootReturn(context: MigrationContext, borrowed: BorrowedRoots
   const step = returnRootsStep(await selectServingTarget(context), {
     roots,
     absent: borrowed.absentBefore.filter((path) => isRootOrAncestor(path, roots)),
+    withoutData: borrowed.withoutDataBefore,
     // These runs have saved the roots' original ACLs, which the step restores.
     claimRuns: borrowed.runIds,
     // The target's zxid when the migration stopped writing. A later write may be another application's.

@@ -6,7 +6,7 @@ import type { Route } from "../../engine/route";
 import { findNonServingServerNames, omitServers } from "../inputs/sides";
 import { applyObservedTraits } from "../inputs/traits";
 import { planPartialMove } from "../plan/partial";
-import { checkTreeRootsNotReplaced } from "../preflight/data/replaced-roots";
+import { checkTreeRootsNotReplaced, reviewSourceWrites } from "../preflight/data/replaced-roots";
 import { checkTreeRollback } from "../preflight/data/tree-copy";
 import type { Ensembles } from "../preflight/facts";
 import { checkPartialRollback } from "../preflight/rollback-checks";
@@ -28,9 +28,10 @@ export async function observePartialRollback(
     to: omitServers(source, notServing),
   };
   if (problems.length === 0) problems.push(...(await checkTreeRollback(context, route, sides)));
+  const writes = problems.length === 0 ? await reviewSourceWrites(context, route, sides) : undefined;
   return {
-    problems,
+    problems: writes?.problems ?? problems,
     source,
-    plan: (move) => planPartialMove(move, notServing),
+    plan: (move) => planPartialMove(move, notServing, writes?.reviewedZxid),
   };
 }

@@ -25,6 +25,7 @@ import { restoreOwnData } from "../../zookeeper/steps/custody/restore-own-data";
 import { claimRoots } from "../../zookeeper/steps/custody/roots";
 import { takeOver } from "../../zookeeper/steps/custody/take-over";
 import { requireStepId } from "../../zookeeper/steps/definition/stored-values";
+import { verifiedCopySchema, type VerifiedCopy } from "../../zookeeper/steps/tree/verify-copy";
 import type { History } from "./history";
 
 export interface Custody {
@@ -51,6 +52,8 @@ export interface BorrowedRoots {
   readonly paths: readonly string[];
   /** Those of the roots and their ancestors that did not exist before, and that the hand-back therefore deletes. */
   readonly absentBefore: readonly string[];
+  /** Those of the roots whose data was null. */
+  readonly withoutDataBefore: readonly string[];
   /** The ids of the runs that have borrowed the roots, oldest first. */
   readonly runIds: readonly string[];
 }
@@ -118,6 +121,7 @@ function readBorrowedRoots(runs: readonly Run[]): BorrowedRoots {
   return {
     paths: claims.flatMap(({ roots }) => roots),
     absentBefore: claims.flatMap(({ absent }) => absent),
+    withoutDataBefore: claims.flatMap(({ withoutData = [] }) => withoutData),
     runIds: claimingRuns.map(({ id }) => id),
   };
 }
@@ -150,15 +154,30 @@ export function findOverdueCustody(history: History): Custody | undefined {
  * below the borrowed roots. A znode that was written after that zxid may be another application's, and must not be deleted.
  */
 export function findWriteBound({ runs }: History): WriteBound | undefined {
-  return runs.flatMap(listWriteBounds).at(-1);
+  const bounds = runs.flatMap(listWriteBounds);
+  const latest = bounds.at(-1);
+  // A bound may cover only some of the roots, so each root keeps the latest that it has.
+  const stamps = bounds.flatMap(({ zxid, stamps: covered }) => covered.map((stamp) => ({ ...stamp, zxid })));
+  return latest && { ...latest, stamps: [...new Map(stamps.map((stamp) => [stamp.path, stamp])).values()] };
+}
+
+/** Lists the copies of subtrees that a move or a repointing has proved equal, even if that run was undone. */
+export function listVerifiedCopies({ found }: Run): VerifiedCopy[] {
+  return [...found.values()].flatMap((result) => verifiedCopySchema.safeParse(result).data ?? []);
 }
 
 /** An undo leaves the written znodes on the target, so the bound of an undone run counts too. */
 function listWriteBounds(run: Run): WriteBound[] {
   const recordingSteps = listSteps(run.plan).filter(({ kind }) => kind === recordWriteBound.kind);
-  return recordingSteps.flatMap(
+  const recorded = recordingSteps.flatMap(
     ({ id }) => recordWriteBound.findResult(includeUndoneResults(run), id)?.bound ?? [],
   );
+  const { operation } = run.plan;
+  const copies = "to" in operation && operation.to === "target" ? listVerifiedCopies(run) : [];
+  const copied = copies.flatMap(({ writtenZxid: zxid, stamps = [] }) =>
+    zxid === undefined ? [] : [{ zxid, stamps }],
+  );
+  return [...recorded, ...copied];
 }
 
 /** An undo removes a step's result from `run.results`, but not from `run.found`. */

@@ -16,6 +16,7 @@ import { recordFailedWrites } from "../../migration/session/failed-writes";
 import type { MigrationSession } from "../../migration/session/open";
 import { hasBegunWriting } from "../../migration/state/begun-writes";
 import type { AcceptedLoss } from "../../zookeeper/steps/definition/arguments";
+import { removeReceipts } from "../../zookeeper/steps/tree/remove-receipts";
 import { handBackIfOverdue } from "./hand-back";
 
 interface UndoOptions {
@@ -61,7 +62,8 @@ async function releaseExistingTarget(
   // be deleted, but none of the clients'. To tell them apart, the journal records the zxid at which the failed run stopped writing.
   // Only a process in which the run has just failed knows that this is the target's current zxid.
   const hasJustCopiedZnodes = hasJustFailed && to === "target" && hasBegunWriting(run);
-  if (hasJustCopiedZnodes) await recordFailedWrites(session);
+  // A copy with receipts has an exact record. The zxid would also cover another client's write, at which it may have failed.
+  if (hasJustCopiedZnodes && !removeReceipts.isIn(run.plan)) await recordFailedWrites(session);
 
   const handBack = await ask(handBackIfOverdue(session));
   if (handBack.state === "unknown") return leaveForNextRun(session, [handBack.error.text]);

@@ -2,8 +2,10 @@
 import type { MultiOp } from "../protocol/client";
 import { planDataWrite, type CopyJob } from "./copy-job";
 import type { Identity } from "./namespace";
+import type { IsReplaceable } from "./own-writes";
 import type { TreeReader } from "./read";
 import type { TreeWriter } from "./write";
+import { znodeWrittenError } from "./znode-errors";
 
 export interface CopyAccess {
   readonly sourceReader: TreeReader;
@@ -11,6 +13,8 @@ export interface CopyAccess {
   readonly writer: TreeWriter;
   /** The identities of our sessions on the target, as ACLs name them. */
   readonly identities: readonly Identity[];
+  /** @default every znode of the target is */
+  readonly isReplaceable?: IsReplaceable;
 }
 
 interface WrittenBatch {
@@ -22,7 +26,7 @@ interface WrittenBatch {
 
 /** Creates or updates the znodes on the target, and sets those of their ACLs that need not wait for the children. */
 export async function writeBatch(
-  { sourceReader, targetReader, writer, identities }: CopyAccess,
+  { sourceReader, targetReader, writer, identities, isReplaceable }: CopyAccess,
   jobs: readonly CopyJob[],
 ): Promise<WrittenBatch> {
   // Data of another length differs anyway, so it is not read from the target.
@@ -34,7 +38,7 @@ export async function writeBatch(
 
   const vanished = new Set<CopyJob>();
   const operations: MultiOp[] = [];
-  const aclWrites: Promise<void>[] = [];
+  const aclJobs: CopyJob[] = [];
   for (const job of jobs) {
     const { path } = job;
     const data = sourceData.get(path);
@@ -43,9 +47,14 @@ export async function writeBatch(
       continue;
     }
     const operation = planDataWrite(job, { source: data, target: targetData.get(path) }, identities);
-    if (operation) operations.push(operation);
-    if (job.aclPlan === "setNow") aclWrites.push(writer.setAcl(path, job.source.acl));
+    if (operation?.kind === "setData" && job.target && isReplaceable) {
+      if (!isReplaceable(path, job.target.stat)) throw znodeWrittenError(targetReader.namespace, path);
+      // With the version, the write fails if a client has set the znode since it was read.
+      operations.push({ ...operation, version: job.target.stat.version });
+    } else if (operation) operations.push(operation);
+    if (job.aclPlan === "setNow") aclJobs.push(job);
   }
+  const aclWrites = aclJobs.map(({ path, source }) => writer.setAcl(path, source.acl));
   await Promise.all([writer.apply(operations), ...aclWrites]);
   return { vanished, changedCount: operations.filter(({ kind }) => kind === "setData").length };
 }

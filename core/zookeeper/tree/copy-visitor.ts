@@ -61,6 +61,7 @@ export class CopyVisitor implements TreeVisitor<CopyDirectory> {
   constructor(
     private readonly access: VisitorAccess,
     private readonly options: CopyOptions,
+    private readonly rootsWithReceipts: readonly string[],
   ) {
     this.extras = new ExtraZnodes(access, options, this.statistics);
     this.meter = new ProgressMeter(options.progress);
@@ -172,10 +173,13 @@ export class CopyVisitor implements TreeVisitor<CopyDirectory> {
   private descend(job: CopyJob): void {
     const { path, source, target } = job;
     const deferredAcl = job.aclPlan === "deferred" ? source.acl : undefined;
+    // The directory for receipts is the first child of a root that this copy has created.
+    const addedChildren = !target && this.rootsWithReceipts.includes(path) ? 1 : 0;
+    const onComplete = (sequence: SequenceCounters) =>
+      this.finishZnode(path, { ...sequence, target: sequence.target + addedChildren }, deferredAcl);
     const hasChildren = source.stat.numChildren > 0 || (target?.stat.numChildren ?? 0) > 0;
-    if (!hasChildren) return this.finishZnode(path, getSequenceCounters(source, target), deferredAcl);
+    if (!hasChildren) return onComplete(getSequenceCounters(source, target));
 
-    const onComplete = (sequence: SequenceCounters) => this.finishZnode(path, sequence, deferredAcl);
     const size = source.stat.numChildren;
     this.frontier.addDirectory(new CopyDirectory({ path, size, isNew: !target, onComplete }));
   }

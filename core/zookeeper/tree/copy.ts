@@ -24,6 +24,7 @@ import {
   type CopyOptions,
   type TreePair,
 } from "./options";
+import { readReplaceable, startReceipts, type IsReplaceable } from "./own-writes";
 import { createParents } from "./parents";
 import { isPersistent, withTreeReader, type TreeReader } from "./read";
 import { listEnforcingSides, toAclSubject } from "./rights";
@@ -68,7 +69,12 @@ async function runCopy(
   // The servers are asked at most once, and only if the copy meets a restricted ACL.
   let enforcing: Promise<string[]> | undefined;
   const listSidesEnforcingAcls = () => (enforcing ??= listEnforcingSides([source, target].map(toAclSubject)));
-  const copy = new CopyVisitor({ ...sessions, identities, listSidesEnforcingAcls }, options);
+  const isReplaceable = await guardOtherWrites(sessions, roots, options);
+  const copy = new CopyVisitor(
+    { ...sessions, identities, isReplaceable, listSidesEnforcingAcls },
+    options,
+    isReplaceable ? roots : [],
+  );
   addRootsToFrontier(copy.frontier, roots, createRootParent);
   await copy.frontier.walk(copy);
   copy.meter.report();
@@ -77,6 +83,16 @@ async function runCopy(
     sequencePairs: copy.counterAdvancer.pairsApplied,
     seconds: copy.meter.seconds,
   };
+}
+
+async function guardOtherWrites(
+  { targetReader, writer }: CopySessions,
+  roots: readonly string[],
+  { replaceableUpToZxid }: CopyOptions,
+): Promise<IsReplaceable | undefined> {
+  if (replaceableUpToZxid === undefined) return undefined;
+  await startReceipts(writer, roots);
+  return readReplaceable(targetReader, roots, replaceableUpToZxid);
 }
 
 async function checkRootsExist(reader: TreeReader, roots: readonly string[]): Promise<void> {

@@ -79,7 +79,10 @@ const ADVICE: Readonly<Record<number, Advice>> = {
     explanation: "Somebody creates children below what is being removed.",
     fix: "Stop the clients that write or own ephemeral znodes there (`cons` lists the clients), and run the same command again.",
   },
-  [Code.badVersion]: { ...ZNODE_WRITTEN, explanation: "Somebody writes to what is being removed." },
+  [Code.badVersion]: {
+    ...ZNODE_WRITTEN,
+    explanation: "Somebody writes to what is being replaced or removed.",
+  },
   [Code.invalidAcl]: { ...UNKNOWN_SCHEME, explanation: "It does not know a scheme of the copied ACLs." },
   [Code.noChildrenForEphemerals]: {
     code: "tree-parent-ephemeral",

@@ -44,8 +44,8 @@ export class ExtraZnodes {
   }
 
   private async remove(paths: readonly string[]): Promise<void> {
-    const { targetReader, writer } = this.access;
-    const removed = await removeSubtrees({ reader: targetReader, writer }, paths);
+    const { targetReader, writer, isReplaceable } = this.access;
+    const removed = await removeSubtrees({ reader: targetReader, writer }, paths, isReplaceable);
     this.statistics.removed += removed;
   }
 }

@@ -26,6 +26,8 @@ interface SharingRules {
   readonly lentRoots?: readonly string[];
   /** The most sessions that one reader or writer may open. @default no limit */
   readonly maxSessions?: number;
+  /** The name of the directory for a copy's receipts (`own-writes.ts`). Every walk leaves it out. @default none */
+  readonly receiptsName?: string;
 }
 
 export interface Identity {
@@ -45,7 +47,7 @@ export interface NamespaceOptions extends SharingRules {
 
 /** A namespace on the servers of one ensemble. @throws MigrationError if the chroot is not a path */
 export function createNamespace(options: NamespaceOptions): Namespace {
-  const { name, servers, lentRoots, maxSessions, digest = () => [] } = options;
+  const { name, servers, lentRoots, maxSessions, receiptsName, digest = () => [] } = options;
   const chroot = options.chroot?.replace(/\/+$/, "") ?? "";
   if (chroot !== "" && !isValidZnodePath(chroot))
     throw new MigrationError(
@@ -58,6 +60,7 @@ export function createNamespace(options: NamespaceOptions): Namespace {
     chroot,
     lentRoots,
     maxSessions,
+    receiptsName,
     open: async () => {
       const client = await rotation.connect(options.connect);
       try {
@@ -131,6 +134,17 @@ export function splitPath(path: string): { readonly parent: string; readonly nam
   if (path === "/") return { parent: "", name: "" };
   const slash = path.lastIndexOf("/");
   return { parent: path.slice(0, slash) || "/", name: path.slice(slash + 1) };
+}
+
+/** Lists the ancestors of a path, nearest first. */
+export function listAncestors(path: string): string[] {
+  const ancestors: string[] = [];
+  let { parent } = splitPath(path);
+  while (parent !== "") {
+    ancestors.push(parent);
+    parent = splitPath(parent).parent;
+  }
+  return ancestors;
 }
 
 /** Whether the path is ZooKeeper's internal /zookeeper. Below a chroot, that name is an ordinary znode. */

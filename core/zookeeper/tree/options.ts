@@ -1,8 +1,7 @@
 /** What all walks over a tree (copy, compare, survey, dump) share: their options, and the handling of their roots. */
 import { MigrationError } from "../../engine/errors";
-import { isAtOrBelow } from "../protocol/znode-path";
 import type { Directory, Frontier, WalkOptions } from "./frontier";
-import { isReservedPath, isValidZnodePath, splitPath, type Namespace } from "./namespace";
+import { isReservedPath, isValidZnodePath, listAncestors, splitPath, type Namespace } from "./namespace";
 import type { OnProgress } from "./progress";
 
 export interface TreeOptions {
@@ -17,6 +16,11 @@ export interface CopyOptions extends TreeOptions {
   readonly removeExtras?: boolean;
   /** Also copy znodes whose ACLs would lock a later copy out (`rights.ts`). @default false */
   readonly allowsRestricted?: boolean;
+  /**
+   * Makes the copy leave receipts (`own-writes.ts`), and stop at a znode of the target that another client has written
+   * after this transaction. @default it leaves none, and replaces every znode
+   */
+  readonly replaceableUpToZxid?: bigint;
   /** Called about once a second, and at the end. */
   readonly progress?: OnProgress;
 }
@@ -40,6 +44,8 @@ export function validateRootPaths(namespace: Namespace, roots: readonly string[]
     new MigrationError("tree-root-invalid", `${namespace.name}: root ${root}: ${reason}`);
   if (roots.length === 0)
     throw invalidRootError("(none)", "there is no root. Name at least one, such as /pegasus/onebox.");
+  // A removal passes every child of a znode as a root, so this must not compare each with all others.
+  const occurrences = Map.groupBy(roots, (root) => root);
   for (const root of roots) {
     if (!isValidZnodePath(root))
       throw invalidRootError(
@@ -48,8 +54,8 @@ export function validateRootPaths(namespace: Namespace, roots: readonly string[]
       );
     if (isReservedPath(namespace, root))
       throw invalidRootError(root, "this is the server's own part of the tree. Name a path outside it.");
-    const outer = roots.find((other) => other !== root && isAtOrBelow(root, other));
-    const isListedTwice = roots.indexOf(root) !== roots.lastIndexOf(root);
+    const outer = listAncestors(root).find((ancestor) => occurrences.has(ancestor));
+    const isListedTwice = occurrences.get(root)?.length !== 1;
     if (outer || isListedTwice)
       throw invalidRootError(root, `it lies within ${outer ?? root}, another root. Leave one of them out.`);
   }

@@ -5,7 +5,7 @@ import { filterConcurrently } from "../../engine/concurrently";
 import { OPEN_ACL } from "../protocol/client";
 import { hasMaskedDigest } from "./acl";
 import { ADD_DIGEST_FIX, TreeAclError } from "./errors";
-import { splitPath, toServerPath } from "./namespace";
+import { listAncestors, toServerPath } from "./namespace";
 import { isExisting, type TreeReader } from "./read";
 import type { TreeWriter } from "./write";
 
@@ -33,17 +33,6 @@ export async function createEmptyParents(writer: TreeWriter, root: string): Prom
       if (!(await isExisting(client, path))) await client.create(path, null);
     });
   }
-}
-
-/** Lists the ancestors of a path, nearest first. */
-export function listAncestors(path: string): string[] {
-  const ancestors: string[] = [];
-  let { parent } = splitPath(path);
-  while (parent !== "") {
-    ancestors.push(parent);
-    parent = splitPath(parent).parent;
-  }
-  return ancestors;
 }
 
 /** Gives each ancestor on the target, nearest first, the source's ancestor at the same distance, if there is one. */

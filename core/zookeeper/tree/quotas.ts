@@ -6,8 +6,7 @@
  */
 import { withClient, type ZooKeeperClient } from "../protocol/client";
 import { explainKeeperError } from "./errors";
-import { joinChildPath, type Namespace } from "./namespace";
-import { listAncestors } from "./parents";
+import { joinChildPath, listAncestors, type Namespace } from "./namespace";
 
 export interface Quota {
   readonly path: string;

@@ -102,11 +102,13 @@ export class TreeReader {
     return new Map(pairByPosition(paths, await this.listChildren(paths)));
   }
 
-  /** Returns the children that a walk visits, which excludes /zookeeper and excluded paths. */
+  /** Returns the children that a walk visits, which excludes /zookeeper, receipts and excluded paths. */
   selectVisited(parent: string, names: readonly string[], { excluded }: TreeOptions): string[] {
     return names.filter((name) => {
       const path = joinChildPath(parent, name);
-      return !isReservedPath(this.namespace, path) && !excluded?.(path);
+      return (
+        name !== this.namespace.receiptsName && !isReservedPath(this.namespace, path) && !excluded?.(path)
+      );
     });
   }
 

@@ -5,13 +5,13 @@
  */
 import { Refusal } from "../../engine/errors";
 import type { BriefStat, MultiOp } from "../protocol/client";
-import { TreeStoppedError, ZNODE_WRITTEN } from "./errors";
 import { joinChildPath, type Namespace } from "./namespace";
 import { READER_SESSIONS, validateRootPaths } from "./options";
+import type { IsReplaceable } from "./own-writes";
 import { isPersistent, withTreeReader, type TreeReader } from "./read";
 import { surveyTree } from "./survey";
 import { BATCH_LIMITS, splitIntoBatches, withTreeWriter, type TreeWriter } from "./write";
-import { ephemeralConflictError } from "./znode-errors";
+import { ephemeralConflictError, znodeWrittenError } from "./znode-errors";
 
 /** Deletes are sent one batch at a time, so one session is enough. */
 const REMOVING_SESSIONS = 1;
@@ -40,9 +40,11 @@ export async function removeTree(
       },
     ]);
   }
+  const isReplaceable: IsReplaceable | undefined =
+    upToZxid === undefined ? undefined : (_, { mzxid }) => mzxid <= upToZxid;
   return withTreeReader(namespace, READER_SESSIONS, (reader) =>
     withTreeWriter(namespace, REMOVING_SESSIONS, (writer) =>
-      removeSubtrees({ reader, writer }, roots, upToZxid),
+      removeSubtrees({ reader, writer }, roots, isReplaceable),
     ),
   );
 }
@@ -59,22 +61,21 @@ export function listChildPaths(namespace: Namespace, parents: readonly string[])
 
 /**
  * Deletes these paths and their descendants. Ephemerals among `paths` are left in place.
- * @throws TreeStoppedError if a descendant is ephemeral, or was written after `upToZxid`
+ * @throws TreeStoppedError if a descendant is ephemeral, or is not replaceable
  */
 export async function removeSubtrees(
   { reader, writer }: { readonly reader: TreeReader; readonly writer: TreeWriter },
   paths: readonly string[],
-  upToZxid?: bigint,
+  isReplaceable?: IsReplaceable,
 ): Promise<number> {
   const znodes = await reader.readMetadata(paths);
   const persistentPaths = paths.filter((path) => isPersistent(znodes.get(path)));
-  const keepsLaterWrites = upToZxid !== undefined;
   let removed = 0;
   let batch: MultiOp[] = [];
   for await (const { path, stat } of walkChildrenFirst(reader, persistentPaths)) {
-    if (keepsLaterWrites && stat.mzxid > upToZxid) throw znodeWrittenError(reader.namespace, path);
+    if (isReplaceable && !isReplaceable(path, stat)) throw znodeWrittenError(reader.namespace, path);
     // With the version, the delete fails if a client writes the znode after it was read.
-    batch.push({ kind: "delete", path, version: keepsLaterWrites ? stat.version : undefined });
+    batch.push({ kind: "delete", path, version: isReplaceable ? stat.version : undefined });
     if (batch.length < BATCH_LIMITS.count) continue;
     await writer.apply(batch);
     removed += batch.length;
@@ -106,12 +107,4 @@ async function* walkChildrenFirst(
       yield { path, stat };
     }
   }
-}
-
-function znodeWrittenError({ name }: Namespace, path: string): TreeStoppedError {
-  return new TreeStoppedError({
-    ...ZNODE_WRITTEN,
-    where: `${name}: ${path}`,
-    message: "a client has written this znode while the tree was being removed, so the znode was kept.",
-  });
 }

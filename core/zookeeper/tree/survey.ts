@@ -43,7 +43,7 @@ export interface TreeSurvey {
   readonly optionalSchemes: readonly { readonly path: string; readonly entry: Acl }[];
 }
 
-interface SizedPath {
+export interface SizedPath {
   readonly path: string;
   readonly bytes: number;
 }

@@ -39,6 +39,8 @@ export async function withTreeWriter<T>(
 }
 
 export class TreeWriter {
+  /** Returns the operations to append to each multi of {@link apply}. */
+  extendMulti: (multi: readonly MultiOp[]) => MultiOp[] = () => [];
   private readonly window = new SendWindow();
 
   constructor(
@@ -49,7 +51,7 @@ export class TreeWriter {
   /** Applies the operations in this order, all on one session. Each multi is all or nothing. */
   async apply(operations: readonly MultiOp[]): Promise<void> {
     const batches = splitIntoBatches(operations, BATCH_LIMITS, (item) => this.estimateBytes(item));
-    await this.send(batches.map((batch) => batch.map(this.addChroot)));
+    await this.send(batches.map((batch) => [...batch, ...this.extendMulti(batch)].map(this.addChroot)));
   }
 
   /** Like {@link apply}, for pairs that must stay in one multi. */

@@ -1,5 +1,5 @@
 /** Errors for znodes at which a copy stops, because continuing would lose data or write something irreparable. */
-import { ADD_DIGEST_FIX, TreeAclError, TreeStoppedError, UNKNOWN_SCHEME } from "./errors";
+import { ADD_DIGEST_FIX, TreeAclError, TreeStoppedError, UNKNOWN_SCHEME, ZNODE_WRITTEN } from "./errors";
 import { toServerPath, type Namespace } from "./namespace";
 
 export function maskedAclError(namespace: Namespace, path: string): TreeAclError {
@@ -40,6 +40,15 @@ export function unknownSchemeError(
     ...UNKNOWN_SCHEME,
     where: `${namespace.name}: ${toServerPath(namespace, path)}`,
     message: `its ACL has an entry of the scheme ${scheme} that ${side} rejects.`,
+  });
+}
+
+export function znodeWrittenError({ name }: Namespace, path: string): TreeStoppedError {
+  return new TreeStoppedError({
+    ...ZNODE_WRITTEN,
+    where: `${name}: ${path}`,
+    message:
+      "another client has just written this znode, which was about to be replaced or deleted. It was kept.",
   });
 }
 

@@ -15,6 +15,8 @@ const OWNERS_PATHS = [
 ];
 
 interface OwnersHistory {
+  /** Flags that follow the usual ones, and so override them. */
+  readonly jvmFlags?: readonly string[];
   /** Further lines of zoo.cfg, without spaces. @default none */
   readonly settings?: readonly string[];
   /** Stands for this many earlier elections. @default 0 */
@@ -24,7 +26,7 @@ interface OwnersHistory {
 /** Unpacks the lab's target release as a typical Ansible role does, with a unit that always restarts it. */
 export function installTargetByHand(
   stage: Stage,
-  { settings = [], epoch = 0 }: OwnersHistory = {},
+  { settings = [], epoch = 0, jvmFlags = [] }: OwnersHistory = {},
 ): Promise<void> {
   return installOnEachHost(stage, async (host, id) => {
     const unpack = "mkdir -p /usr/local/zk && tar -xzC /usr/local/zk --strip-components 1 --no-same-owner";
@@ -36,7 +38,7 @@ export function installTargetByHand(
       chown -R keeper /srv/zk /var/log/zk ${settings.includes("reconfigEnabled=true") ? "/etc/zk" : ""}
       printf '%s\\n' dataDir=/srv/zk admin.enableServer=false '4lw.commands.whitelist=*' ${listSettings(stage)} ${settings.join(" ")} >/etc/zk/zoo.cfg
       printf '%s\\n' '[Service]' User=keeper Restart=always 'ExecStart=/usr/local/zk/bin/zkServer.sh start-foreground' \\
-        'Environment=ZOOCFGDIR=/etc/zk ZOO_LOG_DIR=/var/log/zk "SERVER_JVMFLAGS=${JVM_FLAGS}"' \\
+        'Environment=ZOOCFGDIR=/etc/zk ZOO_LOG_DIR=/var/log/zk "SERVER_JVMFLAGS=${[JVM_FLAGS, ...jvmFlags].join(" ")}"' \\
         '[Install]' WantedBy=multi-user.target >/etc/systemd/system/zk.service
       systemctl -q enable --now zk`,
     );

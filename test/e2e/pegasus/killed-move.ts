@@ -20,7 +20,7 @@ export async function expectKilledMoveResumesAndRollsBack(
   stage.configure(configure);
 
   const { lost } = await PegasusClients.measureClientImpact(pegasus.metas, async () => {
-    await killUpOnceMetasAreStopped(stage, pegasus, "loseMachine");
+    await killUpOnce(stage, () => pegasus.areAllMetasStopped(), "loseMachine");
     expect(await pegasus.areAllMetasStopped()).toBe(true);
     expectSuccess(await stage.pulumi.run(["cancel", "--yes"]));
     expect(expectSuccess(await stage.pulumi.up())).toContain("resuming: ");
@@ -39,7 +39,7 @@ export async function expectKilledMoveIsUndoneInBackground(stage: Stage): Promis
   const before = await pegasus.readStateOnceHealthy();
   rmSync(join(stage.pulumi.reports, "progress.log"), { force: true });
 
-  await killUpOnceMetasAreStopped(stage, pegasus, "end");
+  await killUpOnce(stage, () => pegasus.areAllMetasStopped(), "end");
 
   await expectBackgroundRecovery(stage);
   await pegasus.expectHealthyOnEnsemble("old", before);
@@ -47,9 +47,9 @@ export async function expectKilledMoveIsUndoneInBackground(stage: Stage): Promis
 }
 
 /** The provider blocks at each of its journal entries, so the kill hits the same step on a machine of any speed. */
-async function killUpOnceMetasAreStopped(
+export async function killUpOnce(
   { pulumi }: Stage,
-  pegasus: PegasusCluster,
+  isDue: () => Promise<boolean>,
   kill: "end" | "loseMachine",
 ): Promise<void> {
   const directory = mkdtempSync(join(pulumi.folder, "crash-point-"));
@@ -62,7 +62,7 @@ async function killUpOnceMetasAreStopped(
   void run.done.finally(() => (hasEnded = true));
   const observeCrashPoint = async () => {
     if (!existsSync(file)) return { done: hasEnded, found: run.output };
-    if (await pegasus.areAllMetasStopped()) return { done: true, found: "stopped" };
+    if (await isDue()) return { done: true, found: "due" };
     rmSync(file);
     return { done: false, found: run.output };
   };
@@ -70,5 +70,5 @@ async function killUpOnceMetasAreStopped(
   run[kill]();
   await run.done;
   rmSync(directory, { recursive: true });
-  expect(found).toBe("stopped");
+  expect(found).toBe("due");
 }

@@ -11,6 +11,11 @@ import { TreeReader } from "../../../core/zookeeper/tree/read";
 import { buildFakeRun } from "../engine/fake-execution";
 import { readRefusedTokens } from "../../loss-tokens";
 
+jest.mock("../../../core/zookeeper/tree/own-writes", () => ({
+  listLaterZnodes: async () => [],
+  selectUnique: async () => [],
+}));
+
 const STAMP = { path: "/pegasus", ctime: 1000, cversion: 3 };
 
 afterEach(() => jest.restoreAllMocks());

@@ -18,8 +18,16 @@ jest.mock("../../../core/zookeeper/tree/survey", () => ({
   async surveyTree(endpoint: Namespace) {
     const isOwner = (await endpoint.identities?.())?.some(({ id }) => id.startsWith("app:"));
     const masked = isOwner || endpoint.name === mockSurvey.emptySide ? [] : ["/app/locked"];
-    return { znodes: 5, bytes: 5, masked, ...mockSurvey.acls };
+    return { znodes: 5, bytes: 5, pathBytes: 50, formerChildren: 0, masked, ...mockSurvey.acls };
   },
+}));
+jest.mock("../../../core/zookeeper/tree/namespace", () => ({
+  ...jest.requireActual<object>("../../../core/zookeeper/tree/namespace"),
+  readLastZxid: async () => 1n,
+}));
+jest.mock("../../../core/zookeeper/tree/own-writes", () => ({
+  listLaterZnodes: async () => [],
+  selectUnique: async () => [],
 }));
 jest.mock("../../../core/zookeeper/tree/rights", () => ({
   ...jest.requireActual<object>("../../../core/zookeeper/tree/rights"),

@@ -6,7 +6,7 @@
  * repointing may replace what is below the roots, and would destroy those znodes.
  *
  * So whenever the migration stops writing there, it records the target's zxid. A znode that was written after that
- * zxid, and that the source lacks, is *foreign*, and its root is refused.
+ * zxid, that has no receipt of a copy, and that the source lacks, is *foreign*, and its root is refused.
  */
 import { defineProblem, type Problem } from "../../../engine/errors";
 import { listSteps, type Plan } from "../../../engine/step";
@@ -84,8 +84,8 @@ async function mayStoppedConsumerHaveRestarted(context: MigrationContext): Promi
 const rootWrittenProblem = defineProblem("target-root-written", (root: string) => ({
   where: `target: ${root}`,
   message:
-    "this subtree has znodes that the migration cannot prove to be its own. They were written after its last recorded write, and the source does not have them. The move would replace them.",
+    "this subtree has znodes that the migration has no record of writing, and that the source lacks or has with other data. The move would replace them.",
   fix:
     "Set active: source and run pulumi up, which keeps them. Then find out which application uses this path. " +
-    "If none does, they are left over from a killed run: have the target's owner delete the subtree, and migrate again.",
+    "If nobody needs them, have the target's owner delete the subtree, and migrate again.",
 }));

@@ -1,20 +1,25 @@
 /**
  * Protects the source in a rollback by the strategy `tree`. That rollback makes the source's subtrees equal to the
- * target's, so it would wipe them if the target has lost its data since the migration.
+ * target's. That loses what other clients have written there since the migration, and would wipe them if the target has
+ * lost its data. Either needs consent.
  *
- * To notice such a loss, the migration has recorded a *stamp* of each subtree's top znode (its *root*) on the target.
+ * To notice that the target has lost its data, the migration has recorded a *stamp* of each subtree's top znode (its *root*) on the target.
  * The stamp includes the root's creation time, so it no longer matches once the root has been deleted, even if a client
  * has created it again.
  */
 import type { Loss } from "../../../engine/consent";
 import { defineProblem, type Problem } from "../../../engine/errors";
-import { advise, OR, type Advice } from "../../../engine/remedy";
+import type { Run } from "../../../engine/journal";
+import { advise, OR, SAME_COMMAND, type Advice } from "../../../engine/remedy";
 import type { Route } from "../../../engine/route";
-import { createDigestCredentialsReader } from "../../../zookeeper/steps/tree/tree-clients";
+import type { EnsemblePair } from "../../../zookeeper/server/ensemble";
+import { openNamespace } from "../../../zookeeper/steps/tree/tree-clients";
 import { verifyCopy } from "../../../zookeeper/steps/tree/verify-copy";
-import { createNamespace } from "../../../zookeeper/tree/namespace";
+import { listLaterZnodes, selectUnique, type Znode } from "../../../zookeeper/tree/own-writes";
 import { listReplacedRoots, readRootStamps, type RootStamp } from "../../../zookeeper/tree/root-stamps";
+import { omitServers } from "../../inputs/sides";
 import type { MigrationContext } from "../../state/context";
+import { listVerifiedCopies } from "../../state/custody";
 
 /**
  * Refuses the rollback if a subtree that was copied to the target has since been deleted or created again there, unless
@@ -30,8 +35,7 @@ export async function checkTreeRootsNotReplaced(
   const recordedStamps = stampsOfMigration.filter(({ path }) => roots.includes(path));
   if (recordedStamps.length === 0) return [];
 
-  const servers = runtime.ensemble("target").servers.filter(({ name }) => !notServing.has(name));
-  const target = createNamespace({ name: "target", servers, digest: createDigestCredentialsReader(runtime) });
+  const target = openNamespace(runtime, omitServers(runtime.ensemble("target"), notServing));
   const replacedPaths = await listReplacedRoots(target, recordedStamps);
   if (replacedPaths.length === 0) return [];
 
@@ -40,6 +44,86 @@ export async function checkTreeRootsNotReplaced(
   if (runtime.consent.accepts(loss)) return [];
   return [rootsReplacedProblem(replacedPaths, runtime.consent.offer(loss))];
 }
+
+interface SourceWrites {
+  readonly problems: readonly Problem[];
+  /** The last write below the roots that this review covers. The rollback replaces no later one. */
+  readonly reviewedZxid?: string;
+}
+
+const MAX_EXAMPLES = 5;
+
+/**
+ * Refuses the rollback if it would replace znodes that other clients have written on the source since the migration, unless
+ * the operator accepts the loss.
+ * @param sides the servers that serve
+ */
+export async function reviewSourceWrites(
+  { runtime, history }: MigrationContext,
+  { roots = [] }: Route,
+  sides: EnsemblePair,
+): Promise<SourceWrites> {
+  const migration = history.findLastMoveTo("target");
+  if (!migration || roots.length === 0) return { problems: [] };
+  const [source, target] = [openNamespace(runtime, sides.to), openNamespace(runtime, sides.from)];
+  const runs = history.runs.slice(history.runs.findIndex(({ id }) => id === migration.id));
+  const endOfMigrationMs = Date.parse(migration.entries.at(-1)?.at ?? migration.begun);
+
+  let reviewedZxid = 0n;
+  let lost: Znode[] = [];
+  for (const root of roots) {
+    const equalAtZxid = findLastEqualZxid(runs, root);
+    const later = await listLaterZnodes(source, root, equalAtZxid);
+    reviewedZxid = findHighestZxid(later, equalAtZxid > reviewedZxid ? equalAtZxid : reviewedZxid);
+    // A migration by `none`, or by a release before 0.6.0, has recorded no zxid, so only the clocks can tell.
+    const written = equalAtZxid > 0n ? later : later.filter(({ stat }) => stat.mtime > endOfMigrationMs);
+    lost = lost.concat(await selectUnique(source, target, written));
+  }
+
+  const review = { problems: [], reviewedZxid: String(reviewedZxid) };
+  if (lost.length === 0) return review;
+  const examples = lost
+    .map(({ path }) => path)
+    .sort()
+    .slice(0, MAX_EXAMPLES)
+    .join(", ");
+  const loss: Loss = {
+    kind: "source-writes",
+    continues: "source",
+    run: history.lastMoveId,
+    hosts: [],
+    zxid: findHighestZxid(lost, 0n),
+    outcome: `with the target's znodes. Its own writes to ${examples} (${lost.length} in all) would stay only in a dump beside the journal`,
+  };
+  if (runtime.consent.accepts(loss)) return review;
+  return { problems: [sourceWrittenProblem(roots, runtime.consent.offer(loss))] };
+}
+
+/** Returns the source's zxid when a copy in either direction last proved the subtree equal on both sides, or 0. */
+function findLastEqualZxid(runs: readonly Run[], root: string): bigint {
+  const zxids = runs.flatMap((run) => {
+    const { operation } = run.plan;
+    const isRollback = "to" in operation && operation.to === "source";
+    return listVerifiedCopies(run)
+      .filter(({ stamps }) => stamps?.some(({ path }) => path === root) ?? true)
+      .flatMap(({ copiedZxid, writtenZxid }) => (isRollback ? writtenZxid : copiedZxid) ?? []);
+  });
+  return BigInt(zxids.at(-1) ?? 0);
+}
+
+function findHighestZxid(znodes: readonly Znode[], atLeast: bigint): bigint {
+  return znodes.reduce((highest, { stat }) => (stat.mzxid > highest ? stat.mzxid : highest), atLeast);
+}
+
+const sourceWrittenProblem = defineProblem(
+  "tree-source-written",
+  (roots: readonly string[], offer: Advice) => ({
+    where: `source: ${roots.join(", ")}`,
+    message:
+      "a client has written here since the migration, and the rollback would replace or delete those znodes.",
+    ...advise`Stop that client (\`cons\` lists it). To keep its writes, make them on the target too, and run ${SAME_COMMAND} again. ${OR}${offer}`,
+  }),
+);
 
 /**
  * Describes the loss for the operator's consent. The operator reads "The source would continue", followed by `outcome`.

@@ -3,19 +3,16 @@
  * znodes below them from those that another application has written since, which a rollback must not delete.
  *
  * Whenever the migration or its consumers stop writing there, the target's zxid is recorded as the write bound. A znode is
- * provably the migration's if it was last written up to that zxid. A killed copy records nothing, so a znode also counts if
- * the source has it with the same data.
+ * provably the migration's if it was last written up to that zxid, or has a receipt of an unfinished copy (`own-writes.ts`).
+ * A znode that the source has with the same data counts too, because replacing it loses nothing.
  */
 import { z } from "zod";
 import { ask, assumeIfUnknown, isConfirmed } from "../../../engine/ask";
 import type { Step } from "../../../engine/step";
-import type { Stat } from "../../protocol/client";
 import { listServerNames, type Ensemble } from "../../server/ensemble";
-import { joinChildPath, readLastZxid, type Namespace } from "../../tree/namespace";
-import { READER_SESSIONS } from "../../tree/options";
-import { isSameData, withTreeReader, type TreeReader } from "../../tree/read";
+import { readLastZxid, type Namespace } from "../../tree/namespace";
+import { listLaterZnodes, selectUnique } from "../../tree/own-writes";
 import { listReplacedRoots, readRootStamps, rootStampSchema } from "../../tree/root-stamps";
-import { BATCH_LIMITS, splitIntoBatches } from "../../tree/write";
 import { createAlwaysApplyObserver, defineEnsembleStep, zxidParam } from "../definition/define-step";
 import { namesParam } from "../definition/params";
 import type { RuntimeContext } from "../definition/runtime";
@@ -25,7 +22,12 @@ export const writeBoundSchema = z.object({
   /** The target's last transaction when the migration stopped writing. */
   zxid: zxidParam,
   /** The roots at that time. The zxid says nothing about a root that was recreated, perhaps after a reset of the target. */
-  stamps: z.array(rootStampSchema),
+  stamps: z.array(
+    rootStampSchema.extend({
+      /** Replaces the common zxid, for a root that only an earlier bound covers. */
+      zxid: zxidParam.optional(),
+    }),
+  ),
 });
 
 export type WriteBound = z.output<typeof writeBoundSchema>;
@@ -34,11 +36,10 @@ export type WriteBound = z.output<typeof writeBoundSchema>;
  * Plan this step right after the migration's last write, because whatever anybody writes before it counts as the
  * migration's.
  * @param serving the servers of the target that serve
- * @param id needed if a plan has two of these steps
  */
-export function recordWriteBoundStep(serving: Ensemble, roots: readonly string[], id = "record zxid"): Step {
+export function recordWriteBoundStep(serving: Ensemble, roots: readonly string[]): Step {
   const params = { roots, servers: listServerNames(serving) };
-  return recordWriteBound.step({ ensemble: serving }, { id, params });
+  return recordWriteBound.step({ ensemble: serving }, { id: "record zxid", params });
 }
 
 export const recordWriteBound = defineEnsembleStep({
@@ -74,7 +75,10 @@ export async function listForeignRoots(
   const foreignRoots: string[] = [];
   for (const root of roots) {
     const unproven = await listLaterZnodes(target, root, await findOwnZxid(target, root, bound));
-    const isOwn = unproven.length === 0 || isConfirmed(await ask(hasSameData(source, target, unproven)));
+    const isOwn = isConfirmed(
+      await ask(selectUnique(target, source, unproven)),
+      (unique) => unique.length === 0,
+    );
     if (!isOwn) foreignRoots.push(root);
   }
   return foreignRoots;
@@ -85,50 +89,5 @@ async function findOwnZxid(target: Namespace, root: string, bound?: WriteBound):
   const stamp = bound?.stamps.find(({ path }) => path === root);
   if (!bound || !stamp) return 0n;
   const isRecreated = (await listReplacedRoots(target, [stamp])).length > 0;
-  return isRecreated ? 0n : BigInt(bound.zxid);
-}
-
-interface Znode {
-  readonly path: string;
-  readonly dataLength: number;
-}
-
-/** Lists the persistent znodes that were created or set after the zxid. A root without data holds nothing, and is left out. */
-function listLaterZnodes(target: Namespace, root: string, zxid: bigint): Promise<Znode[]> {
-  return withTreeReader(target, READER_SESSIONS, async (reader) => {
-    const later: Znode[] = [];
-    for await (const { path, stat } of walkZnodes(reader, [root])) {
-      const isEmptyRoot = path === root && stat.dataLength === 0;
-      if (stat.ephemeralOwner === 0n && stat.mzxid > zxid && !isEmptyRoot)
-        later.push({ path, dataLength: stat.dataLength });
-    }
-    return later;
-  });
-}
-
-async function* walkZnodes(
-  reader: TreeReader,
-  paths: readonly string[],
-): AsyncGenerator<{ readonly path: string; readonly stat: Stat }> {
-  for (const batch of splitIntoBatches(paths, BATCH_LIMITS, (path) => path.length)) {
-    const children: string[][] = [];
-    for (const [path, listing] of await reader.listChildrenByPath(batch)) {
-      if (!listing) continue;
-      yield { path, stat: listing.stat };
-      children.push(listing.children.map((name) => joinChildPath(path, name)));
-    }
-    yield* walkZnodes(reader, children.flat());
-  }
-}
-
-function hasSameData(source: Namespace, target: Namespace, znodes: readonly Znode[]): Promise<boolean> {
-  const compare = async (from: TreeReader, to: TreeReader) => {
-    for (const batch of splitIntoBatches(znodes, BATCH_LIMITS, ({ dataLength }) => dataLength)) {
-      const paths = batch.map(({ path }) => path);
-      const [originals, copies] = await Promise.all([from.readDataByPath(paths), to.readDataByPath(paths)]);
-      if (!paths.every((path) => isSameData(copies.get(path), originals.get(path)))) return false;
-    }
-    return true;
-  };
-  return withTreeReader(source, 1, (from) => withTreeReader(target, 1, (to) => compare(from, to)));
+  return isRecreated ? 0n : BigInt(stamp.zxid ?? bound.zxid);
 }

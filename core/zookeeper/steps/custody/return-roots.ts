@@ -21,6 +21,8 @@ import { listServerNames, type Ensemble } from "../../server/ensemble";
 import { hasMaskedDigest, isSameAcl } from "../../tree/acl";
 import { dumpTree } from "../../tree/dump";
 import { readLastZxid, type Namespace } from "../../tree/namespace";
+import { getReceiptsPath } from "../../tree/own-writes";
+import { isSameData } from "../../tree/read";
 import { listChildPaths, removeTree } from "../../tree/remove";
 import { surveyTree } from "../../tree/survey";
 import {
@@ -143,7 +145,11 @@ async function dumpAndEmptyRoots(
   if (znodes === 0) return;
   const { path } = await saveDump(runtime, { host, name: `target-roots-${run}` }, dumpTree(target, roots));
   const children = await listChildPaths(target, roots);
-  if (children.length > 0) await removeTree(target, children, zxidBeforeCheck);
+  // The receipts go last, because a hand-back that is killed halfway needs them again.
+  const receipts = roots.map((root) => getReceiptsPath(target, root));
+  const copied = children.filter((child) => !receipts.includes(child));
+  if (copied.length > 0) await removeTree(target, copied, zxidBeforeCheck);
+  await removeTree(target, receipts);
   log(`the znodes that the migration had on the target are in ${host.name}:${path}`);
 }
 
@@ -185,7 +191,8 @@ async function resetRoots(
         `${root} keeps its present ACL on the target, because no host has a record of its original one`,
       );
     const restoresAcl = acl !== undefined && (await mayHaveCopiedAcl(context, target, root));
-    await resetRoot(target, root, { acl: restoresAcl ? acl : undefined, mayClear });
+    const data = context.params.withoutData?.includes(root) ? null : Buffer.alloc(0);
+    await resetRoot(target, root, { data, acl: restoresAcl ? acl : undefined, mayClear });
   }
 }
 
@@ -210,12 +217,17 @@ async function mayHaveCopiedAcl(
 function resetRoot(
   namespace: Namespace,
   root: string,
-  { acl, mayClear }: { readonly acl: readonly Acl[] | undefined; readonly mayClear: MayClear },
+  {
+    data,
+    acl,
+    mayClear,
+  }: { readonly data: Buffer | null; readonly acl: readonly Acl[] | undefined; readonly mayClear: MayClear },
 ): Promise<void> {
   return withClient(namespace.open(), async (client) => {
     const stat = await client.exists(root);
     if (!stat || !mayClear(root, stat)) return;
-    if (stat.dataLength > 0) await client.setData(root, Buffer.alloc(0), stat.version);
+    const { data: present } = await client.getData(root);
+    if (!isSameData(present, data)) await client.setData(root, data, stat.version);
     // An ACL that was masked at the claim has denied us the right to replace it.
     if (!acl || hasMaskedDigest(acl)) return;
     if (!isSameAcl(acl, (await client.getACL(root)).acl)) await client.setACL(root, acl);

@@ -11,8 +11,7 @@ import { createMigrationDirectory, getMigrationDirectory } from "../../../journa
 import { readCopy, requireSoundCopies } from "../../../journal/stored-record";
 import { withClient } from "../../protocol/client";
 import { listServerNames, type Ensemble, type Server } from "../../server/ensemble";
-import { isValidZnodePath, type Namespace } from "../../tree/namespace";
-import { listAncestors } from "../../tree/parents";
+import { isValidZnodePath, listAncestors, type Namespace } from "../../tree/namespace";
 import { isExisting } from "../../tree/read";
 import { surveyTree } from "../../tree/survey";
 import {
@@ -30,6 +29,8 @@ export const claimSchema = z.object({
   roots: pathsParam,
   /** The roots and their ancestors that did not exist, and that the hand-back therefore deletes. */
   absent: pathsParam,
+  /** The roots that existed with null as their data, which clients can tell from empty data. */
+  withoutData: pathsParam.optional(),
 });
 
 export type RootClaim = z.output<typeof claimSchema>;
@@ -61,11 +62,16 @@ export async function checkRootsEmpty(target: Namespace, roots: readonly string[
 
 export async function observeRootClaim(target: Namespace, roots: readonly string[]): Promise<RootClaim> {
   const paths = [...new Set(roots.flatMap((root) => [root, ...listAncestors(root)]))];
-  const absent = await withClient(target.open(), async (client) => {
+  return withClient(target.open(), async (client) => {
     await client.sync();
-    return filterConcurrently(paths, async (path) => !(await isExisting(client, path)));
+    const absent = await filterConcurrently(paths, async (path) => !(await isExisting(client, path)));
+    const present = roots.filter((root) => !absent.includes(root));
+    const withoutData = await filterConcurrently(
+      present,
+      async (root) => (await client.getData(root)).data === null,
+    );
+    return { roots, absent, withoutData };
   });
-  return { roots, absent };
 }
 
 /** @param serving the servers of the target that serve */

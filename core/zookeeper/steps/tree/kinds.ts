@@ -3,7 +3,15 @@ import { indexHandlersByKind } from "../definition/define-step";
 import { backUpData } from "./back-up-data";
 import { checkAccess } from "./check-access";
 import { copyBulk } from "./copy-bulk";
+import { removeReceipts } from "./remove-receipts";
 import { retireData } from "./start-target";
 import { verifyCopy } from "./verify-copy";
 
-export const treeHandlers = indexHandlersByKind([checkAccess, backUpData, copyBulk, verifyCopy, retireData]);
+export const treeHandlers = indexHandlersByKind([
+  checkAccess,
+  backUpData,
+  copyBulk,
+  verifyCopy,
+  removeReceipts,
+  retireData,
+]);

@@ -3,6 +3,7 @@
  * ordinary client, while both ensembles serve. A `Namespace` is one ensemble's tree as such a client sees it: it opens
  * sessions with the right credentials.
  */
+import { computeFingerprint } from "../../../engine/fingerprint";
 import { listServerNames, type Ensemble, type EnsemblePair } from "../../server/ensemble";
 import { createNamespace, type Namespace } from "../../tree/namespace";
 import type { RuntimeContext } from "../definition/runtime";
@@ -64,6 +65,7 @@ export function openNamespace(
     digest: createDigestCredentialsReader(runtime),
     connect: { maxRequestBytes: juteMaxBuffer },
     maxSessions: Math.max(1, sessionsPerServer * servers.length),
+    receiptsName: `pulumi-zookeeper-${computeFingerprint(runtime.migration).slice(0, 8)}`,
     lentRoots: side === "target" && !managed ? roots : [],
   });
 }

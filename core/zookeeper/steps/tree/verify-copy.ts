@@ -18,6 +18,19 @@ import type { TreeCopySpec, TreePart } from "./tree-clients";
 
 const MAX_NAMED_DIFFERENCES = 5;
 
+export const verifiedCopySchema = z.object({
+  znodes: z.number(),
+  bytes: z.number(),
+  /** The roots on the destination. */
+  stamps: z.array(rootStampSchema).optional(),
+  /** The copy has every write of `from` up to this transaction. */
+  copiedZxid: zxidParam,
+  /** Up to this transaction, the destination has only what `from` had too. Absent in runs of 0.9.0 and earlier. */
+  writtenZxid: zxidParam.optional(),
+});
+
+export type VerifiedCopy = z.output<typeof verifiedCopySchema>;
+
 export function copyRestAndVerifyStep({ excluded, ...part }: TreePart): Step {
   return verifyCopy.step(part, { params: { excluded: [...excluded] } });
 }
@@ -28,13 +41,7 @@ export const verifyCopy = defineTreeStep({
   preview: { name: "verifying the copied data", runs: "never" },
   role: "verify",
   params: treeParams,
-  result: z.object({
-    znodes: z.number(),
-    bytes: z.number(),
-    stamps: z.array(rootStampSchema).optional(),
-    /** The copy has every write of `from` up to this transaction. */
-    copiedZxid: zxidParam,
-  }),
+  result: verifiedCopySchema,
   describe: () => ({
     action:
       "copy what has changed since, remove what is gone; read both sides again: same paths, data and ACLs, no sequence counter " +
@@ -44,15 +51,17 @@ export const verifyCopy = defineTreeStep({
   observe: createAlwaysApplyObserver("equal", "not compared by this process"),
   async apply(context) {
     const spec = resolveStepTreeCopySpec(context);
+    const readBulkZxid = (field: string) => {
+      const zxid = zxidParam.safeParse(context.result(copyBulk)[field]).data;
+      return zxid === undefined ? undefined : BigInt(zxid);
+    };
     if (!context.runtime.options.makeZnodesPersistent) {
       // The bulk copy has ruled out containers and TTL znodes up to this zxid.
-      const checked = zxidParam.safeParse(context.result(copyBulk)["checkedZxid"]).data;
+      const checked = readBulkZxid("checkedZxid");
       const paths = { ...context.params, roots: spec.roots };
-      await requireNoExpiringZnodes(context.from, paths, checked === undefined ? undefined : BigInt(checked));
+      await requireNoExpiringZnodes(context.from, paths, checked);
     }
-    const copiedZxid = String(await readLastZxid(spec.from));
-    const copied = await copyAndVerify(spec, context.log);
-    return { ...copied, copiedZxid, stamps: await readRootStamps(spec.to, spec.roots) };
+    return copyAndVerify(spec, context.log, readBulkZxid("replaceableUpToZxid"));
   },
 });
 
@@ -63,16 +72,32 @@ export const verifyCopy = defineTreeStep({
 export async function copyAndVerify(
   { from, to, roots, isExcluded: excluded }: TreeCopySpec,
   log: (line: string) => void,
-): Promise<{ readonly znodes: number; readonly bytes: number }> {
+  replaceableUpToZxid?: bigint,
+): Promise<VerifiedCopy> {
+  const copiedZxid = String(await readLastZxid(from));
   const copied = { source: from, target: to, roots };
   const reportProgress = (now: Parameters<typeof formatTreeProgress>[0]) => log(formatTreeProgress(now));
   await copyTree({
     ...copied,
-    options: { excluded, removeExtras: true, allowsRestricted: true, progress: reportProgress },
+    options: {
+      excluded,
+      removeExtras: true,
+      allowsRestricted: true,
+      replaceableUpToZxid,
+      progress: reportProgress,
+    },
   });
+  // Read before the comparison, which then vouches for every write up to it.
+  const writtenZxid = String(await readLastZxid(to));
   const compared = await compareTrees({ ...copied, options: { excluded } });
   if (!compared.equal) throw new MigrationError("tree-differs", formatDifferences(compared));
-  return { znodes: compared.znodes, bytes: compared.bytes };
+  return {
+    znodes: compared.znodes,
+    bytes: compared.bytes,
+    copiedZxid,
+    writtenZxid,
+    stamps: await readRootStamps(to, roots),
+  };
 }
 
 function formatDifferences({ counts, differences }: TreeComparison): string {
