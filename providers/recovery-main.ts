@@ -20,7 +20,7 @@ async function main(): Promise<void> {
   if (input === "") return;
   const args = parseArguments(input);
   const caller = addProgressLog({ log: () => undefined }, args.reports);
-  caller.log("recovery: the run has ended before its cutover");
+  caller.log("recovery: the command has left a move or a repointing unfinished");
   // If a later command starts its own recovery process, this one exits, even in the middle of an attempt. That is as
   // safe as being killed, because the successor resumes from the journal.
   const replaced = awaitSuccessor(args).then((pid) => `a later command has taken over, with pid ${pid}`);

@@ -1,16 +1,17 @@
 /**
  * Tells a consumer's host that is down from one that is broken. A host that is down is *deferred*: the move and the
  * repointing go on without it, and it is repointed by a later update. A host that is slow, refuses the login or fails a
- * command is alive, and fails the run as usual.
+ * command is alive, and fails the run as usual, unless paused writers are waiting for it (`Stage.defersSickHosts`).
  */
 import { ask } from "../engine/ask";
 import { filterConcurrently } from "../engine/concurrently";
 import { formatHostList, HostUnreachable, MigrationError } from "../engine/errors";
 import { advise, repair, SAME_COMMAND } from "../engine/remedy";
+import { HostSilent, SilenceWatch } from "../engine/silence-watch";
 import type { Observation } from "../engine/step";
 import { LoginTooSlow, type Host } from "../host/contract";
 import { pingHost } from "../host/reachable";
-import type { RuntimeContext } from "../zookeeper/steps/definition/runtime";
+import { giveUpSilentHost, type RuntimeContext } from "../zookeeper/steps/definition/runtime";
 
 /** How many hosts may be deferred. If most are unreachable, the fault is more likely in the network than in them. */
 export function countDeferrableHosts(hostCount: number): number {
@@ -43,6 +44,41 @@ export function findDownHostsAfresh(runtime: RuntimeContext, names: readonly str
   return findDownHosts(runtime, names);
 }
 
+interface PauseLimits {
+  readonly maxDownHosts: number;
+  readonly maxSilenceMs?: number;
+  /** The hosts that have already been deferred in this pause. */
+  readonly deferredHosts: readonly string[];
+}
+
+/** Like {@link findDownHostsAfresh}, for paused writers. They wait only briefly for a silent host, and for no host twice. */
+export async function findDownHostsInPause(
+  runtime: RuntimeContext,
+  names: readonly string[],
+  { maxDownHosts, maxSilenceMs, deferredHosts }: PauseLimits,
+): Promise<string[]> {
+  const { downHosts, silentHosts } = runtime.state;
+  const sickHosts = names.filter((name) => deferredHosts.includes(name) || silentHosts.has(name));
+  if (sickHosts.length > maxDownHosts) return findDownHostsAfresh(runtime, names);
+
+  const canDoWithout = (probes: readonly unknown[]) => sickHosts.length + probes.length <= maxDownHosts;
+  const watch = new SilenceWatch({ canDoWithout, maxSilenceMs });
+  const isSick = async (host: string) => {
+    if (sickHosts.includes(host)) return true;
+    try {
+      return await watch.run({ host }, () => probeHost(runtime.host(host)));
+    } catch (error) {
+      if (!(error instanceof HostSilent)) throw error;
+      giveUpSilentHost(runtime, error);
+      return true;
+    }
+  };
+  const found = await filterConcurrently(names, isSick);
+  for (const name of names) downHosts.delete(name);
+  for (const name of found) downHosts.add(name);
+  return found;
+}
+
 /** @returns true if the host is down */
 async function probeHost(host: Host): Promise<boolean> {
   const first = await ask(pingHost(host));
@@ -65,7 +101,7 @@ export function isHostDownError(error: unknown, { name }: Host): boolean {
 export function createStandInsDownError({ name }: Host, downHosts: readonly string[]): MigrationError {
   return new MigrationError(
     "stand-ins-down",
-    `${name} was not restarted, because that would interrupt the service while ${formatHostList(downHosts)} cannot be reached. It keeps working through the forwarding.`,
+    `${name} was not restarted, because that would interrupt the service while ${formatHostList(downHosts)} cannot be reached or has failed. It keeps working through the forwarding.`,
     {
       advice: advise`Bring ${repair(downHosts, "what is down")} back, and run ${SAME_COMMAND} again. If it is gone
         for good, first take it out of its own cluster and of the consumer's hosts.`,

@@ -40,6 +40,7 @@ export async function runStage<Runtime>(pass: PlanPass<Runtime>, stage: Stage): 
   for (const step of skippedSteps) defer(step, "an earlier step on this host was deferred");
   for (const failure of failures.filter((error) => error instanceof StepFailed)) {
     pass.toleratedFailures.push(failure);
+    if (stage.defersSickHosts) pass.sickHosts?.defer(failure.failed.host, failure.cause);
     defer(failure.failed, getFailureReason(failure.cause));
   }
 }
@@ -52,7 +53,8 @@ function createStepApplier<Runtime>(pass: PlanPass<Runtime>, stage: Stage): Step
   if (!stage.defersSickHosts || !sickHosts) return (step) => applyUnlessDone(pass, step);
 
   const failedSteps: Step[] = [];
-  const watch = new SilenceWatch({
+  const watch = new SilenceWatch<Step>({
+    maxSilenceMs: stage.maxSilenceMs,
     probe: (step) => sickHosts.probe(step),
     canDoWithout: (steps) => canDoWithout(pass, stage, [...failedSteps, ...steps]),
   });
@@ -63,8 +65,6 @@ function createStepApplier<Runtime>(pass: PlanPass<Runtime>, stage: Stage): Step
       );
     } catch (error) {
       failedSteps.push(step);
-      // At once, because the other steps of this stage may be waiting for the host.
-      if (canDoWithout(pass, stage, failedSteps)) sickHosts.defer(step.host, error);
       throw error;
     }
   };

@@ -1,23 +1,24 @@
 /**
- * Keeps a stage from waiting for hosts that have frozen or died, which SSH notices only after tens of seconds.
+ * Keeps paused writers from waiting for hosts that have frozen or died, which SSH notices only after tens of seconds.
  *
- * The stage waits as long as any host that it waits for gives a sign of life, by ending a step or by answering a probe. So neither
- * a slow step nor a queue of logins makes a host silent. If more hosts are silent than the stage can do without, the fault is more
- * likely in the operator's network, and the stage goes on waiting.
+ * The watch waits as long as any host that it waits for gives a sign of life, by ending its task or by answering a probe. So neither
+ * a slow step nor a queue of logins makes a host silent. If more hosts are silent than the caller can do without, the fault is more
+ * likely in the operator's network, and the watch goes on waiting.
  */
 import { HostUnreachable } from "./errors";
-import type { Step } from "./step";
 
 /** The watch counts ticks and not time, so that a stall of this process is not taken for the hosts' silence. */
 const TICK_MS = 250;
 /** Most steps end sooner, and so cost no probe. */
 const TICKS_BEFORE_PROBE = 2;
-const TICKS_BEFORE_GIVING_UP = 9;
+const DEFAULT_MAX_SILENCE_MS = 2_000;
 
-interface WatchOptions {
-  /** Whether the step's host answers. */
-  readonly probe: (step: Step) => Promise<boolean>;
-  readonly canDoWithout: (steps: readonly Step[]) => boolean;
+interface WatchOptions<Task> {
+  /** Whether the task's host answers. @default only the end of a task is a sign of life */
+  readonly probe?: (task: Task) => Promise<boolean>;
+  readonly canDoWithout: (tasks: readonly Task[]) => boolean;
+  /** @default 2000 */
+  readonly maxSilenceMs?: number;
 }
 
 /** A host has given no sign of life while writers were waiting for it. */
@@ -26,55 +27,56 @@ export class HostSilent extends HostUnreachable {
     super(host, {
       code: "host-silent",
       failureCause: "unreachable",
-      reason: "it gave no sign of life for 2 s while writers were waiting",
+      reason: "it gave no sign of life while writers were waiting",
       fix: "Bring it back, and run the same command again.",
     });
   }
 }
 
-export class SilenceWatch {
-  private readonly running = new Map<Step, AbortController>();
-  private readonly probedSteps = new Set<Step>();
+export class SilenceWatch<Task extends { readonly host: string }> {
+  private readonly running = new Map<Task, AbortController>();
+  private readonly probedTasks = new Set<Task>();
   private quietTicks = 0;
   private timer: NodeJS.Timeout | undefined;
 
-  constructor(private readonly options: WatchOptions) {}
+  constructor(private readonly options: WatchOptions<Task>) {}
 
   /**
    * @param work is told when it is abandoned, and may then fail or hang unnoticed
    * @throws HostSilent
    */
-  async run<Result>(step: Step, work: (abandoned: AbortSignal) => Promise<Result>): Promise<Result> {
+  async run<Result>(task: Task, work: (abandoned: AbortSignal) => Promise<Result>): Promise<Result> {
     const abandonment = new AbortController();
     const { signal } = abandonment;
     const { promise: givenUp, reject } = Promise.withResolvers<never>();
-    signal.addEventListener("abort", () => reject(new HostSilent(step.host)));
-    this.running.set(step, abandonment);
+    signal.addEventListener("abort", () => reject(new HostSilent(task.host)));
+    this.running.set(task, abandonment);
     this.timer ??= setInterval(() => this.tick(), TICK_MS);
     try {
       return await Promise.race([givenUp, work(signal)]);
     } finally {
-      this.running.delete(step);
+      this.running.delete(task);
       this.quietTicks = 0;
       if (this.running.size === 0) this.stopTimer();
     }
   }
 
   private tick(): void {
-    const steps = [...this.running.keys()];
-    this.quietTicks = this.options.canDoWithout(steps) ? this.quietTicks + 1 : 0;
-    if (this.quietTicks >= TICKS_BEFORE_GIVING_UP) {
+    const { canDoWithout, maxSilenceMs = DEFAULT_MAX_SILENCE_MS } = this.options;
+    const tasks = [...this.running.keys()];
+    this.quietTicks = canDoWithout(tasks) ? this.quietTicks + 1 : 0;
+    if (this.quietTicks * TICK_MS >= maxSilenceMs) {
       for (const abandonment of this.running.values()) abandonment.abort();
     } else if (this.quietTicks >= TICKS_BEFORE_PROBE) {
-      for (const step of steps) void this.probeOnce(step);
+      for (const task of tasks) void this.probeOnce(task);
     }
   }
 
-  private async probeOnce(step: Step): Promise<void> {
-    if (this.probedSteps.has(step)) return;
-    this.probedSteps.add(step);
-    const hasAnswered = await this.options.probe(step).catch(() => false);
-    this.probedSteps.delete(step);
+  private async probeOnce(task: Task): Promise<void> {
+    if (this.probedTasks.has(task)) return;
+    this.probedTasks.add(task);
+    const hasAnswered = await this.options.probe?.(task).catch(() => false);
+    this.probedTasks.delete(task);
     if (hasAnswered) this.quietTicks = 0;
   }
 

@@ -13,12 +13,19 @@ import { filterConcurrently } from "./concurrently";
 import { HostUnreachable, MigrationError } from "./errors";
 import type { PlanPass } from "./execution";
 import { groupBy } from "./group-by";
-import { getStepConsumer, toleratesDownHosts, type Stage, type StageQuorum, type Step } from "./step";
+import {
+  getStepConsumer,
+  listSteps,
+  toleratesDownHosts,
+  type Stage,
+  type StageQuorum,
+  type Step,
+} from "./step";
 import { StepFailed } from "./step-errors";
 
 type PassHistory = Pick<
   PlanPass<unknown>,
-  "deferredHosts" | "deferredConsumerSteps" | "toleratedFailures" | "isHostDown"
+  "plan" | "results" | "deferredHosts" | "deferredConsumerSteps" | "toleratedFailures" | "isHostDown"
 >;
 
 /**
@@ -124,12 +131,31 @@ async function checkDownHostLimit(
   stage: Stage,
   errors: readonly Error[],
 ): Promise<Error | undefined> {
+  const failures = errors.filter((error) => error instanceof StepFailed);
+  const failedSteps = failures.map(({ failed }) => failed);
+  if (stage.defersSickHosts && isChangeAtFault(pass, failures)) return errors[0];
   const isExcused = async ({ host }: Step) =>
     stage.defersSickHosts ?? (await pass.isHostDown?.(host)) ?? false;
-  const failedSteps = errors.filter((error) => error instanceof StepFailed).map(({ failed }) => failed);
   const excusedSteps = await filterConcurrently(failedSteps, isExcused);
   if (!canDoWithout(pass, stage, excusedSteps)) return errors[0];
   return errors.find((error) => !(error instanceof StepFailed && excusedSteps.includes(error.failed)));
+}
+
+/**
+ * If a restart or a health check has failed on more working hosts than it has succeeded on, the new configuration is the likelier
+ * cause. Going on would then take the next hosts out of service too.
+ */
+function isChangeAtFault({ plan, results }: PassHistory, failures: readonly StepFailed[]): boolean {
+  const brokenSteps = failures
+    .filter(
+      (failure) =>
+        isHostBroken(failure) && (failure.failed.role === "restart" || failure.failed.role === "verify"),
+    )
+    .map(({ failed }) => failed);
+  const doneSteps = listSteps(plan).filter(({ id }) => results.has(id));
+  return groupBy(brokenSteps, ({ kind }) => kind).some(
+    (steps) => steps.length > doneSteps.filter(({ kind }) => kind === steps[0].kind).length,
+  );
 }
 
 function listFailedHosts(failures: readonly StepFailed[]): string[] {

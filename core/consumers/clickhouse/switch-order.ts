@@ -27,6 +27,11 @@ export function chooseSwitchOrder(move: Move): SwitchOrder {
   return reloadsAllServers(move) ? "reload at once" : "restart in two groups";
 }
 
+export function areWritersWaiting(move: Move): boolean {
+  const order = chooseSwitchOrder(move);
+  return order !== "in waves" && order !== "repair in waves";
+}
+
 /** If the user has `writers.pause` commands, the move normally runs them, and the writers wait until the repointing has ended. */
 function areWritersPaused(move: Move): boolean {
   const hasPauseCommands = move.consumer.writers.pause.length > 0;

@@ -3,8 +3,10 @@
  * repoints them. A driver handles two cases. Pure.
  *
  * - A host is down before planning. The migration removes it from the arguments, with the driver's `omitHosts`.
- * - A host goes down during the repointing. The run continues if the driver has planned with {@link tolerateDownHosts}.
+ * - A host goes down during the repointing. The run continues if the driver has planned with {@link tolerateDownHosts}, or with
+ *   {@link tolerateSickHosts} where writers wait.
  */
+import type { Route } from "../../engine/route";
 import { toleratesDownHosts, type Stage } from "../../engine/step";
 import type { Host, Hosts } from "../../host/contract";
 import type { ConsumerMove, ConsumerState } from "./move";
@@ -53,14 +55,15 @@ export function tolerateDownHosts(
   return stages.map((stage) => ({ ...stage, maxDownHosts }));
 }
 
-/**
- * Like {@link tolerateDownHosts}, for stages that paused writers wait for. If the old addresses are forwarded, a host that fails
- * or falls silent is deferred too, because it reaches the data whatever its files say.
- */
+/** Like {@link tolerateDownHosts}, for stages that paused writers wait for. A host that fails or falls silent is deferred too. */
 export function tolerateSickHosts(move: ConsumerMove<unknown>, stages: readonly Stage[]): Stage[] {
-  const tolerantStages = tolerateDownHosts(move, stages);
-  if (!move.route.forwards) return tolerantStages;
-  return tolerantStages.map((stage) =>
-    toleratesDownHosts(stage) ? { ...stage, defersSickHosts: true } : stage,
+  const limit = chooseSilenceLimit(move.route);
+  return tolerateDownHosts(move, stages).map((stage) =>
+    toleratesDownHosts(stage) ? { ...stage, defersSickHosts: true, ...limit } : stage,
   );
+}
+
+/** A host that is given up too early loses nothing with forwarding. Without it, that host has no ZooKeeper until it is repaired. */
+export function chooseSilenceLimit({ forwards }: Pick<Route, "forwards">): Pick<Stage, "maxSilenceMs"> {
+  return forwards ? {} : { maxSilenceMs: 10_000 };
 }

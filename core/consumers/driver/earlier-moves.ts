@@ -5,17 +5,18 @@
  */
 import type { ActiveSide } from "../../engine/operation";
 import type { ConsumerHistory } from "./history";
-import type { ConsumerMove } from "./move";
+import type { ConsumerMove, ConsumerState } from "./move";
 
 /**
  * Whether one of the consumer's servers might connect to `to` as soon as that ensemble serves, before the server is repointed.
  * A server keeps the addresses that it has started with, so it may still have those of `to` from an earlier move.
  */
-export function canJoinDestinationEarly({ past, facts, to, deferral }: ConsumerMove<unknown>): boolean {
+export function canJoinDestinationEarly(move: ConsumerMove<unknown>): boolean {
+  const { past, facts, to } = move;
   // An offline plan knows nothing about the servers, and shows the usual case.
   const isOfflinePlan = !facts || !past;
   if (isOfflinePlan) return false;
-  return mayHaveLastUsed(past, to.side) || hasDeferredHostReturned(past, deferral?.downHosts ?? []);
+  return mayHaveLastUsed(past, to.side) || hasDeferredHostReturned(move);
 }
 
 /** Whether the last finished repointing has led to this side, or an unfinished repointing may have switched some servers to it. */
@@ -24,11 +25,8 @@ function mayHaveLastUsed({ placement }: ConsumerHistory, side: ActiveSide): bool
 }
 
 /** A host that was down during the last repointing has missed it. If that host is up again, it may have either side's addresses. */
-function hasDeferredHostReturned(
-  { deferredHosts }: ConsumerHistory,
-  hostsDownNow: readonly string[],
-): boolean {
-  return deferredHosts.some((host) => !hostsDownNow.includes(host));
+export function hasDeferredHostReturned({ past, deferral }: ConsumerState<unknown>): boolean {
+  return past?.deferredHosts.some((host) => !deferral?.downHosts.includes(host)) ?? false;
 }
 
 /**

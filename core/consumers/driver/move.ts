@@ -10,6 +10,7 @@
  *
  * In all types, `Args` is the consumer's arguments, and `Facts` is what the driver's `observe` has returned.
  */
+import type { Problem } from "../../engine/errors";
 import type { Route } from "../../engine/route";
 import type { EnsemblePair } from "../../zookeeper/server/ensemble";
 import type { LoadedConfigFile } from "../config-files";
@@ -73,6 +74,8 @@ interface SpecialCircumstances {
 export interface Deferral {
   /** The hosts that are down already. They have been removed from the arguments in `consumer`. */
   readonly downHosts: readonly string[];
+  /** Why the files cannot be edited, for those of the `downHosts` that do answer. @default none */
+  readonly obstacles?: ReadonlyMap<string, readonly Problem[]>;
   /** How many more hosts may go down during the repointing without failing it. */
   readonly spareHostCount: number;
 }

@@ -10,7 +10,6 @@ import type { Program } from "../../host/programs";
 import type { ConfigFile } from "../config-files";
 import {
   omitListedHosts,
-  tolerateDownHosts,
   type ConsumerContext,
   type ConsumerDriver,
   type ConsumerMove,
@@ -74,12 +73,12 @@ export function defineGenericDriver<Args extends ProgramArgs, Schema extends Con
     },
 
     planRepoint(move) {
-      const stages = planRepointStages(toProgramMove(move), {
+      return planRepointStages(toProgramMove(move), {
         edit: (host) => fileSteps.planEdit(move, host),
         checkStillHealthy: (host) => serviceSteps.planStillHealthy(move, host),
+        checkStillConnected: (host) => serviceSteps.planStillConnected(move, host),
         restart: (hosts, options) => serviceSteps.planRestart(move, hosts, options),
       });
-      return tolerateDownHosts(move, stages);
     },
 
     planHealthChecks: (move) => planPerHost(move, serviceSteps.planStillHealthy),

@@ -10,9 +10,12 @@ import {
   MigrationError,
   type Problem,
 } from "../../engine/errors";
+import { waitFor } from "../../engine/wait";
 import { checkConfigFile, loadConfigFiles, type ConfigFile } from "../config-files";
 import type { ConsumerContext, HostContext } from "../driver";
 import { isActiveHost, observeServiceConnections, type ServiceArgs } from "../service";
+
+const RECONNECT_TIMEOUT_MS = 2_000;
 
 export interface Facts {
   /** Problems that prevent repointing a host. */
@@ -72,7 +75,7 @@ async function observeHost(
   try {
     const [loadedFiles, connection, role] = await Promise.all([
       loadConfigFiles(context, files),
-      observeServiceConnections(context),
+      observeConnection(context, consumerContext),
       observeRole(context),
     ]);
     const fileProblems = await Promise.all(loadedFiles.map((file) => checkConfigFile(context, file)));
@@ -91,6 +94,16 @@ async function observeHost(
       return { obstacles: [unobservedHostProblem(name, error)], doubts: [] };
     throw error;
   }
+}
+
+/** Right after a forwarded cutover, a healthy program may still be reconnecting, which must not change its plan. */
+async function observeConnection(context: HostContext<ServiceArgs>, { past }: ConsumerContext<ServiceArgs>) {
+  const observe = async () => {
+    const connection = await observeServiceConnections(context);
+    return { ...connection, done: connection.isFrom || connection.isTo };
+  };
+  const timeoutMs = past.precedingMove.kind === "forwarded" ? RECONNECT_TIMEOUT_MS : 0;
+  return waitFor(observe, { timeoutMs, everyMs: 250 });
 }
 
 /**

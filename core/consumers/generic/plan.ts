@@ -11,6 +11,7 @@
 import { listHostNames } from "../../arguments/hosts";
 import { buildStages, type Stage, type Step } from "../../engine/step";
 import { findSessionsClosedOnRestart } from "../../zookeeper/steps/cutover/session-answers";
+import { tolerateDownHosts, tolerateSickHosts } from "../driver";
 import type { RestartOptions } from "../steps/service-restart";
 import type { ProgramArgs } from "./args";
 import { chooseBatchSize, sortHostsForRestart, splitIntoBatches } from "./batches";
@@ -20,6 +21,7 @@ import { chooseTreatment, mayBeRunning, type ProgramMove } from "./treatment";
 export interface StepFactories {
   edit(host: string): Step;
   checkStillHealthy(host: string): Step;
+  checkStillConnected(host: string): Step;
   /** @returns the steps of two stages: the restarts, and then the health checks */
   restart(hosts: readonly string[], options: RestartOptions): Step[][];
 }
@@ -37,9 +39,9 @@ export function planRepointStages(move: ProgramMove, steps: StepFactories): Stag
     case "rolling":
       return planRollingChange(move, steps);
     case "outage":
-      return planChangeDuringOutage(move, steps);
+      return tolerateSickHosts(move, planChangeDuringOutage(move, steps));
     case "repair":
-      return planRepair(move, steps);
+      return tolerateDownHosts(move, planRepair(move, steps));
   }
 }
 
@@ -53,14 +55,29 @@ function planRollingChange(move: ProgramMove, steps: StepFactories): Stage[] {
     hostsDownAtPlanning: move.deferral?.downHosts,
     stepsDown: canHandOverActiveRole(consumer),
   };
-  const healthChecks = listHostNames(consumer.hosts).map((host) => steps.checkStillHealthy(host));
+  const checks = buildStages("release", planChecksBeforeRelease(move, steps));
   const batches = splitIntoRollingBatches(move, sortHostsForRestart(consumer));
+  const tolerate = consumer.writers?.pause?.length ? tolerateSickHosts : tolerateDownHosts;
   return [
     // The migration resumes paused writers right after the phase `release`. The program already works, so that phase comes first
     // here, and the writers need not wait for the restarts.
-    ...buildStages("release", healthChecks),
-    ...batches.flatMap((batch) => planBatch(batch, options, steps)),
+    ...tolerate(move, checks),
+    ...tolerateDownHosts(
+      move,
+      batches.flatMap((batch) => planBatch(batch, options, steps)),
+    ),
   ];
+}
+
+/**
+ * A host without a ZooKeeper connection may need this very plan in order to work, as after a failed restart. So its health is not
+ * required, and nor is that of the others, whose check may cover the whole cluster.
+ */
+function planChecksBeforeRelease(move: ProgramMove, steps: StepFactories): Step[] {
+  const hosts = listHostNames(move.consumer.hosts);
+  const connectedHosts = hosts.filter((host) => !isDisconnected(move, host));
+  if (connectedHosts.length === hosts.length) return hosts.map((host) => steps.checkStillHealthy(host));
+  return connectedHosts.map((host) => steps.checkStillConnected(host));
 }
 
 /**
@@ -87,11 +104,6 @@ function planChangeDuringOutage(move: ProgramMove, steps: StepFactories): Stage[
   return buildStages("repoint", edits, ...restarts);
 }
 
-/**
- * A stale host is *stranded* if it was down during the last repointing, and has come back unable to connect to ZooKeeper. Stranded
- * hosts serve nothing, so they all form the first batch. If they were restarted one at a time, the health check of the first might
- * wait for a cluster that needs the second.
- */
 function planRepair(move: ProgramMove, steps: StepFactories): Stage[] {
   const { consumer, staleHosts = [] } = move;
   const options: RestartOptions = {
@@ -102,20 +114,29 @@ function planRepair(move: ProgramMove, steps: StepFactories): Stage[] {
     stepsDown: canHandOverActiveRole(consumer),
   };
   const hosts = sortHostsForRestart(consumer).filter((host) => staleHosts.includes(host));
-  const strandedHosts = hosts.filter((host) => isStranded(move, host));
-  const otherHosts = hosts.filter((host) => !isStranded(move, host));
-  const batches = [strandedHosts, ...splitIntoRollingBatches(move, otherHosts)];
-  return batches.flatMap((batch) => planBatch(batch, options, steps));
+  return splitIntoRollingBatches(move, hosts).flatMap((batch) => planBatch(batch, options, steps));
 }
 
-function isStranded({ past, facts }: ProgramMove, host: string): boolean {
-  const wasDown = past?.deferredHosts.includes(host) ?? false;
-  const isDisconnected = facts?.disconnected?.includes(host) ?? false;
-  return wasDown && isDisconnected;
+/**
+ * Hosts without a ZooKeeper connection go first, because the others' restarts wait for their health. Such a host is *stranded* if the
+ * last repointing has deferred it. Stranded hosts all form one batch, because the health check of the first might wait for a cluster
+ * that needs the second. Any other may only be reconnecting, and so keeps to the size of a batch.
+ */
+function splitIntoRollingBatches(move: ProgramMove, hosts: readonly string[]): Batch[] {
+  const { consumer, past, facts } = move;
+  const split = (names: readonly string[]) =>
+    splitIntoBatches(names, chooseBatchSize(consumer, { isRolling: true }), facts?.active);
+  const disconnected = hosts.filter((host) => isDisconnected(move, host));
+  const stranded = disconnected.filter((host) => past?.deferredHosts.includes(host));
+  return [
+    stranded,
+    ...split(disconnected.filter((host) => !stranded.includes(host))),
+    ...split(hosts.filter((host) => !disconnected.includes(host))),
+  ];
 }
 
-function splitIntoRollingBatches({ consumer, facts }: ProgramMove, hosts: readonly string[]): Batch[] {
-  return splitIntoBatches(hosts, chooseBatchSize(consumer, { isRolling: true }), facts?.active);
+function isDisconnected({ facts }: ProgramMove, host: string): boolean {
+  return facts?.disconnected?.includes(host) ?? false;
 }
 
 /** Edits the files of one batch, and restarts it. An empty batch yields no stages. */

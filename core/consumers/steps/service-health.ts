@@ -13,7 +13,9 @@ import { NOT_APPLIED_YET } from "../../zookeeper/steps/definition/define-step";
 import { createConsumerStepDefiner, type ConsumerStepContext } from "../define-step";
 import { observeUnlessDown } from "../down-hosts";
 import type { ConsumerArgs, ConsumerSchema, HostContext } from "../driver";
-import type { ServiceArgs } from "../service";
+import { observeServiceConnections, type ServiceArgs } from "../service";
+
+const CONNECTED = "connected to ZooKeeper";
 
 export interface HealthCheck<Args> {
   /** Describes the check in a few words, for the plan. */
@@ -51,15 +53,20 @@ export function defineVerifyHealthyStep<Args extends ServiceArgs>(
     kind: `${schema.shape.kind.value}.verifyHealthy`,
     role: "verify",
     preview: { name: "the consumer's health", runs: "always" },
-    params: z.object({ beforeMove: z.literal(true).optional() }),
-    describe: ({ consumer }) => ({
-      action: `until it is healthy (${health.describe(consumer)})`,
-      brief: health.describe(consumer),
-      verifies: `${consumer.name} is healthy`,
-    }),
+    params: z.object({ beforeMove: z.literal(true).optional(), onlyConnected: z.literal(true).optional() }),
+    describe({ consumer, params }) {
+      if (params.onlyConnected) return { action: `until it is ${CONNECTED}`, brief: CONNECTED };
+      const check = health.describe(consumer);
+      return {
+        action: `until it is healthy (${check})`,
+        brief: check,
+        verifies: `${consumer.name} is healthy`,
+      };
+    },
     // Do not repeat the health check that `apply` has just passed, because a second check could fail intermittently.
     observe: async ({ applied }) => (applied ? { done: true, found: "healthy" } : NOT_APPLIED_YET),
     apply(context) {
+      if (context.params.onlyConnected) return awaitConnected(context);
       const serving = context.params.beforeMove ? context.from : context.to;
       return awaitHealthy(context, health, serving);
     },
@@ -84,6 +91,18 @@ export async function awaitHealthy<Args extends ServiceArgs>(
   const { done, found } = await waitFor(checkOnce, { timeoutMs: waitSeconds * 1000, everyMs: 500 });
   if (!done) throw unhealthyError(context, health.describe(consumer), found);
   runtime.state.healthyHosts.add(toHealthyHostKey(consumer, host.name));
+}
+
+async function awaitConnected(context: ConsumerStepContext<ServiceArgs>): Promise<void> {
+  const observe = async () => {
+    const { isFrom, isTo, found } = await observeServiceConnections(context);
+    return { done: isFrom || isTo, found };
+  };
+  const { done, found } = await waitFor(observe, {
+    timeoutMs: chooseWaitSeconds(context) * 1000,
+    everyMs: 500,
+  });
+  if (!done) throw unhealthyError(context, CONNECTED, found);
 }
 
 /** The wait lasts for the user's `healthTimeoutSeconds`, except that `pulumi preview` shortens it by setting `maxWaitMs`. */

@@ -13,10 +13,12 @@ export interface Stage {
    */
   readonly maxDownHosts?: number;
   /**
-   * Makes `maxDownHosts` also excuse _sick_ hosts: those on which a step fails, and those that give no sign of life for about 2 s.
-   * It is for stages that paused writers wait for, if a host that is left behind keeps working through the forwarding.
+   * Makes `maxDownHosts` also excuse _sick_ hosts: those on which a step fails, and those that give no sign of life for `maxSilenceMs`.
+   * It is for stages that paused writers wait for.
    */
   readonly defersSickHosts?: true;
+  /** @default 2000 */
+  readonly maxSilenceMs?: number;
 }
 
 /**

@@ -6,14 +6,25 @@
  */
 import { listHostNames } from "../../arguments/hosts";
 import { loadConfigFiles, type LoadedConfigFile } from "../../consumers/config-files";
-import { findDownHostsAfresh } from "../../consumers/down-hosts";
-import type { CommonFacts, ConsumerContext, ConsumerState, Deferral } from "../../consumers/driver";
+import { findDownHostsAfresh, findDownHostsInPause } from "../../consumers/down-hosts";
+import {
+  chooseSilenceLimit,
+  type CommonFacts,
+  type ConsumerContext,
+  type ConsumerMove,
+  type ConsumerState,
+  type Deferral,
+} from "../../consumers/driver";
 import { getConsumerDeclaration, getConsumerDriver, type Consumer } from "../../consumers/drivers";
 import { askEach, listEvidence } from "../../engine/ask";
+import type { Problem } from "../../engine/errors";
 import type { ActiveSide } from "../../engine/operation";
+import type { Route } from "../../engine/route";
 import type { MigrationContext } from "../state/context";
-import { getDeferralLimit, omitHosts } from "../state/deferred-hosts";
+import { getDeferralLimit, listHostsDeferredInLastMove, omitHosts } from "../state/deferred-hosts";
+import { CONSUMER_STATES } from "../state/state-table";
 import { buildConsumerContext, type ConsumerOperation } from "./driver-context";
+import { buildConsumerMove, checkConsumer, isStoppedDuringMove } from "./in-move";
 import { requireTrustedCommands } from "./trusted-commands";
 
 /** Observes all consumers concurrently, before a move to the given side. */
@@ -33,10 +44,51 @@ export async function observeConsumerDeferringDownHosts(
   consumer: Consumer,
   operation: ConsumerOperation,
 ): Promise<ConsumerState> {
-  const deferral = await findDeferral(context, consumer);
+  const deferral = await findDeferral(context, consumer, operation);
   if (!deferral) return observeConsumer(context, consumer, operation);
   const state = await observeRemainingHosts(context, consumer, { operation, downHosts: deferral.downHosts });
   return { ...state, deferral };
+}
+
+/**
+ * Also defers the hosts that answer, but whose files cannot be edited, as on a read-only disk. If that would be too many, or the
+ * plan needs every host, the state is returned as it is, so that the driver's checks refuse those hosts.
+ */
+export async function deferBrokenHosts(
+  context: MigrationContext,
+  state: ConsumerState,
+  { kind, route }: { readonly kind: ConsumerOperation["kind"]; readonly route: Route },
+): Promise<ConsumerState> {
+  const { deferral, meetsOlderData, staleHosts } = state;
+  const move = buildConsumerMove(context.args, state, route);
+  if (!deferral || meetsOlderData || (kind === "move" && isStoppedDuringMove(move))) return state;
+  const obstacles = findObstacles(move);
+  if (obstacles.size === 0 || obstacles.size > deferral.spareHostCount) return state;
+
+  const consumer = context.args.consumers.find(({ name }) => name === state.consumer.name);
+  if (!consumer) return state;
+  const downHosts = [...deferral.downHosts, ...obstacles.keys()];
+  // A move must still ask such a host for its sessions.
+  if (kind === "repoint") for (const host of obstacles.keys()) context.runtime.state.downHosts.add(host);
+  const remaining = await observeRemainingHosts(context, consumer, {
+    operation: { kind, to: route.to },
+    downHosts,
+  });
+  const spareHostCount = deferral.spareHostCount - obstacles.size;
+  return { ...remaining, meetsOlderData, staleHosts, deferral: { downHosts, spareHostCount, obstacles } };
+}
+
+/** Returns the problems that keep single hosts from being repointed, by host. */
+export function findObstacles(move: ConsumerMove): Map<string, Problem[]> {
+  const hosts = listHostNames(getConsumerDeclaration(move.consumer).hosts);
+  // A problem's `where` is a host, a file as `HOST:PATH`, or an argument.
+  const getHost = ({ where }: Problem) => where.replace(/:.*/s, "");
+  // Unlike a repair, a full repointing is refused only for what makes an edit impossible.
+  const problems = checkConsumer({ ...move, staleHosts: undefined }, { purpose: "rescue" });
+  return Map.groupBy(
+    problems.filter((problem) => hosts.includes(getHost(problem))),
+    getHost,
+  );
 }
 
 /** Observes the consumer on all of its hosts, and defers none. */
@@ -53,12 +105,27 @@ export function observeConsumer(
  * @returns undefined if the consumer needs all of its hosts, or if more are down than it can do without
  */
 async function findDeferral(
-  { runtime }: MigrationContext,
+  { runtime, history }: MigrationContext,
   consumer: Consumer,
+  operation: ConsumerOperation,
 ): Promise<Deferral | undefined> {
   const maxDownHosts = getDeferralLimit(consumer);
   if (maxDownHosts === 0) return undefined;
-  const downHosts = await findDownHostsAfresh(runtime, listHostNames(getConsumerDeclaration(consumer).hosts));
+  const names = listHostNames(getConsumerDeclaration(consumer).hosts);
+  const areWritersWaiting =
+    operation.kind === "repoint" &&
+    history.isSettledOn(operation.to) &&
+    CONSUMER_STATES[history.getConsumerState(consumer.name)].writes === "paused";
+  const route = history.findLastMoveTo(operation.to)?.plan.route;
+  const downHosts =
+    areWritersWaiting && route
+      ? await findDownHostsInPause(runtime, names, {
+          maxDownHosts,
+          ...chooseSilenceLimit(route),
+          // Without forwarding, a host that is back needs this repointing in order to work at all.
+          deferredHosts: route.forwards ? listHostsDeferredInLastMove(history, consumer) : [],
+        })
+      : await findDownHostsAfresh(runtime, names);
   if (downHosts.length > maxDownHosts) return undefined;
   return { downHosts, spareHostCount: maxDownHosts - downHosts.length };
 }

@@ -2,7 +2,7 @@
  * Observes the consumers and both ensembles before a move to the target, for `migration.ts`. The target need not be installed
  * yet. Changes nothing.
  */
-import type { ConsumerMove, ConsumerState } from "../../consumers/driver";
+import { hasDeferredHostReturned, type ConsumerMove, type ConsumerState } from "../../consumers/driver";
 import { movesWholeEnsemble, type Route } from "../../engine/route";
 import { waitFor } from "../../engine/wait";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
@@ -47,7 +47,10 @@ export async function observeMigrationFacts(
     targetFacts,
     stoppedTarget: movesWholeEnsemble(route) ? undefined : await findStoppedTarget(context),
     consumers,
-    unsettled,
+    // A host that has missed the rollback still names the target, or has no ZooKeeper. This migration's repointing repairs it.
+    unsettled: unsettled.union(
+      new Set(consumers.filter(hasDeferredHostReturned).map(({ consumer }) => consumer.name)),
+    ),
     clients,
     settings: compareSettings(settings, args.target),
     standby: history.standby,

@@ -6,7 +6,12 @@ import { formatOperation, type ActiveSide, type Repointing } from "../../engine/
 import type { Route } from "../../engine/route";
 import type { Plan } from "../../engine/step";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
-import { buildConsumerMove, checkConsumer, observeConsumerDeferringDownHosts } from "../declared-consumers";
+import {
+  buildConsumerMove,
+  checkConsumer,
+  deferBrokenHosts,
+  observeConsumerDeferringDownHosts,
+} from "../declared-consumers";
 import type { MigrationArgs } from "../inputs/args";
 import { chooseRepointRoute } from "../inputs/repoint-route";
 import type { ReviewedChoices } from "../inputs/route";
@@ -35,8 +40,11 @@ export async function planRepoint(
 ): Promise<{ plan: Plan; observed: ConsumerState; route: Route }> {
   const operation: Repointing = { kind: "repoint", consumer: consumer.name, to };
   const context = { runtime, args: migration, history };
-  const observed = { ...(await observeConsumerDeferringDownHosts(context, consumer, operation)), staleHosts };
+  const state = { ...(await observeConsumerDeferringDownHosts(context, consumer, operation)), staleHosts };
   const route = chooseRepointRoute(migration, history, { to, reviewed });
+  // Files that somebody has changed are no reason to defer a host that was repointed, so that repair is refused instead.
+  const mayDefer = staleHosts?.every((host) => state.past?.deferredHosts.includes(host)) ?? true;
+  const observed = mayDefer ? await deferBrokenHosts(context, state, { kind: "repoint", route }) : state;
   const problems = [
     ...checkConsumer(buildConsumerMove(migration, observed, route), { purpose: "rescue" }),
     ...checkAllHostsUpForOlderData(observed),

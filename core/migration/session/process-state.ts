@@ -31,6 +31,8 @@ export class ProcessState {
   readonly discoveries = new Map<string, { readonly journalId: string; readonly discovery: Discovery }>();
   /** The consumers' commands that have passed the check of `declared-consumers/trusted-commands.ts`. */
   readonly trustedCommands = new Set<string>();
+  /** The consumers' hosts that have fallen silent during a write pause (`consumers/down-hosts.ts`). */
+  readonly silentHosts = new Set<string>();
 
   // The write pause, which begins in the migration's session and may end only in a consumer's.
 

@@ -134,6 +134,7 @@ export function describeBackgroundRecovery(pid: number | undefined): string {
   if (pid === undefined) return "Once the hosts are back, run pulumi-zookeeper recover.";
   return (
     `A background process on this machine (pid ${pid}) keeps trying for ${BACKGROUND_RECOVERY_MINUTES} minutes, and reports to ` +
-    "progress.log. After that, or if this machine stops, run pulumi-zookeeper recover."
+    "progress.log. It stops sooner at a failure that needs you, such as a program that does not start. " +
+    "Once it has given up, or if this machine stops, run pulumi-zookeeper recover, and then pulumi up."
   );
 }

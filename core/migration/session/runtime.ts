@@ -84,7 +84,7 @@ function buildRuntime(options: RuntimeOptions, hosts: readonly Host[], ending: A
     migration: options.migration,
     ending,
     // For the checks that run without a session, as in a preview. A session brings a state of its own.
-    state: new SessionState(getProcessState().trustedCommands),
+    state: new SessionState(getProcessState().trustedCommands, getProcessState().silentHosts),
     hostNames: [...hostsByName.keys()],
     host(name) {
       const host = hostsByName.get(name);

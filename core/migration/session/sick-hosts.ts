@@ -7,7 +7,7 @@ import { HostSilent } from "../../engine/silence-watch";
 import { getStepConsumer } from "../../engine/step";
 import type { Host } from "../../host/contract";
 import { pingScript } from "../../host/reachable";
-import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import { giveUpSilentHost, type RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 
 export function createSickHosts(runtime: RuntimeContext): SickHosts<RuntimeContext> {
   return {
@@ -25,7 +25,7 @@ export function createSickHosts(runtime: RuntimeContext): SickHosts<RuntimeConte
     },
     defer(host, cause) {
       runtime.state.downHosts.add(host);
-      if (cause instanceof HostSilent) runtime.giveUpHost?.(host, cause);
+      if (cause instanceof HostSilent) giveUpSilentHost(runtime, cause);
     },
   };
 }

@@ -1,5 +1,5 @@
 /**
- * The deferred hosts of a consumer: those that its repointing has left out because they were down. A later `pulumi up`
+ * The deferred hosts of a consumer: those that its repointing has left out because they were down or sick. A later `pulumi up`
  * repoints them. Pure.
  *
  * Deferring is safe because only one ensemble serves after a move of the whole ensemble. A host that returns with its old
@@ -8,7 +8,8 @@
 import { countDeferrableHosts } from "../../consumers/down-hosts";
 import type { ConsumerArgs, ConsumerMove } from "../../consumers/driver";
 import { getConsumerDeclaration, getConsumerDriver } from "../../consumers/drivers";
-import { formatHostList } from "../../engine/errors";
+import { formatDiagnosis, formatHostList, type Problem } from "../../engine/errors";
+import type { Run } from "../../engine/journal";
 import type { UserCommand } from "../../host/contract";
 import { getHostAddress } from "../../zookeeper/config/args";
 import { getVerifyCommands, type MigrationArgs } from "../inputs/args";
@@ -25,7 +26,19 @@ export interface DeferredHosts {
 /** Reads the hosts that the consumer's last finished repointing has deferred. A renamed host is recognised by its address. */
 export function readDeferredHosts({ runs }: History, consumer: ConsumerArgs): DeferredHosts {
   const run = findFinishedRepointing(runs, consumer.name);
-  if (!run) return { declared: [], removed: [] };
+  return run ? matchDeclaredHosts(run, consumer) : { declared: [], removed: [] };
+}
+
+/** Lists the declared hosts that the last move, or a repointing since, has done without. */
+export function listHostsDeferredInLastMove({ runs }: History, consumer: ConsumerArgs): string[] {
+  const lastMove = runs.findLastIndex(({ plan }) => plan.operation.kind === "move");
+  const isRelevant = ({ plan: { operation } }: Run) =>
+    operation.kind === "move" || (operation.kind === "repoint" && operation.consumer === consumer.name);
+  const relevantRuns = runs.slice(Math.max(lastMove, 0)).filter(isRelevant);
+  return [...new Set(relevantRuns.flatMap((run) => matchDeclaredHosts(run, consumer).declared))];
+}
+
+function matchDeclaredHosts(run: Run, consumer: ConsumerArgs): DeferredHosts {
   const { hosts } = getConsumerDeclaration(consumer);
   const isSameHost = (recorded: string, name: string) =>
     recorded === name || run.plan.consumerHosts?.[recorded] === getHostAddress(hosts, name);
@@ -85,8 +98,20 @@ export function warnOfDownHosts(move: ConsumerMove): string[] {
   const { consumer, deferral, route } = move;
   if (!deferral || deferral.downHosts.length === 0) return [];
   const meanwhile = route.forwards ? "works through the forwarding" : "has no ZooKeeper";
-  return [
-    `${formatHostList(deferral.downHosts)}: unreachable, and deferred. Once a host is back, it ${meanwhile} until the next pulumi up repoints it`,
-    ...(getConsumerDriver(consumer).warnOfRestartOutages?.(move) ?? []),
-  ];
+  const { downHosts, obstacles = new Map<string, readonly Problem[]>() } = deferral;
+  const warnings = [...obstacles].map(
+    ([host, problems]) =>
+      `${describeObstacle(host, problems)} It ${meanwhile} until then, and the next pulumi up repoints it`,
+  );
+  const unreachable = downHosts.filter((host) => !obstacles.has(host));
+  if (unreachable.length > 0)
+    warnings.push(
+      `${formatHostList(unreachable)}: unreachable, and deferred. Once a host is back, it ${meanwhile} until the next pulumi up repoints it`,
+    );
+  return [...warnings, ...(getConsumerDriver(consumer).warnOfRestartOutages?.(move) ?? [])];
+}
+
+export function describeObstacle(host: string, problems: readonly Problem[]): string {
+  const causes = problems.map((problem) => `${problem.where}: ${formatDiagnosis(problem)} ${problem.fix}`);
+  return `${host} cannot be repointed, and is deferred. ${causes.join(" ")}`;
 }

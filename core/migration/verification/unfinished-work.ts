@@ -70,7 +70,7 @@ export function describeDeferredHosts({ args, history }: MigrationContext): Find
     listDeferredHosts(history, consumer).map((host) =>
       createFinding(
         "warning",
-        `${host}: deferred while it was down: the repointing of ${consumer.name}.`,
+        `${host}: deferred while it was down or broken: the repointing of ${consumer.name}.`,
         advise`Once ${repair([host], "the host")} is back, run: ${command}`,
       ),
     ),

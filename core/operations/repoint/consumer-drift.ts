@@ -4,15 +4,28 @@
  *
  * A host that was down during the repointing is _deferred_: it is repointed once it is back.
  */
-import { findLastEdits, type ConsumerArgs } from "../../consumers/driver";
+import { findLastEdits } from "../../consumers/driver";
 import { askEach } from "../../engine/ask";
+import type { Problem } from "../../engine/errors";
 import type { HandlerContext } from "../../engine/step";
 import { findReachable } from "../../host/reachable";
+import {
+  buildConsumerMove,
+  findObstacles,
+  listClientHosts,
+  observeConsumer,
+} from "../../migration/declared-consumers";
 import { chooseRepointRoute } from "../../migration/inputs/repoint-route";
 import { planRepointStages } from "../../migration/plan/consumer-stages";
 import type { RepointRequest } from "../../migration/prepare/repoint";
 import { handlers } from "../../migration/session/handlers";
-import { listDeferredHosts, readDeferredHosts } from "../../migration/state/deferred-hosts";
+import type { MigrationContext } from "../../migration/state/context";
+import {
+  describeObstacle,
+  listDeferredHosts,
+  omitHosts,
+  readDeferredHosts,
+} from "../../migration/state/deferred-hosts";
 import type { History } from "../../migration/state/history";
 import { isRepointed } from "../../migration/state/state-table";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
@@ -22,7 +35,7 @@ export interface Drift {
   readonly changed: readonly string[];
   /** The hosts to repoint again. */
   readonly hosts: readonly string[];
-  /** Hosts whose file could not be checked, and why, one line each. */
+  /** Hosts whose file could not be checked or cannot be edited, and why, one line each. */
   readonly unchecked: readonly string[];
 }
 
@@ -37,32 +50,53 @@ export async function readConsumerDrift(
   // A consumer that was never repointed has no expected configuration.
   if (!history.findLastRepointing(consumer.name)) return NO_DRIFT;
   const [hostDrift, fileDrift] = await Promise.all([
-    readDeferredHostDrift(runtime, consumer, history),
+    readDeferredHostDrift(runtime, { consumer, migration, to }, history),
     readFileDrift(runtime, { consumer, migration, to }, history),
   ]);
   return {
     changed: [...hostDrift.changed, ...fileDrift.changed],
     hosts: [...hostDrift.hosts, ...fileDrift.hosts],
-    unchecked: fileDrift.unchecked,
+    unchecked: [...hostDrift.unchecked, ...fileDrift.unchecked],
   };
 }
 
-/** A host that has returned is repointed whatever its files say, because it may have gone down between the edit and the restart. */
+/**
+ * A host that has returned is repointed whatever its files say, because it may have gone down between the edit and the restart.
+ * One whose files still cannot be edited stays deferred, like one that is still down.
+ */
 async function readDeferredHostDrift(
   runtime: RuntimeContext,
-  consumer: ConsumerArgs,
+  request: RepointRequest,
   history: History,
-): Promise<Omit<Drift, "unchecked">> {
+): Promise<Drift> {
+  const { consumer } = request;
   if (history.finalized || history.getConsumerState(consumer.name) !== "deferred") return NO_DRIFT;
   const { declared, removed } = readDeferredHosts(history, consumer);
-  const returned = [...(await findReachable(declared.map((name) => runtime.host(name))))];
+  const reachable = [...(await findReachable(declared.map((name) => runtime.host(name))))];
+  const obstacles = await observeObstacles({ runtime, args: request.migration, history }, request, reachable);
+  const returned = reachable.filter((host) => !obstacles.has(host));
   return {
     changed: [
       ...returned.map((host) => `${host} is back, and is not repointed yet`),
       ...removed.map((host) => `${host} was deferred, and is given up because it is no longer declared`),
     ],
     hosts: returned,
+    unchecked: [...obstacles].map(([host, problems]) => describeObstacle(host, problems)),
   };
+}
+
+async function observeObstacles(
+  context: MigrationContext,
+  { consumer, to }: RepointRequest,
+  hosts: readonly string[],
+): Promise<ReadonlyMap<string, readonly Problem[]>> {
+  if (hosts.length === 0) return new Map();
+  const { args, history } = context;
+  const otherHosts = listClientHosts(consumer)
+    .map(({ name }) => name)
+    .filter((name) => !hosts.includes(name));
+  const state = await observeConsumer(context, omitHosts(consumer, otherHosts), { kind: "repoint", to });
+  return findObstacles(buildConsumerMove(args, state, chooseRepointRoute(args, history, { to })));
 }
 
 async function readFileDrift(

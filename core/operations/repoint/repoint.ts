@@ -7,7 +7,7 @@
  *
  * `repoint-order.ts` orders several consumers, `review-repoint.ts` has the preview, and `repoint-failure.ts` decides what a failure means.
  */
-import { requireNoProblems } from "../../engine/errors";
+import { formatHostList, requireNoProblems } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import type { Plan } from "../../engine/step";
 import { buildTimeline } from "../../engine/timeline";
@@ -18,6 +18,7 @@ import { checkRootsBeforeRepointing } from "../../migration/preflight/data/claim
 import { planRepoint, type RepointRequest } from "../../migration/prepare/repoint";
 import type { RunOptions as RunHooks } from "../../migration/session/plan-runner";
 import type { Session } from "../../migration/session/session";
+import { listHostsDeferredBy } from "../../migration/state/consumer-state";
 import type { MigrationContext } from "../../migration/state/context";
 import type { History } from "../../migration/state/history";
 import { decideRepointAction, type RepointAction } from "../../migration/state/next-repointing";
@@ -41,7 +42,9 @@ export async function repointConsumer(
       action.kind === "resume"
         ? await resumeRepointing(session, request, { history, hooks, interrupted: action.run })
         : await startRepointing(session, request, { history, hooks });
-    return await reportRepointing(session, request, { history, run });
+    const result = await reportRepointing(session, request, { history, run });
+    if (listHostsDeferredBy(run).length > 0) await retryDeferredHosts(session, request, hooks);
+    return result;
   } catch (error) {
     throw await concludeFailedRepointing(session, request, { history, error });
   }
@@ -85,6 +88,19 @@ async function resumeRepointing(
 /** @throws Refusal if the plan would replace znodes on the target that must be kept */
 export async function requireRootsReplaceable(context: MigrationContext, plan: Plan): Promise<void> {
   requireNoProblems(await checkRootsBeforeRepointing(context, plan));
+}
+
+/**
+ * Paused writers have waited for no sick host. Now that they run, a host that answers gets its turn, so that a hiccup leaves no host
+ * behind, and a program that does not start fails the update.
+ */
+async function retryDeferredHosts(
+  session: Session,
+  request: RepointRequest,
+  hooks: RunHooks | undefined,
+): Promise<void> {
+  await hooks?.afterRelease?.();
+  await repairDrift(session, request, await session.readHistory());
 }
 
 /** Repairs consumer files that were modified after the repointing, without pausing the writers. */

@@ -10,6 +10,8 @@ export interface ConsumerHost {
   readonly host: string;
   /** Whether the program must not be disconnected while it runs. @default false */
   readonly stopDuringPause?: boolean;
+  /** Whether the move pauses writers of the consumer. @default false */
+  readonly hasWriters?: boolean;
   /** Picks the consumer's own processes from those of the host that are connected to the ensemble. */
   readonly selectOwn: (programs: readonly Program[]) => readonly Program[];
   /** Asks the consumer for its ZooKeeper sessions on the ensemble that the move leaves. Set only for a program that never resumes a session. */

@@ -81,7 +81,7 @@ test("healthy hosts are not probed", async () => {
 
 test("a frozen host is waited for once, and a broken one not at all", async () => {
   expect(await runWithFaults({ frozen: { ck2: 60_000 }, broken: ["ck3"] }, TWO_STAGES)).toEqual({
-    ms: 2_250,
+    ms: 2_000,
     error: undefined,
     probes: ["ck2"],
     deferred: ["edit ck2", "edit ck3", "reload ck2", "reload ck3"],
@@ -96,7 +96,7 @@ test("a host that answers is waited for, however long its step takes", async () 
 });
 
 test("an outage of the operator's network defers no host", async () => {
-  const frozen = { ck1: 8_000, ck2: 8_300, ck3: 8_600, ck4: 9_900 };
+  const frozen = { ck1: 8_000, ck2: 8_300, ck3: 8_600, ck4: 9_700 };
   expect(await runWithFaults({ frozen }, TWO_STAGES)).toMatchObject({ error: undefined, deferred: [] });
 });
 

@@ -76,6 +76,10 @@ export interface Machine {
   filteredPorts?: readonly number[];
   /** Whether files and journal entries cannot be written, and no server starts. */
   isDiskFull?: boolean;
+  /** Whether a consumer's files cannot be replaced. */
+  isDiskReadOnly?: boolean;
+  /** With an outage: requests get no answer until they time out, instead of failing at once. */
+  isFrozen?: boolean;
   /** Whether its /etc/hosts gives the old names their old addresses. */
   hasPinnedNames?: boolean;
   /** The run that has claimed the host last, see `core/host/ssh/host-lock.ts`. It survives a reboot. */
@@ -167,6 +171,8 @@ export interface ConsumerMachine extends Machine {
 
 /** See `replicas.ts`. */
 export interface ReplicaMachine extends ConsumerMachine {
+  /** The program does not start while its file names this server. */
+  rejectedServer?: string;
   readonly program: "ClickHouse 25.8" | "ClickHouse 18.16" | "Kafka" | "Pegasus";
   /** Only the replicas of one shard stand in for each other. */
   readonly shard: number;

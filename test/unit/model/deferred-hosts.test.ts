@@ -1,5 +1,19 @@
 /** A consumer's hosts that are down before a move or die during the repointing, and that return later. */
-import { prepareCluster } from "./scenarios";
+import {
+  CLICKHOUSE,
+  declareAsGeneric,
+  dieDuringRepointing,
+  expectDeferred,
+  FLEETS,
+  KAFKA,
+  listReplicasNotOn,
+  MIN_TWO_IN_SYNC,
+  powerOff,
+  prepareFleet,
+  UNCLEAN_BY_DEFAULT,
+  WRITERS,
+  type Fleet,
+} from "./fleets";
 import {
   acceptPrintedLosses,
   buildCommandArgs,
@@ -8,115 +22,16 @@ import {
   runStatus,
   type Command,
 } from "./operator";
-import { consumerSchema } from "../../../core/consumers/drivers";
 import { awaitHealthyPeers } from "../../../core/consumers/steps/stand-ins";
-import type { ActiveSide } from "../../../core/engine/operation";
 import { rollBack } from "../../../core/operations/migration/destroy";
 import { previewMigration } from "../../../core/operations/migration/preview";
 import { inspectRootProgramsScript } from "../../../core/zookeeper/discovery/root-programs";
 import { SessionState } from "../../../core/zookeeper/steps/definition/runtime";
 import { getClientAddresses, type Cluster } from "./cluster";
-import { createPowerOffFault, createSshOutageFault, endAllFaults } from "./faults";
+import { createSshOutageFault, endAllFaults } from "./faults";
 import { runInVirtualTime } from "./operator-process";
-import { buildReplicaConsumer, KAFKA_CONFIG, readConfiguredServers, type ReplicaProgram } from "./replicas";
+import { readConfiguredServers } from "./replicas";
 import { getScriptModel, modelScript } from "./script-models";
-
-const FLEET_SIZE = 6;
-
-const WRITERS = {
-  pause: [{ run: "replicas pause", on: "replica1" }],
-  resume: [{ run: "replicas resume", on: "replica1" }],
-};
-
-interface Fleet {
-  readonly title: string;
-  readonly program: ReplicaProgram;
-  readonly strategy: "live" | "snapshot";
-  /** @default 6 */
-  readonly size?: number;
-  /** Changes the program's usual declaration. @default no change */
-  readonly declare?: (usual: object) => object;
-  readonly kafkaConfigs?: Cluster["kafkaConfigs"];
-}
-
-function declareAsGeneric({ configPath: _, ...usual }: { readonly configPath?: string }): object {
-  const files = [{ path: KAFKA_CONFIG, key: "zookeeper.connect" }];
-  return { ...usual, kind: "generic", files, health: "replica health", order: ["replica4"] };
-}
-
-const CLICKHOUSE: Fleet = { title: "ClickHouse 25.8", program: "ClickHouse 25.8", strategy: "live" };
-
-const KAFKA: Fleet = { title: "Kafka", program: "Kafka", strategy: "live" };
-
-const MIN_TWO_IN_SYNC = { "/config/topics/events": { "min.insync.replicas": "2" } };
-const UNCLEAN_BY_DEFAULT = { "/config/brokers/<default>": { "unclean.leader.election.enable": "true" } };
-
-const FLEETS: readonly Fleet[] = [
-  CLICKHOUSE,
-  { title: "ClickHouse 18.16 by snapshot", program: "ClickHouse 18.16", strategy: "snapshot" },
-  KAFKA,
-  { title: "Kafka by snapshot", program: "Kafka", strategy: "snapshot" },
-  { title: "a generic consumer", program: "Kafka", strategy: "live", declare: declareAsGeneric },
-];
-
-/** Starts a fleet with paused writers in shards of two. @returns the cluster, and a builder of its commands */
-async function prepareFleet({
-  program,
-  strategy,
-  size = FLEET_SIZE,
-  declare = (usual) => usual,
-  kafkaConfigs,
-}: Fleet) {
-  const forwards = strategy === "live";
-  const setup = { strategy, forwards, hasConsumer: false, replicas: program, fleetSize: size };
-  const cluster = await prepareCluster({ ...setup, title: "", to: "target", surroundings: "configured" });
-  cluster.areReplicasInstant = true;
-  cluster.kafkaConfigs = kafkaConfigs;
-  const buildCommand = (active: ActiveSide, { givenUp = "", finalized = false } = {}): Command => {
-    const usual = buildReplicaConsumer(program, size) as { readonly hosts: object };
-    const hosts = Object.fromEntries(Object.entries(usual.hosts).filter(([name]) => name !== givenUp));
-    const consumers = [consumerSchema.parse(declare({ ...usual, hosts, writers: WRITERS }))];
-    return { ...setup, active, configure: (args) => ({ ...args, consumers, finalized }) };
-  };
-  return { cluster, buildCommand };
-}
-
-function powerOff(cluster: Cluster, ...names: string[]): void {
-  createPowerOffFault(...names).begin(cluster, "source");
-}
-
-function listReplicasNotOn(cluster: Cluster, side: ActiveSide): string[] {
-  const wanted = getClientAddresses(cluster, side).join();
-  const others = cluster.replicas.filter(
-    (replica) =>
-      readConfiguredServers(replica).join() !== wanted || replica.process?.servers.join() !== wanted,
-  );
-  return others.map(({ name }) => name);
-}
-
-/** Powers the hosts off as soon as the repointing is in the journal. */
-function dieDuringRepointing(cluster: Cluster, command: Command, ...names: string[]): Command {
-  const countRepointings = () => {
-    const { disk } = cluster.servers[0]!;
-    const journals = disk.listByAge(/journal\.jsonl$/).map((path) => String(disk.read(path)));
-    return journals.join().split('"kind":"repoint"').length;
-  };
-  const before = countRepointings();
-  return { ...command, atCrashPoint: () => countRepointings() > before && powerOff(cluster, ...names) };
-}
-
-async function listDeferredInStatus(cluster: Cluster, command: Command): Promise<string[]> {
-  const { findings } = await runStatus(cluster, command);
-  return findings.flatMap(({ text }) => /^(\S+): deferred while it was down/.exec(text)?.[1] ?? []);
-}
-
-async function expectDeferred(cluster: Cluster, command: Command, names: readonly string[]): Promise<void> {
-  expect(await runPulumiUp(cluster, command)).toBeUndefined();
-  expect(listReplicasNotOn(cluster, command.active)).toEqual(names);
-  expect(cluster.replicas.some(({ areWritersPaused }) => areWritersPaused)).toBe(false);
-  expect(await listDeferredInStatus(cluster, command)).toEqual(names);
-  expect([...cluster.violations]).toEqual([]);
-}
 
 test.each(FLEETS)(
   "$title: a host that is down and one that dies are deferred, and repointed once they are back, forward and back",

@@ -73,9 +73,15 @@ export function endAllFaults(cluster: Cluster): void {
   }
   for (const machine of getMachines(cluster)) {
     boot(cluster, machine);
-    machine.outage = undefined;
+    Object.assign(machine, { outage: undefined, isFrozen: false, isDiskReadOnly: false });
   }
   settleCluster(cluster);
+}
+
+/** The kernel of a frozen host still accepts connections. Unlike on a real one, its programs keep their sessions. */
+export function freeze(machine: Machine): void {
+  if (machine.outage) return;
+  Object.assign(machine, { outage: "cut off", isFrozen: true });
 }
 
 export function powerOff(machine: Machine): void {

@@ -47,7 +47,7 @@ import "./scripts/consumers";
 import "./scripts/data";
 import "./scripts/fence";
 import "./scripts/firewall";
-import "./scripts/host";
+import { requireWritableDisk } from "./scripts/host";
 import "./scripts/install";
 import "./scripts/pegasus";
 import "./scripts/processes";
@@ -56,6 +56,9 @@ import "./scripts/tail";
 import { stripProcessRoot } from "../fake-host";
 
 const DIAL_TIMEOUT_MS = 10_000;
+
+/** A frozen host costs the timeout of the open connection, and then that of a login. */
+const FROZEN_TIMEOUT_MS = 25_000;
 
 /** As in `ssh/dial-policy.ts`. */
 const UNREACHABLE_BACKOFF_MS = 30_000;
@@ -329,6 +332,7 @@ export class ModelHost implements Host {
   }
 
   private requireFreeSpace(path: string): void {
+    requireWritableDisk(this.machine);
     if (this.machine.isDiskFull)
       throw new CommandFailed(this.name, `write ${path}`, { code: 1, output: "No space left on device" });
   }
@@ -343,12 +347,21 @@ export class ModelHost implements Host {
     if (this.shared.suspension) await this.shared.suspension;
     if (this.shared.isKilled) await new Promise(() => undefined);
     if (performance.now() < this.backoff.until) throw this.createUnreachableError();
+    if (this.machine.isFrozen) await this.awaitTimeout();
     if (this.isUnreachable) this.backoff.until = performance.now() + UNREACHABLE_BACKOFF_MS;
     if (this.isUnreachable || this.closing.signal.aborted) throw this.createUnreachableError();
     if (this.loginError) throw this.loginError;
     if (usesShell && this.machine.isLoginBroken)
       throw explainStartFailure({ name: this.name, user: "root" }, 1, "");
     if (lock !== "ignored") this.takeTurn(lock === "held");
+  }
+
+  private awaitTimeout(): Promise<void> {
+    return new Promise((resolve) => {
+      if (this.closing.signal.aborted) return resolve();
+      setTimeout(resolve, FROZEN_TIMEOUT_MS);
+      this.closing.signal.addEventListener("abort", () => resolve());
+    });
   }
 
   /** Mirrors `take-turn.sh` and `enter-turn.sh`. The lock that the preflight tries in a temporary folder is left out. */

@@ -211,7 +211,9 @@ export function readConfiguredServers({ program, disk }: ReplicaMachine): string
 
 function loadConfiguration(cluster: Cluster, replica: ReplicaMachine, pid: number): void {
   stopConsumer(cluster, replica);
-  replica.process = { pid, servers: readConfiguredServers(replica) };
+  const servers = readConfiguredServers(replica);
+  const isRejected = replica.rejectedServer !== undefined && servers.includes(replica.rejectedServer);
+  replica.process = isRejected ? undefined : { pid, servers };
   if (replica.program === "Pegasus")
     replica.meta = { config: replica.disk.stat(PEGASUS_CONFIG), level: "steady" };
 }

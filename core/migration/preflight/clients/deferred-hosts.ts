@@ -16,7 +16,10 @@ import { listDeferredHosts, listWriterCommands } from "../../state/deferred-host
  * would stay paused without a resume or verify command.
  */
 export function checkCommandHostsUp(args: MigrationArgs, consumers: readonly ConsumerState[]): Problem[] {
-  const downHosts = consumers.flatMap(({ deferral }) => deferral?.downHosts ?? []);
+  // A host whose files cannot be edited still runs commands.
+  const downHosts = consumers.flatMap(
+    ({ deferral }) => deferral?.downHosts.filter((host) => !deferral.obstacles?.has(host)) ?? [],
+  );
   return listWriterCommands(args).flatMap(({ where, commands }) =>
     downHosts
       .filter((host) => commands.some(({ on }) => on === host))
@@ -90,7 +93,7 @@ const finalizeWaitsProblem = defineProblem(
   "finalize-with-deferred-host",
   (consumer: string, hosts: readonly string[]) => ({
     where: formatHostList(hosts),
-    message: `this host of ${consumer} was down, and is not repointed yet. Finalizing would leave it without ZooKeeper.`,
+    message: `this host of ${consumer} was down or broken, and is not repointed yet. Finalizing would leave it without ZooKeeper.`,
     ...advise`Bring ${repair(hosts, "it")} back, remove ${unset("finalized")} and run ${UP}; then finalize. To give
       the host up instead, take it out of the consumer's hosts.`,
   }),
@@ -100,7 +103,7 @@ const destroyWaitsProblem = defineProblem(
   "destroy-with-deferred-host",
   (consumer: string, hosts: readonly string[]) => ({
     where: formatHostList(hosts),
-    message: `the source is active, but this host of ${consumer} is down, and may still name the target. Removing the target would leave it without ZooKeeper.`,
+    message: `the source is active, but this host of ${consumer} is down or broken, and may still name the target. Removing the target would leave it without ZooKeeper.`,
     ...advise`Bring ${repair(hosts, "it")} back, and run ${SAME_COMMAND} again. ${OR}To give the host up instead, keep it
       switched off, take it out of the consumer's hosts, and first run ${activate("source")}.`,
   }),

@@ -119,6 +119,7 @@ async function querySessions(context: Context): Promise<SessionsAnswer> {
     consumerAddresses,
     forwardedConsumers,
     newSessionHosts,
+    hasForwardedClients: query.hasForwardedClients,
   });
   if (!query.hasForwardedClients) {
     logSilentServers(log, survey, "no further sessions of its clients are kept");

@@ -12,10 +12,12 @@
  */
 import { MigrationError } from "../../../engine/errors";
 import { getOppositeSide } from "../../../engine/operation";
+import { HostSilent, SilenceWatch } from "../../../engine/silence-watch";
 import { isLoopback } from "../../../host/addresses";
 import type { ConsumerHost } from "../../observation/consumer-clients";
 import type { Ensemble } from "../../server/ensemble";
 import type { StepContext } from "../definition/define-step";
+import { giveUpSilentHost } from "../definition/runtime";
 import {
   findConsumerSessions,
   listSessions,
@@ -27,6 +29,8 @@ import { listEarlierAnswers, type QueryTime, type SessionsAnswer } from "./sessi
 export interface SessionQuery extends Pick<StepContext<unknown>, "runtime" | "log" | "resultIfAny"> {
   readonly from: Ensemble;
   readonly time: QueryTime;
+  /** Whether the old hosts forward their client port. @default false */
+  readonly hasForwardedClients?: boolean;
   /** The addresses that consumers and their writers were found to connect from. */
   readonly consumerAddresses: readonly string[];
   /** The names of the consumers that keep running through the cutover. */
@@ -53,7 +57,7 @@ export async function surveySessions(query: SessionQuery): Promise<SessionSurvey
   const { from, newSessionHosts } = query;
   const [{ connections, silent }, reports] = await Promise.all([
     listSessions(from),
-    Promise.all(newSessionHosts.map((consumerHost) => askConsumerForSessions(query, consumerHost))),
+    askConsumersForSessions(query),
   ]);
   const consumerSessions = await matchSessionsToConsumers(query, connections);
 
@@ -69,6 +73,29 @@ export async function surveySessions(query: SessionQuery): Promise<SessionSurvey
     abandonedSessionIds: [...new Set([...reportedIds, ...matchedIds])],
     hasUnreportedSessions: reports.includes(undefined),
   };
+}
+
+/** Paused writers wait for the last query, so that one gives up a minority of their hosts if they are silent. */
+function askConsumersForSessions(query: SessionQuery): Promise<(string[] | undefined)[]> {
+  const { runtime, time, newSessionHosts, hasForwardedClients } = query;
+  const watch = new SilenceWatch<ConsumerHost>({
+    canDoWithout: (hosts) =>
+      time === "before the fence" &&
+      hasForwardedClients === true &&
+      hosts.length <= newSessionHosts.length / 2 &&
+      hosts.every(({ hasWriters }) => hasWriters),
+  });
+  const askUnlessSilent = async (consumerHost: ConsumerHost) => {
+    try {
+      return await watch.run(consumerHost, () => askConsumerForSessions(query, consumerHost));
+    } catch (error) {
+      if (!(error instanceof HostSilent)) throw error;
+      query.log(`${error.host}: ${error.reason}, so the move goes on without it`);
+      giveUpSilentHost(runtime, error);
+      return undefined;
+    }
+  };
+  return Promise.all(newSessionHosts.map(askUnlessSilent));
 }
 
 /** @returns the ids of the consumer's sessions, or undefined if the consumer cannot tell */

@@ -74,8 +74,15 @@ export class SessionState {
   /** The consumers' commands whose programs could not be checked, because their host was down. It may return during the run. */
   readonly uncheckedCommands = new Set<NamedCommand>();
 
-  /** @param trustedCommands the consumers' commands that root may run. The sessions of one process share this set. */
-  constructor(readonly trustedCommands = new Set<string>()) {}
+  /**
+   * The sessions of one process share both sets.
+   * @param trustedCommands the consumers' commands that root may run
+   * @param silentHosts the consumers' hosts for which paused writers have already waited in vain
+   */
+  constructor(
+    readonly trustedCommands = new Set<string>(),
+    readonly silentHosts = new Set<string>(),
+  ) {}
 }
 
 /**
@@ -89,4 +96,11 @@ export interface RuntimeContext extends Connections, Arguments {
    * @returns false, and does nothing, if the operation needs the host for more than its consumers' own steps.
    */
   giveUpHost?(name: string, error: HostUnreachable): boolean;
+}
+
+/** Keeps the rest of the operation, and of the write pause, from waiting for a consumer's host that has fallen silent. */
+export function giveUpSilentHost(runtime: RuntimeContext, error: HostUnreachable): void {
+  runtime.state.downHosts.add(error.host);
+  runtime.state.silentHosts.add(error.host);
+  runtime.giveUpHost?.(error.host, error);
 }

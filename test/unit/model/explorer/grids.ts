@@ -92,6 +92,16 @@ const toFleetGrid = (opening: string, command: string): Grid => ({
   watches: "replicas",
 });
 
+/** A replica freezes or loses its disk during the command. It is repaired before or after a move in either direction. */
+const toSickFleetGrid = (opening: string, command: string): Grid => ({
+  ...toGrid(opening, command, [
+    ["up; repair replica4; up", "repair replica4; up revert=1", "up revert=1"],
+    ["recover finalize"],
+  ]),
+  events: ["freeze replica4", "read-only replica4"],
+  watches: "replicas",
+});
+
 export const GRIDS: Readonly<Record<string, Grid>> = {
   install: toGrid("default", "up", listStagesAfterChange(["up", "destroy"], "finalize")),
   standby: toGrid(INSTALLED, "standby", listStagesAfterChange(["discard-standby"], "finalize")),
@@ -260,6 +270,10 @@ export const GRIDS: Readonly<Record<string, Grid>> = {
   ),
   "clickhouse-replicas-down": toFleetGrid("replicas=clickhouse; up", "up active=target"),
   "kafka-brokers-down": toFleetGrid("replicas=kafka forwarding=false; up active=target", "up active=source"),
+  "sick-replica": toSickFleetGrid("replicas=clickhouse; up", "up active=target"),
+  "sick-replica-rollback": toSickFleetGrid("replicas=clickhouse; up active=target", "up active=source"),
+  "sick-replica-snapshot": toSickFleetGrid("replicas=clickhouse strategy=snapshot; up", "up active=target"),
+  "sick-broker-rollback": toSickFleetGrid("replicas=kafka; up active=target", "up active=source"),
   "replace-running": toReplacementGrid(FINALIZED),
   "replace-broken": toReplacementGrid(`${FINALIZED}; break zk-new2`),
   "replace-dead": toReplacementGrid(`${FINALIZED}; power-off zk-new2`),

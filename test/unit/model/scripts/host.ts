@@ -1,4 +1,5 @@
 /** Models of the scripts for files, the lock and the journal. */
+import { CommandFailed } from "../../../../core/engine/errors";
 import { resolveNamesScript } from "../../../../core/host/addresses";
 import { listenOnPortsScript } from "../../../../core/host/listen";
 import { pingScript } from "../../../../core/host/reachable";
@@ -15,9 +16,15 @@ import {
   beginTrialScript,
   checkToolsScript,
 } from "../../../../core/migration/preflight/hosts/try-hosts";
-import { LAYOUTS } from "../cluster";
+import { LAYOUTS, type Machine } from "../cluster";
 import { resolveName } from "../names";
 import { modelHeldScript, modelScript } from "../script-models";
+
+const READ_ONLY = "Read-only file system";
+
+export function requireWritableDisk({ name, isDiskReadOnly }: Machine): void {
+  if (isDiskReadOnly) throw new CommandFailed(name, "write", { code: 1, output: READ_ONLY });
+}
 
 modelScript(pingScript, () => true);
 modelScript(resolveNamesScript, ({ cluster, machine }, { args }) =>
@@ -27,9 +34,13 @@ modelScript(removePathScript, ({ disk }, { path }) => disk.remove(path));
 modelScript(makePrivateDirectoryScript, ({ disk }, { path }) => disk.makeDirectory(path));
 modelScript(copyOriginalScript, ({ disk }, { path, original }) => disk.write(original, disk.read(path)!));
 
-// Report no links, obstacles or mount points, so that every file can be replaced by an atomic rename.
+// Report no links or mount points, so that every file on a writable disk can be replaced by an atomic rename.
 modelScript(findUnsafeLinksScript, () => []);
-modelScript(findObstaclesScript, () => []);
+modelScript(findObstaclesScript, ({ machine }) =>
+  machine.isDiskReadOnly
+    ? [{ code: "file-not-writable" as const, message: `${READ_ONLY}.`, fix: "Make it writable." }]
+    : [],
+);
 modelScript(checkMountPointScript, () => false);
 
 modelScript(beginTrialScript, ({ disk }) => {
