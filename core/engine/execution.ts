@@ -4,8 +4,20 @@ import { prefixHosts, showProgress, type Progress } from "./progress";
 import type { HandlerContext, Handlers, JsonObject, Plan, Step } from "./step";
 import type { StepFailed } from "./step-errors";
 
+/** Lets the caller run other plans in the middle of this one, so that writers do not wait for its later stages. */
+export interface RunOptions {
+  /** Awaited between a move's phase `cutover` and its clean-up. @default nothing */
+  readonly afterCutover?: () => Promise<void>;
+  /** Awaited between the phase `release`, which resumes the writers, and any stages that follow it. @default nothing */
+  readonly afterRelease?: () => Promise<void>;
+  /** Awaited before the phase `clean up`, which in a repointing only checks. @default nothing */
+  readonly beforeCleanUp?: () => Promise<void>;
+  /** Leaves a repointing unfinished once its writers have resumed. @default false */
+  readonly stopsAfterRelease?: boolean;
+}
+
 /** @typeParam Runtime what the handlers need to reach the hosts. The engine only passes it on. */
-export interface Execution<Runtime> {
+export interface Execution<Runtime> extends RunOptions {
   readonly plan: Plan;
   readonly journal: Journal;
   /** The run to resume, as an earlier process left it in the journal. */
@@ -13,10 +25,6 @@ export interface Execution<Runtime> {
   readonly handlers: Handlers<Runtime>;
   readonly runtime: Runtime;
   readonly progress: Progress;
-  /** Awaited between the phase `release`, which resumes the writers, and any stages that follow it. @default nothing */
-  readonly afterRelease?: () => Promise<void>;
-  /** Awaited before the phase `clean up`. @default nothing */
-  readonly beforeCleanUp?: () => Promise<void>;
   /** Aborted when the operator asks to stop. See `cancellation.ts`. @default never */
   readonly cancelled?: AbortSignal;
   /** Tells whether a host on which a step has failed is down. See `Stage.maxDownHosts`. @default no host counts as down */

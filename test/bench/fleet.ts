@@ -2,9 +2,10 @@
  * `npm run bench -- fleet`: how long paused writers wait for a fleet of fake ClickHouse replicas behind a jump host, through
  * the real Pulumi CLI. Each measurement gets a new lab.
  *
- * With `--baseline`, the product of another checkout migrates the smaller fleets too. The lab and the measurement are always
+ * With `--baseline`, the product of another checkout migrates the smallest and the largest fleet too. The lab and the measurement are always
  * this checkout's.
  */
+import { getNamespaceName } from "../lab/network";
 import { mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
@@ -27,6 +28,7 @@ interface Options {
   readonly strategy: "live" | "snapshot";
   readonly baseline?: string;
   readonly baselineHosts: readonly number[];
+  readonly frozen: boolean;
   readonly verbose?: boolean;
 }
 
@@ -41,8 +43,15 @@ interface Measurement {
 
 /** A release that repoints one replica after the other needs more than an hour for 50 hosts on a distant link. */
 const COMMAND_TIMEOUT_MS = 7_200_000;
-/** With this many hosts, the pause may be at most this part of the baseline's. */
-const AIM = { hosts: 50, ratio: 0.2 };
+/** With this many hosts, the pause may be at most this part of that of 0.9.0. */
+const AIMS = [
+  { hosts: 10, ratio: 0.2 },
+  { hosts: 150, ratio: 0.1 },
+];
+/** How much longer the writers may wait if one host freezes. */
+const MAX_FROZEN_HOST_SECONDS = 3;
+/** The pause must lie within this factor of both ends of the preview's range. */
+const MAX_ESTIMATE_FACTOR = 2;
 
 export function createFleetCommand(): Command {
   const parseCounts = (text: string) => text.split(",").map(parseCount);
@@ -55,13 +64,19 @@ export function createFleetCommand(): Command {
       new Option("--strategy <name>", "how the data moves").choices(["live", "snapshot"]).default("live"),
     )
     .option("--baseline <directory>", "another checkout, with its node_modules, to compare with")
-    .option("--baseline-hosts <counts>", "the sizes of the fleet for the baseline", parseCounts, [10, 50])
+    .option("--baseline-hosts <counts>", "the sizes of the fleet for the baseline", parseCounts, [10, 150])
+    .option(
+      "--no-frozen",
+      "skip the run in which one host of the smallest fleet freezes as the writers pause",
+    )
     .option("--verbose", "print the output of Pulumi, with the seconds since each command began")
     .action(benchFleet);
 }
 
 async function benchFleet(options: Options): Promise<void> {
   const own = await measureFleets(getCheckoutDir(), options.hosts, options);
+  const frozenSizes = options.frozen ? options.hosts.slice(0, 1) : [];
+  const [frozen] = await measureFleets(getCheckoutDir(), frozenSizes, options, { freezesHost: true });
   const baseline = options.baseline
     ? await measureFleets(resolve(options.baseline), options.baselineHosts, options)
     : [];
@@ -70,16 +85,27 @@ async function benchFleet(options: Options): Promise<void> {
     style: { head: [], border: [] },
   });
   table.push(...own.map((fleet) => ["this checkout", ...formatCells(fleet)]));
+  if (frozen) table.push(["one host frozen", ...formatCells(frozen)]);
   table.push(...baseline.map((fleet) => ["baseline", ...formatCells(fleet)]));
   console.log(
     `${options.strategy}, at ${options.roundTrip} ms and ${options.megabits} Mbit/s\n${table.toString()}`,
   );
 
   const verdicts = own.map(printEstimateVerdict);
-  const [ours, theirs] = [own, baseline].map((fleets) => fleets.find(({ hosts }) => hosts === AIM.hosts));
-  if (ours && theirs)
+  for (const aim of AIMS) {
+    const [ours, theirs] = [own, baseline].map((fleets) => fleets.find(({ hosts }) => hosts === aim.hosts));
+    if (ours && theirs)
+      verdicts.push(
+        printAimVerdict(`ratio at ${aim.hosts} hosts`, ours.pauseSeconds / theirs.pauseSeconds, aim.ratio),
+      );
+  }
+  if (frozen && own[0])
     verdicts.push(
-      printAimVerdict(`ratio at ${AIM.hosts} hosts`, ours.pauseSeconds / theirs.pauseSeconds, AIM.ratio),
+      printAimVerdict(
+        "seconds for a frozen host",
+        frozen.pauseSeconds - own[0].pauseSeconds,
+        MAX_FROZEN_HOST_SECONDS,
+      ),
     );
   if (verdicts.includes(false)) process.exitCode = 1;
 }
@@ -98,7 +124,10 @@ function formatEstimate(estimate: Measurement["estimate"]): string {
 }
 
 function printEstimateVerdict({ hosts, pauseSeconds, estimate }: Measurement): boolean {
-  const isWithin = estimate !== undefined && estimate.low <= pauseSeconds && pauseSeconds <= estimate.high;
+  const isWithin =
+    estimate !== undefined &&
+    estimate.high / MAX_ESTIMATE_FACTOR <= pauseSeconds &&
+    pauseSeconds <= estimate.low * MAX_ESTIMATE_FACTOR;
   return printVerdict(
     `pause at ${hosts} hosts`,
     `${pauseSeconds.toFixed(1)} s`,
@@ -111,11 +140,12 @@ async function measureFleets(
   checkout: string,
   sizes: readonly number[],
   options: Options,
+  { freezesHost = false } = {},
 ): Promise<Measurement[]> {
   const measurements: Measurement[] = [];
   for (const hosts of sizes) {
     const directory = mkdtempSync(join(tmpdir(), "bench-fleet-"));
-    const measurement = await measureFleet({ checkout, directory, hosts }, options).finally(() =>
+    const measurement = await measureFleet({ checkout, directory, hosts, freezesHost }, options).finally(() =>
       rmSync(directory, { recursive: true, force: true }),
     );
     console.log(`${checkout}: ${hosts} hosts, writers paused for ${measurement.pauseSeconds.toFixed(1)} s`);
@@ -129,7 +159,13 @@ async function measureFleet(
     checkout,
     directory,
     hosts,
-  }: { readonly checkout: string; readonly directory: string; readonly hosts: number },
+    freezesHost,
+  }: {
+    readonly checkout: string;
+    readonly directory: string;
+    readonly hosts: number;
+    readonly freezesHost: boolean;
+  },
   { roundTrip, megabits, strategy, verbose }: Options,
 ): Promise<Measurement> {
   const link = { roundTripMs: roundTrip, megabits };
@@ -145,8 +181,10 @@ async function measureFleet(
     const [pausedFile, resumedFile] = [join(directory, "paused"), join(directory, "resumed")];
     const config = buildStackConfig(lab.inventory);
     const { clickhouse } = config["consumers"] as { clickhouse: object };
+    // The kernel of a frozen host still accepts connections, but no program answers.
+    const freeze = freezesHost ? `kill -STOP $(ip netns pids ${getNamespaceName(`fleet${hosts}`)}); ` : "";
     Object.assign(clickhouse, {
-      writers: { pause: [`touch ${pausedFile}`], resume: [`touch ${resumedFile}`] },
+      writers: { pause: [`${freeze}touch ${pausedFile}`], resume: [`touch ${resumedFile}`] },
     });
     Object.assign(config["options"] as object, { strategy });
     const stack = await PulumiStack.create(directory, { ...config, active: "source" }, checkout);

@@ -6,13 +6,13 @@
  *
  * The published procedure pauses the clients, and its pause is the longest time in which no replica acknowledged an
  * insert. With a modern ClickHouse, this package does not pause the clients, because an insert waits in the server, so
- * its slowest insert is compared with that pause. With 18.16, this package pauses the clients too, and the two pauses
+ * its slowest insert is compared with that pause. With 18.16 or `--pause-writers`, this package pauses the clients too, and the two pauses
  * are compared.
  *
  * If the clients are not paused and the move is live, the limits apply to a run with forwarding. Two more runs, with and
  * without forwarding, also send quorum inserts and ON CLUSTER statements, which fail when a session ends.
  *
- * With `--tables`, the baseline is a restart of ZooKeeper's leader, after which ClickHouse activates all its tables too. That
+ * With `--tables` and running clients, the baseline is a restart of ZooKeeper's leader, after which ClickHouse activates all its tables too. That
  * run also compares the pause that the preview estimates and the move reports with what an independent probe sees.
  */
 import { Command, Option } from "commander";
@@ -34,6 +34,7 @@ import { median } from "./measurements";
 import { writeUntilAllServersSnapshot } from "./switchover/age";
 import {
   buildSwitchoverArgs,
+  keepsServing,
   mustPauseWriters,
   previewPause,
   readReportedPauses,
@@ -73,7 +74,10 @@ export function createSwitchoverCommand(): Command {
       "failed and slow inserts of a switchover and of its rollback, against the published procedure",
     )
     .option("--znodes <count>", "znodes in the old ensemble", "300000")
-    .option("--tables <count>", "replicated tables in all; compares with a restart of the leader instead")
+    .option(
+      "--tables <count>",
+      "replicated tables in all; without --pause-writers, compares with a restart of the leader",
+    )
     .option("--no-metrics", "install the new ensemble without the Prometheus provider")
     .addOption(new Option("--only <which>", "run only this procedure").choices(["published", "ours"]))
     .addOption(new Option("--clickhouse-version <version>").choices(CLICKHOUSE_VERSIONS).default("25.8"))
@@ -90,6 +94,7 @@ export function createSwitchoverCommand(): Command {
         .choices(["auto", "live", "snapshot"])
         .default("auto"),
     )
+    .option("--pause-writers", "pause the clients as the procedure does, also with a modern ClickHouse")
     .option("--inserts-only", "skip the runs with quorum inserts and ON CLUSTER statements")
     .option("--keep", "leave the lab up afterwards")
     .action(benchSwitchover);
@@ -116,7 +121,10 @@ async function benchSwitchover(options: Options): Promise<void> {
     await writeUntilAllServersSnapshot(lab);
     await ensureEnsemble(forward.target, { log: () => undefined });
     log("the new ensemble is installed");
-    if (options.tables !== undefined) return await compareWithLeaderRestart(lab, options, log);
+    if (options.tables !== undefined) {
+      await createEmptyTables(lab.clickhouse, Number(options.tables) - TABLES.length);
+      if (!options.pauseWriters) return await compareWithLeaderRestart(lab, options, log);
+    }
     await lab.save(SAVED_LAB_NAME);
     const runPublishedSwitchover: Switchover = (to) => runPublishedProcedure(forward, lab.inventory, to);
     const isPaused = mustPauseWriters(options);
@@ -130,13 +138,13 @@ async function benchSwitchover(options: Options): Promise<void> {
     if (options.only !== "published") {
       if (results.published) await lab.restore(SAVED_LAB_NAME);
       await startTarget();
-      const forwards = !isPaused && options.strategy !== "snapshot";
+      const forwards = keepsServing(options) && options.strategy !== "snapshot";
       const measureOurs = (name: string, choices: Choices, fragile?: number) =>
         measureProcedure({ lab, log, rates: fragile ? { ...rates, fragile } : rates }, name, (to) =>
           runOurProcedure(buildSwitchoverArgs(lab.inventory, to, choices), log),
         );
       results.ours = await measureOurs("ours", { ...options, forwards });
-      const sendsMore = forwards && !options.insertsOnly;
+      const sendsMore = forwards && !isPaused && !options.insertsOnly;
       for (const name of sendsMore ? ([FORWARDED_FRAGILE, UNFORWARDED_FRAGILE] as const) : []) {
         const choices = { ...options, forwards: name === FORWARDED_FRAGILE };
         results[name] = await measureOurs(name, choices, FRAGILE_STATEMENTS_PER_SECOND);
@@ -197,7 +205,6 @@ async function withLoad<Result>(
 const LEADER_RESTARTS = 3;
 
 async function compareWithLeaderRestart(lab: Lab, options: Options, log: Bench["log"]): Promise<void> {
-  await createEmptyTables(lab.clickhouse, Number(options.tables) - TABLES.length);
   const bench = { lab, log, rates: { ...RATES, ...NEVER_PAUSED } };
   const restarts: PauseComparison[] = [];
   const moves: PauseComparison[] = [];
@@ -282,7 +289,10 @@ function printResults(choices: Choices, results: Results): void {
 /** Prints each direction's result and the limits, and returns whether the results are within the limits. */
 function printLimitVerdict(choices: Choices, published: Measurements, ours: Measurements): boolean {
   const what = mustPauseWriters(choices) ? "pause" : "slowest insert";
-  const allowed = ALLOWED[what][choices.strategy === "snapshot" ? "snapshot" : "live"];
+  const allowed =
+    ALLOWED[keepsServing(choices) ? what : "pause with restarts"][
+      choices.strategy === "snapshot" ? "snapshot" : "live"
+    ];
   const measured = DIRECTIONS.map((direction) => {
     const { pause, slowestInsert, inserts } = ours[direction];
     const ratio = (what === "pause" ? pause : slowestInsert) / published[direction].pause;
@@ -302,7 +312,11 @@ function printLimitVerdict(choices: Choices, published: Measurements, ours: Meas
 const LIMITS = ["ratio", "failed"] as const;
 type Limits = Partial<Record<(typeof LIMITS)[number], number>>;
 
-const ALLOWED: Record<"slowest insert" | "pause", Record<"live" | "snapshot", Limits>> = {
+const ALLOWED: Record<
+  "slowest insert" | "pause" | "pause with restarts",
+  Record<"live" | "snapshot", Limits>
+> = {
   "slowest insert": { live: { ratio: 0.07, failed: 0 }, snapshot: { ratio: 0.5, failed: 0 } },
-  pause: { live: { ratio: 0.2 }, snapshot: { ratio: 0.5 } },
+  pause: { live: { ratio: 0.1, failed: 0 }, snapshot: { ratio: 0.5, failed: 0 } },
+  "pause with restarts": { live: { ratio: 0.2 }, snapshot: { ratio: 0.5 } },
 };

@@ -1,4 +1,5 @@
 /** A fake host with its files in a map. A test fakes scripts with `on`. Ports refuse connections. Any other request is an error. */
+import { discardStagedFilesScript } from "../../core/journal/staged-files";
 import { createHash } from "node:crypto";
 import { CommandFailed, HostUnreachable, MigrationError } from "../../core/engine/errors";
 import {
@@ -38,6 +39,7 @@ export class FakeHost implements Host {
     this.on(pingScript, () => true)
       .on(makeDirectoriesScript, () => undefined)
       .on(makePrivateDirectoryScript, () => undefined)
+      .on(discardStagedFilesScript, () => undefined)
       .on(removePathScript, () => undefined)
       .on(findUnsafeLinksScript, () => [])
       .on(findObstaclesScript, () => [])

@@ -1,5 +1,5 @@
 /**
- * The optional methods of a driver that run at the cutover or later, in the order in which a migration uses them. A consumer is
+ * The optional methods of a driver that run around the cutover or later, in the order in which a migration uses them. A consumer is
  * *forwarded* if it keeps running through the cutover, and reaches the destination through the old addresses.
  */
 import type { Run } from "../../engine/journal";
@@ -9,6 +9,13 @@ import type { HostContext } from "./context";
 import type { ConsumerMove } from "./move";
 
 export interface CutoverSupport<Args, Facts> {
+  /**
+   * Plans the steps that stage the edits before the writers stop (`../steps/staged-edit.ts`).
+   * @returns undefined unless a reload is enough to repoint every server
+   * @default the edits are not staged, so the writers wait for the consumer's own resource if they need an edit
+   */
+  planStaging?(move: ConsumerMove<Args, Facts>): Step[] | undefined;
+
   /**
    * Lists one host's ZooKeeper sessions with `from`, so that the cutover ends them instead of carrying them over. Implement this
    * for a program that opens a new session after every disconnection, as ClickHouse does. Such a program would otherwise wait

@@ -5,7 +5,8 @@
 import type { Step } from "../../engine/step";
 import type { ConfigFile } from "../config-files";
 import type { ConsumerAndEnsembles, ConsumerSchema } from "../driver";
-import { defineEditStep, type DriverFiles } from "../steps/config-file";
+import { defineEditStep } from "../steps/config-file";
+import type { DriverFiles } from "../steps/file-changes";
 import { defineTrialWriteStep } from "../steps/trial-write";
 import type { ProgramArgs } from "./args";
 

@@ -19,23 +19,18 @@ import { replaceContent } from "../../journal/edited-file";
 import { readInterruptedWriteContent } from "../../journal/in-place";
 import { saveOriginal } from "../../journal/originals";
 import { isAboutToApply } from "../../zookeeper/steps/definition/define-step";
-import { diffConfigFile, formatFileLocation, type ConfigFile } from "../config-files";
-import { createConsumerStepDefiner } from "../define-step";
-import { isRollback, type ConsumerArgs, type ConsumerSchema, type HostContext } from "../driver";
-import { computeEdits, computeRestores, type FileChange } from "./file-changes";
-
-/** What a driver must tell the step about its files. */
-export interface DriverFiles<Args> {
-  readonly schema: ConsumerSchema<Args>;
-  configFiles(context: HostContext<Args>): Promise<readonly ConfigFile[]>;
-  /** Names the files for the preview, if the planner has not passed their observed paths (`descriptionDetail`). */
-  formatFiles(consumer: Args): string;
-  /**
-   * Tells the running server to load its files. Called only for the load time `atOnce`.
-   * @returns whether the server has loaded them
-   */
-  loadNow?(context: HostContext<Args>): Promise<boolean>;
-}
+import { formatFileLocation } from "../config-files";
+import { createConsumerStepDefiner, type ConsumerStepContext } from "../define-step";
+import { isRollback, type ConsumerArgs, type HostContext } from "../driver";
+import {
+  computePlannedChanges,
+  computeRestores,
+  toEditResult,
+  warnOfDamagedOriginals,
+  type DriverFiles,
+  type FileChange,
+} from "./file-changes";
+import { installStagedEdit, isEditStaged } from "./staged-edit";
 
 /**
  * When the server loads the changed files. The planner chooses this, and stores it in the step's param `loads`:
@@ -64,12 +59,14 @@ export function defineEditStep<Args extends ConsumerArgs>(kind: string, files: D
       // Clients are waiting, so do not read the files before the first attempt. `apply` leaves correct files untouched anyway.
       if (context.params.loads === "atOnce" && isAboutToApply(context))
         return { done: false, found: "not edited yet" };
+      // The request that has installed the edit has compared the files. They are read again once the writers have resumed.
+      if (context.applied && isEditStaged(context))
+        return { done: true, found: "the prepared files are in place" };
       return observeAllWritten(await computePlannedChanges(context, files));
     },
     async apply(context) {
-      const changes = await computePlannedChanges(context, files);
-      warnOfDamagedOriginals(context, changes);
-      const result = await writeChanges(changes);
+      const installed = files.stagesEdits ? await installStagedEdit(context) : undefined;
+      const result = installed ?? (await applyChanges(context, await computePlannedChanges(context, files)));
       if (context.params.loads !== "atOnce") return result;
       // The timeline needs the time at which the server gives up its old session, which is when the loading begins.
       const loadedAt = new Date().toISOString();
@@ -77,9 +74,7 @@ export function defineEditStep<Args extends ConsumerArgs>(kind: string, files: D
       return isLoaded ? { ...result, loadedAt } : result;
     },
     async undo(context) {
-      const changes = await computeUndoChanges(context, files);
-      warnOfDamagedOriginals(context, changes);
-      await writeChanges(changes);
+      await applyChanges(context, await computeUndoChanges(context, files));
     },
     canSkipUndo: async ({ step }, failure) => isRemovedHostError(failure, step.host),
   });
@@ -99,14 +94,6 @@ function mentionLoading(action: string, loads: LoadTime): string {
   return loads === "atOnce" ? `${action}, which the server loads by itself` : action;
 }
 
-async function computePlannedChanges<Args>(
-  context: HostContext<Args>,
-  files: DriverFiles<Args>,
-): Promise<FileChange[]> {
-  const configFiles = await files.configFiles(context);
-  return isRollback(context) ? computeRestores(context, configFiles) : computeEdits(context, configFiles);
-}
-
 async function computeUndoChanges<Args>(
   context: HostContext<Args>,
   files: DriverFiles<Args>,
@@ -115,19 +102,6 @@ async function computeUndoChanges<Args>(
   const restores = await computeRestores(reversed, await files.configFiles(context));
   // A file without an original was never edited.
   return restores.filter(({ hasOriginal }) => hasOriginal);
-}
-
-/** A restore does not depend on the original, and a refusal would keep the consumer's writers paused. */
-function warnOfDamagedOriginals(
-  { warn }: { readonly warn: (message: string) => void },
-  changes: readonly FileChange[],
-): void {
-  for (const { handle, damagedOriginal } of changes) {
-    if (damagedOriginal === undefined) continue;
-    warn(
-      `${handle.host.name}:${damagedOriginal} is damaged, so ${handle.path} gets the ensemble's addresses instead of the list that it had`,
-    );
-  }
 }
 
 /** Reports the first file that still has to be written or, if there is none, what the first file names. */
@@ -151,14 +125,14 @@ async function observeWritten(change: FileChange): Promise<Observation<never>> {
   return { done: true, where, found: `it names ${lists[0]?.current}` };
 }
 
-async function writeChanges(changes: readonly FileChange[]): Promise<EditResult> {
+async function applyChanges(
+  context: ConsumerStepContext<ConsumerArgs>,
+  changes: readonly FileChange[],
+): Promise<EditResult> {
+  warnOfDamagedOriginals(context, changes);
   for (const { handle, desiredContent, mustSaveOriginal } of changes) {
     if (mustSaveOriginal) await saveOriginal(handle);
     await replaceContent(handle, desiredContent);
   }
-  const diffs = changes.map(({ file, currentContent, desiredContent }) => ({
-    where: formatFileLocation(file),
-    diff: diffConfigFile(file, currentContent, desiredContent),
-  }));
-  return { diffs };
+  return toEditResult(changes);
 }

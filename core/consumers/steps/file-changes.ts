@@ -9,10 +9,12 @@
  */
 import { EditError } from "../../editors/errors";
 import { Refusal } from "../../engine/errors";
+import type { EditResult } from "../../engine/file-edit";
 import type { EditedFile } from "../../journal/in-place";
 import { getOriginalPath, readOriginal, shouldSaveOriginal } from "../../journal/originals";
 import type { EnsemblePair } from "../../zookeeper/server/ensemble";
 import {
+  diffConfigFile,
   formatFileLocation,
   ignoreEditError,
   loadConfigFiles,
@@ -26,10 +28,26 @@ import {
   type ServerLists,
 } from "../config-files";
 import { createServerClassifier } from "../connections";
+import { isRollback, type ConsumerSchema, type HostContext } from "../driver";
 import { chooseRestoredServers } from "./restored-servers";
 
 /** One of the consumer's hosts, and the ensembles `from` and `to`. */
 type Context = HostScope & EnsemblePair;
+
+/** What a driver must tell the steps about its files. */
+export interface DriverFiles<Args> {
+  readonly schema: ConsumerSchema<Args>;
+  configFiles(context: HostContext<Args>): Promise<readonly ConfigFile[]>;
+  /** Names the files for the preview, if the planner has not passed their observed paths (`descriptionDetail`). */
+  formatFiles(consumer: Args): string;
+  /** Whether the driver has a staging step (`staged-edit.ts`). @default false */
+  readonly stagesEdits?: boolean;
+  /**
+   * Tells the running server to load its files. Called only for the load time `atOnce`.
+   * @returns whether the server has loaded them
+   */
+  loadNow?(context: HostContext<Args>): Promise<boolean>;
+}
 
 interface CurrentFile {
   /** The file's location, and the functions that read and write its format. */
@@ -53,8 +71,38 @@ interface FileRestore extends FileChange {
   readonly hasOriginal: boolean;
 }
 
+/** Computes the edits of a migration, or the restores of a rollback. */
+export async function computePlannedChanges<Args>(
+  context: HostContext<Args>,
+  files: DriverFiles<Args>,
+): Promise<FileChange[]> {
+  const configFiles = await files.configFiles(context);
+  return isRollback(context) ? computeRestores(context, configFiles) : computeEdits(context, configFiles);
+}
+
+/** A restore does not depend on the original, and a refusal would keep the consumer's writers paused. */
+export function warnOfDamagedOriginals(
+  { warn }: { readonly warn: (message: string) => void },
+  changes: readonly FileChange[],
+): void {
+  for (const { handle, damagedOriginal } of changes) {
+    if (damagedOriginal === undefined) continue;
+    warn(
+      `${handle.host.name}:${damagedOriginal} is damaged, so ${handle.path} gets the ensemble's addresses instead of the list that it had`,
+    );
+  }
+}
+
+export function toEditResult(changes: readonly FileChange[]): EditResult {
+  const diffs = changes.map(({ file, currentContent, desiredContent }) => ({
+    where: formatFileLocation(file),
+    diff: diffConfigFile(file, currentContent, desiredContent),
+  }));
+  return { diffs };
+}
+
 /** @throws Refusal if any file is missing or cannot be edited */
-export async function computeEdits(context: Context, files: readonly ConfigFile[]): Promise<FileChange[]> {
+async function computeEdits(context: Context, files: readonly ConfigFile[]): Promise<FileChange[]> {
   const loadedFiles = await loadConfigFiles(context, files);
   return Promise.all(loadedFiles.map((file) => computeEdit(context, file).catch(toRefusalAbout(file))));
 }
@@ -133,11 +181,11 @@ function toRefusalAbout(file: LoadedConfigFile): (error: unknown) => never {
   };
 }
 
-export function requireContent(file: LoadedConfigFile): Buffer {
+function requireContent(file: LoadedConfigFile): Buffer {
   if (file.content) return file.content;
   throw new Refusal([missingConfigFileProblem(file)]);
 }
 
-export function toEditedFile({ host, runtime: { migration } }: HostScope, { path }: ConfigFile): EditedFile {
+function toEditedFile({ host, runtime: { migration } }: HostScope, { path }: ConfigFile): EditedFile {
   return { host, migration, path };
 }

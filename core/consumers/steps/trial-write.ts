@@ -1,14 +1,14 @@
 /**
  * The step that rewrites each configuration file of one host with its current content, using the same mechanism as the later
- * edit (`config-file.ts`). A file that cannot be replaced is thus detected before any writer is paused.
+ * edit (`config-file.ts`). It also saves the original. A file that cannot be replaced, or a disk without room for
+ * the original, is thus detected before any writer is paused.
  */
 import { rewriteFile } from "../../journal/edited-file";
+import { saveOriginal } from "../../journal/originals";
 import { createAlwaysApplyObserver } from "../../zookeeper/steps/definition/define-step";
-import { loadConfigFiles } from "../config-files";
 import { createConsumerStepDefiner } from "../define-step";
 import type { ConsumerArgs } from "../driver";
-import type { DriverFiles } from "./config-file";
-import { requireContent, toEditedFile } from "./file-changes";
+import { computePlannedChanges, type DriverFiles } from "./file-changes";
 
 export function defineTrialWriteStep<Args extends ConsumerArgs>(kind: string, files: DriverFiles<Args>) {
   return createConsumerStepDefiner(files.schema)({
@@ -20,8 +20,13 @@ export function defineTrialWriteStep<Args extends ConsumerArgs>(kind: string, fi
     }),
     observe: createAlwaysApplyObserver("it was written", "not tried yet"),
     async apply(context) {
-      for (const file of await loadConfigFiles(context, await files.configFiles(context)))
-        await rewriteFile(toEditedFile(context, file), requireContent(file));
+      for (const { handle, currentContent, mustSaveOriginal } of await computePlannedChanges(
+        context,
+        files,
+      )) {
+        if (mustSaveOriginal) await saveOriginal(handle);
+        await rewriteFile(handle, currentContent);
+      }
     },
   });
 }

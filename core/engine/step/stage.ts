@@ -59,6 +59,21 @@ export function buildStages(phase: Phase, ...lists: readonly (readonly Step[])[]
   return lists.filter((steps) => steps.length > 0).map((steps) => ({ phase, steps }));
 }
 
+/**
+ * Splits a repointing where its consumer's pause ends: after its last stage in the phase `release`, or else before its clean-up.
+ * If it has neither, all stages are in the first part.
+ */
+export function splitAfterRelease(stages: readonly Stage[]): {
+  untilRelease: Stage[];
+  afterRelease: Stage[];
+} {
+  const lastRelease = stages.findLastIndex(({ phase }) => phase === "release");
+  const firstCleanUp = stages.findIndex(({ phase }) => phase === "clean up");
+  let splitIndex = firstCleanUp === -1 ? stages.length : firstCleanUp;
+  if (lastRelease !== -1) splitIndex = lastRelease + 1;
+  return { untilRelease: stages.slice(0, splitIndex), afterRelease: stages.slice(splitIndex) };
+}
+
 /** Whether clients or a consumer may be unable to write once the stage has begun, either at once or after a while. */
 export function blocksWrites(stage: Stage): boolean {
   // The clients of a suspended consumer can go on writing until a lease expires.

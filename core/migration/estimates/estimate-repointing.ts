@@ -12,14 +12,15 @@ import { ask } from "../../engine/ask";
 import type { SecondsRange } from "../../engine/interval";
 import { runTrial } from "../../engine/observation";
 import { movesWholeEnsemble, type Route } from "../../engine/route";
-import { blocksWrites, listSteps, type Plan, type Stage } from "../../engine/step";
+import { blocksWrites, listSteps, splitAfterRelease, type Plan, type Stage } from "../../engine/step";
 import { resumesAtCutover } from "../../engine/timeline";
 import type { Host } from "../../host/contract";
 import { measureLinkSpeed, type LinkSpeed } from "../../zookeeper/relay/measure";
 import { commit } from "../../zookeeper/steps/cutover/commit";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
+import { buildConsumerMove } from "../declared-consumers";
 import type { MigrationArgs } from "../inputs/args";
-import { planRepointStages, splitAfterRelease } from "../plan/consumer-stages";
+import { isReleasedByMove, planRepointStages } from "../plan/consumer-stages";
 
 export interface PlannedMove {
   readonly args: MigrationArgs;
@@ -61,16 +62,14 @@ export function listPausedUntilRepointed(move: PlannedMove): ConsumerState[] {
   return move.consumers.filter(({ consumer }) => !resumesAtCutover(move, consumer.name));
 }
 
-/**
- * The phases of a move that come before and after ZooKeeper's own outage. The phases between them copy the last writes
- * and start the destination, and `estimate-pause.ts` estimates those.
- */
-const PHASES_AROUND_OUTAGE: readonly Stage["phase"][] = ["fence", "clean up"];
-
 /** Lists the stages that the consumer waits for: first those of the move, and then those of its own repointing. */
 export function listStagesInPause({ args, route, plan }: PlannedMove, state: ConsumerState): Stage[] {
   const stagesSinceWritesStop = plan.stages.slice(plan.stages.findIndex(blocksWrites));
-  const moveStages = stagesSinceWritesStop.filter(({ phase }) => PHASES_AROUND_OUTAGE.includes(phase));
+  const waitsForCleanUp = !isReleasedByMove(buildConsumerMove(args, state, route));
+  // The phases between these two copy the last writes and start the destination, and `estimate-pause.ts` estimates those.
+  const moveStages = stagesSinceWritesStop.filter(
+    ({ phase }) => phase === "fence" || (phase === "clean up" && waitsForCleanUp),
+  );
   const repointingStages = splitAfterRelease(planRepointStages(args, state, route)).untilRelease;
   return [...moveStages, ...repointingStages];
 }

@@ -21,6 +21,7 @@ import {
   listConsumerAccess,
   listRebuiltRoots,
 } from "../declared-consumers";
+import { isReleasedByMove } from "./consumer-stages";
 import type { DataMove } from "./data-move";
 
 /**
@@ -53,15 +54,21 @@ export function addConsumerFence(
   const checkStages = stages.filter(({ phase }) => phase !== "fence");
 
   const forwarded = consumerMoves.filter(isForwardedDuringMove);
+  const released = consumerMoves.filter(isReleasedByMove);
+  const staging = released.flatMap(
+    (consumerMove) => getConsumerDriver(consumerMove.consumer).planStaging?.(consumerMove) ?? [],
+  );
+  // The repointing of a released consumer has already observed when it could write again.
+  const unobserved = forwarded.filter((consumerMove) => !released.includes(consumerMove));
   const timeoutMs = stopStages.length > 0 ? RESUME_TIMEOUT_MS.whileOthersWait : RESUME_TIMEOUT_MS.otherwise;
   return {
     ...move,
-    consumerFence: { check: checkStages, stop: stopStages },
+    consumerFence: { check: [...checkStages, ...buildStages("prepare", staging)], stop: stopStages },
     excluded: consumers.flatMap(({ facts }) => facts?.excludedPaths ?? []),
     rebuilt: listRebuiltRoots(consumers),
     consumerAccess: listConsumerAccess(consumers),
     forwardedConsumers: forwarded.map(({ consumer }) => consumer.name),
-    resumeChecks: forwarded.flatMap((consumerMove) => planResumeChecks(consumerMove, timeoutMs)),
+    resumeChecks: unobserved.flatMap((consumerMove) => planResumeChecks(consumerMove, timeoutMs)),
   };
 }
 

@@ -8,9 +8,9 @@
 import type { ConsumerAndEnsembles, ConsumerArgs, ConsumerMove, ConsumerState } from "../../consumers/driver";
 import { getConsumerDriver } from "../../consumers/drivers";
 import { commandSteps } from "../../consumers/steps/command";
-import type { Route } from "../../engine/route";
-import { buildStages, type Stage, type Step } from "../../engine/step";
-import { buildConsumerMove } from "../declared-consumers";
+import { movesWholeEnsemble, type Route } from "../../engine/route";
+import { buildStages, listSteps, splitAfterRelease, type Stage, type Step } from "../../engine/step";
+import { buildConsumerMove, isForwardedDuringMove, isStoppedDuringMove } from "../declared-consumers";
 import type { MigrationArgs } from "../inputs/args";
 import { planEnsembleFenceCheck } from "./repoint-fence-check";
 import { insertVerifyStages } from "./verify";
@@ -38,14 +38,22 @@ export function planRepointStages(args: MigrationArgs, state: ConsumerState, rou
   return [...insertVerifyStages(nonEmptyStages, args, state.consumer), ...planWriterChecks(state)];
 }
 
-/** Splits the stages after the last one in the phase `release`. If there is none, all stages are in the first part. */
-export function splitAfterRelease(stages: readonly Stage[]): {
-  untilRelease: Stage[];
-  afterRelease: Stage[];
-} {
-  const lastRelease = stages.findLastIndex(({ phase }) => phase === "release");
-  const splitIndex = lastRelease === -1 ? stages.length : lastRelease + 1;
-  return { untilRelease: stages.slice(0, splitIndex), afterRelease: stages.slice(splitIndex) };
+/**
+ * Whether the move itself runs the consumer's repointing until the writers resume (`operations/migration/actions/release-consumers.ts`).
+ * It does if writers wait for that repointing, and no server has to be restarted for them.
+ */
+export function isReleasedByMove(move: ConsumerMove): boolean {
+  const { consumer, route, past, meetsOlderData } = move;
+  const hasPausedWriters = Boolean(consumer.writers?.pause?.length || consumer.writers?.addresses?.length);
+  const areWritersWaiting = hasPausedWriters || !isForwardedDuringMove(move);
+  if (!areWritersWaiting || !movesWholeEnsemble(route) || isStoppedDuringMove(move)) return false;
+  // The plan of such a repointing depends on other repointings, or on what the move or an earlier one does to the consumer.
+  if (consumer.after?.length || meetsOlderData || past?.precedingMove.kind === "fenced") return false;
+
+  const driver = getConsumerDriver(consumer);
+  const { untilRelease } = splitAfterRelease(driver.planRepoint(move));
+  const onlyChecks = listSteps({ stages: untilRelease }).every(({ role }) => role === "verify");
+  return onlyChecks || driver.planStaging?.(move) !== undefined;
 }
 
 /**

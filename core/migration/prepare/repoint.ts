@@ -52,13 +52,19 @@ export async function planRepoint(
   if (!isRepointed(history.getConsumerState(consumer.name)))
     problems.push(...checkRouteAfterMove(migration, history, to));
   if (problems.length > 0) throw new Refusal(problems);
+  return { plan: buildRepointPlan(migration, observed, route), observed, route };
+}
+
+export function buildRepointPlan(migration: MigrationArgs, observed: ConsumerState, route: Route): Plan {
+  const { consumer, staleHosts } = observed;
+  const operation: Repointing = { kind: "repoint", consumer: consumer.name, to: route.to };
   const deferredHosts = listOmittedHosts(observed);
   const plan: Plan = {
     title: staleHosts ? `repair the files of ${consumer.name}` : formatOperation(operation),
     operation: deferredHosts.length > 0 ? { ...operation, deferredHosts } : operation,
     stages: planRepointStages(migration, observed, route),
   };
-  return { plan: recordArguments(plan, migration), observed, route };
+  return recordArguments(plan, migration);
 }
 
 /**

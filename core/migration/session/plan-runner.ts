@@ -8,6 +8,7 @@
 import { randomBytes } from "node:crypto";
 import { isHostDown } from "../../consumers/down-hosts";
 import { execute } from "../../engine/execute";
+import type { RunOptions } from "../../engine/execution";
 import { computeFingerprint } from "../../engine/fingerprint";
 import { formatRun, Journal, reconstructRuns, type JournalStore, type Run } from "../../engine/journal";
 import type { Plan, Step } from "../../engine/step";
@@ -21,13 +22,6 @@ import type { PreparedUndo } from "./check-run";
 import { getOperationHandlers } from "./handlers";
 import type { Caller } from "./progress";
 import { createSickHosts } from "./sick-hosts";
-
-export interface RunOptions {
-  /** Awaited once the plan's phase `release` has resumed a consumer's writers, before any later stage. @default nothing */
-  readonly afterRelease?: () => Promise<void>;
-  /** Awaited before the plan's phase `clean up`, which in a repointing only checks. @default nothing */
-  readonly beforeCleanUp?: () => Promise<void>;
-}
 
 /** Validates runs that were read from the hosts. See `session/check-run.ts`. */
 export interface RunValidator {
@@ -47,6 +41,8 @@ export interface RunValidator {
 export interface ResumeOptions extends RunOptions {
   /** The kinds of step that are left out. @default none */
   readonly skippedKinds?: readonly string[];
+  /** Whether the run was left unfinished on purpose, so that the operator is not told of an interruption. @default false */
+  readonly isHandedOver?: boolean;
 }
 
 interface PlanRunnerOptions {
@@ -84,10 +80,10 @@ export class PlanRunner {
   }
 
   /** Executes the steps that an interrupted run has not finished. */
-  async resume(run: Run, { skippedKinds = [], ...options }: ResumeOptions = {}): Promise<Run> {
+  async resume(run: Run, { skippedKinds = [], isHandedOver, ...options }: ResumeOptions = {}): Promise<Run> {
     const { trust, caller } = this.options;
     if (!this.isOwnPlan(run)) trust.checkResume(run);
-    caller.log(`resuming: ${formatRun(run)}`);
+    if (!isHandedOver) caller.log(`resuming: ${formatRun(run)}`);
     const stages = run.plan.stages
       .map((stage) => ({ ...stage, steps: stage.steps.filter(({ kind }) => !skippedKinds.includes(kind)) }))
       .filter(({ steps }) => steps.length > 0);
@@ -95,13 +91,13 @@ export class PlanRunner {
   }
 
   /** Appends the rest of a move to the run of a standby, which has copied the data in advance, and executes it. */
-  async continueStandby(standby: Run, plan: Plan): Promise<Run> {
+  async continueStandby(standby: Run, plan: Plan, options?: RunOptions): Promise<Run> {
     const { trust, caller, owner } = this.options;
     trust.checkResume(standby);
     caller.log(`continuing the standby: ${formatRun(standby)}`);
     const number = (await this.readRuns()).length;
     await this.resumeJournal(standby).extend({ owner, plan, number });
-    return this.executeRest(await this.rereadRun(standby.id));
+    return this.executeRest(await this.rereadRun(standby.id), options);
   }
 
   /**

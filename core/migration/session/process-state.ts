@@ -5,11 +5,13 @@
  */
 import type { ChildProcess } from "node:child_process";
 import { hostname, userInfo } from "node:os";
+import type { Plan } from "../../engine/step";
 import type {
   DiscoveredEnsemble,
   DiscoveredExisting,
   DiscoveredTarget,
 } from "../../zookeeper/discovery/discovered-values";
+import type { SessionState } from "../../zookeeper/steps/definition/runtime";
 import type { KnownJournal } from "./known-journal";
 import { SessionQueue } from "./session-queue";
 import type { WaitingConsumers } from "./waiting-consumers";
@@ -40,6 +42,8 @@ export class ProcessState {
   recoveryProgram?: string;
   /** The child processes that will end the pause if this process exits, by migration id (`recovery-process.ts`). */
   readonly armedRecoveries = new Map<string, ChildProcess>();
+  /** What a move hands to each consumer's resource, by {@link toHandOverKey} (`release-consumers.ts`). */
+  readonly handOvers = new Map<string, HandOver>();
   /** The consumers that cannot write at present, by migration id (`waiting-consumers.ts`). */
   readonly waitingConsumers = new Map<string, WaitingConsumers>();
 
@@ -47,6 +51,19 @@ export class ProcessState {
   get isAnyConsumerWaiting(): boolean {
     return this.waitingConsumers.values().some(({ isAnyWaiting }) => isAnyWaiting);
   }
+}
+
+/** A repointing that a move has begun, and that the consumer's resource finishes in the next session. */
+export interface HandOver {
+  /** With `diffs`, what a saved plan is compared with. It cannot be observed again, because the files are edited by then. */
+  readonly plan: Plan;
+  readonly diffs: Record<string, string[]>;
+  /** Set once the writers have resumed: the run's id, and what its session has learned about the consumer's hosts. */
+  readonly released?: { readonly run: string; readonly state: SessionState };
+}
+
+export function toHandOverKey({ migration }: { readonly migration: string }, consumer: string): string {
+  return `${migration} ${consumer}`;
 }
 
 /** The values that `discovery/discover.ts` has found on the hosts, for the arguments that the user has left out. */

@@ -5,7 +5,7 @@
  */
 import type { Run } from "../../engine/journal";
 import type { ActiveSide, Move } from "../../engine/operation";
-import { listPhaseSteps, listSteps } from "../../engine/step";
+import { listSteps, splitAfterRelease } from "../../engine/step";
 import { involvesConsumer, resumesAtCutover } from "../../engine/timeline";
 import { listConsumersWithServersStopped, listStillFencedConsumers } from "./fenced-consumers";
 import { isDone, isMove, type OperationRun } from "./operation-run";
@@ -107,12 +107,16 @@ function isRepointingOf({ plan: { operation } }: Run, consumer: string): boolean
   return operation.kind === "repoint" && operation.consumer === consumer;
 }
 
-/**
- * A repointing resumes the writers in its phase `release`, and nobody waits for its phase `clean up`. A step that was skipped
- * because its host was down counts as done.
- */
-function hasResumedWriters({ plan, results, deferred, begunSteps }: Run): boolean {
-  if (listPhaseSteps(plan, "clean up").some((step) => begunSteps.includes(step))) return true;
-  const release = listPhaseSteps(plan, "release");
-  return release.length > 0 && release.every(({ id }) => results.has(id) || deferred.has(id));
+/** Whether the run is a repointing that has ended its consumer's pause. A step that was deferred counts as done. */
+function hasResumedWriters({ plan, results, deferred }: Run): boolean {
+  if (plan.operation.kind !== "repoint") return false;
+  const { untilRelease } = splitAfterRelease(plan.stages);
+  return listSteps({ stages: untilRelease }).every(({ id }) => results.has(id) || deferred.has(id));
+}
+
+/** Whether an unfinished move has already ended the consumer's pause, in a repointing that it has begun itself. */
+export function hasMoveReleased(runs: readonly Run[], move: Run, consumer: string): boolean {
+  return runs
+    .slice(runs.indexOf(move) + 1)
+    .some((run) => isRepointingOf(run, consumer) && hasResumedWriters(run));
 }

@@ -10,6 +10,7 @@
  */
 import type { ActiveSide } from "../../engine/operation";
 import { resumesAtCutover } from "../../engine/timeline";
+import { hasMoveReleased } from "./consumer-state";
 import { listStillFencedConsumers } from "./fenced-consumers";
 import type { History, UnfinishedMove } from "./history";
 import { listConsumersFencedBy } from "./move-state";
@@ -78,11 +79,11 @@ export function listUndeclaredConsumers(
 }
 
 function findConsumerPauseInMove(
-  { unfinishedMove: move }: History,
+  { unfinishedMove: move, runs }: History,
   consumers: readonly string[],
 ): FoundPause | undefined {
   if (!move) return undefined;
-  const paused = selectPausedInMove(move, consumers);
+  const paused = selectPausedInMove(move, consumers).filter((name) => !hasMoveReleased(runs, move.run, name));
   if (paused.length === 0) return undefined;
   return toPauseOfMove(move, "consumers", formatPausedConsumers(move, paused));
 }

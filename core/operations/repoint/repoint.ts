@@ -8,6 +8,7 @@
  * `repoint-order.ts` orders several consumers, `review-repoint.ts` has the preview, and `repoint-failure.ts` decides what a failure means.
  */
 import { formatHostList, requireNoProblems } from "../../engine/errors";
+import type { RunOptions as RunHooks } from "../../engine/execution";
 import type { Run } from "../../engine/journal";
 import type { Plan } from "../../engine/step";
 import { buildTimeline } from "../../engine/timeline";
@@ -16,7 +17,7 @@ import type { RepointArgs } from "../../migration/inputs/args";
 import { hasSameChoices } from "../../migration/plan/choices";
 import { checkRootsBeforeRepointing } from "../../migration/preflight/data/claimed-roots";
 import { planRepoint, type RepointRequest } from "../../migration/prepare/repoint";
-import type { RunOptions as RunHooks } from "../../migration/session/plan-runner";
+import { getProcessState, toHandOverKey } from "../../migration/session/process-state";
 import type { Session } from "../../migration/session/session";
 import { listHostsDeferredBy } from "../../migration/state/consumer-state";
 import type { MigrationContext } from "../../migration/state/context";
@@ -35,12 +36,20 @@ export async function repointConsumer(
 ): Promise<RepointResult> {
   const history = await session.readHistory();
   if (!history.isSettledOn(request.to)) throw createDataNotMovedError(request.to, history);
-  const action = decideAction(request, history);
+  const handedOver = takeOverFromMove(session, request, history);
+  const action: RepointAction = handedOver
+    ? { kind: "resume", run: handedOver }
+    : decideAction(request, history);
   if (action.kind === "nothing") return repairDrift(session, request, history);
   try {
     const run =
       action.kind === "resume"
-        ? await resumeRepointing(session, request, { history, hooks, interrupted: action.run })
+        ? await resumeRepointing(session, request, {
+            history,
+            hooks,
+            interrupted: action.run,
+            isHandedOver: handedOver !== undefined,
+          })
         : await startRepointing(session, request, { history, hooks });
     const result = await reportRepointing(session, request, { history, run });
     if (listHostsDeferredBy(run).length > 0) await retryDeferredHosts(session, request, hooks);
@@ -48,6 +57,25 @@ export async function repointConsumer(
   } catch (error) {
     throw await concludeFailedRepointing(session, request, { history, error });
   }
+}
+
+/**
+ * Returns the repointing that this process's move has run until the writers resumed. It goes on as if it had never stopped. A new
+ * plan would wait for its deferred hosts again, and would accept outages because of them that no preview has named.
+ */
+function takeOverFromMove({ runtime }: Session, { consumer }: RepointRequest, history: History) {
+  const { handOvers } = getProcessState();
+  const key = toHandOverKey(runtime, consumer.name);
+  const released = handOvers.get(key)?.released;
+  handOvers.delete(key);
+  const run = history.findLastRepointing(consumer.name);
+  if (!released || run?.id !== released.run || run.outcome !== undefined) return undefined;
+  const isAfterLastMove =
+    history.runs.findIndex(({ id }) => id === history.lastMoveId) < history.runs.indexOf(run);
+  if (!isAfterLastMove) return undefined;
+  for (const host of released.state.downHosts) runtime.state.downHosts.add(host);
+  for (const host of released.state.healthyHosts) runtime.state.healthyHosts.add(host);
+  return run;
 }
 
 /** Decides by the journal whether the consumer needs a new repointing, the resumption of one, or nothing. */
@@ -76,13 +104,18 @@ async function startRepointing(
 async function resumeRepointing(
   session: Session,
   { migration: args, consumer }: RepointRequest,
-  { history, hooks, interrupted }: RunOptions & { readonly interrupted: Run },
+  {
+    history,
+    hooks,
+    interrupted,
+    isHandedOver,
+  }: RunOptions & { readonly interrupted: Run; readonly isHandedOver: boolean },
 ): Promise<Run> {
   const { runtime } = session;
   // A resumed run is not planned again, but its steps run the current commands, which may have been edited.
   await requireTrustedCommands({ runtime, args }, consumer, { skipsAlreadyChecked: true });
   await requireRootsReplaceable({ runtime, args, history }, interrupted.plan);
-  return session.resume(interrupted, hooks);
+  return session.resume(interrupted, { ...hooks, isHandedOver });
 }
 
 /** @throws Refusal if the plan would replace znodes on the target that must be kept */

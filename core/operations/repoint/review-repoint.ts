@@ -14,6 +14,7 @@ import type { ReviewedChoices } from "../../migration/inputs/route";
 import { planRepoint, type RepointRequest } from "../../migration/prepare/repoint";
 import { SESSIONS_AFTER_REPOINTING } from "../../migration/preview/sessions";
 import { withMigrationRuntime } from "../../migration/session/open";
+import { getProcessState, toHandOverKey } from "../../migration/session/process-state";
 import { readMigrationHistory } from "../../migration/session/read-journal";
 import { warnOfDownHosts } from "../../migration/state/deferred-hosts";
 import type { History } from "../../migration/state/history";
@@ -74,6 +75,9 @@ export async function readRepointStatus(args: RepointArgs): Promise<RepointStatu
 async function reviewRequest(runtime: RuntimeContext, request: RepointRequest): Promise<RepointReview> {
   const { consumer, migration, to } = request;
   const { history, need, drift } = await compareWithRequest(runtime, request);
+  const begun = getProcessState().handOvers.get(toHandOverKey(runtime, consumer.name));
+  if (begun && need === "repointing now")
+    return { steps: listReviewedSteps(begun.plan), diffs: begun.diffs, summary: [] };
   // Planning also reads the files for the diffs, so it is done even if nothing is needed.
   const staleHosts = need === "repair" ? drift.hosts : undefined;
   const { plan, observed, route } = await planRepoint(runtime, { ...request, staleHosts }, history);

@@ -17,18 +17,21 @@ export interface Choices {
   /** What the ClickHouse servers do while no ensemble serves them. */
   readonly pauseMode: "readOnly" | "stopped";
   readonly strategy: "auto" | "live" | "snapshot";
+  /** Whether the writers are paused although ClickHouse could do without. @default false */
+  readonly pauseWriters?: boolean;
   /** @default false */
   readonly forwards?: boolean;
   /** Whether the new ensemble has the Prometheus provider. @default true */
   readonly metrics?: boolean;
 }
 
-/**
- * Whether writers must be paused. They need not be if ClickHouse is modern and keeps running, because inserts then
- * wait.
- */
-export function mustPauseWriters({ clickhouseVersion, pauseMode }: Choices): boolean {
-  return clickhouseVersion === "18.16" || pauseMode === "stopped";
+/** Whether ClickHouse is modern and keeps running, so that inserts wait instead of failing. */
+export function keepsServing({ clickhouseVersion, pauseMode }: Choices): boolean {
+  return clickhouseVersion !== "18.16" && pauseMode !== "stopped";
+}
+
+export function mustPauseWriters(choices: Choices): boolean {
+  return choices.pauseWriters === true || !keepsServing(choices);
 }
 
 /**

@@ -73,7 +73,7 @@ test.each([["clickhouse", CLICKHOUSE]])(
         steps.filter(({ description }) => /canary/.test(description)).map(({ id }) => `${phase}: ${id}`),
       );
     };
-    expect(listCanarySteps(true)).toEqual([`prepare: canary ${kind} before`, `repoint: canary ${kind}`]);
+    expect(listCanarySteps(true)).toEqual([`prepare: canary ${kind} before`, `clean up: canary ${kind}`]);
     expect(listCanarySteps(false)).toEqual([]);
   },
 );

@@ -148,12 +148,16 @@ export class ModelHost implements Host {
     return this.runCommandModel(getProgramModel(argv), options);
   }
 
-  async exec<Params, Result>(script: Script<Params, Result>, params: Params): Promise<Result> {
+  async exec<Params, Result>(
+    script: Script<Params, Result>,
+    params: Params,
+    { stdin }: RunOptions = {},
+  ): Promise<Result> {
     if (CUTOVER_SCRIPTS.includes(script)) crashHereIfRequested();
     if (!this.shared.isKilled) this.shared.beforeScript?.(basename(script.name), this.name);
     await this.simulateRoundTrip();
     try {
-      const result = getScriptModel(script)(this.context, params);
+      const result = getScriptModel(script)({ ...this.context, stdin }, params);
       // The request had left before SSH failed, so only its answer is lost.
       if (this.shared.offline?.includes(this.machine)) throw this.createUnreachableError();
       return result;

@@ -14,6 +14,7 @@ export interface ScriptContext {
   /** `machine` typed as a server. Use it only in scripts that run on the host of a ZooKeeper server. */
   readonly server: ServerMachine;
   readonly disk: Disk;
+  readonly stdin?: string | Buffer;
 }
 
 type ScriptModel<Params, Result> = (context: ScriptContext, params: Params) => Result;

@@ -1,11 +1,14 @@
 /**
  * The step `ck.edit` writes the destination's servers into the configuration files of one ClickHouse server, or restores those
  * files in a rollback. The editing itself is shared by all consumers (`defineEditStep`). This file adds when ClickHouse
- * loads the edited files, which decides whether the step can be undone.
+ * loads the edited files, which decides whether the step can be undone. The step `ck.stage` may have prepared the edit.
  */
 import type { Step } from "../../../engine/step";
 import { defineEditStep, type LoadTime } from "../../steps/config-file";
-import { clickhouseSchema } from "../args";
+import type { DriverFiles } from "../../steps/file-changes";
+import { defineStagingStep, fingerprintFiles } from "../../steps/staged-edit";
+import { clickhouseSchema, type ClickHouseArgs } from "../args";
+import type { Move } from "../facts";
 import { reloadConfig } from "../query";
 import { toClickHouseServer } from "../server";
 import type { ServerFacts } from "../server-facts";
@@ -19,9 +22,9 @@ export const UNKNOWN_PATHS_LABEL = "the ZooKeeper configuration";
 /** The load time, as plans store it, of a server that may load the file whenever it likes. */
 const AT_ANY_TIME: LoadTime = "unknown";
 
-/** The definition of the step, which the driver registers. */
-export const editConfig = defineEditStep("ck.edit", {
+const FILES: DriverFiles<ClickHouseArgs> = {
   schema: clickhouseSchema,
+  stagesEdits: true,
   configFiles: listConfigFiles,
   // This is only the fallback. A description normally shows the real paths, from `showPathsInDescription`.
   formatFiles: () => UNKNOWN_PATHS_LABEL,
@@ -31,7 +34,19 @@ export const editConfig = defineEditStep("ck.edit", {
     const failure = await reloadConfig(toClickHouseServer(context));
     return failure === undefined;
   },
-});
+};
+
+export const stageConfig = defineStagingStep("ck.stage", FILES);
+export const editConfig = defineEditStep("ck.edit", FILES);
+
+export function stageConfigStep(move: Move, server: ServerFacts): Step {
+  const files = move.files?.filter(({ host }) => host === server.name);
+  return stageConfig.step(showPathsInDescription(move, server), {
+    id: `stage ${move.consumer.name} ${server.name}`,
+    host: server.name,
+    params: { reviewedFiles: files && fingerprintFiles(files) },
+  });
+}
 
 /**
  * Plans the step for one server.
@@ -43,7 +58,7 @@ export function editConfigStep(subject: Subject, server: ServerFacts, { mayReloa
   // A server that has loaded the edit may have written to the destination, and restoring its files would not take that back.
   const mayLoadBeforeRestart = loadTime !== "atStart";
   return editConfig.step(showPathsInDescription(subject, server), {
-    id: `edit ${name}`,
+    id: getEditStepId(name),
     host: name,
     params: { loads: loadTime },
     // A plan stores its flags as true or absent, never as false.
@@ -52,6 +67,10 @@ export function editConfigStep(subject: Subject, server: ServerFacts, { mayReloa
     // same, because a server that was down may report additional files once it is running.
     startsAgain: true,
   });
+}
+
+export function getEditStepId(host: string): string {
+  return `edit ${host}`;
 }
 
 /** Predicts when the server will load a changed file. Since 20.10, ClickHouse watches its files. */

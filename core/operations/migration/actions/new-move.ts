@@ -12,7 +12,6 @@ import { Refusal } from "../../../engine/errors";
 import type { Run } from "../../../engine/journal";
 import { observeOnce } from "../../../engine/observation";
 import type { ActiveSide } from "../../../engine/operation";
-import type { Plan } from "../../../engine/step";
 import { isTargetUnused } from "../../../migration/declared-consumers/target-unused";
 import { saveMigrationDiscovery } from "../../../migration/discovery/saved-values";
 import type { ReviewedChoices } from "../../../migration/inputs/route";
@@ -24,7 +23,7 @@ import type { History } from "../../../migration/state/history";
 import { chooseMoveMethod } from "../../../migration/state/move-method";
 import { continueOrCopyAgain } from "../outdated-copy";
 import { undoToleratingDestinationFailures } from "../undo";
-import { executeAfterStandby, executeAsNewRun, type MoveOutcome } from "./execute-move";
+import { executeAfterStandby, executeAsNewRun, type MoveOutcome, type PlannedMove } from "./execute-move";
 import { rollBackToSource } from "./new-rollback";
 import { rescueStrayWrites } from "./stray-writes";
 
@@ -67,24 +66,28 @@ async function migrateToTarget(
   context: MigrationContext,
   reviewed: ReviewedChoices | undefined,
 ): Promise<MoveOutcome> {
-  const plan = await planMigrationOrRefuse(context, reviewed);
+  const migration = await planMigrationOrRefuse(context, reviewed);
   await saveMigrationDiscovery(session.runtime, session.args);
   const { standby } = context.history;
-  if (!standby) return executeAsNewRun(session, plan, { to: "target" });
+  if (!standby) return executeAsNewRun(session, migration);
 
   // A move that fails on an outdated copy is undone together with its standby.
   return continueOrCopyAgain<MoveOutcome>(session, {
-    continueMove: () => executeAfterStandby(session, plan, { to: "target", standby }),
+    continueMove: () => executeAfterStandby(session, migration, standby),
     ifCopyOutdated: async () => "standby discarded",
   });
 }
 
 /** @throws Refusal if a preflight check fails */
-async function planMigrationOrRefuse(context: MigrationContext, reviewed?: ReviewedChoices): Promise<Plan> {
+async function planMigrationOrRefuse(
+  context: MigrationContext,
+  reviewed?: ReviewedChoices,
+): Promise<PlannedMove> {
   const { plan, problems, route, ...facts } = await observeOnce(() =>
     prepareMigration(context, "move", reviewed),
   );
   if (!plan) throw new Refusal(problems);
   // The journal stores these lines with the plan, so that the report can show what was found on the hosts.
-  return { ...plan, found: summarizeFacts(context.args, facts, route) };
+  const found = summarizeFacts(context.args, facts, route);
+  return { plan: { ...plan, found }, route, consumers: facts.consumers };
 }

@@ -14,8 +14,6 @@ import { getErrorText } from "../../../engine/errors";
 import type { Run } from "../../../engine/journal";
 import { observeOnce } from "../../../engine/observation";
 import type { Move } from "../../../engine/operation";
-import type { Route } from "../../../engine/route";
-import type { Plan } from "../../../engine/step";
 import { mayFallBack } from "../../../migration/inputs/rollback-route";
 import type { ReviewedChoices } from "../../../migration/inputs/route";
 import { planRollback } from "../../../migration/prepare/rollback";
@@ -24,7 +22,7 @@ import type { MigrationContext } from "../../../migration/state/context";
 import type { OperationRun } from "../../../migration/state/operation-run";
 import { isUndoneAsOutdated, logFindings } from "../outdated-copy";
 import { isReplicationRefusal } from "../replication-refusal";
-import { executeAfterStandby, executeAsNewRun, type MoveOutcome } from "./execute-move";
+import { executeAfterStandby, executeAsNewRun, type MoveOutcome, type PlannedMove } from "./execute-move";
 import { undoPendingMove } from "./undo-move";
 
 /** @param reviewed the choices of the rollback's preview, if it had one */
@@ -36,35 +34,35 @@ export async function rollBackToSource(
   const { standby } = context.history;
   const rollback = await observeOnce(() => planRollback(context, { reviewed }));
   if (!standby) return rollBackWithoutStandby(session, rollback, reviewed);
-  if (rollback.route.strategy === "live") return continueStandby(session, rollback.plan, standby);
+  if (rollback.route.strategy === "live") return continueStandby(session, rollback, standby);
   await undoPendingMove(session, standby);
   return "standby discarded";
 }
 
 async function rollBackWithoutStandby(
   session: MigrationSession,
-  { plan, route }: { readonly plan: Plan; readonly route: Route },
+  rollback: PlannedMove,
   reviewed: ReviewedChoices | undefined,
 ): Promise<Run> {
   const { args, progress } = session;
   try {
-    return await executeAsNewRun(session, plan, { to: "source" });
+    return await executeAsNewRun(session, rollback);
   } catch (error) {
-    if (!isReplicationRefusal(error) || !mayFallBack(args, route, reviewed)) throw error;
+    if (!isReplicationRefusal(error) || !mayFallBack(args, rollback.route, reviewed)) throw error;
     progress.log(getErrorText(error.cause));
     progress.log("live replication is not possible: rolling back by snapshot instead");
     const bySnapshot = await planRollback(await session.readContext(), { allowsLive: false });
-    return executeAsNewRun(session, bySnapshot.plan, { to: "source" });
+    return executeAsNewRun(session, bySnapshot);
   }
 }
 
 async function continueStandby(
   session: MigrationSession,
-  plan: Plan,
+  rollback: PlannedMove,
   standby: OperationRun<Move>,
 ): Promise<MoveOutcome> {
   try {
-    return await executeAfterStandby(session, plan, { to: "source", standby });
+    return await executeAfterStandby(session, rollback, standby);
   } catch (error) {
     // After either of these failures, the rollback has been undone together with its standby.
     const isCopyUnusable = isReplicationRefusal(error) || isUndoneAsOutdated(error);

@@ -20,6 +20,7 @@ import type { StepContext } from "../definition/define-step";
 import { giveUpSilentHost } from "../definition/runtime";
 import {
   findConsumerSessions,
+  listQueriedHosts,
   listSessions,
   type ConsumerSession,
   type SessionConnection,
@@ -59,7 +60,11 @@ export async function surveySessions(query: SessionQuery): Promise<SessionSurvey
     listSessions(from),
     askConsumersForSessions(query),
   ]);
-  const consumerSessions = await matchSessionsToConsumers(query, connections);
+  // Paused writers wait for the last query, and a scan of the hosts would add nothing to what their consumers have reported.
+  const reportCount = reports.filter((sessionIds) => sessionIds !== undefined).length;
+  const needsNoScan =
+    query.time === "before the fence" && reportCount >= listQueriedHosts(query.runtime).length;
+  const consumerSessions = needsNoScan ? [] : await matchSessionsToConsumers(query, connections);
 
   const isAbandoned = ({ consumer }: ConsumerSession) =>
     newSessionHosts.some((host) => host.consumer === consumer);

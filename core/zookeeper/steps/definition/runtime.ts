@@ -5,6 +5,7 @@
 import type { MoveOptions } from "../../../arguments/move-options";
 import type { Consent } from "../../../engine/consent";
 import type { HostUnreachable } from "../../../engine/errors";
+import type { EditResult } from "../../../engine/file-edit";
 import type { Run } from "../../../engine/journal";
 import type { ActiveSide } from "../../../engine/operation";
 import type { Connections, UserCommand } from "../../../host/contract";
@@ -65,6 +66,8 @@ export class SessionState {
   undoneFailure?: Error;
   /** Reads the session's journal, oldest run first, for a step that continues the work of another run. */
   readRuns: () => Promise<readonly Run[]> = async () => [];
+  /** The edits that are staged on the consumers' hosts, by `CONSUMER HOST`. See `consumers/steps/staged-edit.ts`. */
+  readonly stagedEdits = new Map<string, EditResult>();
   /** The consumers' hosts whose health check has passed, each as `CONSUMER HOST`. */
   readonly healthyHosts = new Set<string>();
   /** The names of the consumers' hosts that were found down. See `consumers/down-hosts.ts`. */

@@ -1,4 +1,11 @@
 /** Models of the scripts that run on consumers' hosts. */
+import { hash } from "node:crypto";
+import {
+  discardStagedFilesScript,
+  installStagedFilesScript,
+  stageFileScript,
+} from "../../../../core/journal/staged-files";
+import type { Disk } from "../disk";
 import { hasExited } from "../../../../core/consumers/steps/old-sessions";
 import { findMergedConfig } from "../../../../core/consumers/clickhouse/loaded-config";
 import { listFiles } from "../../../../core/consumers/clickhouse/observe-preflight";
@@ -13,3 +20,37 @@ modelScript(listFiles, () => []);
 
 // It has no binary to ask while it is down.
 modelScript(readInstalledVersion, () => undefined);
+
+// The model's signature is a checksum, so unlike the real one it ignores a file's attributes.
+const toStagingDir = (path: string) => path.replace(/[^/]+$/, ".$&.pulumi-zookeeper-staged");
+const readSignature = (disk: Disk, path: string) => hash("sha256", disk.read(path) ?? "");
+const listStagedPaths = (disk: Disk, list: string) =>
+  String(disk.read(list) ?? "")
+    .split("\n")
+    .filter(Boolean);
+
+modelScript(stageFileScript, ({ disk, stdin }, { list, path, oldChecksum }) => {
+  disk.write(list, [...listStagedPaths(disk, list), path].join("\n"));
+  disk.write(`${toStagingDir(path)}/signature`, readSignature(disk, path));
+  disk.write(`${toStagingDir(path)}/content`, stdin!);
+  return readSignature(disk, path) === oldChecksum;
+});
+
+modelScript(installStagedFilesScript, ({ disk }, { list }) => {
+  const paths = listStagedPaths(disk, list);
+  const changed = paths.find(
+    (path) => String(disk.read(`${toStagingDir(path)}/signature`)) !== readSignature(disk, path),
+  );
+  if (changed) return changed;
+  for (const path of paths) {
+    disk.write(path, disk.read(`${toStagingDir(path)}/content`)!);
+    disk.remove(toStagingDir(path));
+  }
+  disk.write(list, "");
+  return undefined;
+});
+
+modelScript(discardStagedFilesScript, ({ disk }, { list }) => {
+  for (const path of listStagedPaths(disk, list)) disk.remove(toStagingDir(path));
+  disk.remove(list);
+});

@@ -1,0 +1,17 @@
+# shellcheck shell=sh
+# Definitions shared by the scripts of staged-files.ts. The file $list has the path of each file that is staged, one on each line.
+. ../../host/safe-paths.sh
+: "${list?}"
+
+# enter_parent_of_staged PATH
+# Changes to the file's directory. Sets $file_name, and $staging_dir to the name of the hidden directory beside the file.
+enter_parent_of_staged() {
+  enter_parent "$1"
+  staging_dir=.$file_name.pulumi-zookeeper-staged
+}
+
+# print_signature FILE
+# Any change of a file's content or attributes changes its ctime, and a replacement changes its inode.
+print_signature() {
+  stat -c '%i %s %z' "$1"
+}
