@@ -70,7 +70,7 @@ config:
     dataLogDir: /opt/zookeeper/log
     logDir: /var/log/zookeeper
     inheritFrom: false # example: inherits nothing. By default, the settings that clients depend on are those of the source
-    notInherited: [skipACL] # example; settings of the source that the target must not inherit
+    notInherited: [skipACL, firewall.metrics] # example; settings of the source that the target must not inherit, and ports that may admit more clients
     tickTime: 2000 # milliseconds; these three are inherited, if the source runs
     initLimit: 10 # ticks
     syncLimit: 5 # ticks

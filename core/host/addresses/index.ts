@@ -1,4 +1,5 @@
 /** The IP addresses of servers and hosts. */
 export * from "./loopback";
 export * from "./own-addresses";
+export * from "./private-networks";
 export * from "./resolve-names";

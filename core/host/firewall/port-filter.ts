@@ -1,11 +1,16 @@
 /**
- * Estimates from a host's own firewall rules whether they admit only some clients to a port. The rules are not evaluated
- * in order, so the answer is good enough to warn or to withhold a forwarding, but must not rule out a move.
+ * Finds out from a host's own firewall rules whom they admit to a port. ufw and firewalld are read through the rules that they
+ * have given to nftables or iptables. The host's own processes and containers do not count as clients.
  */
+import { isIPv6 } from "node:net";
 import { join } from "node:path";
+import { readOwnAddresses } from "../addresses";
+import { includes, subtract, toAddresses, type Ranges } from "../addresses/ranges";
 import type { Host } from "../contract";
 import { defineScript } from "../script";
-import { parseListing, type ListedLine } from "./rule-listing";
+import { parseIptables } from "./admission/parse-iptables";
+import { parseNft } from "./admission/parse-nft";
+import { selectAdmitted, type Packet } from "./admission/rules";
 
 const SCRIPTS = join(__dirname, "scripts");
 
@@ -13,64 +18,99 @@ export const listRulesScript = defineScript(SCRIPTS, "list-rules.sh", { isShared
   ({ stdout }) => stdout,
 );
 
+/** An address of the host, at which clients can arrive. */
+export interface Entrance extends Pick<Packet, "address" | "device"> {
+  /** The source addresses that a client can have there. */
+  readonly clients: Ranges;
+}
+
+export type Assumption = Packet["assume"];
+
+export interface PortFilter {
+  readonly entrances: readonly Entrance[];
+  /** Returns those of the entrance's clients that may connect to the port. */
+  admit(entrance: Entrance, port: number, assume: Assumption): Ranges;
+}
+
 /** @throws CommandFailed if the rules cannot be listed */
+export async function readPortFilter(host: Host, { inContainer = false } = {}): Promise<PortFilter> {
+  const listing = await host.query(listRulesScript, {});
+  const lines = listing.split("\n").map((line) => line.trim());
+  const iptables = parseIptables(lines, inContainer);
+  const baseChains = [...iptables.baseChains, ...parseNft(lines, iptables.tablesInNftables)];
+  return {
+    entrances: await listEntrances(host, lines),
+    admit: ({ address, device, clients }, port, assume) =>
+      selectAdmitted(baseChains, { address, device, port, assume }, clients),
+  };
+}
+
+/** Whether the host keeps some clients away from the port. @throws CommandFailed if the rules cannot be listed */
 export async function isPortFiltered(host: Host, port: number): Promise<boolean> {
-  return restrictsPort(await host.query(listRulesScript, {}), port);
+  return restrictsPort(await readPortFilter(host), port);
 }
 
-/** @param listing the output of `nft list ruleset`, `iptables -S`, or both */
-export function restrictsPort(listing: string, port: number): boolean {
-  const lines = parseListing(listing);
-  const portRules = lines.filter(({ text }) => mentionsPort(text, port));
-
-  // A rule denies the port, to some clients at least.
-  if (portRules.some(deniesPackets)) return true;
-  // A rule opens the port to everybody.
-  if (portRules.some(admitsEveryClient)) return false;
-  // The port has a chain of its own, which is not examined here. Such a chain usually lists the clients that are allowed.
-  if (portRules.some(jumpsToAnotherChain)) return true;
-  // The port has no rule, or only rules that accept some clients. All other clients get the firewall's default.
-  return lines.some(deniesByDefault);
+export function restrictsPort(filter: PortFilter, port: number): boolean {
+  const keepsSomeOut = (assume: Assumption) =>
+    filter.entrances.some((entrance) => !includes(filter.admit(entrance, port, assume), entrance.clients));
+  return tryAssumptions(keepsSomeOut).includes(true);
 }
 
-/** Captures the ports in `dport 2181`, `dport { 22, 2181-2183 }` and `--dports 22,2181:2183`. */
-const DESTINATION_PORTS = /dports? (\{[^}]*\}|\S+)/;
-const PORT_OR_RANGE = /(\d+)(?:[-:](\d+))?/g;
+/**
+ * Evaluates rules under several assumptions about their conditions that are not understood: that none holds, that all hold, and
+ * that only one does. A condition with the same text is decided alike on every host, so equal rules give equal results, and a
+ * rule that only one host has shows as a difference.
+ */
+export function tryAssumptions<Result>(evaluate: (assume: Assumption) => Result): Result[] {
+  const conditions = new Set<string>();
+  const evaluateIfAll = (holds: boolean) =>
+    evaluate((condition) => {
+      conditions.add(condition);
+      return holds;
+    });
+  const ifNoneHolds = evaluateIfAll(false);
+  if (conditions.size === 0) return [ifNoneHolds];
+  const ifAllHold = evaluateIfAll(true);
+  return [
+    ifNoneHolds,
+    ifAllHold,
+    ...[...conditions].map((only) => evaluate((condition) => condition === only)),
+  ];
+}
 
-function mentionsPort(text: string, port: number): boolean {
-  const ports = DESTINATION_PORTS.exec(text)?.[1] ?? "";
-  return [...ports.matchAll(PORT_OR_RANGE)].some(
-    ([, first, last = first]) => Number(first) <= port && port <= Number(last),
+export const LINK_LOCAL = toAddresses(["fe80::/10"]);
+const LOOPBACK = toAddresses(["127.0.0.0/8", "::1"]);
+/** The unicast addresses that another host can have. Many firewalls drop the others, which keeps no client out. */
+const IPV4_CLIENTS = subtract(toAddresses(["1.0.0.0-223.255.255.255"]), LOOPBACK);
+const IPV6_CLIENTS = toAddresses(["2000::/3", "fc00::/7"]);
+
+/** The interfaces behind which only the host's own containers and virtual machines are. */
+const LOCAL_DEVICE = /^(docker\d+|br-[\da-f]{12}|(virbr|podman|cni|lxdbr|lxcbr)\d+|(veth|cali)[\da-f]{6,})$/;
+
+async function listEntrances(host: Host, lines: readonly string[]): Promise<Entrance[]> {
+  const listed = lines.flatMap((line) => {
+    const [, device, address] = /^# address: (\S+) (\S+)/.exec(line) ?? [];
+    return address ? [{ address, device }] : [];
+  });
+  // Without the program `ip`, the interfaces are not known.
+  const addresses: readonly Omit<Entrance, "clients">[] =
+    listed.length > 0 ? listed : [...(await readOwnAddresses(host))].map((address) => ({ address }));
+  return (
+    addresses
+      .filter(
+        ({ address, device = "" }) =>
+          !includes(LOOPBACK, toAddresses([address])) && !LOCAL_DEVICE.test(device),
+      )
+      // A service address on the loopback interface is reached through some other interface.
+      .map(({ address, device }) => ({
+        address,
+        device: device === "lo" ? undefined : device,
+        clients: listPossibleClients(address),
+      }))
   );
 }
 
-function deniesPackets({ text }: ListedLine): boolean {
-  return /\b(drop|reject)\b/i.test(text);
-}
-
-/** These match a condition on the source address, or on an interface other than loopback. */
-const NFT_SELECTS_CLIENTS = /\bsaddr\b|\biif(name)? (?!"?lo\b)/;
-const IPTABLES_SELECTS_CLIENTS = /\s-s |\s-i (?!lo\b)|--match-set|--src-range/;
-/** firewalld sends clients to a zone's chains, such as `filter_IN_internal`, by their address or interface, and all others to `public`. */
-const NON_PUBLIC_ZONE_CHAIN = /(^|_)IN_(?!public)/;
-
-function admitsEveryClient({ chain, text }: ListedLine): boolean {
-  const selectsClients =
-    NFT_SELECTS_CLIENTS.test(text) ||
-    IPTABLES_SELECTS_CLIENTS.test(text) ||
-    NON_PUBLIC_ZONE_CHAIN.test(chain);
-  return /\baccept\b/i.test(text) && !selectsClients;
-}
-
-function jumpsToAnotherChain({ text }: ListedLine): boolean {
-  return /\bjump\b|-j (?!ACCEPT|LOG)/.test(text);
-}
-
-/** Matches an input chain's policy `drop` in either tool, and an iptables rule in INPUT that denies without a condition. */
-const DENYING_POLICY = /hook input .*policy drop|^-P INPUT DROP|^-A INPUT -j (DROP|REJECT)/;
-/** Matches an nftables rule that denies without a condition, such as `counter packets 0 bytes 0 drop`. */
-const NFT_DENIES_ALL = /^(counter packets \d+ bytes \d+ )?(drop|reject)\b/;
-
-function deniesByDefault({ chain, text }: ListedLine): boolean {
-  return DENYING_POLICY.test(text) || (/input$/i.test(chain) && NFT_DENIES_ALL.test(text));
+function listPossibleClients(address: string): Ranges {
+  if (!isIPv6(address)) return IPV4_CLIENTS;
+  return includes(LINK_LOCAL, toAddresses([address])) ? LINK_LOCAL : IPV6_CLIENTS;
 }

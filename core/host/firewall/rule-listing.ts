@@ -1,4 +1,4 @@
-/** Picks the lines that concern incoming traffic from a listing of a host's firewall: `nft list ruleset`, `iptables -S`, or both. */
+/** Picks the lines that concern incoming traffic from a listing of a host's firewall: the output of `scripts/list-rules.sh`. */
 
 /** One line of a listing. Besides rules, there are lines such as `chain input {`, `-P INPUT DROP` and `}`. */
 export interface ListedLine {
@@ -18,20 +18,30 @@ const OUR_NAME = /pulumi[_-]z/;
 /** The chains for traffic that the host sends or routes. */
 const CHAIN_FOR_OTHER_TRAFFIC = /output|forward|docker/i;
 
-/** Leaves out this package's own rules, the chains for traffic that the host sends or routes, and comments. */
+/** Whether this line, or the table or chain with this name, is one of this package's own. */
+export function isOurs(text: string): boolean {
+  return OUR_NAME.test(text);
+}
+
+/**
+ * Leaves out this package's own rules, the chains for traffic that the host sends or routes, comments, and all tables of iptables
+ * but `filter`.
+ */
 export function parseListing(listing: string): ListedLine[] {
   const lines: ListedLine[] = [];
   let isInOurNftTable = false;
+  let isInOtherIptablesTable = false;
   let chain = "";
   for (const line of listing.split("\n")) {
     const text = line.trim();
     const tableStart = NFT_TABLE_START.exec(text)?.[0];
-    if (tableStart) isInOurNftTable = OUR_NAME.test(tableStart);
+    if (tableStart) isInOurNftTable = isOurs(tableStart);
     else if (IPTABLES_LINE.test(text)) isInOurNftTable = false;
+    if (text.startsWith("*") || text === "COMMIT") isInOtherIptablesTable = /^\*(?!filter)/.test(text);
     chain = CHAIN_NAME.exec(text)?.[1] ?? chain;
 
-    const isOurs = isInOurNftTable || OUR_NAME.test(chain) || OUR_NAME.test(text);
-    if (isOurs || CHAIN_FOR_OTHER_TRAFFIC.test(chain) || text.startsWith("#")) continue;
+    if (isInOurNftTable || isOurs(chain) || isOurs(text)) continue;
+    if (isInOtherIptablesTable || CHAIN_FOR_OTHER_TRAFFIC.test(chain) || text.startsWith("#")) continue;
     lines.push({ chain, text });
   }
   return lines;

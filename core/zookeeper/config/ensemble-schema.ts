@@ -30,9 +30,9 @@ export const discoverablePort = port
   .describe("the client port (discovered from the running servers by default)");
 
 export const notInheritedSchema = z
-  .array(z.string().regex(/^[\w.:-]+$/, "a key of zoo.cfg, or a flag without its value"))
+  .array(z.string().regex(/^[\w.:-]+$/, "a key of zoo.cfg, a flag without its value, or firewall"))
   .default([])
-  .meta({ examples: ["[skipACL, -Djute.maxbuffer]"] });
+  .meta({ examples: ["[skipACL, -Djute.maxbuffer, firewall.client]"] });
 
 export const log4jSchema = z.strictObject({
   level: z
@@ -133,7 +133,8 @@ export const ensembleSchema = z
       )
       .meta({ examples: ["false"] }),
     notInherited: notInheritedSchema.describe(
-      "the settings that the ensemble should neither inherit from the old one, nor keep from an adopted installation",
+      "the settings that the ensemble should neither inherit from the old one, nor keep from an adopted installation; " +
+        "firewall.client and the like accept that the new hosts admit more clients to that port",
     ),
     tickTime: z
       .int()

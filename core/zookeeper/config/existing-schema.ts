@@ -59,7 +59,8 @@ export const existingTargetSchema = z
     hosts: hostsSchema,
     ...existingFields,
     notInherited: notInheritedSchema.describe(
-      "the settings in which the target may differ from the source, although the preview would refuse that",
+      "the settings in which the target may differ from the source, although the preview would refuse that; " +
+        "firewall.client and the like accept that its hosts admit more clients to that port",
     ),
   })
   .superRefine(checkCommandHosts)

@@ -23,6 +23,7 @@ let scene: Scene;
 let args: ManagedMigrationArgs;
 let writer: SessionWriter;
 let original: string[];
+let allowed: string[];
 
 const run = (name: string, script: string) => runOnHost(scene.lab.host(name), script);
 const describeNetworks = () =>
@@ -31,7 +32,7 @@ const describeNetworks = () =>
 beforeAll(async () => {
   scene = await Scene.openWithoutTarget({ scenario: "apps", layout: "unit", znodes: 50, metrics: false });
   const { lab } = scene;
-  const allowed = [
+  allowed = [
     BRIDGE_ADDRESS,
     DOCKER_NETWORK,
     ...[...lab.oldEnsemble, ...scene.newEnsemble].map(({ address }) => address),
@@ -81,12 +82,33 @@ async function expectAccessUnchanged(): Promise<void> {
 
 test("before the migration, the stranger is locked out", expectAccessUnchanged);
 
-test("the migration forwards without a change to any firewall, and warns that the target admits anyone", async () => {
-  const written = scene.buildRawArgs(({ target }) => (target["startsWithData"] = true));
-  expect(await runPreview(written)).toEqual({
-    refused: "",
-    summary: expect.stringContaining("firewall of zk-old1, zk-old2, zk-old3 seems to limit"),
-  });
+const buildArgs = () => scene.buildRawArgs(({ target }) => (target["startsWithData"] = true));
+
+/** Replaces the rules of the new hosts. Their default is to admit, and so they need no rule for the quorum. */
+const restrictNewHosts = (clients: readonly string[]) =>
+  Promise.all(
+    scene.newEnsemble.map(({ name }) =>
+      run(
+        name,
+        `nft flush ruleset; nft 'table inet owner { chain input { type filter hook input priority 0; iif lo accept
+          tcp dport ${ZK_CLIENT_PORT} ip saddr { ${clients.join(", ")} } accept; tcp dport ${ZK_CLIENT_PORT} reject; }; }'`,
+      ),
+    ),
+  );
+
+test("the migration is refused while the new hosts admit anyone, or the stranger", async () => {
+  expect((await runPreview(buildArgs())).refused).toMatch(
+    /zk-old1, zk-old2, zk-old3 limits .* zk-new1, zk-new2, zk-new3 admits anyone to port 2181 \(client\)\..*firewall-admits-more/s,
+  );
+  const stranger = scene.lab.host(STRANGER).spec.address;
+  await restrictNewHosts([...allowed, stranger]);
+  expect((await runPreview(buildArgs())).refused).toContain(`admits ${stranger} to port 2181`);
+});
+
+test("with the same allow-list on the new hosts, the migration forwards without a change to any firewall", async () => {
+  await restrictNewHosts(allowed);
+  const written = buildArgs();
+  expect(await runPreview(written)).toMatchObject({ refused: "" });
   args = requireManagedTarget(await discoverMigrationArgs(written));
   await scene.installTarget(args.target);
   expect(await scene.migrate(args)).toMatchObject({ failed: "" });

@@ -1,28 +1,66 @@
-/** Tests the estimate of whether a host's own firewall admits only some clients to port 2181. */
+/** Tests whether a host's own firewall admits only some clients to port 2181. The contract test of this name asks the kernel. */
+import { formatAddresses, intersect, subtract, toAddresses } from "../../../core/host/addresses/ranges";
 import { chooseMark, findMarkSensitiveRule } from "../../../core/host/firewall/marks";
-import { restrictsPort } from "../../../core/host/firewall/port-filter";
+import { isPortFiltered, listRulesScript } from "../../../core/host/firewall/port-filter";
+import { FakeHost } from "../fake-host";
 
-const formatChain = (rules: string, chain = "input", table = "owner") =>
-  `table inet ${table} {\n\tchain ${chain} {\n\t\t${rules}\n\t}\n}\n`;
-const UFW = "-P INPUT DROP\n-A ufw-before-input -i lo -j ACCEPT\n-A ufw-user-input";
-const FIREWALLD = formatChain("reject with icmpx admin-prohibited", "filter_INPUT");
+const formatTable = (name: string, chains: Record<string, string>) =>
+  `table inet ${name} {\n${Object.entries(chains)
+    .map(([chain, rules]) => `\tchain ${chain} {\n${rules}\n\t}\n`)
+    .join("")}}\n`;
+const HOOK = "type filter hook input priority 0; policy accept;\n";
+const formatInput = (rules: string, table = "owner") => formatTable(table, { input: HOOK + rules });
+const UFW =
+  "-P INPUT DROP\n-N ufw-user-input\n-A INPUT -i lo -j ACCEPT\n-A INPUT -j ufw-user-input\n-A ufw-user-input";
+const formatZones = (dispatch: string) =>
+  formatTable("firewalld", {
+    filter_INPUT: `${HOOK}jump filter_INPUT_ZONES\nreject with icmpx admin-prohibited`,
+    filter_INPUT_ZONES: `${dispatch} goto filter_IN_internal\ngoto filter_IN_public`,
+    filter_IN_internal: "tcp dport 2181 accept",
+    filter_IN_public: "tcp dport 22 accept",
+  });
+const IPSET =
+  "-A INPUT -m set ! --match-set clients src -j DROP\n# ipset: create clients hash:net family inet\n# ipset: add clients";
+
+function isFiltered(listing: string): Promise<boolean> {
+  const addresses = "# address: lo 127.0.0.1\n# address: eth0 192.0.2.11\n# address: docker0 172.17.0.1";
+  return isPortFiltered(
+    new FakeHost("zk1").on(listRulesScript, () => `${listing}\n${addresses}`),
+    2181,
+  );
+}
 
 test.each([
-  ["a rejection of other addresses", formatChain("tcp dport 2181 ip saddr != { 192.0.2.7 } reject")],
+  ["a rejection of other addresses", formatInput("tcp dport 2181 ip saddr != { 192.0.2.7 } reject")],
   ["ufw with an allow-list", `${UFW} -s 192.0.2.7/32 -p tcp -m tcp --dport 2181 -j ACCEPT`],
   ["ufw that admits a network to every port", `${UFW} -s 192.0.2.0/24 -j ACCEPT`],
-  ["a chain for the port", "-P INPUT ACCEPT\n-A INPUT -p tcp -m tcp --dport 2181 -j ZOOKEEPER"],
-  ["a zone of firewalld", FIREWALLD + formatChain("tcp dport 2181 accept", "filter_IN_internal_allow")],
-])("%s restricts the port", (_, listing) => expect(restrictsPort(listing, 2181)).toBe(true));
+  ["a zone of firewalld for some addresses", formatZones("ip saddr 192.0.2.0/24")],
+  ["an ipset", `${IPSET} 192.0.2.0/24`],
+  ["a condition that is not understood", "-A INPUT -m geoip ! --source-country NL -j DROP"],
+  ["a program that decides", formatInput("tcp dport 2181 queue to 1")],
+])("%s restricts the port", async (_, listing) => expect(await isFiltered(listing)).toBe(true));
 
 test.each([
   ["an empty firewall", ""],
   ["ufw with an open range", `${UFW} -p tcp -m multiport --dports 22,2000:3000 -j ACCEPT`],
-  ["firewalld's default zone", FIREWALLD + formatChain("tcp dport 2181 accept", "filter_IN_public_allow")],
-  ["a rule for another port", formatChain("tcp dport { 12181, 21810 } drop")],
-  ["Docker", "-P INPUT ACCEPT\n-P FORWARD DROP\n-A DOCKER-ISOLATION-STAGE-2 -o docker0 -j DROP"],
-  ["our own rule", formatChain("tcp dport 2181 reject", "input", "pulumi_zookeeper_2181")],
-])("%s does not restrict the port", (_, listing) => expect(restrictsPort(listing, 2181)).toBe(false));
+  ["a zone of firewalld for the only interface", formatZones('iifname "eth0"')],
+  ["an ipset with everybody", `${IPSET} 0.0.0.0/1\n# ipset: add clients 128.0.0.0/1`],
+  ["a rule for another port", formatInput("tcp dport { 12181, 21810 } drop")],
+  ["a rule against forged addresses", "-A INPUT -s 127.0.0.0/8 ! -i lo -j DROP"],
+  [
+    "a limit on connections",
+    "-A INPUT -p tcp -m connlimit --connlimit-above 50 --connlimit-mask 32 -j REJECT",
+  ],
+  ["Docker", "-P INPUT ACCEPT\n-P FORWARD DROP\n-A INPUT -i docker0 -j DROP"],
+  ["our own rule", formatInput("tcp dport 2181 reject", "pulumi_zookeeper_2181")],
+])("%s does not restrict the port", async (_, listing) => expect(await isFiltered(listing)).toBe(false));
+
+test("sets of addresses are computed and printed in both families", () => {
+  const all = toAddresses(["192.0.2.0/25", "192.0.2.128/25", "2001:db8::/126"]);
+  const holes = toAddresses(["192.0.2.0/25", "192.0.2.250-2001:db8::1"]);
+  expect(subtract(all, holes).map(formatAddresses)).toEqual(["192.0.2.128-192.0.2.249", "2001:db8::2/127"]);
+  expect(intersect(all, toAddresses(["192.0.2.7/24"])).map(formatAddresses)).toEqual(["192.0.2.0/24"]);
+});
 
 test.each([
   ["-A INPUT -p tcp --dport 2181 -m mark --mark 0x0 -j DROP", true],

@@ -155,18 +155,24 @@ test("a rollback does not forward past the source's allow-list", async () => {
   getMembers(cluster, "target")[1]!.listedRules = undefined;
   expect(await previewRollback(cluster)).toContain("[rollback-forwarding-unfiltered]");
   const undeclared = { consumers: [], forwardClientPort: true };
-  expect((await move(cluster, "source", undeclared)).failure).toMatch(
-    /\[rollback-forwarding-unfiltered].*\[foreign-clients]/s,
-  );
   expect(await move(cluster, "source", { ...undeclared, acceptForeignClients: true })).toEqual({
     hasForwarded: false,
+  });
+});
+
+test("a gap between the firewalls never refuses a rollback", async () => {
+  const cluster = await createCluster();
+  await move(cluster, "target");
+  for (const server of getMembers(cluster, "source")) server.listedRules = ALLOW_LIST;
+  expect(await move(cluster, "source", { consumers: [], forwardClientPort: true })).toEqual({
+    hasForwarded: true,
   });
 });
 
 test("a host that has missed the cutover and was reinstalled does not forward without its allow-list", async () => {
   const cluster = await createCluster();
   const source = getMembers(cluster, "source");
-  for (const server of source) server.listedRules = ALLOW_LIST;
+  for (const server of cluster.servers) server.listedRules = ALLOW_LIST;
   const host = source[2]!;
   const atCrashPoint = () => {
     if (host.forwarding?.hasRule && !host.outage) powerOff(host);

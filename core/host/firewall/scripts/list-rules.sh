@@ -1,26 +1,23 @@
 #!/bin/sh
-# Prints the host's firewall rules. Fails if rules may exist that it cannot list. The output has three sections:
+# Prints the host's firewall rules. Fails if rules may exist that it cannot list. The output has these sections:
 # 1. Each of the host's own rules that mentions a packet mark, after `# mark: `. These come from all tables of both tools,
 #    and from `ip rule`.
 # 2. The whole nftables ruleset.
-# 3. The filter table of iptables, if the host has iptables:
-#
-#    host                                        third section
-#    nftables is not available                   `iptables -S`, which must succeed
-#    nftables, and a table of legacy iptables    the same
-#    iptables keeps its table in nftables        `iptables -S`, which may fail, because the second section has that table too
-#    nftables, and no filter table at all        nothing, because asking legacy iptables would load a kernel module
+# 3. The tables of iptables and of ip6tables. Each program's output follows a line `# iptables: FAMILY VERSION`.
+# 4. The sets that those rules use, after `# ipset: `.
+# 5. A line `# address: INTERFACE ADDRESS` for each address of the host, if it has the program `ip`.
 . ./tools.sh
 
 main() {
   read_nft_rules
-  # These two listings are only searched for marks.
-  all_iptables_tables=$(print_all_iptables_tables) || exit
+  iptables_rules=$(print_iptables ip iptables && print_iptables ip6 ip6tables) || exit
   routing_rules=$(if has ip; then ip rule; fi) || exit
+  addresses=$(if has ip; then ip -o address; fi) || exit
 
-  print_mark_rules "$nft_rules" "$all_iptables_tables" "$routing_rules"
-  printf '%s\n' "$nft_rules"
-  if has iptables; then print_iptables_filter_table "$uses_nftables"; fi
+  print_mark_rules "$nft_rules" "$iptables_rules" "$routing_rules"
+  printf '%s\n' "$nft_rules" "$iptables_rules"
+  case $iptables_rules in *--match-set*) print_ipsets || exit ;; esac
+  printf '%s\n' "$addresses" | awk 'NF { sub("/.*", "", $4); print "# address:", $2, $4 }'
 }
 
 # Sets $nft_rules to the ruleset, and $uses_nftables to `yes`. Both stay empty if the host lacks nft or its kernel lacks nftables.
@@ -39,18 +36,47 @@ is_nftables_unsupported() {
   LC_ALL=C nft list tables 2>&1 | grep -q 'not supported'
 }
 
-print_all_iptables_tables() {
-  print_tables iptables-save /proc/net/ip_tables_names && print_tables ip6tables-save /proc/net/ip6_tables_names
+# print_iptables FAMILY PROGRAM
+print_iptables() {
+  family=$1 program=$2
+  if ! has "$program"; then return 0; fi
+  version=$("$program" -V 2>/dev/null)
+  echo "# iptables: $family $version"
+  if ! print_tables && may_hide_rules; then return 1; fi
+
+  # A host that has changed to nftables may still have rules in the legacy tables, and the kernel applies both.
+  case $version in *nf_tables*) ;; *) return 0 ;; esac
+  if has_legacy_tables && has "$program-legacy-save"; then
+    echo "# iptables: $family legacy"
+    "$program-legacy-save"
+  fi
 }
 
-# print_tables PROGRAM LEGACY_TABLE_LIST
-# LEGACY_TABLE_LIST is the file in which the kernel names the tables of legacy iptables that are in use.
 print_tables() {
-  program=$1 legacy_table_list=$2
-  if ! has "$program"; then return 0; fi
-  if "$program"; then return 0; fi
-  # The program has failed. That hides rules only if a legacy table is in use.
-  if grep -qs . "$legacy_table_list"; then return 1; fi
+  if has "$program-save"; then
+    "$program-save"
+  # Asking for a legacy table that is not in use would load a kernel module.
+  elif may_hide_rules || nft list table "$family" filter >/dev/null 2>&1; then
+    "$program" -w -S
+  fi
+}
+
+# Whether iptables may have rules that nft has not listed. iptables refuses to list a table that nft has written, and ip6tables
+# fails on a host without IPv6.
+may_hide_rules() {
+  if has_legacy_tables; then return 0; fi
+  if [ -n "$uses_nftables" ]; then return 1; fi
+  [ "$family" = ip ] || has_ipv6
+}
+
+has_legacy_tables() {
+  grep -qs . "/proc/net/${family}_tables_names"
+}
+
+print_ipsets() {
+  if ! has ipset; then return 0; fi
+  ipsets=$(ipset save) || return
+  printf '%s\n' "$ipsets" | sed 's/^/# ipset: /'
 }
 
 # print_mark_rules NFT_RULES IPTABLES_TABLES ROUTING_RULES
@@ -65,27 +91,6 @@ print_mark_rules() {
 # A table lasts from a line such as `table inet NAME {` to the next such line.
 drop_our_nft_tables() {
   awk '$1 == "table" { is_ours = $3 ~ /^pulumi_z/ } !is_ours { print }'
-}
-
-# print_iptables_filter_table USES_NFTABLES
-# The branches are the rows of the table above.
-print_iptables_filter_table() {
-  if [ -z "$1" ]; then
-    iptables -w -S
-  elif has_legacy_filter_table; then
-    iptables -w -S
-  elif has_nft_filter_table; then
-    # iptables refuses to list a table that nft has written.
-    iptables -w -S 2>/dev/null || true
-  fi
-}
-
-has_legacy_filter_table() {
-  grep -qsx filter /proc/net/ip_tables_names
-}
-
-has_nft_filter_table() {
-  nft list table ip filter >/dev/null 2>&1
 }
 
 main

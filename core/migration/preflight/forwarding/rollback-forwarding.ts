@@ -11,8 +11,8 @@ import { formatClient } from "../../../zookeeper/observation/clients";
 import { readAclSchemes } from "../../../zookeeper/server/acl-schemes";
 import type { Ensemble } from "../../../zookeeper/server/ensemble";
 import { listPortPairs } from "../../../zookeeper/server/forwarding-pairs";
-import type { ObservedMigration, ObservedTarget } from "../facts";
-import { findFirewallGaps } from "../network/compare-firewalls";
+import type { ObservedTarget } from "../facts";
+import { findFirewallGaps, isGapAccepted } from "../network/compare-firewalls";
 import { checkUnitsDoNotFilter } from "./unit-address-filter";
 
 /**
@@ -47,11 +47,17 @@ export async function checkTargetUnitsDoNotFilter({
   return assumeIfUnknown(problems, [uncheckedProblem("a systemd unit")]);
 }
 
-/** The source sees only the new hosts' addresses, so their firewalls alone decide who reaches it through the forwarding. */
-export async function checkTargetKeepsAllowList(
-  ensembles: Pick<ObservedMigration, "source" | "target">,
-): Promise<Problem[]> {
-  const { source, target } = ensembles;
+/**
+ * The source sees only the new hosts' addresses, so their firewalls alone decide who reaches it through the forwarding. A gap
+ * therefore turns the forwarding off, but never if that would refuse the rollback: whomever the gap admits reaches the same data now.
+ */
+export async function checkTargetKeepsAllowList({
+  args,
+  source,
+  target,
+  needsForwarding,
+}: ObservedTarget): Promise<Problem[]> {
+  if (needsForwarding) return [];
   const toOpenPort = ({ tls }: Ensemble, port: number): OpenPort => ({
     role: port === tls?.securePort ? "TLS" : "client",
     port,
@@ -61,12 +67,13 @@ export async function checkTargetKeepsAllowList(
     source: toOpenPort(source, oldPort),
     target: toOpenPort(target, newPort),
   }));
-  const gaps = await ask(findFirewallGaps(ensembles, pairs));
+  const comparedPairs = pairs.filter((pair) => !isGapAccepted(args.target, pair.target));
+  const gaps = await ask(findFirewallGaps({ source, target }, comparedPairs));
   if (gaps.state === "unknown") return [unobservedProblem("target", "its firewall rules", gaps)];
   return gaps.value.map(({ description }) => ({
     code: "rollback-forwarding-unfiltered",
     where: "target",
-    message: `${description}. With forwardClientPort, anyone could reach the source through the new hosts.`,
+    message: `${description}. With forwardClientPort, those clients could reach the source through the new hosts.`,
     fix: "Add the same rules on the new hosts. Or set forwardClientPort: false to roll back without forwarding.",
   }));
 }

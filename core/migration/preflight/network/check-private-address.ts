@@ -10,17 +10,25 @@
  * In the comparison of the two ensembles' ports, the binding `own` means that a server listens on one address of its
  * host.
  */
-import { BlockList, isIP } from "node:net";
-import { askEach, assumeIfUnknown, listEvidence } from "../../../engine/ask";
-import type { ComparedWarning } from "../../../engine/compared-warning";
+import { ask, askEach, assumeIfUnknown, listEvidence } from "../../../engine/ask";
 import { filterConcurrently } from "../../../engine/concurrently";
 import { defineProblem, type Problem } from "../../../engine/errors";
-import { advise, OR, setting } from "../../../engine/remedy";
-import { resolveNames } from "../../../host/addresses";
+import { advise, OR, setting, type Advice } from "../../../engine/remedy";
+import { isPublicAddress, PRIVATE_NETWORKS, resolveNames } from "../../../host/addresses";
+import { includes, unite, type Ranges } from "../../../host/addresses/ranges";
+import { LINK_LOCAL, tryAssumptions } from "../../../host/firewall/port-filter";
 import { askUnlessDown } from "../../../host/reachable";
-import { ADDRESS_KEYS, isBindable } from "../../../zookeeper/config/open-ports";
+import { ADDRESS_KEYS, isBindable, type OpenPort } from "../../../zookeeper/config/open-ports";
 import type { Ensemble, Server } from "../../../zookeeper/server/ensemble";
 import type { MigrationFacts, ObservedMigration } from "../facts";
+import {
+  adviseAcceptingGaps,
+  isGapAccepted,
+  listEntrances,
+  listMemberAddresses,
+  readNewFirewalls,
+  type Firewall,
+} from "./compare-firewalls";
 import { listQuorumHosts } from "./quorum-network";
 
 /** Refuses client, admin and metrics ports that would become public. */
@@ -51,20 +59,38 @@ function listBoundAddressKeys({ settings }: ObservedMigration): string[] {
 }
 
 /**
- * Warns of a quorum port that would become public. It gives the whole tree to whoever joins, regardless of ACLs, unless
- * the quorum uses SASL or TLS.
+ * Refuses a quorum that would become public, unless the new hosts' firewalls keep the public out. Its ports give the whole tree to
+ * whoever joins, regardless of ACLs.
  */
-export async function warnOfPublicQuorum(move: MigrationFacts): Promise<ComparedWarning[]> {
-  if (!doesSourceBindQuorumToOneAddress(move)) return [];
+export async function checkQuorumStaysPrivate(move: ObservedMigration): Promise<Problem[]> {
+  const { target } = move.args;
+  const peerPorts = move.settings.ports
+    .map((pair) => pair.target)
+    .filter((port) => !isBindable(port.role) && !isGapAccepted(target, port));
+  if (peerPorts.length === 0 || !doesSourceBindQuorumToOneAddress(move)) return [];
   const publicNewServers = await selectPublicServers(move.target);
   if (publicNewServers.length === 0) return [];
   const isAlreadyPublic = (await resolveOldQuorumAddresses(move)).some(isPublicAddress);
   if (isAlreadyPublic) return [];
-  return [
-    "the old servers open their quorum and election ports only at private addresses, but the new ones open them at " +
-      `${publicNewServers.map(({ address }) => address).join(", ")}. ACLs do not protect these ports. ` +
-      "Set target.hosts.NAME.address to a private address before the installation, or restrict them with a firewall",
-  ];
+
+  const acceptance = adviseAcceptingGaps(target, peerPorts);
+  const answer = await ask(readNewFirewalls(move));
+  const firewalls = assumeIfUnknown(answer, []);
+  const insiders = unite([PRIVATE_NETWORKS, LINK_LOCAL, listMemberAddresses(firewalls)]);
+  const isGuarded = ({ name }: Server) =>
+    firewalls.some((firewall) => firewall.name === name && admitsOnly(insiders, firewall, peerPorts));
+  return publicNewServers
+    .filter((server) => !isGuarded(server))
+    .map((server) => publicQuorumProblem(server, acceptance));
+}
+
+function admitsOnly(insiders: Ranges, firewall: Firewall, ports: readonly OpenPort[]): boolean {
+  const admitted = ports.flatMap((open) =>
+    listEntrances(firewall, open).flatMap((entrance) =>
+      tryAssumptions((assume) => firewall.admit(entrance, open.port, assume)),
+    ),
+  );
+  return includes(insiders, unite(admitted));
 }
 
 /**
@@ -94,21 +120,6 @@ function selectPublicServers({ servers }: Ensemble): Promise<Server[]> {
   });
 }
 
-/** Loopback, and the ranges of RFC 1918, RFC 6598 and RFC 4193. */
-const PRIVATE_NETWORKS = new BlockList();
-PRIVATE_NETWORKS.addSubnet("127.0.0.0", 8);
-PRIVATE_NETWORKS.addSubnet("10.0.0.0", 8);
-PRIVATE_NETWORKS.addSubnet("172.16.0.0", 12);
-PRIVATE_NETWORKS.addSubnet("192.168.0.0", 16);
-PRIVATE_NETWORKS.addSubnet("100.64.0.0", 10);
-PRIVATE_NETWORKS.addSubnet("fc00::", 7, "ipv6");
-PRIVATE_NETWORKS.addAddress("::1", "ipv6");
-
-function isPublicAddress(address: string): boolean {
-  const family = isIP(address);
-  return family !== 0 && !PRIVATE_NETWORKS.check(address, family === 6 ? "ipv6" : "ipv4");
-}
-
 const publicAddressProblem = defineProblem(
   "address-becomes-public",
   ({ name, address }: Server, keys: readonly string[]) => ({
@@ -116,5 +127,17 @@ const publicAddressProblem = defineProblem(
     message: `the old servers listen only on private addresses, but this server would listen on the public address ${address}.`,
     ...advise`Set it to the host's private address.
       ${OR}To listen on all addresses, set ${setting("target.notInherited", `[${keys.join(", ")}]`)}.`,
+  }),
+);
+
+const publicQuorumProblem = defineProblem(
+  "quorum-becomes-public",
+  ({ name, address }: Server, acceptance: Advice) => ({
+    where: `target.hosts.${name}.address`,
+    message:
+      `the old servers open their quorum and election ports only at private addresses, but this server would open them at the public address ${address}. ` +
+      "ACLs do not protect these ports.",
+    ...advise`Set it to the host's private address before the installation, or let the host's firewall admit only the new hosts to these ports.
+    ${OR}If a security group does that, set ${acceptance}.`,
   }),
 );

@@ -1,127 +1,290 @@
 /**
- * Finds the ports that the old hosts' firewalls restrict, and whose counterparts the new hosts leave open. Only the hosts' own
- * rules can be seen, and a security group may do the same job, so a gap never refuses a migration.
+ * Finds the _gaps_ between the firewalls: the clients that a new host admits to a port, although the old hosts keep them away from
+ * its counterpart. A host's firewall is its own rules, together with the address filter of the server's systemd unit.
+ *
+ * A security group may close a gap without our seeing it, so the user can accept one in `target.notInherited`.
  */
-import { ask, askEach } from "../../../engine/ask";
-import type { ComparedWarning } from "../../../engine/compared-warning";
-import { Refusal } from "../../../engine/errors";
+import { isIPv6 } from "node:net";
+import { ask, askEach, listEvidence } from "../../../engine/ask";
+import { defineProblem, Refusal, type Problem } from "../../../engine/errors";
+import { getKnownValue } from "../../../engine/fact";
 import { groupBy } from "../../../engine/group-by";
-import { listRulesScript, restrictsPort } from "../../../host/firewall/port-filter";
+import { advise, appendAlternative, OR, setting, type Advice } from "../../../engine/remedy";
+import { reportUnknown } from "../../../engine/unknown-answers";
+import { isPublicAddress, resolveNames } from "../../../host/addresses";
+import {
+  formatAddresses,
+  includes,
+  NOTHING,
+  subtract,
+  toAddresses,
+  unite,
+  type Ranges,
+} from "../../../host/addresses/ranges";
+import {
+  LINK_LOCAL,
+  readPortFilter,
+  restrictsPort,
+  tryAssumptions,
+  type Assumption,
+  type Entrance,
+  type PortFilter,
+} from "../../../host/firewall/port-filter";
 import { reportFailureUnlessDown } from "../../../host/reachable";
+import { readUnitAddressFilter } from "../../../host/unit-address-filter";
 import { isClientPort, type OpenPort } from "../../../zookeeper/config/open-ports";
-import type { Ensemble } from "../../../zookeeper/server/ensemble";
-import type { MigrationFacts } from "../facts";
+import type { TargetArgs } from "../../../zookeeper/config/target";
+import type { EnsembleFacts } from "../../../zookeeper/observation/observe";
+import type { Server } from "../../../zookeeper/server/ensemble";
+import type { MigrationFacts, ObservedMigration } from "../facts";
 import { formatPort, type PortPair } from "../settings/compare-bindings";
 
-export interface FirewallGap {
-  /** A clause that names the hosts and ports. */
-  readonly description: string;
-  readonly hasClientPort: boolean;
+/** Refuses every gap that the user has not accepted, and a firewall that may have one but cannot be read. */
+export async function checkFirewallsAdmitNobodyNew(move: ObservedMigration): Promise<Problem[]> {
+  const { target } = move.args;
+  const pairs = move.settings.ports.filter((pair) => !isGapAccepted(target, pair.target));
+  const gaps = await ask(findFirewallGaps(move, pairs));
+  if (gaps.state === "unknown") {
+    const acceptance = advise`To go on without comparing the firewalls, set ${adviseNotInherited(target, [ALL_PORTS])}.`;
+    return gaps.error.problems.map((problem) => appendAlternative(problem, acceptance));
+  }
+  const acceptance = adviseAcceptingGaps(
+    target,
+    gaps.value.flatMap(({ newPorts }) => newPorts),
+  );
+  return gaps.value.map((gap) => firewallGapProblem(gap, acceptance));
 }
 
-export async function warnOfUnfilteredPorts(move: MigrationFacts): Promise<ComparedWarning[]> {
-  const gaps = await ask(findFirewallGaps(move, move.settings.ports));
-  if (gaps.state === "unknown")
-    return [
-      `${gaps.error.problems[0]?.where}: its firewall rules could not be checked. Make sure that the new hosts admit no client that the old ones keep out`,
-    ];
-  return gaps.value.map(({ description, hasClientPort }) => {
-    // A client port must also admit the old hosts, because the connections that they forward come from their addresses.
-    const advice = hasClientPort ? "and admit the old hosts too" : "with the new ports and addresses";
-    return `${description}. Add the same rules there, ${advice}`;
-  });
+/** In `notInherited`, this accepts the gaps at all ports. `firewall.quorum` and the like accept those at one port. */
+const ALL_PORTS = "firewall";
+
+export function isGapAccepted({ notInherited }: TargetArgs, { role }: OpenPort): boolean {
+  return notInherited.includes(ALL_PORTS) || notInherited.includes(`${ALL_PORTS}.${role}`);
 }
+
+/** Renders as the setting that accepts the gaps at these ports. */
+export function adviseAcceptingGaps(target: TargetArgs, ports: readonly OpenPort[]): Advice {
+  return adviseNotInherited(
+    target,
+    ports.map(({ role }) => `${ALL_PORTS}.${role}`),
+  );
+}
+
+function adviseNotInherited({ notInherited }: TargetArgs, names: readonly string[]): Advice {
+  return setting("target.notInherited", `[${[...new Set([...notInherited, ...names])].join(", ")}]`);
+}
+
+export interface FirewallGap {
+  /** A clause that names the hosts, the ports and the clients. */
+  readonly description: string;
+  readonly newPorts: readonly OpenPort[];
+}
+
+/** Without the facts of a side, the filters of its systemd units are left out. */
+type Ensembles = Pick<MigrationFacts, "source" | "target"> &
+  Partial<Pick<MigrationFacts, "sourceFacts" | "targetFacts">>;
 
 /**
- * Ports that concern the same hosts share one gap. Leaves out hosts that are down.
+ * Ports that concern the same hosts and clients share one gap. An old host that is down is left out.
  * @param pairs each port of the old servers (`source`), with the port that has the same purpose on the new servers (`target`)
- * @throws Refusal if a host is up, but its rules cannot be listed
+ * @throws Refusal if a firewall that matters cannot be read
  */
 export async function findFirewallGaps(
   ensembles: Ensembles,
   pairs: readonly PortPair[],
 ): Promise<FirewallGap[]> {
-  const ports = await listUnfilteredPorts(ensembles, pairs);
-  const groups = groupBy(ports, ({ restrictingHosts, openHosts }) =>
-    JSON.stringify([restrictingHosts, openHosts]),
-  );
-  return groups.map(describeGap);
-}
-
-type Ensembles = Pick<MigrationFacts, "source" | "target">;
-
-interface UnfilteredPort {
-  readonly oldPort: OpenPort;
-  readonly newPort: OpenPort;
-  /** The old hosts that restrict `oldPort`. */
-  readonly restrictingHosts: readonly string[];
-  /** The new hosts that admit anyone to `newPort`. */
-  readonly openHosts: readonly string[];
-}
-
-async function listUnfilteredPorts(
-  ensembles: Ensembles,
-  pairs: readonly PortPair[],
-): Promise<UnfilteredPort[]> {
-  const oldFirewalls = await readFirewalls(ensembles.source);
   // A new port that listens only on the loopback interface needs no firewall.
   const exposedPairs = pairs.filter(({ target }) => target.binding !== "loopback");
-  const restrictedPairs = exposedPairs.filter(
-    ({ source }) => listRestrictingHosts(oldFirewalls, source).length > 0,
+  if (exposedPairs.length === 0) return [];
+  const oldFirewalls = await readOldFirewalls(ensembles);
+  const restrictedPairs = exposedPairs.filter(({ source }) =>
+    oldFirewalls.some((firewall) => restrictsPort(firewall, source.port)),
   );
   if (restrictedPairs.length === 0) return [];
 
-  const newFirewalls = await readFirewalls(ensembles.target);
-  const ports = restrictedPairs.map(({ source: oldPort, target: newPort }) => ({
-    oldPort,
-    newPort,
-    restrictingHosts: listRestrictingHosts(oldFirewalls, oldPort),
-    openHosts: listOpenHosts(newFirewalls, newPort),
-  }));
-  return ports.filter(({ openHosts }) => openHosts.length > 0);
+  const newFirewalls = await readNewFirewalls(ensembles);
+  // The new servers must admit each other, and the old hosts for their forwarding.
+  const members = listMemberAddresses([...oldFirewalls, ...newFirewalls]);
+  const openings = restrictedPairs.flatMap((pair) => {
+    const restricting = oldFirewalls.filter((firewall) => restrictsPort(firewall, pair.source.port));
+    const admitting = newFirewalls
+      .map((firewall) => ({
+        firewall,
+        clients: describeNewClients(firewall, { pair, restricting, members }),
+      }))
+      .filter(({ clients }) => clients !== undefined);
+    return groupBy(admitting, ({ clients }) => clients).map((group) => ({
+      pair,
+      oldHosts: restricting.map(({ name }) => name).join(", "),
+      newHosts: group.map(({ firewall }) => firewall.name).join(", "),
+      clients: group[0].clients,
+    }));
+  });
+  return groupBy(openings, ({ oldHosts, newHosts, clients }) =>
+    JSON.stringify([oldHosts, newHosts, clients]),
+  ).map((group) => {
+    const [{ oldHosts, newHosts, clients }] = group;
+    const oldPorts = formatPortList(group.map(({ pair }) => String(pair.source.port)));
+    const newPorts = group.map(({ pair }) => pair.target);
+    const description =
+      `the firewall of ${oldHosts} limits who may use ${oldPorts}, ` +
+      `but that of ${newHosts} admits ${clients} to ${formatPortList(newPorts.map(formatPort))}`;
+    return { description, newPorts };
+  });
 }
 
-/** @param ports ports that all concern the same hosts */
-function describeGap(ports: readonly [UnfilteredPort, ...UnfilteredPort[]]): FirewallGap {
-  const [{ restrictingHosts, openHosts }] = ports;
-  const oldPorts = ports.map(({ oldPort }) => String(oldPort.port));
-  const newPorts = ports.map(({ newPort }) => newPort);
+export interface Firewall extends PortFilter {
+  readonly name: string;
+  /** The IP addresses behind the server's `address`. */
+  readonly serverAddresses: readonly string[];
+}
+
+async function readOldFirewalls({ source, sourceFacts }: Ensembles): Promise<Firewall[]> {
+  const answers = await askEach(source.servers, (server) => readFirewall(server, sourceFacts));
+  const failures = answers.map(([{ host }, answer]) => reportFailureUnlessDown(host, SUBJECT, answer));
+  const problems = (await Promise.all(failures)).flat();
+  if (problems.length > 0) throw new Refusal(problems);
+  return listEvidence(answers);
+}
+
+/** @throws Refusal if one cannot be read, even on a host that is down, because its server would serve later */
+export async function readNewFirewalls({ target, targetFacts }: Ensembles): Promise<Firewall[]> {
+  const answers = await askEach(target.servers, (server) => readFirewall(server, targetFacts));
+  const problems = reportUnknown(answers, SUBJECT);
+  if (problems.length > 0) throw new Refusal(problems);
+  return listEvidence(answers);
+}
+
+const SUBJECT = "its firewall rules";
+
+async function readFirewall(server: Server, facts: EnsembleFacts | undefined): Promise<Firewall> {
+  const { name, host, address, ensemble } = server;
+  const unit = facts && findUnit(server, facts);
+  const [filter, unitFilter, resolved] = await Promise.all([
+    readPortFilter(host, { inContainer: ensemble.inContainers }),
+    unit === undefined ? undefined : readUnitAddressFilter(host, unit),
+    resolveNames(host, [address]),
+  ]);
   return {
-    description:
-      `the firewall of ${restrictingHosts.join(", ")} seems to limit who may use ${describePortList(oldPorts)}, ` +
-      `but that of ${openHosts.join(", ")} admits anyone to ${describePortList(newPorts.map(formatPort))}`,
-    hasClientPort: newPorts.some(isClientPort),
+    name,
+    serverAddresses: resolved.get(address) ?? [],
+    entrances: filter.entrances,
+    admit: (entrance, port, assume) =>
+      subtract(filter.admit(entrance, port, assume), unitFilter?.denied ?? NOTHING),
   };
 }
 
-interface Firewall {
-  readonly hostName: string;
-  readonly listing: string;
+/** Finds the systemd unit that runs the server, or that will start it. */
+function findUnit({ name, ensemble }: Server, { servers }: EnsembleFacts): string | undefined {
+  const fact = servers.find(({ server }) => server.name === name)?.seen?.supervisor;
+  if (fact?.state === "unknown") throw new Refusal([unknownUnitProblem(name)]);
+  const supervisor = getKnownValue(fact);
+  return supervisor?.kind === "systemd" ? supervisor.unit : ensemble.getCommands(name).systemdUnit;
 }
 
-async function readFirewalls({ servers }: Ensemble): Promise<Firewall[]> {
-  const answers = await askEach(servers, ({ host }) => host.query(listRulesScript, {}));
-  const firewalls: Firewall[] = [];
-  for (const [{ name, host }, answer] of answers) {
-    if (answer.state === "known") {
-      firewalls.push({ hostName: name, listing: answer.value });
-      continue;
-    }
-    const problems = await reportFailureUnlessDown(host, "its firewall rules", answer);
-    if (problems.length > 0) throw new Refusal(problems);
-  }
-  return firewalls;
+export function listMemberAddresses(firewalls: readonly Firewall[]): Ranges {
+  return toAddresses(
+    firewalls.flatMap(({ serverAddresses, entrances }) => [
+      ...serverAddresses,
+      ...entrances.map(({ address }) => address),
+    ]),
+  );
 }
 
-function listRestrictingHosts(firewalls: readonly Firewall[], { port }: OpenPort): string[] {
-  return firewalls.filter(({ listing }) => restrictsPort(listing, port)).map(({ hostName }) => hostName);
+/** Lists the addresses of the host at which the port listens. */
+export function listEntrances(
+  { entrances, serverAddresses }: Firewall,
+  { binding }: OpenPort,
+): readonly Entrance[] {
+  const bound = entrances.filter(({ address }) => serverAddresses.includes(address));
+  // Behind NAT, the server's address is on no interface.
+  return binding === "own" && bound.length > 0 ? bound : entrances;
 }
 
-function listOpenHosts(firewalls: readonly Firewall[], { port }: OpenPort): string[] {
-  return firewalls.filter(({ listing }) => !restrictsPort(listing, port)).map(({ hostName }) => hostName);
+interface Comparison {
+  readonly pair: PortPair;
+  /** The old hosts that restrict the port. A client counts as kept out if none of them admits it. */
+  readonly restricting: readonly Firewall[];
+  readonly members: Ranges;
 }
 
-function describePortList(ports: readonly string[]): string {
+/** Names the clients that only the new host admits, such as `anyone over IPv6` or `192.0.2.0/24`. Undefined if there are none. */
+function describeNewClients(
+  firewall: Firewall,
+  { pair, restricting, members }: Comparison,
+): string | undefined {
+  const gaps = listEntrances(firewall, pair.target).flatMap((entrance) =>
+    tryAssumptions((assume) => {
+      const admitted = firewall.admit(entrance, pair.target.port, assume);
+      const formerly = restricting.map((old) =>
+        admitAsBefore(old, { firewall, entrance }, pair.source.port, assume),
+      );
+      const clients = subtract(admitted, unite([...formerly, members]));
+      return { clients, isOpen: includes(admitted, entrance.clients), isIPv6: isIPv6(entrance.address) };
+    }).filter(({ clients }) => clients.length > 0),
+  );
+  if (gaps.length === 0) return undefined;
+  if (gaps.some((gap) => gap.isOpen && !gap.isIPv6)) return "anyone";
+  if (gaps.every((gap) => gap.isOpen)) return "anyone over IPv6";
+  const ranges = unite(gaps.map(({ clients }) => clients)).map(formatAddresses);
+  const shown = ranges.slice(0, MAX_RANGES_SHOWN).join(", ");
+  return ranges.length > MAX_RANGES_SHOWN ? `${shown} and others` : shown;
+}
+
+const MAX_RANGES_SHOWN = 3;
+
+/**
+ * Returns whom an old host admits at its addresses that are most like this one of a new host: of the same family, and if possible
+ * equally public, and equally the server's own.
+ */
+function admitAsBefore(
+  old: Firewall,
+  { firewall, entrance }: { readonly firewall: Firewall; readonly entrance: Entrance },
+  port: number,
+  assume: Assumption,
+): Ranges {
+  const sameFamily = old.entrances.filter(({ clients }) => includes(clients, entrance.clients));
+  // An old host without IPv6 has kept out every client of the new host's IPv6 address. But nearly every host has a link-local
+  // one, for which nobody would expect to need rules then.
+  if (sameFamily.length === 0) return includes(LINK_LOCAL, entrance.clients) ? entrance.clients : NOTHING;
+  const isOwn = firewall.serverAddresses.includes(entrance.address);
+  const equallyPublic = prefer(
+    sameFamily,
+    ({ address }) => isPublicAddress(address) === isPublicAddress(entrance.address),
+  );
+  const alike = prefer(equallyPublic, ({ address }) => old.serverAddresses.includes(address) === isOwn);
+  return unite(alike.map((oldEntrance) => old.admit(oldEntrance, port, assume)));
+}
+
+function prefer(
+  entrances: readonly Entrance[],
+  isBetter: (entrance: Entrance) => boolean,
+): readonly Entrance[] {
+  return entrances.some(isBetter) ? entrances.filter(isBetter) : entrances;
+}
+
+function formatPortList(ports: readonly string[]): string {
   const distinct = [...new Set(ports)];
   return `${distinct.length === 1 ? "port" : "ports"} ${distinct.join(", ")}`;
 }
+
+const firewallGapProblem = defineProblem(
+  "firewall-admits-more",
+  ({ description, newPorts }: FirewallGap, acceptance: Advice) => {
+    // The connections that the old hosts forward come from their own addresses.
+    const peers = newPorts.some(isClientPort) ? "the new hosts and the old ones" : "the new hosts";
+    return {
+      where: "target",
+      message: `${description}. Clients that are kept out now could connect there.`,
+      ...advise`Give the new hosts the same rules for these ports, and let them admit ${peers} too.
+      ${OR}If that is intended, or a security group keeps those clients out, set ${acceptance}.`,
+    };
+  },
+);
+
+const unknownUnitProblem = defineProblem("unit-filter-unknown", (where: string) => ({
+  where,
+  message:
+    "what runs its server could not be found out, so it is not known whether a systemd unit filters the server's clients.",
+  fix: "Run the same command again.",
+}));

@@ -49,7 +49,7 @@ export const EDITS: Readonly<Record<string, Edit>> = {
   heap: (old, heap) => ({ ...old, heap }),
   logins: (old, logins) => ({ ...old, logins }),
   /** The value is a list in brackets, as a refusal prints it. */
-  "target.notInherited": (old, list) => ({ ...old, notInherited: list.slice(1, -1).split(",") }),
+  "target.notInherited": (old, list) => ({ ...old, notInherited: list.slice(1, -1).split(/, ?/) }),
   version: (old, version) => ({ ...old, version }),
   consumer: (old, value) => ({ ...old, hasConsumer: value === "true" }),
   source: (old, value) => ({ ...old, hasSource: value === "true" }),

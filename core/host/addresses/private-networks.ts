@@ -1,0 +1,17 @@
+import { includes, toAddresses } from "./ranges";
+
+/** Loopback, and the ranges of RFC 1918, RFC 6598 and RFC 4193. */
+export const PRIVATE_NETWORKS = toAddresses([
+  "127.0.0.0/8",
+  "10.0.0.0/8",
+  "172.16.0.0/12",
+  "192.168.0.0/16",
+  "100.64.0.0/10",
+  "fc00::/7",
+  "::1",
+]);
+
+/** A name is not a public address. */
+export function isPublicAddress(address: string): boolean {
+  return !includes(PRIVATE_NETWORKS, toAddresses([address]));
+}
