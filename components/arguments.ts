@@ -293,7 +293,7 @@ export interface Ensemble {
    */
   readonly inheritFrom?: false | EnsembleInheritFrom;
   /**
-   * The settings that the ensemble should neither inherit from the old one, nor keep from an adopted installation. Example: `[skipACL, -Djute.maxbuffer]`.
+   * The settings that the ensemble should neither inherit from the old one, nor keep from an adopted installation; firewall.client and the like accept that the new hosts admit more clients to that port. Example: `[skipACL, -Djute.maxbuffer, firewall.client]`.
    */
   readonly notInherited?: (string)[];
   /**
@@ -324,6 +324,10 @@ export interface Ensemble {
    * Where Prometheus reads the metrics of the servers, or false for none. Example: `{ port: 7000 }`.
    */
   readonly metrics?: false | EnsembleMetrics;
+  /**
+   * Whether ZooKeeper's own metrics providers run unfiltered. They show the names of the top-level znodes regardless of ACLs, and the one for Prometheus changes the format of mntr (as first installed by default, or else false).
+   */
+  readonly namespaceMetrics?: boolean;
   /**
    * The Java, its memory and its flags.
    */
@@ -422,7 +426,7 @@ export interface ExistingTarget {
    */
   readonly stop?: string | Readonly<Record<string, string>>;
   /**
-   * The settings in which the target may differ from the source, although the preview would refuse that. Example: `[skipACL, -Djute.maxbuffer]`.
+   * The settings in which the target may differ from the source, although the preview would refuse that; firewall.client and the like accept that its hosts admit more clients to that port. Example: `[skipACL, -Djute.maxbuffer, firewall.client]`.
    */
   readonly notInherited?: (string)[];
 }

@@ -81,6 +81,7 @@ config:
       jaas: { path: /etc/zookeeper/jaas.conf, text: "", hosts: [zk-new1] } # set text with --secret --path; default: all hosts
       trust: { path: /etc/zookeeper/trust.jks, base64: "" } # likewise
     metrics: { port: 7000, exportJvmInfo: true } # for Prometheus; `false` turns it off
+    namespaceMetrics: false # true shows the names of the top-level znodes, regardless of ACLs. An ensemble keeps the value that it was installed with
     jvm:
       initialHeap: 4096m
       maxHeap: 5120m

@@ -14,13 +14,14 @@ const JVMFLAGS =
   "-Xms4096m -Xmx5120m -XX:+PrintGCDetails -XX:+PrintGCDateStamps -Xloggc:/alidata1/log/zookeeper/out/gc.log " +
   "-XX:+UseGCLogFileRotation -XX:NumberOfGCLogFiles=5 -XX:GCLogFileSize=20M";
 
-// The procedure's ports, data directories and metrics are the defaults.
+// The procedure's ports and data directories are the defaults.
 const ensemble = new ZooKeeperEnsemble("new", {
   hosts: ["zk-new1", "zk-new2", "zk-new3"],
   distribution: { path: "apache-zookeeper-3.7.1-bin.tar.gz", sha512 },
   jvm: { flags: [JVMFLAGS] },
   logDir: "/alidata1/log/zookeeper",
   service: "zkServer",
+  namespaceMetrics: true, // Apache's provider for Prometheus, unfiltered, as in the procedure
 });
 
 /** The offline and the real-time jobs that write to ClickHouse, and a table that each writes to continuously. */

@@ -23,7 +23,7 @@ beforeAll(async () => {
 });
 afterAll(() => rmSync(folder, { recursive: true }));
 
-test("the packaged class has the header and the code of its source: if not, run npm run quorum-login", async () => {
+test("the packaged class has the header and the code of its source: if not, run npm run java-classes", async () => {
   expect(readHeader(packaged)).toBe(readHeader(compiled));
   expect(await disassemble(packaged)).toBe(await disassemble(compiled));
 });

@@ -1,6 +1,7 @@
 /**
- * Completes the arguments of a managed ensemble with five values that the user does not give:
+ * Completes the arguments of a managed ensemble with six values that the user does not give:
  * - `service`: whether systemd or zkServer.sh runs the servers.
+ * - `namespaceMetrics`: whether they run ZooKeeper's metrics providers unfiltered.
  * - `inherited`: the settings that the ensemble takes over from the old servers, whose hosts are in the argument
  *   `inheritFrom`.
  * - `origin`: the version and the members of the first installation. That version decides the defaults of some
@@ -8,8 +9,8 @@
  * - `adopted`: the settings that the installed files had when the ensemble was adopted.
  * - `installedIds`: the server ids of the current members.
  *
- * The first three must not change once a host is installed. So they are discovered once, and saved on the ensemble's hosts
- * just before the first installation. An adoption adds the fourth. The server ids are read from zoo.cfg every time.
+ * The first four must not change once a host is installed. So they are discovered once, and saved on the ensemble's hosts
+ * just before the first installation. An adoption adds the fifth. The server ids are read from zoo.cfg every time.
  */
 import { askEach, listEvidence, RETHROW_FAILED, type Answers } from "../../engine/ask";
 import { prefetch } from "../../engine/observation";
@@ -64,7 +65,7 @@ export function discoverEnsembleWithoutSource(written: WrittenEnsemble): Promise
   return discoverEnsemble({ ...written, inheritFrom: undefined });
 }
 
-/** Discovers the five values that the header lists, for a caller that has opened the hosts already. */
+/** Discovers the six values that the header lists, for a caller that has opened the hosts already. */
 export async function discoverEnsembleValues(
   runtime: Connections,
   written: WrittenEnsemble,
@@ -91,7 +92,8 @@ export async function discoverEnsembleValues(
     const hasEveryHostAnswered = hostInspections.length === answers.length;
     if (!hasEveryHostAnswered) return saved;
     // Nothing is installed, so the user may still choose another version, which then becomes the origin.
-    return { ...saved, origin: undefined };
+    // A plan of 0.9.0 that is resumed does not write the class that filters the metrics.
+    return { namespaceMetrics: true, ...saved, origin: undefined };
   }
 
   // Case 3: nothing has happened yet.
@@ -173,6 +175,7 @@ export function saveEnsembleDiscovery(runtime: Connections, args: EnsembleArgs):
   // server ids, which are read from zoo.cfg, and the address record, which a migration saves (`recorded-addresses.ts`).
   const discovered = discoveredEnsembleSchema.parse({
     service: args.service,
+    namespaceMetrics: args.namespaceMetrics,
     inherited: args.inherited,
     adopted: args.adopted,
     origin: args.origin ?? { version: args.version, connectString: formatEnsembleConnectString(args) },

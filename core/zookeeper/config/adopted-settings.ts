@@ -14,6 +14,7 @@ import { ensembleSchema, log4jSchema, type WrittenEnsemble } from "./ensemble-sc
 import { isInheritedBinding } from "./inherited-bindings";
 import { getFlagName, splitFlags } from "./jvm-flags";
 import { mergeSettings, parseJvmProperties } from "./jvm-properties";
+import { namesOurProvider } from "./metrics-provider";
 import { isSystemDirectory } from "./own-directories";
 import { classifySetting, isInherited, isSecretKey, type Settings } from "./settings";
 import { findArgumentForKey } from "./zoo-cfg-keys";
@@ -49,7 +50,7 @@ interface Adopter {
 export function adoptSettings(
   servers: readonly Settings[],
   { written, previous, inherited = {} }: Adopter,
-): { adopted: AdoptedSettings; pendingAdoption: PendingAdoption } {
+): { adopted: AdoptedSettings; pendingAdoption: PendingAdoption; namespaceMetrics: boolean } {
   const adopted = { ...createEmptySettings(), from: written.takeOverFrom };
   const leftOut: string[] = [];
   for (const name of new Set(servers.flatMap((settings) => [...settings.keys()]))) {
@@ -64,7 +65,7 @@ export function adoptSettings(
       continue;
     if (value === undefined || !tryAdopting(adopted, name, value)) leftOut.push(name);
   }
-  return { adopted, pendingAdoption: { leftOut } };
+  return { adopted, pendingAdoption: { leftOut }, namespaceMetrics: !servers.some(namesOurProvider) };
 }
 
 /** Leaves out the settings that the user has stated or excluded since the adoption. */

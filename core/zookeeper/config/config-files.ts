@@ -14,6 +14,8 @@ import { buildGcLogFlags, listUnmergedFlags } from "./jvm-flags";
 import { mergeSettings, parseJvmProperties } from "./jvm-properties";
 import { renderLoggingConfig } from "./logging-config";
 import { buildServerEntries } from "./membership";
+import { buildMetricsEntries, OUR_PROVIDER, usesOurProvider } from "./metrics-provider";
+import { METRICS_PROVIDER } from "./metrics-provider-class";
 import { isAddressKey, OWN_ADDRESS } from "./open-ports";
 import { hasReleaseTrait } from "./releases";
 import { listFilesForHost } from "./security-files";
@@ -33,8 +35,8 @@ export interface ConfigFile {
   readonly builtInKeys?: readonly string[];
 }
 
-export function getFileEncoding({ secret }: ConfigFile): BufferEncoding {
-  return secret === undefined ? "utf8" : "base64";
+export function getFileEncoding({ path, secret }: ConfigFile): BufferEncoding {
+  return secret !== undefined || path.endsWith(".class") ? "base64" : "utf8";
 }
 
 /** The mode of files that only the servers' user may read. */
@@ -67,6 +69,13 @@ export function renderConfigFiles(args: EnsembleArgs, name: string, java: HostJa
     { path: `${conf}/${logging.name}`, content: joinLines(logging.lines), mode: "0644", owner },
     { path: `${args.dataDir}/myid`, content: `${assignServerIds(args).get(name)}\n`, mode: "0640", owner },
   ];
+  if (usesOurProvider(args))
+    files.push({
+      path: `${conf}/${OUR_PROVIDER}.class`,
+      content: METRICS_PROVIDER.base64,
+      mode: "0644",
+      owner,
+    });
   for (const file of listFilesForHost(args.files, name))
     files.push({
       path: file.path,
@@ -138,17 +147,6 @@ function buildZooCfgEntries(args: EnsembleArgs): Record<string, string> {
     ...args.zooCfg,
     ...args.secretSettings,
     ...buildServerEntries(args),
-  };
-}
-
-export const PROMETHEUS_PROVIDER = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
-
-function buildMetricsEntries(args: EnsembleArgs): Record<string, string> {
-  if (args.metrics === false) return {};
-  return {
-    "metricsProvider.className": PROMETHEUS_PROVIDER,
-    "metricsProvider.httpPort": String(args.metrics.port),
-    "metricsProvider.exportJvmInfo": String(args.metrics.exportJvmInfo),
   };
 }
 

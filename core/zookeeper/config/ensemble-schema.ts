@@ -185,6 +185,13 @@ export const ensembleSchema = z
       .prefault({})
       .describe("where Prometheus reads the metrics of the servers, or false for none")
       .meta({ examples: ["{ port: 7000 }"] }),
+    namespaceMetrics: z
+      .boolean()
+      .optional()
+      .describe(
+        "whether ZooKeeper's own metrics providers run unfiltered. They show the names of the top-level znodes regardless of ACLs, " +
+          "and the one for Prometheus changes the format of mntr (as first installed by default, or else false)",
+      ),
     jvm: z
       .strictObject({
         initialHeap: heapSize

@@ -14,6 +14,7 @@ import { MigrationError } from "../../engine/errors";
 import { NO_PORT } from "./client-ports";
 import { DNS_TIMEOUT_EXPORT, listBuiltInFlags, type ConfigFile } from "./config-files";
 import { getFlagName, hasJava8GcLogFlag, splitFlags } from "./jvm-flags";
+import { findExporter } from "./metrics-provider";
 import { isAddressKey, OWN_ADDRESS } from "./open-ports";
 import type { Settings } from "./settings";
 
@@ -66,7 +67,7 @@ const PARSERS: ReadonlyMap<string, (content: string) => ParsedFile> = new Map([
 function parseZooCfg(content: string): ParsedFile {
   try {
     const settings = new Map([["clientPort", NO_PORT], ...readProperties(content)]);
-    const isServed = settings.has("metricsProvider.className");
+    const isServed = findExporter(settings) !== undefined;
     settings.set("metrics", String(isServed));
     return { settings, otherLines: listLines(content).filter((line) => line.startsWith("#")) };
   } catch (error) {

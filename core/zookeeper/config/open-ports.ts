@@ -4,6 +4,7 @@
  */
 import { isLoopbackBinding, isWildcardBinding, NO_PORT } from "./client-ports";
 import { parseMembers } from "./members";
+import { findExporter } from "./metrics-provider";
 import { hasReleaseTrait, type ReleaseTrait } from "./releases";
 import { isEnabled, readInteger, type EnsembleSettings, type Settings } from "./setting-values";
 
@@ -63,7 +64,7 @@ export function listOpenPorts(settings: Settings, version: string | undefined): 
   if (settings.has("secureClientPort"))
     ports.push({ role: "TLS", port: Number(settings.get("secureClientPort")), binding: readBinding("TLS") });
   ports.push(...listPeerPorts(settings));
-  if (hasTrait("metricsProviders") && settings.get("metricsProvider.className")?.includes("Prometheus")) {
+  if (hasTrait("metricsProviders") && findExporter(settings)?.includes("Prometheus")) {
     const binding = hasTrait("metricsHost") ? readBinding("metrics") : "all";
     ports.push({ role: "metrics", port: readInteger(settings, "metricsProvider.httpPort"), binding });
   }

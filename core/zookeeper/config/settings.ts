@@ -8,6 +8,7 @@
 import { lt } from "semver";
 import { NO_PORT } from "./client-ports";
 import { selectInheritedBindings } from "./inherited-bindings";
+import { EXPORTER_MNTR_KEY, hasPrometheusMntr } from "./metrics-provider";
 import { isAddressKey } from "./open-ports";
 import { findSettingRule, type SettingKind } from "./setting-kinds";
 import { isSameValue, type EnsembleSettings, type Settings } from "./setting-values";
@@ -41,7 +42,10 @@ export function selectInheritedSettings(source: EnsembleSettings): InheritedSett
   }
   // A setting such as `clientPortAddress` names an address of the old host, so its value cannot be copied. The new servers
   // inherit only how each port is bound: to loopback, or to the server's own address.
-  return { inherited: { ...agreed, ...selectInheritedBindings(source) }, differing };
+  const bindings = selectInheritedBindings(source);
+  if (servers.some((settings) => hasPrometheusMntr(settings, source.version)))
+    agreed[EXPORTER_MNTR_KEY] = "true";
+  return { inherited: { ...agreed, ...bindings }, differing };
 }
 
 /**

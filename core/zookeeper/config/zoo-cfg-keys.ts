@@ -17,6 +17,7 @@ const ARGUMENT_BY_KEY: ReadonlyMap<string, string> = new Map(
     dataDir: "dataDir",
     dataLogDir: "dataLogDir",
     "metricsProvider.className": "metrics",
+    "metricsProvider.exporter": "metrics",
     "metricsProvider.httpPort": "metrics.port",
     "metricsProvider.exportJvmInfo": "metrics.exportJvmInfo",
   }),

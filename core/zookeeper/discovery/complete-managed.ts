@@ -71,6 +71,8 @@ export function completeEnsembleArgs(
     logDir: written.logDir ?? kept.logDir ?? DEFAULT_LOG_DIR,
     log4j: { ...DEFAULT_LOG4J, ...omitUndefined(kept.log4j), ...omitUndefined(written.log4j) },
     service: written.service ?? discovered.service ?? "zkServer",
+    // An installation that has not saved this is from 0.9.0 or earlier. A newer package is no reason to restart its servers.
+    namespaceMetrics: written.namespaceMetrics ?? discovered.namespaceMetrics ?? origin !== undefined,
     // This field is saved on the hosts. It includes the settings that the user overrides, so that the old ensemble's value
     // applies again if the user later removes an override.
     inherited: inheritable,

@@ -11,6 +11,7 @@ import { addressRecordSchema } from "../../host/address-record";
 import { adoptedSettingsSchema, type PendingAdoption } from "../config/adopted-settings";
 import { tlsPortsSchema } from "../config/client-ports";
 import { isInheritedBinding } from "../config/inherited-bindings";
+import { EXPORTER_MNTR_KEY } from "../config/metrics-provider";
 import { classifySetting, isInherited, isOffByDefault } from "../config/settings";
 import { supervisorSchema, type Commands } from "../config/supervisor-schema";
 import { targetProfileSchema } from "../config/target";
@@ -51,6 +52,8 @@ export interface Unsupervised {
 export const discoveredEnsembleSchema = z.object({
   /** How the servers are run. */
   service: z.enum(["zkServer", "systemd"]).optional(),
+  /** Whether the servers run ZooKeeper's metrics providers unfiltered. */
+  namespaceMetrics: z.boolean().optional(),
   /** The inheritable settings of the ensemble that this one replaces. */
   inherited: z.record(z.string(), z.string()).refine(areAllInheritable).optional(),
   /** The settings that were taken from the installed files. */
@@ -74,6 +77,7 @@ function areAllInheritable(settings: Readonly<Record<string, string>>): boolean 
     ([key, value]) =>
       isInherited(classifySetting(key, value)) ||
       isInheritedBinding(key, value) ||
+      (key === EXPORTER_MNTR_KEY && value === "true") ||
       // Release 0.3.0 inherited these too, such as `sslQuorum=false`.
       (value === "false" && isOffByDefault(key)),
   );

@@ -12,7 +12,7 @@ import java.util.UUID;
 /**
  * Performs the SASL login of a connection to a leader's quorum port, with the class that ZooKeeper's followers use. It runs on
  * the leader's host, and quorum-login.ts relays the bytes between it and the leader.
- * After a change, run: npm run quorum-login
+ * After a change, run: npm run java-classes
  *
  * Arguments: quorum.auth.kerberos.servicePrincipal, the section of the JAAS file, the leader's name.
  * Prints "login=PORT TOKEN", and accepts two connections on that port, each of which must begin with the token. The first one

@@ -201,3 +201,24 @@ test.each(["discovered.json", "former-members.json"])(
     expect(await up(SETTINGS, members)).toBe("succeeded");
   },
 );
+
+test.each([
+  [
+    "with the records of 0.9.0",
+    () => editFiles(/\/discovered\.json$/, (text) => JSON.stringify(JSON.parse(text), omitMetrics)),
+  ],
+  ["without any record", loseRecords],
+])("servers with unfiltered metrics keep them %s, until the user asks for the filter", async (_, age) => {
+  const up = await install({ namespaceMetrics: true });
+  age();
+  const before = observe();
+  const changes = age === loseRecords ? UNKNOWN_OWNER : {};
+  expect(await up(changes)).toBe("succeeded");
+  expect(observe()).toEqual(before);
+  expect(await up({ ...changes, namespaceMetrics: false })).toBe("succeeded");
+  for (const name of THREE) expect(readFiles(name)).toContain("className=PulumiMetricsProvider\n");
+});
+
+function omitMetrics(key: string, value: unknown): unknown {
+  return key === "namespaceMetrics" ? undefined : value;
+}

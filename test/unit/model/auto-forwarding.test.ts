@@ -172,7 +172,9 @@ test("a gap between the firewalls never refuses a rollback", async () => {
 test("a host that has missed the cutover and was reinstalled does not forward without its allow-list", async () => {
   const cluster = await createCluster();
   const source = getMembers(cluster, "source");
-  for (const server of cluster.servers) server.listedRules = ALLOW_LIST;
+  for (const server of source) server.listedRules = ALLOW_LIST;
+  for (const server of getMembers(cluster, "target"))
+    server.listedRules = `${ALLOW_LIST}\n-A INPUT -p tcp --dport 7000 -j DROP`;
   const host = source[2]!;
   const atCrashPoint = () => {
     if (host.forwarding?.hasRule && !host.outage) powerOff(host);

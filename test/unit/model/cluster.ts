@@ -123,6 +123,8 @@ export interface ServerMachine extends Machine {
   lacksTproxy?: boolean;
   /** The host's own rules, as `iptables -S` lists them. They affect no connection in the model. @default none */
   listedRules?: string;
+  /** Whether the server denies clients without a login the ACL of the root znode. */
+  hidesRoot?: true;
   /** Whether the host has neither nftables nor iptables. */
   lacksFirewall?: boolean;
 }

@@ -187,6 +187,11 @@ function answerRequest(
     const znode = readReplicaZnode(cluster, path);
     return (znode ? writeZnode(startReply(Code.ok), type, znode) : startReply(Code.noNode)).toFramedBytes();
   }
+  if (type === OpCode.getACL && request.string() === "/") {
+    if (server.hidesRoot) return startReply(Code.noAuth).toFramedBytes();
+    const reply = startReply(Code.ok).int(1).int(31).string("world").string("anyone");
+    return writeZnode(reply, type, {}).toFramedBytes();
+  }
   let code: number = Code.ok;
   if (type === OpCode.closeSession) closeSession(cluster, server.side, session);
   else if (type === OpCode.setData && request.string() !== COUNTER_PATH) {

@@ -91,8 +91,20 @@ test.each(["WARN", "ERROR"] as const)(
 
 test("3.8 and newer use logback", () => {
   const listFileNames = (version: string) => [...renderFilesByName({ version }).keys()];
-  expect(listFileNames("3.7.2")).toEqual(["zoo.cfg", "java.env", "log4j.properties", "myid"]);
-  expect(listFileNames("3.8.0")).toEqual(["zoo.cfg", "java.env", "logback.xml", "myid"]);
+  expect(listFileNames("3.7.2")).toEqual([
+    "zoo.cfg",
+    "java.env",
+    "log4j.properties",
+    "myid",
+    "PulumiMetricsProvider.class",
+  ]);
+  expect(listFileNames("3.8.0")).toEqual([
+    "zoo.cfg",
+    "java.env",
+    "logback.xml",
+    "myid",
+    "PulumiMetricsProvider.class",
+  ]);
   expect(renderFilesByName({ version: "3.9.4" }).get("logback.xml")).toBe(readGoldenFile("logback.xml"));
 });
 
@@ -109,6 +121,7 @@ test("each file has the expected path, mode and owner", () => {
     [`${conf}/java.env`, "0644", "zookeeper:"],
     [`${conf}/log4j.properties`, "0644", "zookeeper:"],
     ["/opt/zookeeper/data/myid", "0640", "zookeeper:"],
+    [`${conf}/PulumiMetricsProvider.class`, "0644", "zookeeper:"],
   ]);
 });
 
@@ -126,7 +139,7 @@ test("the user's zoo.cfg entries override the defaults", () => {
 });
 
 test("renders disabled metrics, an IPv6 address, a systemd unit and a flag that contains a quote", () => {
-  expect(renderFilesByName({ metrics: false }).get("zoo.cfg")).not.toContain("metricsProvider");
+  expect(renderFilesByName({ metrics: false }).get("zoo.cfg")).not.toMatch(/Prometheus|httpPort/);
   const six = { zk1: { connection: { host: "fd00::1" } }, "zk-new2": { connection: { host: "fd00::2" } } };
   expect(renderFilesByName({ hosts: six }).get("zoo.cfg")).toMatch(/^server\.\d=\[fd00::1\]:3181:4181$/m);
   expect(renderFilesByName({ service: "systemd" }).get("zookeeper.service")).toContain(

@@ -4,6 +4,7 @@ import { readFileSync } from "node:fs";
 import { parseClientPorts } from "../../../core/zookeeper/config/client-ports";
 import { formatJaas, parseJaas, listDigestUsers } from "../../../core/zookeeper/config/jaas";
 import { listKeytabPrincipals } from "../../../core/zookeeper/security/keytab";
+import { METRICS_PROVIDER } from "../../../core/zookeeper/config/metrics-provider-class";
 import { QUORUM_LOGIN } from "../../../core/zookeeper/security/quorum-login-class";
 
 test("parses a JAAS file with comments, and with punctuation in a password", () => {
@@ -52,7 +53,10 @@ test.each([
   expect(parseClientPorts(new Map(Object.entries(entries)), "1")).toEqual(ports);
 });
 
-test("the embedded class was compiled from QuorumLogin.java: if not, run npm run quorum-login", () => {
-  const source = readFileSync(`${__dirname}/../../../core/zookeeper/security/QuorumLogin.java`);
-  expect(QUORUM_LOGIN.sourceSha256).toBe(createHash("sha256").update(source).digest("hex"));
+test.each([
+  ["security/QuorumLogin.java", QUORUM_LOGIN],
+  ["config/PulumiMetricsProvider.java", METRICS_PROVIDER],
+])("the embedded class was compiled from %s: if not, run npm run java-classes", (path, { sourceSha256 }) => {
+  const source = readFileSync(`${__dirname}/../../../core/zookeeper/${path}`);
+  expect(sourceSha256).toBe(createHash("sha256").update(source).digest("hex"));
 });

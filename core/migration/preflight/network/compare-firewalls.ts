@@ -273,10 +273,14 @@ const firewallGapProblem = defineProblem(
   ({ description, newPorts }: FirewallGap, acceptance: Advice) => {
     // The connections that the old hosts forward come from their own addresses.
     const peers = newPorts.some(isClientPort) ? "the new hosts and the old ones" : "the new hosts";
+    const hasMetricsPort = newPorts.some(({ role }) => role === "metrics");
+    const withoutMetrics = hasMetricsPort
+      ? " If nobody reads the metrics, you can turn their port off instead."
+      : "";
     return {
       where: "target",
       message: `${description}. Clients that are kept out now could connect there.`,
-      ...advise`Give the new hosts the same rules for these ports, and let them admit ${peers} too.
+      ...advise`Give the new hosts the same rules for these ports, and let them admit ${peers} too.${withoutMetrics}
       ${OR}If that is intended, or a security group keeps those clients out, set ${acceptance}.`,
     };
   },

@@ -37,6 +37,7 @@ import { checkFirewallsAdmitNobodyNew } from "../network/compare-firewalls";
 import { checkAnnouncedAddresses } from "../network/quorum-network";
 import { probeTargetPorts } from "../network/target-ports";
 import { concurrently, runChecks, type Check } from "../run-checks";
+import { checkMetricsHideNames } from "../settings/compare-metrics";
 import { compareSecurity } from "../settings/compare-security";
 import { checkAddedAccessSettings, checkExistingTarget } from "../settings/existing-target";
 import { checkSourceOpened } from "../split-brain/closed-source";
@@ -110,6 +111,7 @@ const WHOLE_ENSEMBLE_CHECKS: readonly Check[] = [
     ({ source, sourceFacts }) => checkServiceCommands(source, sourceFacts),
     checkExistingTarget,
   ),
+  checkMetricsHideNames,
 ];
 
 /** For the strategies `tree` and `none`, which leave the source serving. */

@@ -2,7 +2,7 @@
  * Compares the source's settings with those that the target will have, and gathers the results for the preview. Pure.
  *
  * `judge-setting.ts` decides for each setting whether a difference refuses the migration or deserves a warning. Three subjects
- * are compared as a whole instead: the addresses that ports are bound to, the limits for clients, and the format of `mntr`.
+ * are compared as a whole instead: the addresses that ports are bound to, the limits for clients, and the metrics.
  */
 import type { Problem } from "../../../engine/errors";
 import { groupBy } from "../../../engine/group-by";
@@ -11,6 +11,7 @@ import { pinCloseSessionTxn, pinDefaultTlsProtocol } from "../../../zookeeper/co
 import { classifySetting, type EnsembleSettings, type Settings } from "../../../zookeeper/config/settings";
 import { getTargetSettings, type TargetArgs } from "../../../zookeeper/config/target";
 import { compareBindings, pairPorts, type PortPair } from "./compare-bindings";
+import { showsMoreNames, warnOfMntrChange } from "./compare-metrics";
 import {
   isChosenByUser,
   judgeSetting,
@@ -19,7 +20,6 @@ import {
   type Verdict,
 } from "./judge-setting";
 import { warnOfLoweredLimits } from "./lowered-limits";
-import { warnOfMntrChange } from "./mntr-format";
 import {
   formatSettingWarning,
   missingSettingProblem,
@@ -44,6 +44,8 @@ export interface SettingsComparison {
   readonly changed: readonly string[];
   /** Every port that the target opens, with its counterpart. */
   readonly ports: readonly PortPair[];
+  /** Whether the target's metrics show the names of znodes where the source's do not. */
+  readonly showsMoreNames: boolean;
 }
 
 export function compareSettings(source: EnsembleSettings, args: TargetArgs): SettingsComparison {
@@ -71,6 +73,7 @@ export function compareSettings(source: EnsembleSettings, args: TargetArgs): Set
     inherited: listInheritedSettings(source, target.settings),
     changed: listChangedSettings(sourceSettings, target.settings),
     ports,
+    showsMoreNames: sourceServers.some((server) => showsMoreNames(server, source.version, args)),
   };
 }
 

@@ -33,7 +33,7 @@ const settingsNotAdoptedProblem = defineProblem(
     const excluded = new Set([
       ...notInherited,
       ...names.map((name) =>
-        name.replace(/^metricsProvider\.(className|httpPort|exportJvmInfo)$/, "metrics"),
+        name.replace(/^metricsProvider\.(className|exporter|httpPort|exportJvmInfo)$/, "metrics"),
       ),
     ]);
     return {

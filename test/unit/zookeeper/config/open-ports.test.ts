@@ -2,7 +2,8 @@
 import { chooseBindings } from "../../../../cli/init/target-settings";
 import { compareSettings } from "../../../../core/migration/preflight/settings/compare-settings";
 import { ensembleSchema } from "../../../../core/zookeeper/config/args";
-import { PROMETHEUS_PROVIDER, renderConfigFiles } from "../../../../core/zookeeper/config/config-files";
+import { renderConfigFiles } from "../../../../core/zookeeper/config/config-files";
+import { PROMETHEUS_PROVIDER } from "../../../../core/zookeeper/config/metrics-provider";
 import { selectInheritedSettings } from "../../../../core/zookeeper/config/settings";
 import { completeEnsembleArgs } from "../../../../core/zookeeper/discovery/complete-managed";
 import { discoveredEnsembleSchema } from "../../../../core/zookeeper/discovery/discovered-values";

@@ -1,6 +1,7 @@
 /** Tests which settings a new ensemble inherits, and the warnings and problems for the other settings. */
 import { ensembleSchema } from "../../../../core/zookeeper/config/args";
-import { PROMETHEUS_PROVIDER, renderConfigFiles } from "../../../../core/zookeeper/config/config-files";
+import { renderConfigFiles } from "../../../../core/zookeeper/config/config-files";
+import { PROMETHEUS_PROVIDER } from "../../../../core/zookeeper/config/metrics-provider";
 import { compareSettings } from "../../../../core/migration/preflight/settings/compare-settings";
 import {
   listNewAclChecks,
@@ -53,22 +54,22 @@ describe("a move that changes the format of mntr", () => {
     ["3.5.9", prometheus],
     ["3.8.0", polled],
     ["3.8.0", { ...silent, "4lw.commands.whitelist": "*" }],
-  ])("has a warning from %s with %j, which the named setting removes", (version, old) => {
-    expect(inheritSettings([old, old], {}, version).warnings).toEqual([
-      expect.stringMatching(/^mntr changes its format.* set target\.metrics: false$/),
+  ])("from %s with %j needs the user's choice of the unfiltered providers", (version, old) => {
+    expect(inheritSettings([old, old], {}, version).warnings).toEqual([]);
+    expect(inheritSettings([old, old], { namespaceMetrics: true }, version).warnings).toEqual([
+      "mntr changes its format, unless you set target.namespaceMetrics: false",
     ]);
-    expect(inheritSettings([old, old], { metrics: false }, version).warnings).toEqual([]);
   });
 
-  test("has a warning if only the source uses the Prometheus provider", () => {
+  test("from the Prometheus provider needs the user's choice to turn that off", () => {
     expect(inheritSettings([prometheus], { metrics: false }).warnings).toEqual([
-      "target.metrics: false turns Prometheus off, and changes mntr",
+      "mntr changes its format: only the source answers it through Prometheus",
     ]);
     expect(inheritSettings([prometheus]).warnings).toEqual([]);
   });
 
   test("has no warning if the source does not answer mntr", () => {
-    expect(inheritSettings([silent]).warnings).toEqual([]);
+    expect(inheritSettings([silent], { namespaceMetrics: true }).warnings).toEqual([]);
   });
 });
 
