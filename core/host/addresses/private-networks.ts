@@ -1,8 +1,9 @@
 import { includes, toAddresses } from "./ranges";
 
-/** Loopback, and the ranges of RFC 1918, RFC 6598 and RFC 4193. */
+/** Loopback, IPv4's link-local addresses, and the ranges of RFC 1918, RFC 6598 and RFC 4193. */
 export const PRIVATE_NETWORKS = toAddresses([
   "127.0.0.0/8",
+  "169.254.0.0/16",
   "10.0.0.0/8",
   "172.16.0.0/12",
   "192.168.0.0/16",

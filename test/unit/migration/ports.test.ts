@@ -9,6 +9,7 @@ import { toStepArguments } from "../../../core/migration/inputs/step-arguments";
 import { readHistory } from "../../../core/migration/state/history";
 import { toEnsemble } from "../../../core/zookeeper/server/build-ensemble";
 import type { EnsembleInput } from "../inputs";
+import { formatFibTrie } from "../sockets";
 import { buildEnsembleArgs, buildEnsembleInput, NEW_HOSTS } from "../zookeeper/samples";
 
 function prepare(target: Partial<EnsembleInput> = {}, purpose: "preview" | "move" = "preview", options = {}) {
@@ -193,18 +194,60 @@ describe("old servers that bind one address", () => {
   });
 });
 
-test("a quorum that moves from private to public addresses is refused, unless a firewall guards it or that is accepted", async () => {
-  const hosts = { ...NEW_HOSTS, "zk-new2": { connection: { host: "192.0.2.22" } } };
-  const listCodes = async (notInherited: string[] = []) =>
-    (await prepare({ hosts, notInherited }, "move")).problems.map(({ code }) => code);
-  expect(await listCodes()).toEqual(["quorum-becomes-public"]);
-  expect(await listCodes(["firewall.quorum", "firewall.election"])).toEqual([]);
-  restrictPorts(["zk-new2"], "3181,4181");
-  expect(await listCodes()).toEqual([]);
-  restrictPorts(["zk-new2"], "3181");
-  expect(await listCodes()).toEqual(["quorum-becomes-public"]);
-  setServerState(OLD, "serving", { cfg: "clientPort=2181\nserver.1=192.0.2.11:2888:3888" });
-  expect(await listCodes()).toEqual([]);
+describe("old servers in a private network", () => {
+  const setAddresses = (name: string, ...addresses: string[]) =>
+    fake.runtime.host(name).files.set("/proc/net/fib_trie", Buffer.concat(addresses.map(formatFibTrie)));
+  const listFindings = async (target: Partial<EnsembleInput> = {}) =>
+    (await prepare({ metrics: false, ...target }, "move")).problems.map(
+      ({ code, message }) => `${code}: ${message}`,
+    );
+
+  test("keep their quorum off a public address, unless a firewall guards it or that is accepted", async () => {
+    setAddresses("zk-old1", "10.0.0.11", "192.0.2.11");
+    const hosts = { ...NEW_HOSTS, "zk-new2": { connection: { host: "192.0.2.22" } } };
+    expect(await listFindings({ hosts })).toEqual([
+      expect.stringMatching(
+        /^port-becomes-public.* open 3181 \(quorum\), 4181 \(election\) at the public address 192.0.2.22,/,
+      ),
+    ]);
+    expect(await listFindings({ hosts, notInherited: ["firewall.quorum", "firewall.election"] })).toEqual([]);
+    restrictPorts(["zk-new2"], "3181,4181");
+    expect(await listFindings({ hosts })).toEqual([]);
+    restrictPorts(["zk-new2"], "3181");
+    expect(await listFindings({ hosts })).toEqual([expect.stringContaining("open 4181 (election) at")]);
+    setServerState(OLD, "serving", { cfg: "clientPort=2181\nserver.1=192.0.2.11:2888:3888" });
+    expect(await listFindings({ hosts })).toEqual([]);
+  });
+
+  test("keep their client port off a new host's second, public address", async () => {
+    setAddresses("zk-new2", "10.0.0.22", "192.0.2.22");
+    expect(await listFindings()).toEqual([
+      expect.stringContaining("open 2181 (client) at the public address 192.0.2.22,"),
+    ]);
+    restrictPorts(["zk-new2"], "2181");
+    expect(await listFindings()).toEqual([]);
+  });
+
+  test("that only their quorum uses are not followed by a quorum in the clients' network", async () => {
+    const members = [1, 2, 3].map((id) => `server.${id}=10.9.0.1${id}:2888:3888`);
+    setServerState(OLD, "serving", { cfg: ["clientPort=2181", ...members].join("\n") });
+    for (const id of [1, 2, 3]) setAddresses(`zk-old${id}`, `10.0.0.1${id}`, `10.9.0.1${id}`);
+    const routes = Buffer.from("  |-- 10.9.0.0\n     /24 link UNICAST\n");
+    fake.runtime
+      .host("zk-new1")
+      .files.set(
+        "/proc/net/fib_trie",
+        Buffer.concat([routes, ...["10.0.0.21", "10.9.0.21"].map(formatFibTrie)]),
+      );
+    expect(await listFindings()).toEqual([
+      expect.stringMatching(/^quorum-leaves-its-network.* uses 10.0.0.21 instead of 10.9.0.21/),
+    ]);
+    setRules(
+      ["zk-new1"],
+      "-A INPUT -p tcp -m iprange ! --src-range 10.0.0.21-10.0.0.23 -m multiport --dports 3181,4181 -j DROP",
+    );
+    expect(await listFindings()).toEqual([]);
+  });
 });
 
 test("a change that closes or moves the TLS port is refused, unless that is declared as intended", async () => {

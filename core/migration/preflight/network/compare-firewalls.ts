@@ -133,7 +133,7 @@ export async function findFirewallGaps(
   });
 }
 
-export interface Firewall extends PortFilter {
+interface Firewall extends PortFilter {
   readonly name: string;
   /** The IP addresses behind the server's `address`. */
   readonly serverAddresses: readonly string[];

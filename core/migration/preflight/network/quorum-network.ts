@@ -54,7 +54,7 @@ const announcesLoopbackProblem = defineProblem(
   }),
 );
 
-/** Warns if the new quorum would leave the old quorum's network, which is often the private one. */
+/** Warns if the new quorum would leave the old quorum's network. `compare-networks.ts` refuses that if only the quorum uses it. */
 export async function warnOfOtherNetwork({
   sourceFacts,
   target,
@@ -70,7 +70,7 @@ export async function warnOfOtherNetwork({
 }
 
 /** @returns a clause if the new host has an address in the old quorum's network, but is declared with another */
-async function findUnusedQuorumAddress(
+export async function findUnusedQuorumAddress(
   { host, name, address }: Server,
   quorumHosts: readonly string[],
 ): Promise<string | undefined> {

@@ -31,9 +31,10 @@ import { checkMachinesSeparate } from "../members/shared-machines";
 import { checkTargetMembers } from "../members/stoppable";
 import { checkAddresses } from "../network/check-addresses";
 import { checkNamesAgree } from "../network/check-names";
-import { checkAddressesStayPrivate, checkQuorumStaysPrivate } from "../network/check-private-address";
+import { checkAddressesStayPrivate } from "../network/check-private-address";
 import { checkClientPorts } from "../network/client-ports";
 import { checkFirewallsAdmitNobodyNew } from "../network/compare-firewalls";
+import { checkNetworksStayPrivate } from "../network/compare-networks";
 import { checkAnnouncedAddresses } from "../network/quorum-network";
 import { probeTargetPorts } from "../network/target-ports";
 import { concurrently, runChecks, type Check } from "../run-checks";
@@ -77,7 +78,7 @@ const EVERY_MOVE_CHECKS: readonly Check[] = [
     ({ source, sourceFacts }) => checkLostMembers(source, sourceFacts),
     ({ args, target, targetFacts }) => checkTargetMembers(target, targetFacts, args.target),
     checkFirewallsAdmitNobodyNew,
-    checkQuorumStaysPrivate,
+    checkNetworksStayPrivate,
   ),
   ({ source, target }) => checkNamesAgree([...source.servers, ...target.servers]),
   ({ source, sourceFacts }) => checkAddresses(source, sourceFacts),

@@ -62,6 +62,13 @@ export const HAZARDS: readonly Hazard[] = [
     reports: /admits anyone/,
   },
   {
+    name: "migration: an existing target's metrics show hidden names",
+    opening: "existing=true; up",
+    prepare: configure("source", 3, { hidesRoot: true }),
+    command: MIGRATE,
+    reports: /metrics-show-znode-names/,
+  },
+  {
     name: "migration: a rule admits marked packets",
     opening: INSTALLED,
     prepare: configure("source", 1, { listedRules: MARK_RULE }),
