@@ -1,4 +1,5 @@
 /** The scripts that close and open a server, in namespaces. A reboot is imitated, and systemd does not run. */
+import { admitLoginScript, RESERVED_ADDRESS } from "../../core/host/firewall/reserved-address";
 import { completeEnsembleArgs } from "../../core/zookeeper/discovery/complete-managed";
 import {
   closeServer,
@@ -65,6 +66,55 @@ test.each([
   expect([admitsClients(), canStart()]).toEqual([true, startsByItself]);
   expect(machine.run("find /etc/systemd /run /var/lib -name '*closed*'").stdout).toBe("");
   expect([await enableForStart(server), canStart()]).toEqual([false, true]);
+});
+
+test("on a host with init scripts, one of them closes the port of an existing server at boot", async () => {
+  await discardClosedState(server);
+  const setUp = "rm -r /run/systemd && mount -t tmpfs etc /etc && mkdir /etc/rc3.d && : >/etc/inittab";
+  expect(machine.run(setUp)).toMatchObject({ status: 0 });
+  await closeServer(server);
+  reboot();
+  expect(admitsClients()).toBe(true);
+  machine.run("/etc/rc3.d/S* start");
+  expect(admitsClients()).toBe(false);
+  await openToClients(server);
+  expect(machine.run("ls -A /etc/rc3.d").stdout).toBe("");
+});
+
+test.each([
+  ["nft", NFTABLES, "nft list ruleset"],
+  ["iptables", buildIptablesToolset("legacy"), "iptables -S | grep -v '^-P'"],
+])("with %s, only root and the operators' logins reach a closed server", async (_, toolset, listRules) => {
+  const [OPERATOR, COLLEAGUE, STRANGER] = [1001, 1002, 1003];
+  machine.stop();
+  machine = await startNamespaceHost("zk1", toolset, FAKE_SERVER);
+  const connect = `bash -c 'exec 3<>/dev/tcp/${RESERVED_ADDRESS}/2181'`;
+  const listAdmitted = () =>
+    [0, OPERATOR, COLLEAGUE, STRANGER].filter((uid) =>
+      succeeds(`timeout 5 setpriv --reuid ${uid} ${connect}`),
+    );
+  // A fake of sudo, which sets only the variable that names its caller.
+  const runScript = machine.host.fallback!;
+  let login = OPERATOR;
+  machine.host.fallback = (script, params, options) => {
+    const rendered = script.render(params);
+    const text = `export SUDO_UID=${login}\n${rendered.text}`;
+    return runScript({ ...script, render: () => ({ ...rendered, text }) }, params, options);
+  };
+
+  await closeServer(server);
+  expect(listAdmitted()).toEqual([0, OPERATOR]);
+  login = COLLEAGUE;
+  await machine.host.query(admitLoginScript, {});
+  expect(listAdmitted()).toEqual([0, OPERATOR, COLLEAGUE]);
+  machine.run(toolset.flush);
+  await closeServer(server);
+  expect(listAdmitted()).toEqual([0, OPERATOR, COLLEAGUE]);
+
+  await openToClients(server);
+  await machine.host.query(admitLoginScript, {});
+  expect(listAdmitted()).toHaveLength(4);
+  expect(machine.run(`${listRules}; find /run -type f -name 'guard*'`).stdout).toBe("");
 });
 
 describe.each([

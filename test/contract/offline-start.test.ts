@@ -2,7 +2,11 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createReadStream, existsSync, readFileSync, writeFileSync } from "node:fs";
+import { connect as connectTls } from "node:tls";
 import type { Host } from "../../core/host/contract";
+import { RECOMMENDED_VERSION } from "../../core/zookeeper/config/releases";
+import { connectZooKeeper } from "../../core/zookeeper/protocol/client/connect";
+import { probePort } from "../../core/zookeeper/protocol/try-port";
 import { DEFAULT_JUTE_MAX_BUFFER } from "../../core/zookeeper/config/setting-values";
 import { summarizeSnapshot } from "../../core/zookeeper/protocol/files/rewrite-snapshot";
 import {
@@ -60,6 +64,36 @@ test("the result is what the server has loaded, and not the file that it was giv
   const written = await loadOffline(scene.zk1, { ...options, extendedTypes: false });
   expect((await summarizeFile(written)).znodes).toBeLessThan((await summarizeFile(options.snapshot)).znodes);
 });
+
+test.each(["3.7.1", RECOMMENDED_VERSION])(
+  "no client can connect to the server of %s, even if it is not killed",
+  async (version) => {
+    const home = locateRelease(version, scene.path("."));
+    await loadOffline(scene.zk1, { ...options, home });
+    const config = `${options.folder}/offline.cfg`;
+    const port = Number(/clientPort=(\d+)/i.exec(readFileSync(config, "utf8"))![1]);
+    const main = "org.apache.zookeeper.server.ZooKeeperServerMain";
+    const server = spawn(
+      "java",
+      ["-Xmx128m", "-XX:TieredStopAtLevel=1", "-cp", `${home}/lib/*`, main, config],
+      { stdio: "ignore" },
+    );
+    const endpoint = { host: scene.zk1, port, address: "127.90.0.1" };
+    try {
+      await pollUntil(
+        "the server listens",
+        async () => ((await probePort(endpoint)).kind === "open" ? undefined : "not yet"),
+        100_000,
+      );
+      await expect(connectZooKeeper(endpoint)).rejects.toThrow();
+      const overTls = connectTls({ host: endpoint.address, port, rejectUnauthorized: false });
+      await expect(once(overTls, "secureConnect")).rejects.toThrow();
+    } finally {
+      server.kill("SIGKILL");
+      await once(server, "exit");
+    }
+  },
+);
 
 test("reports the exception of a server that cannot load the snapshot", async () => {
   await expect(loadOffline(scene.zk1, { ...options, juteMaxBuffer: 10_000 })).rejects.toThrow(

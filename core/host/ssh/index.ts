@@ -11,6 +11,7 @@ import type { Duplex } from "node:stream";
 import { Refusal } from "../../engine/errors";
 import type { Host, HostArgs } from "../contract";
 import { Deadline } from "../deadline";
+import { admitLoginScript, RESERVED_ADDRESS } from "../firewall/reserved-address";
 import { dialWhileLocked } from "../lock-rules";
 import { ChannelSocket } from "./channel-socket";
 import { CommandRunner } from "./command-runner";
@@ -82,6 +83,8 @@ interface HostParts extends Pick<Host, "address" | "sshAddress"> {
   readonly reads: UnfinishedReads;
   readonly commands: CommandRunner;
   readonly files: FileAccess;
+  /** Set once the login is being admitted to the reserved address, and cleared if that fails. */
+  admitting?: Promise<void>;
 }
 
 /**
@@ -124,14 +127,22 @@ function findSshAddress({ connection: { host, port = 22 } }: HostArgs): string |
   return port === 22 && isIP(host) !== 0 ? host : undefined;
 }
 
-async function dialFromHost(
-  { unlocked, dialTimeoutMs }: HostParts,
-  address: string,
-  port: number,
-): Promise<Duplex> {
+async function dialFromHost(parts: HostParts, address: string, port: number): Promise<Duplex> {
+  const { unlocked, dialTimeoutMs } = parts;
+  if (address === RESERVED_ADDRESS && unlocked.sudo) await admitLoginOnce(parts);
   const link = await unlocked.connection.open();
   const channel = await link.openForwardedConnection(address, port, new Deadline(dialTimeoutMs));
   return new ChannelSocket(channel, link.lost);
+}
+
+/** sshd connects as the login's user. Another operator may have closed the server, so that only root and that login are admitted. */
+function admitLoginOnce(parts: HostParts): Promise<void> {
+  const request = { script: admitLoginScript, params: {} };
+  parts.admitting ??= parts.commands.query(parts.unlocked, request, {}).catch((error: unknown) => {
+    parts.admitting = undefined;
+    throw error;
+  });
+  return parts.admitting;
 }
 
 /** Only an idle connection can be pooled, so its programs are ended first. */

@@ -13,13 +13,16 @@
  * | boot guard   | `closeServer`    | Protects a server that has lost the link together with its logs.                       |
  *
  * The boot guard is a systemd unit that runs the record at boot. Without systemd, it is a `zookeeper-env.sh` that makes
- * zkServer.sh refuse to start while the permit is missing. `openToClients` removes the rules and all four files.
+ * zkServer.sh refuse to start while the permit is missing, or for an existing server an init script that runs the record.
+ * `openToClients` removes the rules and all four files.
  */
 import { pathExists } from "../../host/exists";
 import { applyRulesScript, toApplyRulesParams } from "../../host/firewall";
+import { RESERVED_ADDRESS } from "../../host/firewall/reserved-address";
 import type { Ruleset } from "../../host/firewall/ruleset";
 import { defineScript, renderCommand } from "../../host/script";
 import { STATE_DIRECTORY } from "../../journal/state-directory";
+import { listClientPorts } from "../config/client-ports";
 import { enableServerScript, getStartBlockingTxnLogPath } from "./disable";
 import type { Server } from "./ensemble";
 import { buildFormerMemberRules, rejectFormerMembers } from "./former-member-rules";
@@ -45,7 +48,12 @@ export async function closeServer(server: Server): Promise<void> {
   // unmark-closed.sh looks for the command that removes these rules beside the record.
   if (formerMemberRules) await rejectFormerMembers(host, formerMemberRules, `${paths.record}.undo`);
   const closeCommand = renderReapplyCommand(portRule, formerMemberRules);
-  await host.exec(markClosedScript, { ...paths, closeCommand });
+  await host.exec(markClosedScript, {
+    ...paths,
+    closeCommand,
+    reservedAddress: RESERVED_ADDRESS,
+    clientPorts: listClientPorts(server.ensemble).join(" "),
+  });
 }
 
 /**
@@ -140,11 +148,10 @@ function getClosedPaths({ ensemble: { clientPort, managed } }: Server): ClosedPa
   };
 }
 
-/** Creates the record, the boot guard and the start permit. */
-export const markClosedScript = defineScript<ClosedPaths & { closeCommand: string }>(
-  __dirname,
-  "scripts/mark-closed.sh",
-);
+/** Creates the record, the boot guard and the start permit, and keeps the host's other users from the reserved address. */
+export const markClosedScript = defineScript<
+  ClosedPaths & { closeCommand: string; reservedAddress: string; clientPorts: string }
+>(__dirname, "scripts/mark-closed.sh");
 
-/** Removes the files, and the rules against former members. */
+/** Removes the files, and the rules against former members and local users. */
 export const unmarkClosedScript = defineScript<UnmarkClosedParams>(__dirname, "scripts/unmark-closed.sh");

@@ -9,7 +9,7 @@ const WRITES =
 
 /** Their files are locks, trials, or state that must end with a reboot. */
 const TEMPORARY = `
-  await-barrier check-file-access enter-turn find-obstacles firewall hold-lock keeper launch-restart log-to-console
+  await-barrier check-file-access enter-turn find-obstacles firewall guard hold-lock keeper launch-restart log-to-console
   mark nat paths-and-locks policies proxy restart-meta run-keytool run-quorum-login start start-offline stop-server try-login try-tools
   zookeeper-srvr`;
 /** These build a file under a temporary name, and finish with `move_durably`. */

@@ -9,3 +9,5 @@ unit=pulumi-zookeeper-${record##*/}.service
 unit_file=$units/$unit
 # This link enables the unit.
 unit_link=$units/multi-user.target.wants/$unit
+# The script that replaces the unit in each runlevel's directory. It runs after iptables (S08), and before the network (S10).
+init_script=S09${unit%.service}

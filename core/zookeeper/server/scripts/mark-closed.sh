@@ -6,9 +6,11 @@
 #   start_permit   The file to create in /run, which disappears in a reboot together with the rule. Before each start,
 #                  enable-server.sh puts a link to it among the server's transaction logs. The server exits if the link dangles.
 #   env_file       The zookeeper-env.sh of a server that this package has installed, or empty.
+#   reserved_address, client_ports   Where the server still answers. A guard keeps the host's other users away from there.
 #
 # The link is lost if somebody deletes the server's logs, so the host also gets a boot guard. With systemd, that is a unit that
-# applies the rule at boot. Otherwise it is a check in $env_file. If neither is possible, the link is the only protection.
+# applies the rule at boot. Otherwise it is a check in $env_file, or else an init script that applies the rule. With yet
+# another init system, the link is the only protection.
 #
 # From the includes:
 #   enter_dir PATH [create]       changes the directory, optionally creating it, or exits if the path has an untrusted link
@@ -17,20 +19,25 @@
 #   $units, $unit_file, $unit_link  systemd's directory, the unit's file there, and the link that enables the unit
 . ../../../host/flush.sh
 . ../../../host/safe-paths.sh
+. ../../../host/firewall/scripts/guard.sh
 . ./closed-unit.sh
-: "${record?}" "${start_permit?}" "${close_command?}" "${env_file?}"
+: "${record?}" "${start_permit?}" "${close_command?}" "${env_file?}" "${reserved_address?}" "${client_ports?}"
 set -e
 
 record_dir=${record%/*}
 conf_dir=${env_file%/*}
 
 main() {
+  # The guard is a second barrier, which a kernel may lack the support for. That must not keep a server from being closed.
+  add_guard "${record##*-}" "$reserved_address" "$client_ports" 2>/dev/null || :
   if [ -s "$record" ] && [ -s "$start_permit" ]; then exit 0; fi
   write_record
   if can_install_unit; then
     install_unit
   elif can_create_env_file; then
     install_check_as_env_file
+  elif runs_init_scripts; then
+    install_init_scripts
   fi
   # The permit comes last, because it lets the server start.
   write_start_permit
@@ -59,6 +66,22 @@ END
   create_directory "$unit_link_dir"
   ln -sfT "$unit_file" "$unit_link"
   flush_paths "$unit_link_dir"
+}
+
+# System V init has the first file, and Upstart the second.
+runs_init_scripts() { [ -e /etc/inittab ] || [ -e /etc/init/rc.conf ]; }
+
+install_init_scripts() {
+  for runlevel_dir in /etc/rc[2-5].d; do
+    if ! [ -d "$runlevel_dir" ]; then continue; fi
+    write_durably "$runlevel_dir/$init_script" <<END
+#!/bin/sh
+# Keeps clients out of a ZooKeeper server until its cutover (pulumi-zookeeper).
+if [ "\$1" = start ] && [ -e $record ]; then /bin/sh $record; fi
+END
+    chmod 755 "$runlevel_dir/$init_script"
+    flush_paths "$runlevel_dir/$init_script"
+  done
 }
 
 create_directory() (enter_dir "$1" create)

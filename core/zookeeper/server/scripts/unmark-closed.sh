@@ -1,7 +1,7 @@
 #!/bin/sh
 # A closed server has files on its host that keep it from coming up open to clients after a reboot (mark-closed.sh, closed.ts).
 # This script removes those files when the server is opened. It also removes the firewall rules that have kept the ensemble's
-# former members away from the closed server. Prints nothing.
+# former members, and the host's other users, away from the closed server. Prints nothing.
 #   record        The file that says that the server is closed.
 #   start_permit  A file in /run, which a reboot removes. A closed server can start only while this file exists.
 #   permit_link   The link to $start_permit among the server's transaction logs, or empty if that link is to stay. The server
@@ -15,6 +15,7 @@
 #   $unit_file, $unit_link  the systemd unit that closes the port at boot, and the link that enables that unit
 . ../../../host/flush.sh
 . ../../../host/safe-paths.sh
+. ../../../host/firewall/scripts/guard.sh
 . ./closed-unit.sh
 : "${record?}" "${start_permit?}" "${permit_link?}" "${env_file?}"
 set -e
@@ -24,6 +25,7 @@ main() {
   remove_permit_link
   remove_env_guard
   remove_former_member_rules
+  remove_guard "${record##*-}"
   remove_boot_unit
   remove_permit_and_record
 }
@@ -50,6 +52,9 @@ remove_former_member_rules() {
 
 remove_boot_unit() {
   if [ -e "$unit_file" ]; then rm -f "$unit_link" "$unit_file"; fi
+  for script in /etc/rc[2-5].d/"$init_script"; do
+    if [ -e "$script" ]; then rm -f "$script"; fi
+  done
 }
 
 # The removal of the record is flushed, so that it outlasts a power failure. The permit is in /run, and needs no flush.

@@ -2,8 +2,9 @@
 # Starts a standalone server on a copy of the file $snapshot, in the background, and returns at once. The server comes from
 # the release in $home, and listens on $port. $max_heap, $jute_max_buffer and $extended_types are its settings.
 #
-# The server demands no login. So a second background process kills it as soon as it has loaded the copy and written a
-# snapshot of its own, even if the operator is gone. Other scripts follow the progress through these files in $folder:
+# ZooKeeper loads no data without a client port, so the server gets one for TLS, but no key. No client can connect there.
+# A second background process kills it as soon as it has loaded the copy and written a snapshot of its own, even if the
+# operator is gone. Other scripts follow the progress through these files in $folder:
 #
 #   offline.pid     the server's pid
 #   offline.log     its output
@@ -15,8 +16,9 @@
 write_server_config() {
   cat > "$folder/offline.cfg" <<EOF
 tickTime=3000
-clientPort=$port
-clientPortAddress=127.90.0.1
+secureClientPort=$port
+secureClientPortAddress=127.90.0.1
+serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory
 dataDir=$folder
 admin.enableServer=false
 extendedTypesEnabled=$extended_types
