@@ -3,6 +3,8 @@
  * zk-old2 with firewalld, and zk-old3 with plain nftables. The container is also a client of its own host.
  * Each test continues from the state that the previous test left.
  */
+import { readFileSync } from "node:fs";
+import { getClientKeyFile, PLAIN_USER } from "../../lab/disk";
 import { requireManagedTarget, type ManagedMigrationArgs } from "../../unit/inputs";
 import { findForwardingLeftovers } from "../harness/forwarding-leftovers";
 import { BRIDGE_ADDRESS, ZK_CLIENT_PORT } from "../../lab/layout";
@@ -82,7 +84,14 @@ async function expectAccessUnchanged(): Promise<void> {
 
 test("before the migration, the stranger is locked out", expectAccessUnchanged);
 
-const buildArgs = () => scene.buildRawArgs(({ target }) => (target["startsWithData"] = true));
+/** The new hosts are reached as an ordinary user, whom their closed servers must admit. */
+const buildArgs = () =>
+  scene.buildRawArgs(({ target }) => {
+    target["startsWithData"] = true;
+    const login = { user: PLAIN_USER, privateKey: readFileSync(getClientKeyFile(PLAIN_USER), "utf8") };
+    for (const host of Object.values(target.hosts))
+      Object.assign(host, { sudo: true, connection: { ...host.connection, ...login } });
+  });
 
 /** Replaces the rules of the new hosts. Their default is to admit, and so they need no rule for the quorum. */
 const restrictNewHosts = (clients: readonly string[]) =>
@@ -114,6 +123,13 @@ test("with the same allow-list on the new hosts, the migration forwards without 
   expect(await scene.migrate(args)).toMatchObject({ failed: "" });
   expect(await run("zk-old1", "cat /proc/sys/net/bridge/bridge-nf-call-iptables")).toBe("1");
   await expectAccessUnchanged();
+});
+
+test("the new servers name no znode in mntr, and have only their owner's rules left", async () => {
+  const mntr = await run("zk-new1", `exec 3<>/dev/tcp/127.0.0.1/${ZK_CLIENT_PORT}; echo mntr >&3; cat <&3`);
+  expect(mntr).toMatch(/^zk_cnt_updatelatency\t\d+$/m);
+  expect(mntr).not.toContain("_per_namespace");
+  expect(await run("zk-new1", "nft list tables")).toBe("table inet owner");
 });
 
 test("the forwarding survives a reload of the firewalls", async () => {
