@@ -159,7 +159,7 @@ async function checkAfterFinalize(
   news: Properties,
 ): Promise<CheckResult> {
   // A resource without a stored plan has never been created.
-  const problems = old.plan === undefined ? await checkWasRepointed(migration, consumer.name) : [];
+  const problems = old.plan === undefined ? await checkWasRepointed(migration, consumer) : [];
   if (problems.length > 0) return refuseInputs(news, problems);
   return acceptInputs(news, { plan: old.plan ?? {} });
 }

@@ -67,6 +67,13 @@ export class Consent {
     return true;
   }
 
+  /** Returns the loss of this kind that an earlier check has found accepted, for a further consent that must be as specific. */
+  requireAccepted(kind: string): Loss {
+    const loss = [...this.accepted.values()].findLast((accepted) => accepted.kind === kind);
+    if (!loss) throw new Error(`no loss of the kind ${kind} has been accepted`);
+    return loss;
+  }
+
   /**
    * Accepts no loss from now on. If a repointing fails and the operation rolls back by itself, for example, the tokens that were
    * meant for the repointing must not apply to that rollback.

@@ -26,6 +26,11 @@ export function matchCanaryTable(column: string): string {
   return `match(${column}, '^${TABLE_PREFIX}[0-9a-z_]+$')`;
 }
 
+/** Whether the znode belongs to any migration's canary table. */
+export function isCanaryPath(path: string): boolean {
+  return path.includes(`/clickhouse/${TABLE_PREFIX}`);
+}
+
 /**
  * Lists the canary tables on a server. ClickHouse does not flush a DROP, so a power failure can bring one back without
  * its znodes.

@@ -2,17 +2,26 @@
  * Completes and checks the arguments of a finalized migration. Its old hosts may be switched off or reused, so unlike
  * `discover.ts`, this file contacts only the target's hosts.
  */
+import { listHostNames } from "../../arguments/hosts";
+import { ignoreEditError, loadConfigFiles, readServerLists } from "../../consumers/config-files";
+import { createServerClassifier } from "../../consumers/connections";
+import type { HostContext } from "../../consumers/driver";
+import { getConsumerDeclaration, getConsumerDriver, type Consumer } from "../../consumers/drivers";
+import { askEach, selectUnconfirmed } from "../../engine/ask";
 import type { Problem } from "../../engine/errors";
 import { readDiscovered } from "../../journal/discovered";
 import { DEFAULT_CLIENT_PORT, type WrittenExistingTarget } from "../../zookeeper/config/args";
 import { isManaged, type ExistingTargetArgs } from "../../zookeeper/config/target";
 import { completeExistingTarget } from "../../zookeeper/discovery/complete";
 import { discoverExistingTarget } from "../../zookeeper/observation/discover";
+import { buildConsumerContext } from "../declared-consumers";
 import type { MigrationArgs, WrittenMigration } from "../inputs/args";
 import { getMigrationId } from "../inputs/migration-id";
 import { findMigrationsOfEnsemble } from "../ownership/found-migrations";
+import { withMigrationRuntime } from "../session/open";
 import { shortenConnectTimeouts } from "../session/short-timeouts";
 import { checkOperation } from "../state/allowed-operations";
+import { readHistory } from "../state/history";
 import { FINALIZED } from "../state/situation";
 import { discoverEnsembleWithoutSource } from "./discover-ensemble";
 import { getEnsembleHosts, observeHosts, withEnsembleRuntime } from "./ensemble-hosts";
@@ -55,12 +64,42 @@ async function rediscoverExistingTarget(
   return completeExistingTarget(target, discovered, { needsCommands: false });
 }
 
-/** Refuses a consumer that is added after finalizing, since repointing it would need the old ensemble. */
-export async function checkWasRepointed({ target }: WrittenMigration, consumer: string): Promise<Problem[]> {
+/**
+ * Refuses a consumer that is added after finalizing, unless it uses the target already, since repointing it would need the old
+ * ensemble. The target may be down: a ClickHouse has to be declared before a lost majority is recovered.
+ */
+export async function checkWasRepointed(written: WrittenMigration, consumer: Consumer): Promise<Problem[]> {
+  const { target } = written;
   const migrations = isManaged(target)
     ? await withEnsembleRuntime(target, (runtime) => findMigrationsOfEnsemble(runtime, target))
     : await findJournals([target.hosts]);
-  const wasRepointed = migrations.some(({ history }) => history.getPlacement(consumer).on === "target");
-  if (wasRepointed) return [];
-  return checkOperation(FINALIZED, { operation: "add a consumer", where: `consumers.${consumer}` });
+  const wasRepointed = migrations.some(({ history }) => history.getPlacement(consumer.name).on === "target");
+  if (wasRepointed || (await isConfiguredForTarget(written, consumer))) return [];
+  return checkOperation(FINALIZED, { operation: "add a consumer", where: `consumers.${consumer.name}` });
+}
+
+async function isConfiguredForTarget(written: WrittenMigration, consumer: Consumer): Promise<boolean> {
+  const args = await discoverFinalized(written);
+  return withMigrationRuntime(args, async (runtime) => {
+    const migration = { runtime, args, history: readHistory([]) };
+    const context = buildConsumerContext(migration, consumer, { kind: "repoint", to: "target" });
+    const answers = await askEach(listHostNames(getConsumerDeclaration(consumer).hosts), (name) =>
+      doFilesNameTarget({ ...context, host: runtime.host(name) }),
+    );
+    return selectUnconfirmed(answers).length === 0;
+  });
+}
+
+async function doFilesNameTarget(context: HostContext<Consumer>): Promise<boolean> {
+  const files = await loadConfigFiles(
+    context,
+    await getConsumerDriver(context.consumer).configFiles(context),
+  );
+  // A file that is missing or cannot be parsed counts as a list without servers.
+  const serverLists = files.flatMap(({ content, ...file }) => {
+    const listsBySetting = content && ignoreEditError(() => readServerLists(file, content));
+    return listsBySetting ? [...listsBySetting.values()] : [[]];
+  });
+  const classify = await createServerClassifier(context.host, context, serverLists.flat());
+  return serverLists.length > 0 && serverLists.every((servers) => classify(servers).isTo);
 }

@@ -78,7 +78,12 @@ export async function planDataExchange(
   if (!bestCopy) return undefined;
 
   const consumers = listConsumersThatUsed(context, history.active);
-  const problems = await checkConsumersReadyForOlderData(context, consumers, history.active);
+  // An exchange that has begun was checked then, and must be finished even by a recovery, which has no tokens.
+  const { consent } = runtime;
+  const restart = isExchangeInterrupted(history, move)
+    ? "checked before"
+    : { replicas: bestCopy.clickHouseReplicas, consent, loss: consent.requireAccepted("origin-data") };
+  const problems = await checkConsumersReadyForOlderData(context, consumers, history.active, restart);
   if (problems.length > 0) throw new Refusal(problems);
 
   return {

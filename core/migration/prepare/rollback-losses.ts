@@ -7,9 +7,10 @@
  * - There is no donor, so the source restarts on its *own files*: those from the migration's cutover, or the copy that an
  *   unfinished rollback has left. All later writes are lost.
  */
-import { ask } from "../../engine/ask";
+import { ask, assumeIfUnknown } from "../../engine/ask";
 import { hasTransactionsOrPartialCopy } from "../../zookeeper/server/member-data";
 import { reviewSurvivors, type ReviewedOlderData } from "../../zookeeper/steps/older-data/survivors";
+import type { OlderDataRestart } from "../preflight/clients/older-data";
 import { findDataBaseline } from "../preflight/data/data-baseline";
 import { findOverwrittenWrites } from "../preflight/split-brain/overwritten-writes";
 import { findWriteBaseline } from "../preflight/split-brain/writes-in-original-files";
@@ -61,16 +62,30 @@ export async function reviewOwnFiles(
   return reviewSurvivors(serversWithData, knownZxids);
 }
 
-/** Says which data the source continues with. @returns undefined if that data lacks none of the target's writes */
-export async function describeAcceptedLoss(
+/** The data with which the source continues after a loss. */
+export interface RollbackLoss extends OlderDataRestart {
+  readonly description: string;
+}
+
+/** Requires that the rollback's checks have passed. @returns undefined if the source gets all of the target's writes */
+export async function reviewAcceptedLoss(
+  { runtime: { consent } }: MigrationContext,
   { target, donor: { chosen, mayLackWrites } }: Participants,
   ownFiles: ReviewedOlderData | undefined,
-): Promise<string | undefined> {
-  if (!chosen) return ownFiles?.description ?? "what is left on the source, which may be an EMPTY tree";
-  if (!mayLackWrites) return undefined;
-  // Reviewing the donor's files only adds the time of its last transaction to the text, so a failure must not stop the
-  // rollback.
-  const reviewed = await ask(reviewSurvivors(target.selectServers([chosen.donor]), []));
-  if (reviewed.state === "known" && reviewed.value) return reviewed.value.description;
-  return `the data of ${chosen.donor} (${chosen.donorDescription}). Every later write is lost`;
+): Promise<RollbackLoss | undefined> {
+  if (chosen && !mayLackWrites) return undefined;
+  const loss = consent.requireAccepted(chosen ? "unreadable-disks" : "whole-target");
+  if (!chosen) {
+    const description = ownFiles?.description ?? "what is left on the source, which may be an EMPTY tree";
+    return { loss, consent, description, replicas: ownFiles?.clickHouseReplicas ?? [] };
+  }
+  // The move can copy files that this review cannot merge, so a failure must not rule the rollback out.
+  const reviewed = assumeIfUnknown(
+    await ask(reviewSurvivors(target.selectServers([chosen.donor]), [])),
+    undefined,
+  );
+  const description =
+    reviewed?.description ??
+    `the data of ${chosen.donor} (${chosen.donorDescription}). Every later write is lost`;
+  return { loss, consent, description, replicas: reviewed?.clickHouseReplicas };
 }

@@ -101,9 +101,10 @@ export const membersFixed = defineProblem("members-fixed-until-finalized", ({ wh
 export const consumerAfterFinalize = defineProblem("consumer-after-finalize", ({ where }: Refused) => ({
   where,
   message:
-    "finalized is true, but no journal on the target's reachable hosts shows this consumer as repointed. " +
+    "finalized is true, but no journal on the target's reachable hosts shows this consumer as repointed, " +
+    "and not all of its hosts show files that name the target. " +
     "Once a migration is finalized, it no longer gives any consumer the new addresses.",
-  ...advise`If the migration is finalized, remove ${unset(where, "the consumer")} here and give it the new
+  ...advise`If the migration is finalized, remove ${unset(where, "the consumer")} here until you have given it the new
     addresses yourself. ${OR}Otherwise remove ${unset("finalized")} and run ${UP} first.`,
 }));
 

@@ -159,12 +159,15 @@ async function adaptToRestartCause(
   change: Change,
   cause: RestartCause,
 ): Promise<Change> {
-  const { roster, servers, options } = observation;
+  const { runtime, roster, servers, options } = observation;
   const review = await reviewOlderData(observation, cause);
   if (review.kind !== "older data") return change;
 
   const consumers = options.consumers ?? [];
-  requireNoProblems(await checkConsumersBeforeRestart({ roster, members: roster.wanted, consumers }));
+  const restart = { replicas: review.clickHouseReplicas, loss: review.loss, consent: runtime.consent };
+  requireNoProblems(
+    await checkConsumersBeforeRestart({ roster, members: roster.wanted, consumers }, restart),
+  );
   return {
     ...change,
     rounds: [{ ...buildJointRound(roster, servers), kind: "olderData", olderData: review.data }],

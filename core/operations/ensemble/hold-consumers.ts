@@ -10,7 +10,10 @@ import type { Problem } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import { listSteps } from "../../engine/step";
 import type { MigrationArgs } from "../../migration/inputs/args";
-import { checkConsumersReadyForOlderData } from "../../migration/preflight/clients/older-data";
+import {
+  checkConsumersReadyForOlderData,
+  type OlderDataRestart,
+} from "../../migration/preflight/clients/older-data";
 import { planConsumerHolds, planConsumerRebuilds } from "../../migration/prepare/consumer-holds";
 import { withMigrationRuntime } from "../../migration/session/open";
 import type { Caller } from "../../migration/session/progress";
@@ -21,11 +24,14 @@ import { toMigrationArgs, withConsumerSession, type MemberChange } from "./consu
 const MAINTENANCE = { kind: "maintenance" } as const;
 
 /** Changes nothing. Returns why the consumers must not yet see the ensemble restart on older data. */
-export async function checkConsumersBeforeRestart(change: MemberChange): Promise<Problem[]> {
+export async function checkConsumersBeforeRestart(
+  change: MemberChange,
+  restart: OlderDataRestart,
+): Promise<Problem[]> {
   const args = toMigrationArgs(change);
-  if (args.consumers.length === 0) return [];
+  if (args.consumers.length === 0 && restart.replicas?.length === 0) return [];
   return withMigrationRuntime(args, (runtime) =>
-    checkConsumersReadyForOlderData(toContext(runtime, args), args.consumers, "target"),
+    checkConsumersReadyForOlderData(toContext(runtime, args), args.consumers, "target", restart),
   );
 }
 

@@ -1,14 +1,17 @@
 /** Checks the backup in `restoreFrom` before a managed ensemble restarts on it, and describes what it replaces. Changes nothing. */
+import { ask, assumeIfUnknown } from "../../engine/ask";
 import type { Loss } from "../../engine/consent";
 import { defineProblem, Refusal, requireNoProblems } from "../../engine/errors";
 import { advise, OR, unset, UP, type Advice } from "../../engine/remedy";
 import { resolveLocalPath } from "../../host/local-path";
 import { inspectBackup } from "../../zookeeper/backup/backup-file";
 import { formatTxnPoint } from "../../zookeeper/backup/covered-ranges";
+import { inspectTree } from "../../zookeeper/backup/export-tree";
 import { getRestoreId, type RestoreFrom } from "../../zookeeper/config/args";
+import type { ClickHouseReplica } from "../../zookeeper/protocol/files/clickhouse-replicas";
 import { formatZxid } from "../../zookeeper/protocol/files/file-name";
 import { maxZxid } from "../../zookeeper/protocol/files/zxid-order";
-import { formatServers } from "../../zookeeper/server/ensemble";
+import { formatServers, type Ensemble } from "../../zookeeper/server/ensemble";
 import { hasTransactions } from "../../zookeeper/server/member-data";
 import { chooseRestartEpoch, getDataGeneration } from "../../zookeeper/steps/older-data/older-data";
 import type { ReviewedOlderData } from "../../zookeeper/steps/older-data/survivors";
@@ -29,9 +32,9 @@ export async function reviewBackup(
   observation: EnsembleObservation,
   backup: RestoreFrom,
   { serversWithOwnData, knownZxids }: RestoreFacts,
-): Promise<ReviewedOlderData> {
-  const { runtime, roster } = observation;
-  const { tree, lastModifiedMs } = await inspectBackup(backup);
+): Promise<ReviewedOlderData & { readonly loss: Loss }> {
+  const { runtime, roster, servers } = observation;
+  const { tree, lastModifiedMs, clickHouseReplicas: replicasInBackup } = await inspectBackup(backup);
   const members = runtime.ensemble("target").selectServers(roster.wanted);
   const reachableHolders = serversWithOwnData
     .filter(({ data }) => hasTransactions(data))
@@ -45,13 +48,18 @@ export async function reviewBackup(
 
   const point = formatTxnPoint({ zxid: tree.maxZxid, timeMs: lastModifiedMs });
   let description = `the ${tree.znodes} znodes of ${resolveLocalPath(backup.path)}, last changed at zxid ${point}`;
-  if (replacesData) {
-    const currentZxid = maxZxid(serversWithOwnData.map(({ data }) => data.servingZxid ?? data.fileZxid));
+  const currentZxid = maxZxid(serversWithOwnData.map(({ data }) => data.servingZxid ?? data.fileZxid));
+  if (replacesData)
     description += `. It replaces the data of ${holders.join(", ")}, which has reached zxid ${formatZxid(currentZxid)}`;
-    const loss = await describeLoss(observation, backup, { currentZxid, description });
-    if (!runtime.consent.accepts(loss))
-      throw new Refusal([lossNotAcceptedProblem(runtime.consent.offer(loss))]);
-  }
+  const loss = await describeLoss(observation, backup, { currentZxid, description });
+  if (replacesData && !runtime.consent.accepts(loss))
+    throw new Refusal([lossNotAcceptedProblem(runtime.consent.offer(loss))]);
+
+  // If an interrupted attempt has replaced the last of the data, ClickHouse was checked then, and has had no ensemble since.
+  const isDataReplaced = reachableHolders.length === 0 && serversWithOwnData.length < servers.length;
+  const currentReplicas = await listCurrentReplicas(
+    runtime.ensemble("target").selectServers(reachableHolders),
+  );
   return {
     data: {
       donors: [],
@@ -60,7 +68,18 @@ export async function reviewBackup(
       epoch: chooseRestartEpoch([tree.maxZxid, ...knownZxids]),
     },
     description,
+    loss,
+    clickHouseReplicas: isDataReplaced ? [] : [...replicasInBackup, ...currentReplicas],
   };
+}
+
+/**
+ * Damaged files are a reason for a restore, and must not prevent it. A replica that only they have finds no metadata in the backup,
+ * and becomes read-only instead of dropping inserts.
+ */
+async function listCurrentReplicas(holders: Ensemble): Promise<readonly ClickHouseReplica[]> {
+  if (holders.servers.length === 0) return [];
+  return assumeIfUnknown(await ask(inspectTree(holders)), undefined)?.clickHouseReplicas ?? [];
 }
 
 /**

@@ -14,6 +14,7 @@
  * | any other        | there is no survivor                      | refused                   |                      |
  */
 import { filterConcurrently } from "../../engine/concurrently";
+import type { Loss } from "../../engine/consent";
 import { defineProblem, Refusal } from "../../engine/errors";
 import { advise, OR, repair, SAME_COMMAND } from "../../engine/remedy";
 import { getHostAddress, getRestoreId, type RestoreFrom } from "../../zookeeper/config/args";
@@ -35,7 +36,7 @@ import type { MajorityLossCause, RestartCause } from "./restart-cause";
 import { reviewBackup } from "./review-backup";
 
 type OlderDataReview =
-  | ({ readonly kind: "older data" } & ReviewedOlderData)
+  | ({ readonly kind: "older data"; readonly loss: Loss } & ReviewedOlderData)
   | { readonly kind: "start empty" }
   | { readonly kind: "nothing lost" };
 
@@ -90,9 +91,10 @@ async function reviewMajorityLoss(
     return { kind: "nothing lost" };
 
   if (survivors.servers.length > 0) {
-    const { data, description } = await reviewSurvivors(survivors, knownZxids);
+    const reviewed = await reviewSurvivors(survivors, knownZxids);
+    const { data, description } = reviewed;
     const loss = await requireMajorityLossAccepted(observation, cause, { ...data, description });
-    return { kind: "older data", data: { ...data, lost: loss.hosts }, description };
+    return { kind: "older data", ...reviewed, data: { ...data, lost: loss.hosts }, loss };
   }
 
   if (cause.kind !== "empty majority") throw new Refusal([noSurvivorProblem(observation.roster.lost)]);

@@ -34,6 +34,17 @@ export async function exportTree(ensemble: Ensemble, request: ExportRequest): Pr
   return { ...tree, warnings: [] };
 }
 
+/**
+ * Reads the tree as a restart on older data would, and discards its bytes.
+ * @throws Refusal as {@link exportTree} does
+ */
+export function inspectTree(ensemble: Ensemble): Promise<ExportedEnsemble> {
+  const discard: ExportRequest["write"] = async (bytes) => {
+    for await (const _ of bytes);
+  };
+  return exportTree(ensemble, { write: discard, log: () => undefined, allowsBareSnapshot: true });
+}
+
 async function exportWithoutQuorum(
   ensemble: Ensemble,
   servers: readonly ServerFacts[],
@@ -42,7 +53,13 @@ async function exportWithoutQuorum(
   const stopped = await readLastZxids(ensemble, servers);
   const newestFirst = stopped.toSorted((a, b) => Number(b.lastZxid - a.lastZxid)).map(({ name }) => name);
   const candidates = { names: newestFirst, problems: reportUnobserved(servers) };
-  const tree = await exportFromFirstUsable(ensemble, candidates, { ...request, isServing: false });
+  const stoppedTree = await exportFromFirstUsable(ensemble, candidates, { ...request, isServing: false });
+  // Without a leader no session expires, so the ephemerals in the files may be those of clients that have long stopped.
+  const clickHouseReplicas = stoppedTree.clickHouseReplicas.map((replica) => ({
+    ...replica,
+    isActive: false,
+  }));
+  const tree = { ...stoppedTree, clickHouseReplicas };
   // A tree as of a requested zxid cannot lack anything.
   if (request.until?.zxid !== undefined) return { ...tree, warnings: [] };
   const unreachable = servers.filter(({ seen }) => !seen).map(({ server }) => server.name);

@@ -13,6 +13,7 @@
  * it meets the ephemeral, by which time the parent has been written. So the first pass notes such *corrections* and fails, and
  * the second pass writes the backup again with them.
  */
+import { ClickHouseReplicaSearch, type ClickHouseReplica } from "../protocol/files/clickhouse-replicas";
 import type { Bytes } from "../protocol/files/jute-stream";
 import type { MergeCorrections } from "../protocol/files/merge-corrections";
 import { repeatMergeIfNeeded, walkMergedSnapshot } from "../protocol/files/merge-snapshot";
@@ -55,6 +56,7 @@ export interface ExportedTree {
   readonly timeMs?: number;
   /** Whether the tree has the digest that the leader logged for it. False if there is none that can be compared. */
   readonly matchesDigest: boolean;
+  readonly clickHouseReplicas: readonly ClickHouseReplica[];
 }
 
 interface MergeInput {
@@ -75,16 +77,24 @@ export async function writeMergedTree(mergeInput: MergeInput, options: WriteOpti
   const runPass = (corrections: MergeCorrections) => writeOnePass(mergeInput, corrections, options);
   const tree = await repeatMergeIfNeeded(runPass, (line) => options.log(`${serverName}: ${line}`));
 
-  const { written, omitted, input: wholeTree } = tree;
+  const { written, omitted, input: wholeTree, clickHouseReplicas } = tree;
   const matchesDigest = wholeTree.digest === changes.treeDigest;
-  return { server: serverName, zxid: changes.lastZxid, timeMs, matchesDigest, written, omitted };
+  return {
+    server: serverName,
+    zxid: changes.lastZxid,
+    timeMs,
+    matchesDigest,
+    written,
+    omitted,
+    clickHouseReplicas,
+  };
 }
 
 async function writeOnePass(
   { history, base, replay }: MergeInput,
   corrections: MergeCorrections,
   { write, log, membership, allowsBareSnapshot = false }: WriteOptions,
-): Promise<RewriteResult> {
+): Promise<RewriteResult & Pick<ExportedTree, "clickHouseReplicas">> {
   const { server, logs } = history;
 
   // 1. The merge. Like the next two stages, it is only set up here, and runs while `write` consumes the bytes.
@@ -98,16 +108,22 @@ async function writeOnePass(
   const proof = startExactnessProof(replay, { isAcceptedBareSnapshot });
 
   // 3. The rewriter. It shows each znode to `observer`, and calls `check` before it appends the seal.
+  const replicaSearch = new ClickHouseReplicaSearch();
   const rewrite = rewriteTree(server.name, walkMergedTree, {
     endsSessions: true,
     membership,
-    observer: proof,
+    observer: {
+      onNode(node) {
+        proof.onNode(node);
+        replicaSearch.onNode(node);
+      },
+    },
     check: (tree) => proof.finish(tree),
   });
 
   // 4. The output.
   await write(rewrite.bytes);
-  return rewrite.result();
+  return { ...rewrite.result(), clickHouseReplicas: replicaSearch.listReplicas() };
 }
 
 /** @returns undefined if the base is the empty tree */

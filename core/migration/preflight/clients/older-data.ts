@@ -3,11 +3,18 @@
  * that it has acknowledged. That happens in a rollback without the target's files, and when a managed ensemble has lost
  * its newest data.
  */
+import {
+  findUndeclaredServers,
+  type UndeclaredServer,
+} from "../../../consumers/clickhouse/older-data/undeclared-servers";
 import type { ConsumerArgs } from "../../../consumers/driver";
 import { getConsumerDriver, type Consumer } from "../../../consumers/drivers";
-import type { Problem } from "../../../engine/errors";
+import type { Consent, Loss } from "../../../engine/consent";
+import { defineProblem, formatHostList, type Problem } from "../../../engine/errors";
 import type { ActiveSide } from "../../../engine/operation";
+import { advise, OR, SAME_COMMAND, type Advice } from "../../../engine/remedy";
 import type { Row } from "../../../report/model";
+import type { ClickHouseReplica } from "../../../zookeeper/protocol/files/clickhouse-replicas";
 import { buildConsumerContext } from "../../declared-consumers";
 import type { MigrationContext } from "../../state/context";
 import { isReachingDataByForwarding } from "../../state/state-table";
@@ -31,28 +38,102 @@ export function listConsumersThatUsed(
   });
 }
 
+/** A restart on older data, whose loss the operator has accepted. */
+export interface OlderDataRestart {
+  /** ClickHouse's replicas in the older data, and in the data that it replaces. Undefined if the older data could not be searched. */
+  readonly replicas: readonly ClickHouseReplica[] | undefined;
+  /** The loss that the restart causes. Its token is extended by the servers for which the operator vouches. */
+  readonly loss: Loss;
+  /** The consent of the resource that restarts the ensemble. */
+  readonly consent: Consent;
+}
+
 /**
  * Some consumers would damage their own data if ZooKeeper went back in time, and their drivers have a procedure that
- * prevents this. Refuses if such a procedure cannot be carried out.
+ * prevents this. Refuses if such a procedure cannot be carried out, or would miss a server.
  */
 export async function checkConsumersReadyForOlderData(
   context: MigrationContext,
   consumers: readonly Consumer[],
   to: ActiveSide,
+  restart: OlderDataRestart | "checked before",
 ): Promise<Problem[]> {
   const checks = consumers.map(async (consumer) => {
     const procedure = getConsumerDriver(consumer).olderData?.procedure;
     return procedure ? procedure.check(buildConsumerContext(context, consumer, { kind: "move", to })) : [];
   });
-  return (await Promise.all(checks)).flat();
+  const problems = (await Promise.all(checks)).flat();
+  // A declared server that does not answer might be taken for an undeclared one.
+  if (problems.length > 0 || restart === "checked before") return problems;
+  return checkNoUndeclaredClickHouse(context, restart);
 }
+
+/**
+ * On older metadata, ClickHouse acknowledges inserts and then drops them, and only a declared server can be held. Any other must have
+ * stopped or detached its tables. ZooKeeper can show that it has not, but never that it has: a server that is merely cut off looks the
+ * same, and so does one that was decommissioned years ago. So the operator vouches for each, in a token.
+ */
+async function checkNoUndeclaredClickHouse(
+  context: MigrationContext,
+  { replicas, loss, consent }: OlderDataRestart,
+): Promise<Problem[]> {
+  const consumers = context.args.consumers
+    .filter((consumer) => consumer.kind === "clickhouse")
+    .map((consumer) => ({
+      ...buildConsumerContext(context, consumer, { kind: "move", to: loss.continues }),
+      consumer,
+    }));
+  const servers = replicas && (await findUndeclaredServers(consumers, replicas));
+  if (servers?.length === 0) return [];
+
+  const activeServers = (servers ?? []).filter(({ activeReplica }) => activeReplica !== undefined);
+  if (activeServers.length > 0) return [clickHouseAttachedProblem(activeServers)];
+  const vouchedLoss = addUndeclaredServers(loss, servers);
+  if (consent.accepts(vouchedLoss)) return [];
+  return [clickHouseUnconfirmedProblem(servers, consent.offer(vouchedLoss))];
+}
+
+function addUndeclaredServers(loss: Loss, servers: readonly UndeclaredServer[] | undefined): Loss {
+  const addresses = servers?.map(({ address }) => address);
+  const subject = addresses ? `ClickHouse on ${addresses.join(", ")}` : "any ClickHouse that is not declared";
+  return {
+    ...loss,
+    kind: `${loss.kind} with undeclared ClickHouse`,
+    evidence: [loss.evidence, addresses],
+    outcome: `on older data, and you vouch that ${subject} is gone for good, or attaches no replicated table until you have rebuilt it by hand`,
+  };
+}
+
+const DROPS_INSERTS = "On older metadata, ClickHouse acknowledges inserts and then drops them.";
+const DECLARE_CLICKHOUSE = advise`Add the hosts to a consumer of the kind clickhouse, whose tables are then rebuilt for you, and run ${SAME_COMMAND} again.`;
+const DETACH_BY_HAND = "stop those servers, or detach their replicated tables (docs/guides/backup.md)";
+
+const clickHouseAttachedProblem = defineProblem(
+  "undeclared-clickhouse-attached",
+  (servers: readonly UndeclaredServer[]) => ({
+    where: formatHostList(servers.map(({ address }) => address)),
+    message:
+      "these ClickHouse servers are not declared in consumers, and have replicated tables attached, " +
+      `such as ${servers[0]?.activeReplica}. ${DROPS_INSERTS}`,
+    ...advise`${DECLARE_CLICKHOUSE} ${OR}Or ${DETACH_BY_HAND}. The next preview then prints a token, with which you vouch that they stay so.`,
+  }),
+);
+
+const clickHouseUnconfirmedProblem = defineProblem(
+  "undeclared-clickhouse-unconfirmed",
+  (servers: readonly UndeclaredServer[] | undefined, offer: Advice) => ({
+    where: servers ? formatHostList(servers.map(({ address }) => address)) : "consumers",
+    message: servers
+      ? `these ClickHouse servers have replicas in ZooKeeper, but are not declared in consumers. ${DROPS_INSERTS}`
+      : `the older data could not be searched for ClickHouse servers that are not declared in consumers. ${DROPS_INSERTS}`,
+    ...advise`${DECLARE_CLICKHOUSE} ${OR}Or ${DETACH_BY_HAND}, unless they no longer exist. ${offer}`,
+  }),
+);
 
 const SESSIONS_END =
   "every session ends, with its ephemerals and locks. Versions and sequence numbers repeat, so fencing tokens built on them are void";
 const GENERAL_ADVICE =
   "may remember what ZooKeeper has lost. Restart it, and compare its state with ZooKeeper's";
-const UNDECLARED_CLICKHOUSE_WARNING =
-  "a ClickHouse that is not declared as a consumer loses inserts unless its tables are detached first";
 
 /**
  * Returns the rows that the preview shows, each a label and a text.
@@ -60,9 +141,7 @@ const UNDECLARED_CLICKHOUSE_WARNING =
  */
 export function describeOlderData(data: string, consumers: readonly ConsumerArgs[]): Row[] {
   const adviceRows: Row[] = [];
-  // This warning precedes the consumers' own warnings, because it is about a loss of data, and the prompt that asks the
-  // operator to confirm may show only the first warning.
-  const warningRows: Row[] = [["Warning", UNDECLARED_CLICKHOUSE_WARNING]];
+  const warningRows: Row[] = [];
   for (const consumer of consumers) {
     const { olderData } = getConsumerDriver(consumer);
     adviceRows.push(["Afterwards", `${consumer.name}: ${olderData?.advice ?? GENERAL_ADVICE}`]);

@@ -1,9 +1,9 @@
 /** Previews a restart from the surviving servers' files: which server has the newest data, and up to which zxid. Read-only. */
 import { Refusal } from "../../../engine/errors";
 import { formatTxnPoint } from "../../backup/covered-ranges";
-import { exportTree } from "../../backup/export-tree";
+import { inspectTree } from "../../backup/export-tree";
+import type { ClickHouseReplica } from "../../protocol/files/clickhouse-replicas";
 import { formatZxid } from "../../protocol/files/file-name";
-import type { Bytes } from "../../protocol/files/jute-stream";
 import { listVersionDirs } from "../../server/data/data-directory";
 import { listServerNames, type Ensemble } from "../../server/ensemble";
 import { findLastKeptWrite } from "../../server/kept-writes";
@@ -13,6 +13,8 @@ export interface ReviewedOlderData {
   readonly data: OlderData;
   /** What the ensemble continues with, and what is lost, for the preview. */
   readonly description: string;
+  /** The replicas in that data, and in any data that it replaces, as far as that can be read. */
+  readonly clickHouseReplicas: readonly ClickHouseReplica[];
 }
 
 /**
@@ -23,7 +25,7 @@ export async function reviewSurvivors(
   donors: Ensemble,
   knownZxids: readonly (bigint | undefined)[],
 ): Promise<ReviewedOlderData> {
-  const { server, zxid, timeMs, written } = await readNewestTree(donors);
+  const { server, zxid, timeMs, written, clickHouseReplicas } = await readNewestTree(donors);
   const point = timeMs === undefined ? formatZxid(zxid) : formatTxnPoint({ zxid, timeMs });
   return {
     data: {
@@ -33,16 +35,13 @@ export async function reviewSurvivors(
       epoch: chooseRestartEpoch([zxid, ...knownZxids]),
     },
     description: `the ${written.znodes} znodes of ${server} as of zxid ${point}. Every later write is lost`,
+    clickHouseReplicas,
   };
 }
 
-/** Reads the tree as the restart would, and discards its bytes. */
 async function readNewestTree(donors: Ensemble) {
-  const discard = async (bytes: Bytes) => {
-    for await (const _ of bytes);
-  };
   try {
-    return await exportTree(donors, { write: discard, log: () => undefined, allowsBareSnapshot: true });
+    return await inspectTree(donors);
   } catch (error) {
     if (!(error instanceof Refusal)) throw error;
     const fix =
