@@ -29,7 +29,7 @@ export interface Loss {
   readonly continues: ActiveSide;
   /**
    * The id of a run, which keeps the token from also accepting a similar loss after a later run. It is normally the last finished
-   * move or installation. If the loss is the price of ending an unfinished move, it is that move.
+   * move or installation, or `History.occasion` if the lost writes cannot be read. If the loss is the price of ending an unfinished move, it is that move.
    */
   readonly run: string | undefined;
   /** The hosts whose data is given up. */

@@ -11,6 +11,7 @@ import { hasReleaseTrait, RECOMMENDED_VERSION } from "../../core/zookeeper/confi
 import type { ConnectOptions, ZooKeeperClient } from "../../core/zookeeper/protocol/client";
 import { Relay, type RelayOptions } from "../../core/zookeeper/relay/relay";
 import { probeHandshakes } from "../../core/zookeeper/server/probe";
+import { closeUnconnectedSessions } from "../../core/zookeeper/steps/cutover/close-dead-sessions";
 import { pollUntil } from "../lab/wait";
 import { setUpSshFixture } from "./ssh-fixture";
 import { ensureRelease } from "./zookeeper";
@@ -24,6 +25,8 @@ const OWN_TIMEOUT_MS = 6_000;
 /** A wait after which an idle session would have expired, even with its timeout rounded up to the next tick. */
 const PAST_TIMEOUT_MS = OWN_TIMEOUT_MS + 3_000;
 const EXPIRY_TIMEOUT_MS = 45_000;
+
+const ALL_WORDS = "-Dzookeeper.4lw.commands.whitelist=*";
 
 const scene = setUpSshFixture();
 const ensembles: Ensemble[] = [];
@@ -81,7 +84,7 @@ async function startRelay(options: RelayOptions): Promise<Relay> {
  */
 async function startReplication(fromVersion: string, toVersion: string) {
   const from = await Ensemble.create({ version: fromVersion, host: scene.zk1 });
-  const to = await Ensemble.create({ version: toVersion, host: scene.zk1 });
+  const to = await Ensemble.create({ version: toVersion, host: scene.zk1, jvm: [ALL_WORDS] });
   ensembles.push(from, to);
   await from.start();
   const seeded = await connectAndCreateEphemeral(from, "/seeded");
@@ -185,6 +188,35 @@ test("3.4 keeps a dead client's session until it is closed, or until an election
   await killLeader(to);
   await waitForLockZnodes(to, []);
 });
+
+test.each(["recorded", "unknown"])(
+  "3.4's sessions are closed if their clients do not reconnect within their %s timeouts",
+  async (timeouts) => {
+    const { from, to, relay, seeded, relayed } = await startReplication(RECOMMENDED_VERSION, "3.4.14");
+    const late = await connectAndCreateEphemeral(from, "/late");
+    await cutOver(relay, from);
+    await relay.releaseSessions();
+    expect(relay.sessionTimeouts.get(seeded.session.sessionId)).toBe(OWN_TIMEOUT_MS);
+    const recorded = Object.fromEntries([...relay.sessionTimeouts].map(([id, ms]) => [String(id), ms]));
+    const { server } = await to.leader();
+    const ensemble = Object.create(server.ensemble, {
+      // Each of these servers has its own port, and so its own ensemble.
+      servers: { value: to.servers.map((member) => member.server) },
+    }) as typeof server.ensemble;
+    await resumeSession(to, relayed);
+
+    const closing = closeUnconnectedSessions(
+      ensemble,
+      timeouts === "recorded" ? recorded : undefined,
+      () => {},
+    );
+    await pause(OWN_TIMEOUT_MS / 3);
+    await resumeSession(to, late);
+
+    expect(await closing).toBe(1);
+    expect(await listLockZnodes(to)).toEqual(["late", "relayed"]);
+  },
+);
 
 test.each([
   ["3.9.2", false],

@@ -58,8 +58,8 @@ function isLeased(plan: Plan): boolean {
  */
 export function describeDeadSessions(move: string): string {
   return (
-    `ZooKeeper 3.4 cannot shorten a session's deadline: a client that dies or is restarted soon after ${move} may keep ` +
-    "its ephemerals and locks for about ten minutes. Only the old sessions of the consumers that are repointed are closed"
+    `ZooKeeper 3.4 cannot shorten a session's deadline: a client that reconnects after ${move}, and then dies within ten ` +
+    "minutes, may keep its ephemerals and locks until then. The sessions of repointed consumers, and of clients that do not reconnect, are closed"
   );
 }
 

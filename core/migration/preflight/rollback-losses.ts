@@ -68,7 +68,7 @@ function buildTargetDataLoss(facts: LossFacts, lastKeptWrite: LoggedWrite | unde
   const lostWrites: Loss = {
     kind: "whole-target",
     continues: "source",
-    run: history.lastMoveId,
+    run: history.occasion,
     hosts: listServerNames(target),
     zxid: cutoverZxid,
     // The last kept write can change after the operator has consented: a standby copies newer data to the source, and
@@ -117,7 +117,7 @@ function buildSourceMajorityLoss(facts: LossFacts, cutoverZxid: bigint | undefin
   return {
     kind: "source-majority",
     continues: "source",
-    run: facts.history.lastMoveId,
+    run: facts.history.occasion,
     hosts: listServerNames(facts.source).filter((name) => !survivors.includes(name)),
     zxid: cutoverZxid,
     outcome,

@@ -54,7 +54,7 @@ export async function chooseParticipants(context: MigrationContext, facts: Ensem
   const donor = await chooseRollbackDonor(target, {
     ...facts.target,
     consent: runtime.consent,
-    lastMoveId: history.lastMoveId,
+    occasion: history.occasion,
     baseline: findDataBaseline(history, "target"),
   });
   const sourceServers = await chooseSourceServers(context, source.withHosts(runtime), facts);

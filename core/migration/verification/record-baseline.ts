@@ -5,9 +5,12 @@
  * A move normally records the baseline of its destination. This file is for the other cases, such as a loss that the operator
  * has accepted, and a move with the strategy `tree`.
  */
+import { assumeIfUnknown } from "../../engine/ask";
 import { formatFinding } from "../../engine/errors";
+import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
 import { checkDataIntact } from "../../zookeeper/observation/data-intact";
+import { readLandmarks } from "../../zookeeper/observation/landmarks";
 import { areWritesMissing } from "../../zookeeper/observation/missing-writes";
 import { findHighestZxid } from "../../zookeeper/protocol/srvr";
 import type { ServerStatus } from "../../zookeeper/server/ensemble";
@@ -16,8 +19,10 @@ import { describeBaselineLoss } from "../preflight/data/baseline-loss";
 import { findDataBaseline } from "../preflight/data/data-baseline";
 import type { MigrationSession } from "../session/open";
 import type { Session } from "../session/session";
-import { listUnsettledConsumers, type MigrationContext } from "../state/context";
-import { findServingSide } from "../state/history";
+import { hasDisconnectedConsumer, listUnsettledConsumers, type MigrationContext } from "../state/context";
+import { findServingSide, readVerification } from "../state/history";
+import { isMove } from "../state/operation-run";
+import type { Verification } from "./verification";
 
 /** Records the highest zxid of these servers as what the side must have from now on. */
 export async function recordBaseline(
@@ -31,6 +36,41 @@ export async function recordBaseline(
     operation: { kind: "maintenance", baseline },
     stages: [],
   });
+}
+
+/**
+ * Records that an operation has verified the serving side, with the landmarks of its tree. That is due after every attempt to move and every new baseline,
+ * and whenever the arguments have a token, which the record outdates (`History.occasion`).
+ */
+export async function recordVerification(
+  session: MigrationSession,
+  { side, open, findings }: Verification,
+): Promise<void> {
+  const context = await session.readContext();
+  const { args, history } = context;
+  // Consumers that are still paused must not wait for this, so it is left to the last repointing.
+  if (!history.isSettledOn(side) || hasDisconnectedConsumer(context)) return;
+
+  const lastEvent = history.runs.findLast(
+    (run) => isMove(run) || isBaselineRecord(run) || readVerification(run),
+  );
+  const isRecorded = lastEvent === undefined || readVerification(lastEvent)?.side === side;
+  if (!args.acceptLoss && (isRecorded || history.finalized)) return;
+
+  // If the earlier landmarks could not be compared, new ones might be those of another tree.
+  const isCertain = !findings.some(({ level }) => level === "unknown");
+  const servers = open.map(({ server }) => server);
+  const readsLandmarks = !history.finalized && (isCertain || !findDataBaseline(history, side).landmarks);
+  const landmarks = readsLandmarks ? assumeIfUnknown(await readLandmarks(servers), undefined) : undefined;
+  await session.run({
+    title: `record that the ${side} serves`,
+    operation: { kind: "maintenance", verified: { side, landmarks } },
+    stages: [],
+  });
+}
+
+function isBaselineRecord({ plan: { operation } }: Run): boolean {
+  return operation.kind === "maintenance" && operation.baseline !== undefined;
 }
 
 /**

@@ -2,12 +2,18 @@
  * The last step of a migration, a rollback, an undo or a finalization, while the operation still holds the lock. It verifies the
  * outcome on the hosts (`verification.ts`), tells the operator what was observed, and fails if a finding is critical.
  */
+import { runOrSkip } from "../../engine/ask";
 import type { Progress } from "../../engine/progress";
 import type { MigrationSession } from "../session/open";
 import { hasDisconnectedConsumer, type MigrationContext } from "../state/context";
 import { logFindingsOrThrow } from "./log-findings";
 import { reportReconnectedClients } from "./reconnected-clients";
-import { isTreeCopyBaselineDue, recordAcceptedMissingWrites, recordBaseline } from "./record-baseline";
+import {
+  isTreeCopyBaselineDue,
+  recordAcceptedMissingWrites,
+  recordBaseline,
+  recordVerification,
+} from "./record-baseline";
 import { verifyMigration, type Verification } from "./verification";
 
 /**
@@ -22,7 +28,12 @@ export async function requireOutcomeVerified(session: MigrationSession, failure?
 async function verifyUndoneMove(session: MigrationSession, failure: Error): Promise<void> {
   const context = await session.readContext();
   if (hasNeverRun(context)) return;
-  await verifyAndReport(context, session.progress, `${failure.message}\nThe move was undone.`);
+  const { progress } = session;
+  const verification = await verifyAndReport(context, progress, `${failure.message}\nThe move was undone.`);
+  // The operator must see why the move has failed, and not why the journal has.
+  await runOrSkip("recording the outcome", recordVerification(session, verification), (line) =>
+    progress.log(line),
+  );
 }
 
 async function verifySuccess(session: MigrationSession): Promise<void> {
@@ -31,9 +42,11 @@ async function verifySuccess(session: MigrationSession): Promise<void> {
   const context = await session.readContext();
   if (hasNeverRun(context)) return;
 
-  const { side, open } = await verifyAndReport(context, session.progress);
+  const verification = await verifyAndReport(context, session.progress);
+  const { side, open } = verification;
   await reportReconnectedClients(session, context.history);
   if (side === "target" && isTreeCopyBaselineDue(context)) await recordBaseline(session, side, open);
+  await recordVerification(session, verification);
 }
 
 /** A migration without runs has changed nothing, so it has no outcome to verify. */

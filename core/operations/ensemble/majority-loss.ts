@@ -16,7 +16,6 @@
 import { listHostNames } from "../../arguments/hosts";
 import type { Loss } from "../../engine/consent";
 import { defineProblem, Refusal, type Problem } from "../../engine/errors";
-import type { Run } from "../../engine/journal";
 import {
   advise,
   OR,
@@ -31,7 +30,7 @@ import { addLossOffer } from "../../zookeeper/server/start-checks";
 import { selectMembers, type Roster } from "../../zookeeper/steps/install/roster";
 import type { OlderData } from "../../zookeeper/steps/older-data/older-data";
 import type { EnsembleObservation } from "./observe-hosts";
-import { readRuns } from "./read-runs";
+import { findLastFinishedChange, readRuns } from "./read-runs";
 import type { MajorityLossCause } from "./restart-cause";
 
 /** The data with which the ensemble would continue. */
@@ -112,10 +111,6 @@ function listLostHosts(roster: Roster, interruptedRestart: OlderData | undefined
 /** A restart on older data takes that data either from survivors, or from the backup whose id is in `restores`. */
 function isRestoreOfBackup({ restores }: OlderData): boolean {
   return Boolean(restores);
-}
-
-export function findLastFinishedChange(runs: readonly Run[]): Run | undefined {
-  return runs.findLast(({ plan, outcome }) => plan.operation.kind === "install" && outcome === "done");
 }
 
 function describeOutcome({ description }: RemainingData, lostHosts: readonly string[]): string {

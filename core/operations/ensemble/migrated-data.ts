@@ -8,7 +8,7 @@ import { listHostNames } from "../../arguments/hosts";
 import { ask, assumeIfUnknown } from "../../engine/ask";
 import type { Loss } from "../../engine/consent";
 import type { Problem } from "../../engine/errors";
-import { reconstructRuns } from "../../engine/journal";
+import { reconstructRuns, type Run } from "../../engine/journal";
 import { listSteps } from "../../engine/step";
 import type { FoundMigration } from "../../migration/ownership/found-migrations";
 import { findDataBaseline } from "../../migration/preflight/data/data-baseline";
@@ -20,6 +20,7 @@ import type { ServerStatus } from "../../zookeeper/server/ensemble";
 import type { DataBaseline } from "../../zookeeper/server/lineage";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { awaitQuorum } from "../../zookeeper/steps/service/await-quorum";
+import { findLastFinishedChange } from "./read-runs";
 
 /** Whether the migration has moved data to these hosts. The hosts may also hold the journal of a migration away from them. */
 export function hasMovedDataTo({ hosts }: EnsembleArgs, { history }: FoundMigration): boolean {
@@ -46,8 +47,11 @@ interface MigratedDataCheck {
   readonly problems: readonly Problem[];
   /** The hosts whose unreadable files may hide a loss. */
   readonly unobserved: readonly Problem[];
-  /** What the operator would have to accept in order to go on without the missing data. */
-  readonly lossToAccept: Loss;
+  /**
+   * What the operator would have to accept in order to go on without the missing data.
+   * @param ensembleRuns the ensemble's runs before the update that accepts it. Its last change tells this loss from a later one
+   */
+  describeLoss(ensembleRuns: readonly Run[]): Loss;
 }
 
 /**
@@ -62,8 +66,9 @@ export async function checkMigratedData(
   const ensemble = runtime.ensemble("target");
   const baseline = migration ? await findCurrentBaseline(runtime, migration) : {};
   const { losses, unobserved = [] } = await checkDataIntact(ensemble, statuses, baseline);
-  const lossToAccept = describeMissingWrites(ensemble, baseline, migration?.history.lastMoveId);
-  return { problems: losses, unobserved, lossToAccept };
+  const describeLoss = (ensembleRuns: readonly Run[]) =>
+    describeMissingWrites(ensemble, baseline, findLastFinishedChange(ensembleRuns)?.id);
+  return { problems: losses, unobserved, describeLoss };
 }
 
 async function findCurrentBaseline(

@@ -6,7 +6,7 @@
  * 2. A rollback may have left the source closed to clients.
  * 3. The ensemble lacks data that a migration has brought to it.
  */
-import { ask } from "../../engine/ask";
+import { ask, assumeIfUnknown } from "../../engine/ask";
 import type { Consent, Loss } from "../../engine/consent";
 import type { Problem } from "../../engine/errors";
 import { advise, appendAlternative, UP } from "../../engine/remedy";
@@ -20,6 +20,7 @@ import type { ServerStatus } from "../../zookeeper/server/ensemble";
 import { isCommitUnconfirmed } from "../../zookeeper/steps/cutover/commit";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { checkMigratedData } from "./migrated-data";
+import { readRuns } from "./read-runs";
 import { findOpenMigrationToHere, readRecordedMigrations } from "./recorded-migrations";
 
 export type ClientPlacement =
@@ -108,7 +109,10 @@ async function describeMissingData(
   statuses: readonly ServerStatus[],
   migration: FoundMigration | undefined,
 ): Promise<Finding[]> {
-  const { problems, unobserved, lossToAccept } = await checkMigratedData(runtime, statuses, migration);
+  const { problems, unobserved, describeLoss } = await checkMigratedData(runtime, statuses, migration);
+  // Without the journal, the token is one that the update does not accept.
+  const runs = problems.some(areWritesMissing) ? assumeIfUnknown(await ask(readRuns(runtime)), []) : [];
+  const lossToAccept = describeLoss(runs);
   const problemsWithOffer = problems.map((problem) => addOfferOfLoss(problem, lossToAccept, runtime.consent));
   return [
     ...problemsWithOffer.map((problem) => toFinding("critical", problem)),

@@ -12,3 +12,7 @@ export async function readUnfinishedRuns(runtime: RuntimeContext): Promise<Run[]
   const runs = (await readRuns(runtime)).filter(({ plan }) => plan.operation.kind !== "maintenance");
   return runs.slice(runs.findLastIndex(({ outcome }) => outcome) + 1);
 }
+
+export function findLastFinishedChange(runs: readonly Run[]): Run | undefined {
+  return runs.findLast(({ plan, outcome }) => plan.operation.kind === "install" && outcome === "done");
+}

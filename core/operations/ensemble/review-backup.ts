@@ -16,9 +16,8 @@ import { hasTransactions } from "../../zookeeper/server/member-data";
 import { chooseRestartEpoch, getDataGeneration } from "../../zookeeper/steps/older-data/older-data";
 import type { ReviewedOlderData } from "../../zookeeper/steps/older-data/survivors";
 import { checkTreeLoadable, getServerLimits } from "../../zookeeper/steps/seed/server-limits";
-import { findLastFinishedChange } from "./majority-loss";
 import type { EnsembleObservation } from "./observe-hosts";
-import { readRuns } from "./read-runs";
+import { findLastFinishedChange, readRuns } from "./read-runs";
 
 interface RestoreFacts {
   /** The reachable servers, except those that only have this backup from an interrupted attempt. */

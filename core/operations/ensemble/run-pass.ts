@@ -14,7 +14,7 @@ import type { PhaseSpan } from "../../engine/timeline";
 import type { Session } from "../../migration/session/session";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
 import type { Roster } from "../../zookeeper/steps/install/roster";
-import { changesMembers, type Round } from "../../zookeeper/steps/install/rounds";
+import { changesMembers } from "../../zookeeper/steps/install/rounds";
 import { recordAcceptedLoss } from "./accepted-loss";
 import type { ChangeOptions } from "./change-options";
 import { decideChange, type Change } from "./decide-change";
@@ -93,13 +93,8 @@ async function runNextRound(
   const mustRepeatRound = endsAfterElection(change.servers, round);
   if (mustRepeatRound || laterRounds.length > 0) return { kind: "ran round", timeline };
 
-  await finishChange(session, args, round);
+  if (args.acceptLoss) await recordAcceptedLoss(session, round.live, earlierRuns);
+  await session.own("ensemble", { installDir: args.installDir });
   // The journal is asked, and not the earlier passes, because it also knows of a hold by an interrupted update.
   return { kind: "finished", timeline, isRebuildDue: isRebuildDue(earlierRuns) };
-}
-
-/** Records in the journal a loss of writes that the operator has accepted, and that the calling resource owns the ensemble. */
-async function finishChange(session: Session, args: EnsembleArgs, lastRound: Round): Promise<void> {
-  if (args.acceptLoss) await recordAcceptedLoss(session, lastRound.live);
-  await session.own("ensemble", { installDir: args.installDir });
 }

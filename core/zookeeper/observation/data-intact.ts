@@ -9,22 +9,25 @@
  * | ----------------------------------------------------------- | -------------------------- | ------------------------ |
  * | 1. The ensemble serves at a lower zxid than the baseline's  | `srvr`                     |                          |
  * | 2. A quorum has restarted empty, and has begun a new tree   | voters' files and the seed | the baseline has a seed  |
+ * |    or the same, where the files cannot show it              | the tree's landmarks       | the baseline has them    |
  * | 3. A member that is out of the quorum has later data        | voters' files              | a member does not serve  |
  *
  * The zxid cannot reveal the second loss, because every election raises it, so an emptied ensemble soon passes the baseline.
  * The names of the files can: a move leaves a server with nothing older than the seed, so a voter that has an older file, such as
- * snapshot.0, or that has no snapshot, has restarted empty (`lineage.ts`).
+ * snapshot.0, or that has no snapshot, has restarted empty (`lineage.ts`). Without a seed, or after a purge, only the tree itself
+ * tells (`landmarks.ts`).
  */
 import { askEach, assumeIfUnknown } from "../../engine/ask";
 import type { Problem } from "../../engine/errors";
-import { reportUnknown } from "../../engine/unknown-answers";
+import { reportUnknown, unobservedProblem } from "../../engine/unknown-answers";
 import { formatZxid } from "../protocol/files/file-name";
 import { findHighestZxid, hasLeader, type SrvrAnswer } from "../protocol/srvr";
 import { listServerFiles } from "../server/data/data-directory";
 import type { Ensemble, ServerStatus } from "../server/ensemble";
-import { servesOtherTree, type DataBaseline, type VoterFiles } from "../server/lineage";
+import { hasKeptSeed, servesOtherTree, type DataBaseline, type VoterFiles } from "../server/lineage";
 import { toMemberData, type MemberData } from "../server/member-data";
 import { checkNoMemberAheadOfLeader } from "../server/start-checks";
+import { hasLostLandmarks } from "./landmarks";
 import { writesMissingProblem } from "./missing-writes";
 
 interface DataVerdict {
@@ -54,7 +57,7 @@ export async function checkDataIntact(
   // The files are read only if loss 2 or 3 is possible.
   const hasSeed = baseline.seed !== undefined;
   const doAllServe = serving.length === statuses.length;
-  if (!hasSeed && doAllServe) return { losses: [] };
+  if (!hasSeed && doAllServe) return checkLandmarks(ensemble, serving, baseline);
   const voterStatuses = statuses.filter(({ server }) => !server.observer);
   const answers = await askEach(voterStatuses, observeVoter);
   const voters = answers.map(([, voter]) => assumeIfUnknown(voter, NOT_READ));
@@ -63,13 +66,43 @@ export async function checkDataIntact(
   if (servesOtherTree(voters, ensemble.quorum, baseline))
     return { losses: [writesMissingProblem(ensemble, serving, "a tree that began empty after the move")] };
 
+  // Reading the landmarks opens a session, which is a transaction. It is needless while every serving voter has the seed.
+  const servingVoters = voters.filter((voter) => voter !== NOT_READ).filter(hasLeader);
+  const isSeedKept = servingVoters.length > 0 && servingVoters.every((voter) => hasKeptSeed(voter, baseline));
+  const byLandmarks: DataVerdict = isSeedKept
+    ? { losses: [] }
+    : await checkLandmarks(ensemble, serving, baseline);
+  if (byLandmarks.losses.length > 0) return byLandmarks;
+
   // Voters whose files could not be listed are reported only if they may change that conclusion.
   const unobserved = mayUnreadVotersHideLoss(voters, baseline)
     ? reportUnknown(answers, "its data files")
     : [];
 
   // Loss 3.
-  return { losses: await findMemberWithLaterData(ensemble, voters), unobserved };
+  return {
+    losses: await findMemberWithLaterData(ensemble, voters),
+    unobserved: [...unobserved, ...(byLandmarks.unobserved ?? [])],
+  };
+}
+
+async function checkLandmarks(
+  ensemble: Ensemble,
+  serving: readonly ServerStatus[],
+  { landmarks }: DataBaseline,
+): Promise<DataVerdict> {
+  if (!landmarks) return { losses: [] };
+  const servers = serving.map(({ server }) => server);
+  const areLost = await hasLostLandmarks(servers, landmarks);
+  if (areLost.state === "unknown")
+    return {
+      losses: [],
+      unobserved: [unobservedProblem(serving[0]?.name ?? ensemble.side, "its znodes", areLost)],
+    };
+  if (!areLost.value) return { losses: [] };
+  const paths = landmarks.znodes.map(({ path }) => path).join(", ");
+  const found = `a tree that began empty: it has lost or recreated ${paths}, which nobody has deleted`;
+  return { losses: [writesMissingProblem(ensemble, serving, found)] };
 }
 
 /** A voter's snapshots and logs, with its answer to `srvr`. */

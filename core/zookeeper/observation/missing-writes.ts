@@ -26,20 +26,20 @@ export function areWritesMissing(problem: Problem): boolean {
 
 /**
  * Describes the loss for the operator's consent, after which a new baseline is recorded. All fields but `outcome` are hashed
- * into the consent's token, so the token is valid only for this side, this move and this baseline.
+ * into the consent's token, so the token is valid only for this side, this occasion and this baseline.
  *
- * @param lastMoveId the id of the last finished move, if there is one
+ * @param occasion see {@link Loss.run}
  */
 export function describeMissingWrites(
   { side }: Ensemble,
   baseline: DataBaseline,
-  lastMoveId: string | undefined,
+  occasion: string | undefined,
 ): Loss {
   return {
     kind: "missing-writes",
     // The side whose data is served afterwards.
     continues: side,
-    run: lastMoveId,
+    run: occasion,
     // No host has data that is given up, because the writes are gone already.
     hosts: [],
     zxid: baseline.zxid,

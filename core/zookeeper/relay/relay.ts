@@ -260,6 +260,11 @@ export class Relay {
     return this.applier.sessionKeeper.openSessions;
   }
 
+  /** The same sessions with their clients' own timeouts in milliseconds, once they have been released. */
+  get sessionTimeouts(): ReadonlyMap<bigint, number> {
+    return new Map(this.applier.sessionKeeper.listTouches());
+  }
+
   /**
    * Stops the relay once clients can use their sessions. The relay first renews each session one last time, with the
    * client's own timeout. A failure of that is ignored: it only means that a session whose client never returns lasts

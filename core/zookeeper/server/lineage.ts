@@ -10,6 +10,7 @@
  * - {@link isEmptiedAndNotRefilled} vets one server, which may be stopped, before its files are used. It says yes unless the files
  *   prove the refill.
  */
+import type { Landmarks } from "../../engine/operation";
 import { parseFileZxid } from "../protocol/files/file-name";
 import { getZxidCounter } from "../protocol/files/zxid-order";
 import type { DataFiles, NamedFile } from "./data/data-directory";
@@ -20,6 +21,8 @@ export interface DataBaseline {
   readonly zxid?: bigint;
   /** Absent unless a whole-ensemble move has given the ensemble its data. Nothing can be concluded then. */
   readonly seed?: Seed;
+  /** Absent until an operation has verified the ensemble with this data. */
+  readonly landmarks?: Landmarks;
 }
 
 interface Seed {
@@ -55,6 +58,12 @@ export function servesOtherTree(
   // If every voter has restarted empty, no leader can have had the data to send.
   const hasEveryVoterRestartedEmpty = emptied.length === voters.length;
   return hasEveryVoterRestartedEmpty && trees.includes("other tree or refilled");
+}
+
+/** Whether the server has the seed, and has not restarted empty since. A purge removes the seed after a few snapshots. */
+export function hasKeptSeed(files: DataFiles, { seed }: DataBaseline): boolean {
+  if (!seed || hasRestartedEmpty(files, seed.zxid)) return false;
+  return files.snapshots.some((snapshot) => getZxid(snapshot) === seed.zxid);
 }
 
 type ServedTree = "other tree" | "refilled" | "other tree or refilled" | "unknown";

@@ -12,7 +12,8 @@ import type { MigrationArgs } from "../../../core/migration/inputs/args";
 import { moveData } from "../../../core/operations/migration/move";
 import { createDirectDialler } from "../../../core/host/direct";
 import { probeSessionId } from "../../../core/zookeeper/server/probe";
-import { createConnector } from "../../../core/zookeeper/protocol/client/connect";
+import { withClient } from "../../../core/zookeeper/protocol/client";
+import { connectZooKeeper, createConnector } from "../../../core/zookeeper/protocol/client/connect";
 import { formatLabConnectString, ZK_CLIENT_PORT, type HostSpec } from "../../lab/layout";
 import { Scene } from "../direct/scene";
 import { withCoarseClocks } from "../faults/host-clock";
@@ -25,6 +26,12 @@ beforeAll(async () => {
 afterAll(() => scene?.close());
 
 const SILENT = { log: () => undefined };
+
+const connectTo = ({ address }: HostSpec) =>
+  connectZooKeeper(
+    { host: createDirectDialler(address), port: ZK_CLIENT_PORT },
+    { sessionTimeoutMs: 30_000 },
+  );
 
 test("one session survives from before the migration until after the rollback", async () => {
   const { newEnsemble, lab } = scene;
@@ -40,7 +47,13 @@ test("one session survives from before the migration until after the rollback", 
   await ensureEnsemble(args.target, SILENT);
 
   await moveWhileProbingPorts(newEnsemble, args, "target");
+  // This client never reconnects, and 3.4 by itself would keep its lock for ten minutes.
+  const doomed = await connectTo(newEnsemble[0]!);
+  await doomed.create("/doomed-lock", null, { mode: "ephemeral" });
   await withCoarseClocks(scene, () => moveWhileProbingPorts(oldEnsemble, args, "source"));
+  expect(
+    await withClient(connectTo(oldEnsemble[0]!), (reader) => reader.exists("/doomed-lock")),
+  ).toBeUndefined();
   await expectDistinctSessionIds();
 
   const { acknowledged, missing, lost, longestGapMs } = await client.end();

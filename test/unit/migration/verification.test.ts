@@ -105,11 +105,12 @@ test("a forwarding that is incomplete, or left on a new host, is reported", asyn
 
 test("an operation reports success only after the verification, and fails on a critical finding", async () => {
   const args = buildMigrationArgs();
-  const log = jest.fn();
+  const [log, run] = [jest.fn(), jest.fn()];
   const fakeSession = toMigrationSession(
     {
       runtime: fake.runtime,
       progress: { log },
+      run,
       readHistory: async () => buildHistoryAfterMove(args),
     } as unknown as Session,
     args,
@@ -120,9 +121,11 @@ test("an operation reports success only after the verification, and fails on a c
     code: "outcome-not-verified",
   });
   expect(log).not.toHaveBeenCalled();
+  expect(run).not.toHaveBeenCalled();
 
   setServerState(NEW, "serving");
   await requireOutcomeVerified(fakeSession);
+  expect(run.mock.calls).toMatchObject([[{ operation: { verified: { side: "target" } } }]]);
   expect(log).toHaveBeenCalledWith(expect.stringContaining("verified: the target accepts writes"));
 });
 

@@ -2,7 +2,7 @@
  * Snapshots and transaction logs of the fake ZooKeeper, in ZooKeeper's real formats, so that the product's own readers
  * and writers run on them.
  *
- * The only application data is the znode `/counter`. Every client write increments its version, so a server has all
+ * Apart from an optional replica, the only application data is the znode `/counter`. Every client write increments its version, so a server has all
  * acknowledged writes exactly if that version equals their number.
  */
 import { JuteReader, JuteWriter } from "../../../core/zookeeper/protocol/client/jute";
@@ -13,12 +13,16 @@ import { ZnodeView } from "../../../core/zookeeper/protocol/files/znode";
 import { toUnframedBytes } from "../../../core/zookeeper/protocol/quorum-packet";
 
 export const COUNTER_PATH = "/counter";
+export const REPLICA_HOST = "ck9.example.com";
+const REPLICA_PATH = "/replicas/r1";
 
 export interface Tree {
   /** The last transaction that was applied. */
   readonly zxid: bigint;
   /** Absent in the tree of an ensemble that never had the data. */
   readonly counter?: { readonly version: number; readonly mzxid: bigint; readonly isContainer?: true };
+  /** Set if the tree has the znodes of a ClickHouse replica on {@link REPLICA_HOST}. No transaction changes them. */
+  readonly replica?: "attached" | "detached";
   /** Timeouts in milliseconds, by session id. */
   readonly sessions: ReadonlyMap<bigint, number>;
 }
@@ -132,6 +136,9 @@ export function decodeSnapshot(snapshot: Buffer, zxid: bigint): Tree {
   return {
     zxid,
     sessions,
+    ...(snapshot.includes(REPLICA_HOST) && {
+      replica: snapshot.includes("/is_active") ? "attached" : "detached",
+    }),
     counter: { version, mzxid, ...(view.kind === "container" && { isContainer: true }) },
   };
 }
@@ -151,25 +158,36 @@ export function computeNodeCountAndDigest(tree: Tree): {
 }
 
 /** Counts znodes the way `srvr` does, which counts the root twice. */
-export function countNodes({ counter }: Tree): number {
-  return SYSTEM_ZNODES.length + (counter ? 2 : 1);
+export function countNodes({ counter, replica }: Tree): number {
+  return SYSTEM_ZNODES.length + (counter ? 2 : 1) + encodeReplicaZnodes(replica).length;
 }
 
 const SYSTEM_ZNODES = ["", "/zookeeper", "/zookeeper/config", "/zookeeper/quota"].map((path) =>
   encodeZnode(path),
 );
 
-function encodeZnodes({ counter }: Tree): Buffer[] {
-  return counter ? [...SYSTEM_ZNODES, encodeZnode(COUNTER_PATH, counter)] : SYSTEM_ZNODES;
+function encodeZnodes({ counter, replica }: Tree): Buffer[] {
+  if (!counter) return SYSTEM_ZNODES;
+  return [...SYSTEM_ZNODES, encodeZnode(COUNTER_PATH, counter), ...encodeReplicaZnodes(replica)];
+}
+
+/** Unlike the real `is_active`, this one is persistent. */
+function encodeReplicaZnodes(replica: Tree["replica"]): Buffer[] {
+  if (!replica) return [];
+  const znodes = [encodeZnode("/replicas"), encodeZnode(REPLICA_PATH)];
+  znodes.push(encodeZnode(`${REPLICA_PATH}/host`, undefined, `host: ${REPLICA_HOST}\nport: 9009\n`));
+  if (replica === "attached") znodes.push(encodeZnode(`${REPLICA_PATH}/is_active`));
+  return znodes;
 }
 
 function encodeZnode(
   path: string,
   { version, mzxid, isContainer }: NonNullable<Tree["counter"]> = { version: 0, mzxid: 0n },
+  data = "",
 ): Buffer {
   const openAcl = -1n;
   const owner = isContainer ? -(2n ** 63n) : 0n;
-  const writer = new JuteWriter().string(path).string("").long(openAcl);
+  const writer = new JuteWriter().string(path).string(data).long(openAcl);
   return toUnframedBytes(
     writer.long(0n).long(mzxid).long(0n).long(0n).int(version).int(0).int(0).long(owner).long(0n),
   );

@@ -10,9 +10,10 @@ import {
 } from "./operator";
 import { prepareCluster, SCENARIOS } from "./scenarios";
 import { copyCluster, getLeader, getMembers, LAYOUTS, readJournal, type Cluster } from "./cluster";
+import { EMPTY_TREE } from "./data-files";
 import { createPowerOffFault } from "./faults";
 import { countWrites, settleCluster } from "./invariants";
-import { leaveQuorum, startServer } from "./zookeeper";
+import { leaveQuorum, startServer, writeSnapshot } from "./zookeeper";
 
 const MISSING = "[acknowledged-writes-missing]";
 
@@ -74,6 +75,37 @@ describe.each(["live", "snapshot"])("after a migration (%s)", (strategy) => {
     expect(await runStandbyUntilReady(cluster, buildCommand("source"))).toContain(MISSING);
     expect((await runStatus(cluster, consenting(buildCommand("target")))).level).toBe("critical");
     expect(countSourceWrites(cluster)).toEqual(countSourceWrites(migrated));
+  });
+
+  test("nothing relies on an emptied target whose old files have been purged", async () => {
+    const cluster = copyCluster(migrated);
+    // Elections have taken the emptied servers past the migration's epoch, and only their latest snapshot is left.
+    const epoch = getLeader(migrated, "target")!.process!.epoch! + 1n;
+    stopTarget(cluster);
+    for (const server of getMembers(cluster, "target")) {
+      for (const directory of [LAYOUTS.target.dataDir, LAYOUTS.target.dataLogDir])
+        server.disk.remove(`${directory}/version-2`);
+      writeSnapshot(server.disk, LAYOUTS.target.dataDir, { ...EMPTY_TREE, zxid: (epoch << 32n) + 1n });
+      startServer(server);
+    }
+    settleCluster(cluster);
+
+    const finalizing = buildCommand("target", { finalized: true, cleanUpSource: true });
+    for (const command of [buildCommand("source"), finalizing])
+      expect(await runPulumiUp(cluster, command)).toMatch(
+        /lost or recreated \/counter[^]*acknowledged-writes-missing/,
+      );
+    expect((await runStatus(cluster, buildCommand("target"))).level).toBe("critical");
+    expect(countSourceWrites(cluster)).toEqual(countSourceWrites(migrated));
+
+    const stopped = copyCluster(cluster);
+    stopTarget(stopped);
+    expect(await runPulumiUp(stopped, buildCommand("source"))).toContain("files that began empty");
+    expect(await runPulumiUp(stopped, await acceptRefusedLoss(stopped, "source"))).toBeUndefined();
+    expect(countSourceWrites(stopped)).toEqual(countSourceWrites(migrated));
+
+    expect(await runPulumiUp(cluster, await acceptRefusedLoss(cluster, "target"))).toBeUndefined();
+    expect((await runStatus(cluster, buildCommand("target"))).findings).toEqual([]);
   });
 
   test.each([2, 3])("once %i emptied servers are stopped, a rollback keeps the best copy", async (count) => {

@@ -1,6 +1,6 @@
 /** Tests restarts on older data through all resources: after a lost majority, in a rollback, and from a backup. */
 import "./operator";
-import { readLossTokens } from "../../loss-tokens";
+import { listLossOffers, readLossTokens } from "../../loss-tokens";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { getClientAddresses, getLeader, getMembers, isServing, LAYOUTS } from "./cluster";
 import { listErrorCodes } from "./explorer/driver";
@@ -8,8 +8,8 @@ import { describeOutage } from "./explorer/properties";
 import { parseCommand, parseSequence } from "./explorer/sequence";
 import { createSimulator, toInterrupter, type Simulation } from "./explorer/simulation";
 import { countServedWrites } from "./explorer/truth";
-import { commitTxn, getReportedZxid } from "./zookeeper";
-import { encodeInt } from "./data-files";
+import { addReplicaZnodes, commitTxn, getReportedZxid } from "./zookeeper";
+import { encodeInt, REPLICA_HOST } from "./data-files";
 import { OpCode } from "../../../core/zookeeper/protocol/files/txn-types";
 
 const MIGRATED = "default; up active=target";
@@ -422,6 +422,72 @@ describe("the accepted loss of a majority", () => {
       await run(killed, "reboot zk-new3 zk-new4 zk-new5", "up");
       expect(killed.driver.ledger.isWritable).toBe(true);
     });
+  });
+});
+
+describe("a ClickHouse that is not declared", () => {
+  const WIPE_MAJORITY = "break zk-new1 zk-new2; wipe zk-new1 zk-new2";
+
+  async function simulateWithReplica(commands: string): Promise<Simulation> {
+    const stack = await simulate(parseSequence("default; up"));
+    addReplicaZnodes(stack.driver.cluster, "source", "attached");
+    for (const command of commands.split("; ")) await stack.run(parseCommand(command));
+    for (const server of stack.driver.cluster.servers) server.isBroken = false;
+    return stack;
+  }
+
+  /** Returns the command with the first token that its preview prints. */
+  async function addNextToken(stack: Simulation, command: string): Promise<string> {
+    const { preview } = await stack.perform(parseCommand(command.replace(/^up/, "preview")));
+    const [offer] = listLossOffers([preview!.error, ...Object.values(preview!.output)].join());
+    return `${command} ${offer!.setting}=${offer!.token}`;
+  }
+
+  test.each([
+    ["a rollback from one disk", "up active=target; power-off zk-new1 zk-new2", "up active=source", "source"],
+    ["a rollback without the target", `up active=target; power-off ${NEW}`, "up active=source", "source"],
+    ["an empty majority", `up active=target; ${WIPE_MAJORITY}`, "up --refresh", "target"],
+    [
+      "a dead majority",
+      "up active=target; up finalized=true; up source=false; power-off zk-new1 zk-new2",
+      "up replace=zk-new1:zk-new4 replace=zk-new2:zk-new5",
+      "target",
+    ],
+    [
+      "the undo of a rollback",
+      `up active=target; up active=source @ intent tail#1 @ kill; ${WIPE_MAJORITY}`,
+      "up active=target",
+      "target",
+    ],
+  ])(
+    "stops %s until the operator vouches for it, also across a kill",
+    async (_cause, opening, command, side) => {
+      const stack = await simulateWithReplica(opening);
+      const acceptingLoss = await addNextToken(stack, command);
+      const { error } = (await stack.perform(parseCommand(acceptingLoss))).preview!;
+      expect(listErrorCodes(error)).toContain("undeclared-clickhouse-unconfirmed");
+      expect(error).toContain(`you vouch that ClickHouse on ${REPLICA_HOST}:9009`);
+
+      const repeated = command.includes("--refresh") ? command : "up";
+      await forEachKill(stack, await addNextToken(stack, acceptingLoss), 7, async (killed) => {
+        const { preview, outcome = preview } = await killed.perform(parseCommand(repeated));
+        // After a kill in the commit, the hosts that are off need a token of their own.
+        const codes = listErrorCodes(outcome!.error);
+        expect(codes.filter((code) => code !== "pin-unconfirmed")).toEqual([]);
+        if (codes.length > 0) await run(killed, "up acceptLoss=shown");
+        expect(killed.driver.ledger).toMatchObject({ side, isWritable: true });
+      });
+    },
+  );
+
+  test("stops a restore for as long as it is seen to be attached, whatever the tokens", async () => {
+    const stack = await simulateWithReplica("up active=target; up finalized=true; up source=false");
+    expect(await listRefusals(stack, "up restoreFrom=1")).toEqual(["undeclared-clickhouse-attached"]);
+    addReplicaZnodes(stack.driver.cluster, "target", "detached");
+    expect((await run(stack, "up restoreFrom=1")).replace(/\s+/g, " ")).toContain(
+      "you vouch that ClickHouse",
+    );
+    expect(stack.driver.ledger.restores.get(1)).toBe("applied");
   });
 });
 

@@ -150,6 +150,8 @@ function answerWord(cluster: Cluster, server: ServerMachine, word: string): stri
             ` /${seenAs}:${seenPort}[1](queued=0,recved=1,sent=1,sid=0x${session!.toString(16)},to=${CLIENT_TIMEOUT_MS})\n`,
         ),
       ].join("");
+    case "dump":
+      return "SessionTracker dump:\nephemeral nodes dump:\nSessions with Ephemerals (0):\n";
     case "conf":
       return `clientPort=${LAYOUTS[side].clientPort}\n`;
     default:
@@ -181,10 +183,12 @@ function answerRequest(
   const [cxid, type] = [request.int(), request.int()];
   const startReply = (code: number) =>
     new JuteWriter().int(cxid).long(getReportedZxid(server.process!)).int(code);
-  if (cluster.replicas.length > 0 && READ_REQUESTS.includes(type)) {
+  if (READ_REQUESTS.includes(type)) {
     const path = request.string();
     if (type === OpCode.sync) return startReply(Code.ok).string(path).toFramedBytes();
-    const znode = readReplicaZnode(cluster, path);
+    const znode =
+      readTreeZnode(server.process!.tree, path) ??
+      (cluster.replicas.length > 0 ? readReplicaZnode(cluster, path) : undefined);
     return (znode ? writeZnode(startReply(Code.ok), type, znode) : startReply(Code.noNode)).toFramedBytes();
   }
   if (type === OpCode.getACL && request.string() === "/") {
@@ -202,7 +206,12 @@ function answerRequest(
   return startReply(code).toFramedBytes();
 }
 
-/** Of the znode's `Stat`, only the ephemeral owner is modelled. */
+function readTreeZnode({ counter }: Tree, path: string): ReplicaZnode | undefined {
+  if (path === "/") return { children: counter ? ["zookeeper", COUNTER_PATH.slice(1)] : ["zookeeper"] };
+  return path === COUNTER_PATH && counter ? {} : undefined;
+}
+
+/** Of the znode's `Stat`, only the ephemeral owner and the counts of children are modelled. No child is ever deleted. */
 function writeZnode(
   reply: JuteWriter,
   type: number,
@@ -219,11 +228,11 @@ function writeZnode(
     .long(0n)
     .long(0n)
     .int(0)
-    .int(0)
+    .int(children.length)
     .int(0)
     .long(ephemeralOwner)
     .int(0)
-    .int(0)
+    .int(children.length)
     .long(0n);
 }
 

@@ -62,6 +62,18 @@ export function writeSnapshot(disk: Disk, dataDir: string, tree: Tree): void {
   disk.write(`${dataDir}/version-2/snapshot.${tree.zxid.toString(16)}`, encodeSnapshot(tree));
 }
 
+/** Gives the side's running servers the znodes of a ClickHouse replica, as if their snapshots had always had them. */
+export function addReplicaZnodes(cluster: Cluster, side: EnsembleName, replica: Tree["replica"]): void {
+  const { dataDir } = LAYOUTS[side];
+  for (const server of getMembers(cluster, side)) {
+    const { disk, process } = server;
+    if (!process) continue;
+    for (const { content, zxid } of listDataFiles(disk, dataDir, "snapshot"))
+      writeSnapshot(disk, dataDir, { ...decodeSnapshot(content, zxid), replica });
+    server.process = { ...process, tree: { ...process.tree, replica } };
+  }
+}
+
 /**
  * Configures and starts an ensemble without the product. Only a source has the data.
  * @param size how many of the side's hosts become members. @default all

@@ -73,11 +73,13 @@ function listHostContexts(context: ConsumerContext<ClickHouseArgs>): HostContext
 async function readReplicaPaths(
   context: HostContext<ClickHouseArgs>,
 ): Promise<{ readonly host: Host; readonly paths: readonly string[] }> {
-  const answers = await Promise.all([
+  const [attached, held] = await Promise.all([
     ask(listAttachedTables(context)),
     ask(readHeldTables(toClickHouseServer(context))),
   ]);
-  const tables = answers.flatMap((answer) => assumeIfUnknown(answer, undefined)?.tables ?? []);
+  const tables = [assumeIfUnknown(attached, undefined), assumeIfUnknown(held, undefined)].flatMap(
+    (list) => list?.tables ?? [],
+  );
   const paths = tables.map(({ root, path, replica }) => posix.join("/", root, path, "replicas", replica));
   return { host: context.host, paths };
 }

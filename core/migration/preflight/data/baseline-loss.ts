@@ -16,7 +16,7 @@ import { findDataBaseline } from "./data-baseline";
 
 /** Describes the loss of a side that `checkDataIntact` has found to serve without its baseline. */
 export function describeBaselineLoss({ runtime, history }: MigrationContext, side: ActiveSide): Loss {
-  return describeMissingWrites(runtime.ensemble(side), findDataBaseline(history, side), history.lastMoveId);
+  return describeMissingWrites(runtime.ensemble(side), findDataBaseline(history, side), history.occasion);
 }
 
 /** Adds the offer to accept that loss to each problem of `checkDataIntact` that is about missing writes. */

@@ -3,26 +3,40 @@
  * that it was seeded with. `checkDataIntact` compares the servers with that, to detect an ensemble that serves but has
  * lost writes.
  *
- * Three kinds of run tell something about a side's data:
+ * Four kinds of run tell something about a side's data:
  * - A committed move to the side sets the baseline to what it has copied there.
  * - A maintenance run sets a new baseline after the operator has accepted a loss (`baseline-loss.ts`).
+ * - A maintenance run adds the tree's landmarks, after an operation has verified the side (`record-baseline.ts`).
  * - A move away from the side records a *fence zxid*: the highest zxid that the side had acknowledged when it was
  *   fenced. That replaces the baseline's zxid, even if the move is undone later.
  */
 import { isPastPointOfNoReturn } from "../../../engine/execute";
 import type { Run } from "../../../engine/journal";
-import type { ActiveSide } from "../../../engine/operation";
+import type { ActiveSide, Landmarks } from "../../../engine/operation";
 import type { DataBaseline } from "../../../zookeeper/server/lineage";
 import { toResultReader } from "../../../zookeeper/steps/definition/result-reader";
+import { exchangeOlderData } from "../../../zookeeper/steps/older-data/exchange";
 import { stageOlderData } from "../../../zookeeper/steps/older-data/stage";
 import { seed } from "../../../zookeeper/steps/seed/seed";
 import { tail } from "../../../zookeeper/steps/tail/tail";
 import { findAcknowledgedZxid } from "../../../zookeeper/steps/undo/data-guard";
-import type { History } from "../../state/history";
+import { readVerification, type History } from "../../state/history";
 
-export function findDataBaseline({ runs }: History, side: ActiveSide): DataBaseline {
+export function findDataBaseline({ runs, finalized }: History, side: ActiveSide): DataBaseline {
   const { baseline, laterRuns } = findLastSetBaseline(runs, side);
-  return { ...baseline, zxid: findLastFenceZxid(laterRuns, side) ?? baseline.zxid };
+  const zxid = findLastFenceZxid(laterRuns, side) ?? baseline.zxid;
+  // After finalizing, a backup of any tree may be restored, and this journal would not learn of it.
+  const landmarks = finalized ? undefined : findLastLandmarks(laterRuns, side);
+  return { ...baseline, zxid, ...(landmarks && { landmarks }) };
+}
+
+function findLastLandmarks(runs: readonly Run[], side: ActiveSide): Landmarks | undefined {
+  // A restart on older data may have given the side another tree, with the operator's consent.
+  const lastRestart = runs.findLastIndex(({ begunSteps }) =>
+    begunSteps.some((step) => step.kind === exchangeOlderData.kind && step.params.side === side),
+  );
+  const records = runs.slice(lastRestart + 1).map(readVerification);
+  return records.findLast((record) => record?.side === side && record.landmarks)?.landmarks;
 }
 
 /**

@@ -45,7 +45,9 @@ export async function findOverwrittenWrites(
   const writes = await readWritesSinceAbandoned(context, side);
   if (writes.state === "absent") return undefined;
   const copied = findWriteBaseline(history, side)?.zxid;
-  return { writes, loss: await describeDiscardedWrites(runtime.ensemble(side), copied, history.lastMoveId) };
+  const loss = await describeDiscardedWrites(runtime.ensemble(side), copied, history.lastMoveId);
+  // The last write identifies the loss, unless there may be later writes on hosts that cannot be read.
+  return { writes, loss: loss.hosts.length > 0 ? { ...loss, run: history.occasion } : loss };
 }
 
 /**

@@ -12,6 +12,7 @@ import { chooseFileSet, type FileSet, type SnapshotFacts } from "../../protocol/
 import { drainGenerator } from "../../protocol/files/drain";
 import { parseFileZxid } from "../../protocol/files/file-name";
 import { summarizeSnapshot } from "../../protocol/files/rewrite-snapshot";
+import type { SnapshotVisitor } from "../../protocol/files/snapshot";
 import { decompressSnapshot } from "../../protocol/files/unpack";
 import {
   getDataFilePath,
@@ -26,18 +27,23 @@ export type FileUsability =
   | { readonly kind: "usable"; readonly lastZxid: bigint; readonly set: FileSet }
   | { readonly kind: "unusable"; readonly why: string };
 
+type Observer = Pick<SnapshotVisitor, "onNode">;
+type ObserverFactory = (snapshotName: string) => Observer | undefined;
+
 /**
  * @param earlierListing what an earlier observation has found on the server, or undefined if it has listed nothing. This only serves
  *   to skip a server without files. The files of any other server are listed anew.
+ * @param createObserver is called for each snapshot that is read. If the files are usable, the last of these is the whole snapshot
  */
 export async function checkFilesUsable(
   host: Host,
   directories: DataDirectories,
   earlierListing: DataFiles | undefined,
+  createObserver?: ObserverFactory,
 ): Promise<FileUsability> {
   if (!hasAnyFile(earlierListing)) return { kind: "unusable", why: "no snapshot and no log" };
 
-  const snapshots = await validateSnapshotsUntilWhole(host, directories);
+  const snapshots = await validateSnapshotsUntilWhole(host, directories, createObserver);
   const logs = await validateLogsAfter(
     host,
     directories,
@@ -61,21 +67,27 @@ function hasAnyFile(listing: DataFiles | undefined): boolean {
 async function validateSnapshotsUntilWhole(
   host: Host,
   directories: DataDirectories,
+  createObserver: ObserverFactory | undefined,
 ): Promise<SnapshotFacts[]> {
   const { snapshots } = await listServerFiles(host, directories);
   const results: SnapshotFacts[] = [];
   for (const { name } of snapshots.toReversed()) {
-    const result = await validateSnapshot(host, directories.dataDir, name);
+    const result = await validateSnapshot(host, directories.dataDir, name, createObserver?.(name));
     results.push(result);
     if (result.whole) break;
   }
   return results;
 }
 
-async function validateSnapshot(host: Host, dataDir: string, name: string): Promise<SnapshotFacts> {
+async function validateSnapshot(
+  host: Host,
+  dataDir: string,
+  name: string,
+  observer: Observer | undefined,
+): Promise<SnapshotFacts> {
   const source = (await host.readStream(getDataFilePath(dataDir, name))) as AsyncIterable<Buffer>;
   try {
-    const { summary } = await summarizeSnapshot(name, decompressSnapshot(name, source));
+    const { summary } = await summarizeSnapshot(name, decompressSnapshot(name, source), observer);
     return { name, whole: true, maxZxid: summary.maxZxid };
   } catch (error) {
     if (!(error instanceof BrokenFileError)) throw error;

@@ -120,11 +120,13 @@ export async function retireRelayAfterCutover({ state }: RuntimeContext, relay: 
 
 /**
  * Stops the retired relay, once the clients can keep their sessions alive themselves.
- * @returns the sessions that survived the cutover, or undefined if another process ran the cutover
+ * @returns the timeout of each session that survived the cutover, or undefined if another process ran the cutover
  */
-export async function releaseSessions({ state }: RuntimeContext): Promise<bigint[] | undefined> {
+export async function releaseSessions({
+  state,
+}: RuntimeContext): Promise<ReadonlyMap<bigint, number> | undefined> {
   const relay = state.retiredRelay;
   state.retiredRelay = undefined;
   await relay?.releaseSessions();
-  return relay?.openSessions;
+  return relay?.sessionTimeouts;
 }

@@ -10,6 +10,7 @@ import { defineProblem, Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { formatServers, type EnsemblePair } from "../../server/ensemble";
 import { createAlwaysApplyObserver, defineMoveStep, zxidParam } from "../definition/define-step";
+import { mayLeaveDeadSessionsOpen } from "./keep-sessions";
 import { getRunningRelay, releaseSessions } from "./running-relay";
 import { buildKeptSessionFilter, listEarlierAnswers } from "./session-answers";
 
@@ -56,9 +57,20 @@ export const detachSessions = defineMoveStep({
   kind: "zk.detachSessions",
   id: "detach sessions",
   role: "cleanup",
-  /** The sessions that survived the cutover, in decimal. Absent if another process has run the cutover. */
-  result: z.object({ sessions: z.array(zxidParam).optional() }),
+  result: z.object({
+    /** The sessions that survived the cutover, in decimal. Absent if another process has run the cutover. */
+    sessions: z.array(zxidParam).optional(),
+    /** Their own timeouts, if the destination leaves dead sessions open. */
+    timeoutsMs: z.record(zxidParam, z.int()).optional(),
+  }),
   describe: () => ({ action: "stop keeping the clients' sessions alive" }),
   observe: createAlwaysApplyObserver("detached", "not detached yet"),
-  apply: async ({ runtime }) => ({ sessions: (await releaseSessions(runtime))?.map(String) }),
+  async apply({ runtime, to }) {
+    const survivors = await releaseSessions(runtime);
+    if (!survivors) return {};
+    const sessions = [...survivors.keys()].map(String);
+    if (!mayLeaveDeadSessionsOpen(to)) return { sessions };
+    const entries = [...survivors].map(([session, timeoutMs]) => [String(session), timeoutMs] as const);
+    return { sessions, timeoutsMs: Object.fromEntries(entries) };
+  },
 });

@@ -1,6 +1,7 @@
 /** Removes the old ensemble's data from one of its hosts, if the user asked for it. The server stays disabled. */
 import { z } from "zod";
 import { CommandFailed, defineProblem, MigrationError, Refusal } from "../../../engine/errors";
+import { landmarksSchema } from "../../../engine/read-entry";
 import { advise, OR, repair, SAME_COMMAND, unset, UP } from "../../../engine/remedy";
 import type { Step } from "../../../engine/step";
 import { defineScript } from "../../../host/script";
@@ -16,12 +17,13 @@ import { defineServerStep, zxidParam, type StepContextFor } from "../definition/
 const params = z.object({
   zxid: zxidParam.optional(),
   seed: z.object({ zxid: zxidParam, znodes: z.number() }).optional(),
+  landmarks: landmarksSchema.optional(),
 });
 
 /** @param baseline what the target must still have at the moment of the deletion */
 export function cleanSourceStep(server: Server, baseline: DataBaseline): Step {
-  const { zxid, seed } = baseline;
-  const stored = { zxid: zxid?.toString(), seed: seed && { ...seed, zxid: seed.zxid.toString() } };
+  const { zxid, seed, landmarks } = baseline;
+  const stored = { zxid: zxid?.toString(), seed: seed && { ...seed, zxid: seed.zxid.toString() }, landmarks };
   return cleanSource.step({ server }, { id: `clean ${server.name}`, params: stored, pointOfNoReturn: true });
 }
 
@@ -64,13 +66,13 @@ export const cleanSource = defineServerStep({
 /** Repeats the check with which finalizing began, because stopping the old servers may have taken minutes since. */
 async function requireTargetHasData({
   runtime,
-  params: { zxid, seed },
+  params: { zxid, seed, landmarks },
 }: StepContextFor<typeof params, object>): Promise<void> {
   const hasCopiedData = zxid !== undefined;
   if (!hasCopiedData) return;
   const target = runtime.ensemble("target");
   const statuses = await target.status();
-  const baseline = { zxid: BigInt(zxid), seed: seed && { ...seed, zxid: BigInt(seed.zxid) } };
+  const baseline = { zxid: BigInt(zxid), seed: seed && { ...seed, zxid: BigInt(seed.zxid) }, landmarks };
   if (!statuses.some(hasLeader)) throw new Refusal([targetDownProblem(target)]);
   const { losses, unobserved = [] } = await checkDataIntact(target, statuses, baseline);
   if (losses.length + unobserved.length > 0) throw new Refusal([...losses, ...unobserved]);

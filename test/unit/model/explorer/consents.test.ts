@@ -104,12 +104,58 @@ test.each(["up", "recover-in-background"])(
   },
 );
 
-test("destroy accepts no loss, even if the state has its token, and succeeds after the advised up", async () => {
-  const off = `default; up active=target; power-off ${TARGET}`;
-  const [token] = readLossTokens(await readError(await simulate(parseSequence(off)), "up active=source"));
+describe.each([
+  ["too-few-usable-disks", "zk-new1 zk-new2"],
+  ["rollback-without-complete-data", TARGET],
+])("a token of %s that has stayed in the stack", (code, hosts) => {
+  const KILLED = "up active=source acceptLoss=shown @ intent stage older data#1 @ kill";
+
+  test.each([
+    ["was never used", "preview active=source acceptLoss=shown", "up active=target"],
+    [
+      "has served a rollback that was undone",
+      hosts === TARGET ? KILLED : KILLED.replace("stage older data", "seed"),
+      "up active=target",
+    ],
+  ])("accepts no later loss if it %s", async (_fate, attempt, recovery) => {
+    // The third server stays behind, so that its files are the same at both losses.
+    const stack = await simulate(
+      parseSequence(`default; up active=target; break zk-new3; power-off ${hosts}`),
+    );
+    const [token] = readLossTokens(await readError(stack, "up active=source"));
+    await stack.run(parseCommand(attempt));
+    await readError(stack, `repair ${hosts}`);
+    await stack.perform(parseCommand(`${recovery} options.acceptLoss=${token}`));
+    expect(stack.driver.ledger).toMatchObject({ side: "target", isWritable: true });
+    await readError(stack, `power-off ${hosts}`);
+
+    const refusal = await readError(stack, "up active=source");
+    expect(listErrorCodes(refusal)).toContain(code);
+    expect(await readError(stack, `up active=source options.acceptLoss=${readLossTokens(refusal)[0]}`)).toBe(
+      "",
+    );
+  });
+});
+
+test("the token for a dead majority that has returned does not accept its next death", async () => {
+  const replace = "up replace=zk-new1:zk-new4 replace=zk-new2:zk-new5";
   const stack = await simulate(
-    parseSequence(`${off}; repair ${TARGET}; up options.acceptLoss=${token}; power-off ${TARGET}`),
+    parseSequence("default; up active=target; up finalized=true; up source=false; power-off zk-new1 zk-new2"),
   );
+  const [token] = readLossTokens(await readError(stack.copy(), replace));
+  for (const command of [
+    "repair zk-new1 zk-new2",
+    `up target.acceptLoss=${token}`,
+    "power-off zk-new1 zk-new2",
+  ])
+    expect(await readError(stack, command)).toBe("");
+  expect(await readError(stack, replace)).toContain("[dead-majority]");
+});
+
+test("destroy accepts no loss, even if the stack has its token, and succeeds after the advised up", async () => {
+  const stack = await simulate(parseSequence(`default; up active=target; power-off ${TARGET}`));
+  const [token] = readLossTokens(await readError(stack, "up active=source"));
+  await stack.perform(parseCommand(`up active=target options.acceptLoss=${token}`));
   expect(readLossTokens(await readError(stack, "destroy"))).toEqual([token]);
   expect(await readError(stack, "up active=source")).toBe("");
   for (const command of [`repair ${TARGET}`, "up", "destroy"])

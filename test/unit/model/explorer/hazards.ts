@@ -18,6 +18,7 @@ import { startConsumer, writeAsUndeclaredClient, CONSUMER_CONFIG } from "../clie
 import { getClientAddresses, getMembers, LAYOUTS, type Cluster, type ServerMachine } from "../cluster";
 import { settleCluster } from "../invariants";
 import { getScriptModel, modelScript } from "../script-models";
+import { addReplicaZnodes } from "../zookeeper";
 
 export interface Hazard {
   readonly name: string;
@@ -47,6 +48,14 @@ const PINNED = `${INSTALLED}; up active=target @ intent commit#1 @ kill`;
 const SOURCE_ENABLED = `forwarding=false; up active=target; enable ${OLD}`;
 
 export const HAZARDS: readonly Hazard[] = [
+  {
+    name: "rollback with a loss: an undeclared ClickHouse",
+    opening: MIGRATED,
+    prepare: (cluster) => addReplicaZnodes(cluster, "target", "detached"),
+    later: "power-off zk-new1 zk-new2",
+    command: `${ROLL_BACK} acceptLoss=shown`,
+    reports: /vouch that ClickHouse|undeclared-clickhouse/,
+  },
   {
     name: "migration: allow-list on the old hosts only",
     opening: INSTALLED,
