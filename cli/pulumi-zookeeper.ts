@@ -56,8 +56,8 @@ program
     "the release of ZooKeeper to install; otherwise that of --distribution, or you are asked unless ZooKeeper runs there",
   )
   .option(
-    "--distribution <file>",
-    "that release as a file here; otherwise each new host fetches it from Apache",
+    "--distribution <archive>",
+    "that release as a file here, or as a URL on a mirror; otherwise each new host fetches it from Apache",
   )
   .option(
     "--ssh-user <user>",

@@ -122,7 +122,7 @@ export interface Writers {
 
 export interface EnsembleDistribution {
   /**
-   * Where each host fetches the release.
+   * Where each host fetches the release, with a login or a signed query if the mirror needs one. Always encrypted.
    */
   readonly url?: string;
   /**

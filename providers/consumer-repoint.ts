@@ -20,8 +20,10 @@ import {
 } from "../core/migration/preflight/clients/check-consumers";
 import { readReviewedChoices } from "../core/migration/report/reviewed-choices";
 import { createCaller } from "../core/migration/session/progress";
+import { collectMigrationSecrets } from "../core/migration/session/secrets";
 import { repointOrRollBack } from "../core/operations/migration/repoint-or-roll-back";
 import { readRepointStatus, reviewRepoint } from "../core/operations/repoint/review-repoint";
+import { concealSecrets } from "../core/report/conceal";
 import { formatFacts } from "../core/report/plan-text";
 import { appendWritePauseStatus, tolerateUnreadableJournal, toPartialFailure } from "./lifecycle/failures";
 import {
@@ -135,7 +137,8 @@ async function acceptWithNewPlan(parsedArgs: ParsedArgs, news: Properties): Prom
   const discoveredArgs = await discoverRepointArgs(parsedArgs);
   const choices = await readReviewedChoices(discoveredArgs.migration);
   const { summary, steps, diffs } = await reviewRepoint(discoveredArgs, choices);
-  if (isPreview && summary.length > 0) createCaller(selfUrn).log(formatFacts(summary));
+  const rows = concealSecrets(summary, collectMigrationSecrets(discoveredArgs.migration));
+  if (isPreview && rows.length > 0) createCaller(selfUrn).log(formatFacts(rows));
   return acceptInputs(news, { plan: fingerprintPlanParts({ steps, ...diffs }) });
 }
 

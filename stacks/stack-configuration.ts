@@ -8,11 +8,10 @@ import { checkStackFile } from "./stack-file";
 
 /** @throws RunError with all mistakes in the configuration */
 export function loadValidConfiguration(): StackConfiguration {
+  // This comes first, because the other problems quote values.
+  throwIfProblems(checkStackFile());
   const configuration = readStackConfiguration();
-  throwIfProblems([
-    ...checkStackFile(pulumi.getRootDirectory(), pulumi.getStack(), pulumi.getProject()),
-    ...configuration.problems,
-  ]);
+  throwIfProblems(configuration.problems);
   return configuration;
 }
 

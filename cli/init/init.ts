@@ -43,18 +43,21 @@ export interface InitOptions {
   readonly set?: readonly string[];
 }
 
+type StackSecrets = Readonly<Record<string, string | undefined>>;
+
 /** @throws MigrationError before the stack's file is written */
 export async function initStack(options: InitOptions): Promise<void> {
   const operator = new OperatorPrompt(options.set ?? [], options.acceptHostKeys === true);
-  const { sudoPassword } = await discoverAndWriteStackFile(options, operator).finally(closeConnectionPool);
-  const remainingCommands = [...setUpStack(options.stack, sudoPassword), ["preview"]];
+  const secrets = await discoverAndWriteStackFile(options, operator).finally(closeConnectionPool);
+  const remainingCommands = [...setUpStack(options.stack, secrets), ["preview"]];
   operator.log(`Next: ${remainingCommands.map((args) => `pulumi ${args.join(" ")}`).join(" && ")}`);
 }
 
+/** @returns the secrets that the file must not have as they are, by their key */
 async function discoverAndWriteStackFile(
   options: InitOptions,
   operator: OperatorPrompt,
-): Promise<Pick<MachineRegistry, "sudoPassword">> {
+): Promise<StackSecrets> {
   // The project comes first, because local paths are written relative to its directory.
   const project = ensureProject(process.cwd(), (line) => operator.log(line));
   const file = openStackFile(project, options.stack);
@@ -85,12 +88,23 @@ async function discoverAndWriteStackFile(
 
   const values = await buildStackValues(draft, operator);
   if (operator.problems.length > 0) throw new Refusal(operator.problems);
-  writeStackFile(file, values, buildStackComments(draft));
+  const secretUrl = findSecretUrl(options);
+  writeStackFile(file, secretUrl === undefined ? values : omitDownloadUrl(values), buildStackComments(draft));
 
   for (const line of formatSummary(draft, Object.keys(values.consumers))) operator.log(line);
   operator.log(`Wrote ${file.path}. Read it: the commands in it will run as root, unless they use runuser.`);
   for (const warning of stackWarnings) operator.log(warning);
-  return registry;
+  return { sudoPassword: registry.sudoPassword, "target.distribution.url": secretUrl };
+}
+
+function findSecretUrl({ distribution }: InitOptions): string | undefined {
+  return distribution !== undefined && /:\/\/.*[@?]/.test(distribution) ? distribution : undefined;
+}
+
+function omitDownloadUrl(values: PlainObject): PlainObject {
+  const target = values["target"] as PlainObject;
+  const { url: _url, ...distribution } = target["distribution"] as PlainObject;
+  return { ...values, target: { ...target, distribution } };
 }
 
 /** Returns the `ssh` section of the stack file. */
@@ -127,17 +141,20 @@ async function discoverMachines(
 }
 
 /**
- * Creates or selects the stack, and stores the sudo password in it as a secret.
+ * Creates or selects the stack, and stores the secrets in it.
  * @returns the arguments of the Pulumi commands that have not succeeded, and are left to the operator
  */
-function setUpStack(stack: string, sudoPassword: string | undefined): string[][] {
+function setUpStack(stack: string, secrets: StackSecrets): string[][] {
   const selectStack = ["stack", "select", "--create", stack];
-  const storePassword = ["config", "set", "--secret", "sudoPassword"];
   const isSelected = runPulumi(selectStack, { stdio: "inherit" }).status === 0;
-  if (!isSelected) return sudoPassword === undefined ? [selectStack] : [selectStack, storePassword];
-  if (sudoPassword === undefined) return [];
-  const isStored = runPulumi(storePassword, { input: sudoPassword }).status === 0;
-  return isStored ? [] : [storePassword];
+  const remainingCommands = isSelected ? [] : [selectStack];
+  for (const [key, secret] of Object.entries(secrets)) {
+    if (secret === undefined) continue;
+    const storeSecret = ["config", "set", "--secret", ...(key.includes(".") ? ["--path", key] : [key])];
+    const isStored = isSelected && runPulumi(storeSecret, { input: secret }).status === 0;
+    if (!isStored) remainingCommands.push(storeSecret);
+  }
+  return remainingCommands;
 }
 
 /** Lists a consumer's host among the other clients if declaring it would hand it the sudo password. */

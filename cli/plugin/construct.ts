@@ -11,7 +11,6 @@ import { throwIfProblems } from "../../components/wiring/throw-problems";
 import { ZooKeeperMigration, type ZooKeeperMigrationArgs } from "../../components/zookeeper-migration";
 import { isMap } from "../../core/arguments/schema-lookup";
 import { mapValues } from "../../core/engine/json";
-import { resolveLocalPath } from "../../core/host/local-path";
 import { COMPONENT_TYPE } from "../../core/migration/inputs/component-type";
 import { componentSchema } from "../../core/operations/monitoring/monitoring-args";
 import { checkStackFile } from "../../stacks/stack-file";
@@ -26,13 +25,12 @@ export async function construct(
   options: pulumi.ComponentResourceOptions,
 ): Promise<ConstructResult> {
   if (type !== COMPONENT_TYPE) throw new Error(`there is no component ${type}`);
+  // Python and Go decrypt an object of the configuration into plain values, so its secrets do not arrive marked as such.
+  throwIfProblems(checkStackFile());
   throwIfProblems([
     ...(await checkSecretsStayHidden(componentSchema, inputs, [name])),
     // The migration checks this too, but only after the ensemble has been registered.
     ...(await checkStackConfiguration(name, inputs)),
-    // Python and Go decrypt an object of the configuration into plain values, so its secrets do not arrive marked as
-    // such. Only the stack's file still shows them.
-    ...checkStackFile(resolveLocalPath("."), pulumi.getStack(), pulumi.getProject()),
   ]);
   const component = new ZooKeeperMigration(name, await toComponentArguments(inputs), options);
   const { connectString, migration, report, onDestroy, urn } = component;

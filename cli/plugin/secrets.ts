@@ -5,7 +5,8 @@
  * that it is one.
  */
 import { runtime } from "@pulumi/pulumi";
-import { getChildSchema, getFieldMetadata, isMap } from "../../core/arguments/schema-lookup";
+import { getChildSchema, isMap } from "../../core/arguments/schema-lookup";
+import { isSecret } from "../../core/arguments/secrets";
 import { mapValues } from "../../core/engine/json";
 
 /** The two things that can make a value secret. */
@@ -19,8 +20,8 @@ export interface SecretSources {
 /** Wraps every part of the value that arrived as a secret or that the schema marks as secret. */
 export function wrapSecrets(value: unknown, { schema, received }: SecretSources): unknown {
   if (value === undefined || value === null) return value;
-  const isSecret = runtime.isRpcSecret(received) || getFieldMetadata(schema).secret === true;
-  if (isSecret) return { [runtime.specialSigKey]: runtime.specialSecretSig, value };
+  if (runtime.isRpcSecret(received) || isSecret(schema, value))
+    return { [runtime.specialSigKey]: runtime.specialSecretSig, value };
   const getChildSecretSources = (key: string | number): SecretSources => ({
     schema: getChildSchema(schema, value, key),
     received: getChild(received, key),

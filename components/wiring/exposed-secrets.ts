@@ -6,72 +6,73 @@
  * whole if any part of it is secret, and Pulumi does not say which part. For example, a list of consumers is marked if one
  * of them has a password. So `checkMarkedValue` has to judge whether a declared secret explains the mark.
  */
-import { getChildSchema, getFieldMetadata, isMap, resolveSchema } from "../../core/arguments/schema-lookup";
+import { getFieldMetadata } from "../../core/arguments/schema-lookup";
+import {
+  isCommand,
+  isUrlWithCredentials,
+  listChildren,
+  staysHidden,
+  type Argument,
+} from "../../core/arguments/secrets";
 import { defineProblem, type Problem } from "../../core/engine/errors";
+import { formatConfigSetSecret } from "../../core/engine/commands";
 import { collectSecrets } from "../../core/report/conceal";
+import { listConfiguredSecrets, type ConfiguredSecret } from "./configured-secrets";
 import { readOutput } from "./deferred";
 import * as pulumi from "./sdk";
 import { unwrapSecrets } from "./secrets";
 
-/** A value somewhere within a resource's arguments, with its schema and the keys that lead to it. */
-interface Argument {
-  readonly schema: unknown;
-  readonly value: unknown;
-  readonly path: readonly string[];
-}
-
-/** Matches a URL with a login or a query, such as `https://user:pw@mirror/zk.tgz` or `https://mirror/zk.tgz?sig=…`. */
-const URL_WITH_CREDENTIALS = /^\w+:\/\/\S*[@?]/;
+/** Matches a secret that a command may contain by chance, such as `zookeeper` or `123`. */
+const ORDINARY_WORD = /^(?:[a-z]*|.{1,5})$/;
 
 /**
  * @param input may contain outputs, promises, and secrets in the form in which the engine sends them to a plugin
  * @param path the keys that lead to `input`
  */
-export async function checkSecretsStayHidden(
+export function checkSecretsStayHidden(
   schema: unknown,
   input: unknown,
   path: readonly string[],
 ): Promise<Problem[]> {
-  const value: unknown = await input;
+  return checkArgument({ schema, value: input, path }, listConfiguredSecrets());
+}
+
+async function checkArgument(input: Argument, configured: readonly ConfiguredSecret[]): Promise<Problem[]> {
+  const argument = { ...input, value: await input.value };
+  const { schema, value, path } = argument;
+  const unencrypted = configured.find(({ text, treatment }) => treatment === "unencrypted" && text === value);
+  if (unencrypted) return [unencryptedSettingProblem(unencrypted.key)];
   if (staysHidden(schema, path)) return [];
-  if (pulumi.isRpcSecret(value)) return checkMarkedValue({ schema, value: unwrapSecrets(value), path });
-  if (pulumi.Output.isInstance(value)) return checkOutput(schema, value, path);
-  const checks = listChildren(schema, value, path).map((child) =>
-    checkSecretsStayHidden(child.schema, child.value, child.path),
-  );
+  if (pulumi.isRpcSecret(value)) return checkMarkedValue({ ...argument, value: unwrapSecrets(value) });
+  if (pulumi.Output.isInstance(value)) {
+    const resolved = { ...argument, value: await readOutput(value) };
+    return (await pulumi.isSecret(value)) ? checkMarkedValue(resolved) : checkArgument(resolved, configured);
+  }
+  if (typeof value === "string") return checkNotDecrypted({ ...argument, value }, configured);
+  const checks = listChildren(argument).map((child) => checkArgument(child, configured));
   return (await Promise.all(checks)).flat();
 }
 
-/** Whether the provider never shows an argument: it is declared secret, or it is a part of an SSH login. */
-export function staysHidden(schema: unknown, path: readonly string[]): boolean {
-  return getFieldMetadata(schema).secret === true || isLoginField(path);
-}
-
-/** Of the fields of a connection, only `host` is ever shown. */
-function isLoginField(path: readonly string[]): boolean {
-  const parentPath = path.slice(0, -1);
-  return isConnection(parentPath) && path.at(-1) !== "host";
-}
-
-function isConnection(path: readonly string[]): boolean {
-  return path.at(-1) === "connection";
-}
-
-async function checkOutput(
-  schema: unknown,
-  output: pulumi.Output<unknown>,
-  path: readonly string[],
-): Promise<Problem[]> {
-  const isMarked = await pulumi.isSecret(output);
-  const value = await readOutput(output);
-  if (isMarked) return checkMarkedValue({ schema, value, path });
-  return checkSecretsStayHidden(schema, value, path);
+/** `Config.require` and `Config.requireObject` decrypt a secret into a plain value, which only its text gives away. */
+function checkNotDecrypted(
+  argument: Argument & { readonly value: string },
+  configured: readonly ConfiguredSecret[],
+): Problem[] {
+  const isInArgument = ({ text, treatment }: ConfiguredSecret) => {
+    if (treatment === "shown") return text === argument.value;
+    // The provider knows the hidden settings, and masks them within a command.
+    if (treatment !== "unknown" || ORDINARY_WORD.test(text)) return false;
+    return isCommand(argument) && argument.value.includes(text);
+  };
+  return configured
+    .filter(isInArgument)
+    .map(({ key }) => secretSettingProblem(`${argument.path.join(".")}, from ${key}`));
 }
 
 /** Checks a value that Pulumi has marked as secret, although the schema does not keep all of it hidden. */
 function checkMarkedValue(marked: Argument): Problem[] {
   // A connection holds a login, so it is expected to be secret as a whole.
-  if (isConnection(marked.path)) return [];
+  if (marked.path.at(-1) === "connection") return [];
   const where = marked.path.join(".");
   if (isMarkUnexplained(marked) || isCommandOrUrl(marked)) return [secretExposedProblem(where)];
   // Even if a password explains the mark, a second secret could hide in a command or a URL beside that password.
@@ -93,44 +94,49 @@ function hasText(value: unknown): boolean {
 }
 
 /** Whether the argument is shown although a secret can be a part of its text: a command, or a URL with credentials. */
-function isCommandOrUrl({ schema, value }: Argument): boolean {
+function isCommandOrUrl(argument: Argument): boolean {
+  const { value } = argument;
   if (value === undefined || value === null) return false;
-  // In a union, the flag may be on the union itself, or only on the option that this value matches.
-  const matchedOption = resolveSchema(schema, value);
-  if (getFieldMetadata(schema).isCommand || getFieldMetadata(matchedOption).isCommand) return true;
-  return typeof value === "string" && URL_WITH_CREDENTIALS.test(value);
+  return isCommand(argument) || (typeof value === "string" && isUrlWithCredentials(value));
 }
 
 /** Lists the commands and URLs at any depth, except in the fields that are declared secret. */
 function listCommandsAndUrls(argument: Argument): Argument[] {
-  const { schema, value, path } = argument;
-  if (getFieldMetadata(schema).secret) return [];
+  if (getFieldMetadata(argument.schema).secret) return [];
   if (isCommandOrUrl(argument)) return [argument];
-  return listChildren(schema, value, path).flatMap(listCommandsAndUrls);
+  return listChildren(argument).flatMap(listCommandsAndUrls);
 }
 
-/** Lists the entries of a map or the elements of a list. Any other value has none. */
-export function listChildren(schema: unknown, value: unknown, path: readonly string[]): Argument[] {
-  if (!isMap(value) && !Array.isArray(value)) return [];
-  return Object.entries(value).map(([key, inner]: [string, unknown]) => ({
-    schema: getChildSchema(schema, value, key),
-    value: inner,
-    path: [...path, key],
-  }));
-}
+const SHOWN = "appears in plans, reports and the hosts' journals";
+const KEEP_SECRET_OUT =
+  "Keep the secret out of it. A command can read its secret from a file on the host, and password, privateKey, " +
+  "distribution.url, secretSettings and files keep theirs.";
 
 const secretExposedProblem = defineProblem("secret-would-be-shown", (where: string) => ({
   where,
+  message: `this is a secret, or was computed from one, but the argument ${SHOWN}.`,
+  fix: `${KEEP_SECRET_OUT} Only a value that has no secret left in it may lose its mark, with pulumi.unsecret.`,
+}));
+
+export const secretSettingProblem = defineProblem("setting-is-secret", (where: string) => ({
+  where,
+  message: `the stack's configuration has this as a secret, or within one, but the setting ${SHOWN}.`,
+  fix: `${KEEP_SECRET_OUT} Set each of those by itself with --secret --path, and write only what has no secret into the stack's file.`,
+}));
+
+export const unencryptedSettingProblem = defineProblem("setting-not-encrypted", (where: string) => ({
+  where,
   message:
-    "this is a secret, but the argument appears in plans, reports and the hosts' journals. " +
-    "Only arguments such as password, privateKey, secretSettings and files keep secrets.",
-  fix: "Use one of those, or let a command read its secret from a file on the host. If the value may be shown, pass it as a plain value, for example through pulumi.unsecret.",
+    "this has a URL with a login or a signature, and Pulumi would copy it from the stack's file into its state as it is.",
+  fix:
+    `If it is the address of the release, run \`${formatConfigSetSecret(where)}\`, which asks for it. ` +
+    "Otherwise take the login out: a command can read it from a file on the host. Change the password if the file was shared.",
 }));
 
 const partOfSecretProblem = defineProblem("secret-may-be-shown", (where: string, whole: string) => ({
   where,
-  message:
-    `this command or URL is within ${whole}, which is secret as a whole. ` +
-    "It would appear in plans, reports and the hosts' journals.",
-  fix: "Pass only the passwords and keys as secrets, each by itself. Or, if this text has no secret, pass the whole value through pulumi.unsecret: its passwords and keys stay encrypted.",
+  message: `this command or URL ${SHOWN}, but is within ${whole}, which is secret as a whole.`,
+  fix:
+    "Keep secrets out of this text: a command can read its secret from a file on the host. Then mark only the passwords and keys, " +
+    "each by itself, or remove the mark of the whole with pulumi.unsecret, after which they still stay encrypted.",
 }));

@@ -13,6 +13,7 @@ export function formatFoundValue(value: unknown, { secret = false }: FieldMetada
     return secret ? `a ${typeof value}` : `the ${typeof value} ${JSON.stringify(value)}`;
   if (value === "") return "an empty text";
   if (secret) return "an invalid text";
+  if (value.includes("://") && /[@?]/.test(value)) return "a text with a URL";
   return value.length > MAX_SHOWN_LENGTH || value.includes("\n")
     ? `a text of ${value.length} characters`
     : JSON.stringify(value);

@@ -152,15 +152,17 @@ export function toPerHostCommands(
 
 /** Refuses `user@host`, `host:port`, URLs and the like. */
 function checkAddress(written: string): CustomProblem | undefined {
-  const diagnosis = { found: JSON.stringify(written), expected: "a name or an address alone" };
-  const settings = splitIntoSettings(written);
+  const hasPassword = /:.*@/.test(written);
+  const found = hasPassword ? "an address with a login" : JSON.stringify(written);
+  const diagnosis = { found, expected: "a name or an address alone" };
+  const settings = hasPassword ? [] : splitIntoSettings(written);
   if (settings.length > 1)
     return { code: "address-with-other-parts", ...diagnosis, fix: `Write ${settings.join(", ")}.` };
-  if (!/[\s/[\]]/.test(written)) return undefined;
+  if (!hasPassword && !/[\s/[\]]/.test(written)) return undefined;
   return {
     code: "address-invalid",
     ...diagnosis,
-    fix: "Write only the host name or IP address, without spaces, brackets, a scheme or a path.",
+    fix: "Write only the host name or IP address, without spaces, brackets, a login, a scheme or a path.",
   };
 }
 

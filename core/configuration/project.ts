@@ -1,5 +1,6 @@
 /** Reads the files of the Pulumi project, and tells this package's program from a user's own. */
 import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
 import { parse } from "yaml";
 import { isMap } from "../arguments/schema-lookup";
 import { defineProblem, getErrorText, Refusal } from "../engine/errors";
@@ -12,6 +13,12 @@ export function runsPackagedProgram(): boolean {
   const [, packageDirectory] = /^(.*)dist\/index\.js$/.exec(main) ?? [];
   if (packageDirectory === undefined) return false;
   return readField(`${packageDirectory}package.json`, "name") === "pulumi-zookeeper";
+}
+
+/** Returns the path at which Pulumi keeps a stack's file, unless it is run with `--config-file`. */
+export function getStackFilePath(stack: string): string {
+  const directory = readField("Pulumi.yaml", "stackConfigDir");
+  return resolveLocalPath(join(typeof directory === "string" ? directory : ".", `Pulumi.${stack}.yaml`));
 }
 
 /**

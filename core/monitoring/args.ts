@@ -105,13 +105,14 @@ export function applyMonitoringDefaults(args: MonitoringArgs): Monitoring {
   ];
   if (problems.length > 0) throw new Refusal(problems);
   return {
-    runbook: "docs/guides/alerts.md",
     directory: "/etc/prometheus/zookeeper",
     scrapeInterval: "15s",
     maxClientCnxns: 60,
     clientHosts: 1,
     bothServe: false,
     ...omitUndefined(args),
+    // Everybody who gets an alert sees its link, so a login is left out.
+    runbook: args.runbook?.replace(/(?<=:\/\/)[^\s/]*@/, "") ?? "docs/guides/alerts.md",
     thresholds: mapValues(THRESHOLDS, ([fallback], name) => args.thresholds?.[name] ?? fallback),
   };
 }

@@ -4,12 +4,13 @@
  */
 import { isMap } from "../../core/arguments/schema-lookup";
 import type { ConfigTexts } from "../../core/configuration/operating-keys";
-import { parseStackFile } from "../../core/configuration/project";
+import { getStackFilePath, parseStackFile } from "../../core/configuration/project";
 import { runPulumi } from "../../core/configuration/run-pulumi";
 import { parseConfigValue, stackSchema } from "../../core/configuration/stack-keys";
 import { mapValues } from "../../core/engine/json";
 import type { ActiveSide } from "../../core/engine/operation";
 import { resolveLocalPath } from "../../core/host/local-path";
+import { findConfigFileOption } from "../process/engine-process";
 import { getSelfUrn, type Properties } from "./lifecycle";
 
 export interface StackConfig {
@@ -68,8 +69,13 @@ function readDecryptedConfig(stack: string): StackConfig | undefined {
   return readConfigFromCli(stack) ?? fromFile;
 }
 
+/** Parses the file from which the running Pulumi has read the stack's configuration. Undefined if there is none. */
+export function readStackFileContent(stack: string): unknown {
+  return parseStackFile(findConfigFileOption() ?? getStackFilePath(stack));
+}
+
 function readStackFile(stack: string): StackConfig | undefined {
-  const content = parseStackFile(resolveLocalPath(`Pulumi.${stack}.yaml`));
+  const content = readStackFileContent(stack);
   if (content === undefined) return undefined;
   const { config, environment } = toMap(content);
   const json = JSON.stringify(toMap(config));
@@ -84,12 +90,14 @@ function readStackFile(stack: string): StackConfig | undefined {
 }
 
 /** Pulumi stores an encrypted value as `{ secure: ciphertext }`. */
-function isEncrypted(value: unknown): boolean {
+export function isEncrypted(value: unknown): boolean {
   return isMap(value) && typeof value["secure"] === "string";
 }
 
 function readConfigFromCli(stack: string): StackConfig | undefined {
   const args = ["config", "--json", "--show-secrets", "--non-interactive", "--stack", stack];
+  const configFile = findConfigFileOption();
+  if (configFile !== undefined) args.push("--config-file", configFile);
   const { status, stdout } = runPulumi(args, { cwd: resolveLocalPath(".") });
   if (status !== 0) return undefined;
   const entries = Object.entries(JSON.parse(stdout) as Record<string, { readonly value: string }>);

@@ -14,9 +14,11 @@ import { planRollbackOffline } from "../../core/migration/plan/offline";
 import { readReviewedChoices, writeReviewedChoices } from "../../core/migration/report/reviewed-choices";
 import { withMigrationSession } from "../../core/migration/session/open";
 import type { Caller } from "../../core/migration/session/progress";
+import { collectMigrationSecrets } from "../../core/migration/session/secrets";
 import type { History } from "../../core/migration/state/history";
 import { requireOutcomeVerified } from "../../core/migration/verification/require-outcome";
 import { moveData } from "../../core/operations/migration/move";
+import { concealSecrets } from "../../core/report/conceal";
 import { toEnsemble } from "../../core/zookeeper/server/build-ensemble";
 import { appendWritePauseStatus } from "../lifecycle/failures";
 import { toResourceOutputs, type Properties } from "../lifecycle/lifecycle";
@@ -59,7 +61,7 @@ async function moveToActiveSide({ inputs, written, caller }: MigrationRequest): 
       lastMoveId: moved.history.lastMoveId,
       timeline: moved.timeline,
       report: moved.report && toPortablePath(moved.report),
-      rollbackPlan: describeRollback(args, moved.history),
+      rollbackPlan: concealSecrets(describeRollback(args, moved.history), collectMigrationSecrets(args)),
     });
   } catch (error) {
     throw appendWritePauseStatus(error);

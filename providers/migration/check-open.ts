@@ -18,6 +18,7 @@ import { formatUpToDateRows } from "../../core/migration/preview/next-steps";
 import type { Review } from "../../core/migration/preview/review";
 import { formatPreviewRows } from "../../core/migration/preview/summary-layout";
 import { readReviewedChoices, writeReviewedChoices } from "../../core/migration/report/reviewed-choices";
+import { concealProgress } from "../../core/migration/session/conceal-secrets";
 import type { Caller } from "../../core/migration/session/progress";
 import { collectMigrationSecrets } from "../../core/migration/session/secrets";
 import { previewMigration } from "../../core/operations/migration/preview";
@@ -64,12 +65,13 @@ interface DiscoveredRequest extends CheckRequest {
 export async function checkOpenMigration(checkRequest: CheckRequest): Promise<CheckResult> {
   const { old, news } = checkRequest;
   const discoveredArgs = await discoverArguments(checkRequest);
-  const request = { ...checkRequest, discoveredArgs, caller: toCaller(news, old.properties) };
+  const secrets = collectMigrationSecrets(discoveredArgs);
+  const caller = concealProgress(toCaller(news, old.properties), secrets);
+  const request = { ...checkRequest, discoveredArgs, caller };
   const preview = await previewWithReviewedChoices(request);
 
   if (isSettledPreview(preview)) return acceptSettled(request, preview);
-  if (isRefusedPreview(preview))
-    return refuseInputs(news, concealSecrets(preview.problems, collectMigrationSecrets(discoveredArgs)));
+  if (isRefusedPreview(preview)) return refuseInputs(news, concealSecrets(preview.problems, secrets));
   return acceptPlan(request, preview);
 }
 

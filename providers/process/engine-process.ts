@@ -3,8 +3,9 @@
  * this process, but not the parent, because it starts a provider through a shell.
  */
 import { execFileSync } from "node:child_process";
-import { existsSync, readFileSync } from "node:fs";
-import { basename } from "node:path";
+import { existsSync, readFileSync, readlinkSync } from "node:fs";
+import { basename, resolve } from "node:path";
+import { resolveLocalPath } from "../../core/host/local-path";
 
 interface EngineProcess {
   readonly pid: number;
@@ -20,6 +21,20 @@ export function findEngineProcess(pid = process.ppid): EngineProcess | undefined
 export function findUpdateProcess(pid = process.ppid): EngineProcess | undefined {
   const isUpdate = (argv: readonly string[]) => argv.some((word) => /^(up|update|watch)$/.test(word));
   return findAncestor(pid, isUpdate) ?? findEngineProcess(pid);
+}
+
+/** Returns the absolute path in the CLI's `--config-file`, if it was run with that option. */
+export function findConfigFileOption(): string | undefined {
+  const engine = findEngineProcess();
+  if (!engine) return undefined;
+  const words = engine.argv.flatMap((word) => word.split(/(?<=^--config-file)=/));
+  const position = words.lastIndexOf("--config-file");
+  const file = position === -1 ? process.env["PULUMI_OPTION_CONFIG_FILE"] : words[position + 1];
+  if (!file) return undefined;
+  const workingDirectory = `/proc/${engine.pid}/cwd`;
+  return existsSync(workingDirectory)
+    ? resolve(readlinkSync(workingDirectory), file)
+    : resolveLocalPath(file);
 }
 
 function findAncestor(pid: number, matches: (argv: readonly string[]) => boolean): EngineProcess | undefined {

@@ -94,9 +94,17 @@ export const ensembleSchema = z
             protocol: /^https?$/,
             error: "an address such as https://archive.apache.org/dist/…-bin.tar.gz",
           })
+          .meta({ secret: true, isUrl: true })
           .optional()
-          .describe("where each host fetches the release"),
-        path: z.string().min(1).optional().describe("the release as a file on the machine that runs Pulumi"),
+          .describe(
+            "where each host fetches the release, with a login or a signed query if the mirror needs one",
+          ),
+        path: z
+          .string()
+          .min(1)
+          .refine((path) => !path.includes("://"), "a file, because an address belongs in url")
+          .optional()
+          .describe("the release as a file on the machine that runs Pulumi"),
         sha512: z
           .string()
           .regex(/^[0-9a-fA-F]{128}$/, "128 hexadecimal digits (SHA-512)")

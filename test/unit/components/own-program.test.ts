@@ -227,7 +227,7 @@ test("a secret is refused where it would be shown, but not in a login or beside 
   expect(problems.map(({ where }) => where)).toEqual(["source.hosts.zk1.connection.host", "verify.events.0"]);
 });
 
-test("a command or a signed URL is refused in an output whose password could hide that they are secret too", async () => {
+test("a command is refused in an output whose password could hide that it is secret too, but a download URL stays secret", async () => {
   const hosts = { zk1: { connection: { host: "zk1", password: "word" } } };
   const query = { password: "word" };
   const args = {
@@ -244,7 +244,6 @@ test("a command or a signed URL is refused in an output whose password could hid
   expect(problems.map(({ where }) => where)).toEqual([
     "source.start",
     "source.stop",
-    "target.distribution.url",
     "consumers.events.writers.pause.0",
     "consumers.profiles.shell.run",
     "consumers.profiles.start",

@@ -3,6 +3,7 @@ import { caller, CLICKHOUSE, fake, buildMigrationArgs, NEW, OLD } from "./fake-m
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { inspect } from "node:util";
+import { readArguments } from "../../../core/arguments/read";
 import { commandSteps } from "../../../core/consumers/steps/command";
 import { MigrationError } from "../../../core/engine/errors";
 import { runOperation } from "../../../core/operations/migration/operation";
@@ -134,6 +135,40 @@ test("the secrets of both ensembles and the consumers are all collected", () => 
     ],
   });
   expect(collectMigrationSecrets(args).sort()).toEqual([1, 2, 3, 4].map((number) => `secret-${number}`));
+});
+
+test.each([
+  ["the password 123 is wrong.", "the password ••• is wrong."],
+  ["password=123, 'ops:123@ck1', -p123.", "password=•••, 'ops:•••@ck1', -p•••."],
+  ["zk-123 at 192.0.2.123 has 41230 znodes", "zk-123 at 192.0.2.123 has 41230 znodes"],
+])("a short secret is concealed where it is a word of its own: %s", (text, expected) => {
+  expect(concealSecrets(text, collectMigrationSecrets(buildArgsWithPassword("123")))).toBe(expected);
+});
+
+test("the credentials in a download URL and in a command's URL are concealed, although nothing has marked them", () => {
+  const distribution = {
+    url: "https://deploy:p%40ss-1@mirror.example.com/zk-3.9.6.tar.gz?sig=abcd",
+    sha512: "ab".repeat(64),
+  };
+  const args = buildMigrationArgs({
+    target: buildEnsembleInput({ distribution }),
+    consumers: [CLICKHOUSE],
+    verify: { ck: ["curl -x http://ops:proxy-word@proxy.example.com app.example.com"] },
+  });
+  const text = "p%40ss-1 p@ss-1 sig=abcd proxy-word mirror.example.com";
+  expect(concealSecrets(text, collectMigrationSecrets(args))).toBe("••• ••• ••• ••• mirror.example.com");
+});
+
+test.each([
+  [{ url: "https://deploy:hunter2/x@mirror.example.com/zk.tar.gz" }],
+  [{ url: "ftp://deploy:hunter2@mirror.example.com/zk.tar.gz" }],
+  [{ path: "https://deploy:hunter2@mirror.example.com/zk.tar.gz" }],
+  ["https://mirror.example.com/zk.tar.gz?sig=hunter2"],
+])("the refusal of the distribution %j does not quote its secret", (written) => {
+  const distribution = typeof written === "string" ? written : { ...written, sha512: "ab".repeat(64) };
+  const read = readArguments(ensembleSchema, { ...buildEnsembleInput(), distribution });
+  expect(read).toHaveProperty("problems");
+  expect(JSON.stringify(read)).not.toContain("hunter2");
 });
 
 test("a failed command shows the end of both streams", async () => {

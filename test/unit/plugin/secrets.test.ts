@@ -34,6 +34,16 @@ test("in the arguments of a single resource, whose answer still hides it", async
   });
 });
 
+test("a download URL is secret in the answer, whether or not it came as one", async () => {
+  const url = "https://deploy:word@mirror.example.com/zk.tar.gz";
+  for (const given of [url, wrap(url)]) {
+    expect(await check({ target: { distribution: { url: given } } })).toMatchObject({
+      inputs: { target: { distribution: { url: wrap(url) } } },
+      failures: [],
+    });
+  }
+});
+
 test("but not in a password, or in an entry that the component has taken from a secret map", async () => {
   const hosts = { zk1: { connection: { host: "zk1", password: wrap("word") } } };
   expect(await check({ source: { hosts } })).toMatchObject({ failures: [] });

@@ -5,24 +5,17 @@
 import { createHash } from "node:crypto";
 import { readFile } from "node:fs/promises";
 import { constants, gunzipSync } from "node:zlib";
+import { abbreviateUrls } from "../../../arguments/secrets";
 import { defineProblem, type Problem } from "../../../engine/errors";
 import type { Host } from "../../../host/contract";
 import { resolveLocalPath } from "../../../host/local-path";
-import { defineScript } from "../../../host/script";
 import type { EnsembleArgs } from "../../config/args";
+import { downloadHead } from "./download";
 
 type Release = Pick<EnsembleArgs, "distribution" | "version">;
 
 /** Enough of an archive to read the name of its first file. */
 const HEAD_BYTES = 4096;
-
-export const downloadHeadScript = defineScript<{ url: string; bytes: number }>(
-  __dirname,
-  "scripts/download-head.sh",
-).returning((output) => ({
-  head: Buffer.from(output.all("head").join(""), "base64"),
-  error: output.all("error").at(-1),
-}));
 
 /**
  * Checks that the release archive is available and has the configured version.
@@ -58,17 +51,14 @@ function invalidFileProblem(found: string, wantedSum: string): Problem {
 }
 
 async function checkArchiveUrl(release: Release, url: string, host: Host): Promise<Problem[]> {
-  const { head, error } = await host.query(
-    downloadHeadScript,
-    { url, bytes: HEAD_BYTES },
-    { ownChannel: true, timeoutMs: 120_000 },
-  );
-  if (head.length > 0) return checkArchiveVersion(release, url, head);
+  const { head, error } = await downloadHead(host, url, HEAD_BYTES);
+  const origin = abbreviateUrls(url);
+  if (head.length > 0) return checkArchiveVersion(release, origin, head);
   return [
     {
       code: "release-url-fails",
       where: `${host.name}: distribution.url`,
-      message: `the download of ${url} has failed: ${error ?? "an empty answer"}. Each new host must be able to fetch it.`,
+      message: `the download of ${origin} has failed: ${error}. Each new host must be able to fetch it.`,
       fix: "Correct it. Or fetch the release yourself, and name the file in distribution.path.",
     },
   ];

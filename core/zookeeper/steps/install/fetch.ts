@@ -1,21 +1,15 @@
 /** Copies a release's archive to a host and checks its SHA-512 there. Nothing is unpacked before that. */
 import { createReadStream } from "node:fs";
+import { abbreviateUrls } from "../../../arguments/secrets";
 import { Refusal } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import type { Host } from "../../../host/contract";
 import { resolveLocalPath } from "../../../host/local-path";
 import { makeDirectories, removePath } from "../../../host/safe-paths";
-import { defineScript } from "../../../host/script";
 import { getReleaseDirectory, type EnsembleArgs } from "../../config/args";
 import { defineInstallStep } from "./define";
+import { downloadArchive } from "./download";
 import { getArchivePath, isUnpacked } from "./release";
-
-const FETCH_TIMEOUT_MS = 600_000;
-
-export const downloadArchiveScript = defineScript<{ url: string; destination: string }>(
-  __dirname,
-  "scripts/download-archive.sh",
-);
 
 export function fetchStep(installed: EnsembleArgs, name: string): Step {
   return fetchRelease.step({ installed }, { id: `fetch ${name}`, host: name, params: {} });
@@ -26,7 +20,9 @@ export const fetchRelease = defineInstallStep({
   role: "prepare",
   describe({ installed }) {
     const { url, path } = installed.distribution;
-    return { action: `${url === undefined ? `receive ${path}` : `fetch ${url}`}, check its SHA-512` };
+    return {
+      action: `${url === undefined ? `receive ${path}` : `fetch ${abbreviateUrls(url)}`}, check its SHA-512`,
+    };
   },
   async observe({ host, installed }) {
     const home = getReleaseDirectory(installed);
@@ -37,8 +33,7 @@ export const fetchRelease = defineInstallStep({
     const { url, path = "", sha512 } = installed.distribution;
     const archive = getArchivePath(installed);
     await makeDirectories(host, [installed.installDir]);
-    if (url !== undefined)
-      await host.exec(downloadArchiveScript, { url, destination: archive }, { timeoutMs: FETCH_TIMEOUT_MS });
+    if (url !== undefined) await downloadArchive(host, url, archive);
     else await host.writeStream(archive, createReadStream(resolveLocalPath(path)), { mode: "0600" });
     const observation = await observeArchive(host, installed);
     if (observation.done) return;
@@ -46,7 +41,7 @@ export const fetchRelease = defineInstallStep({
     throw new Refusal([
       {
         code: "release-checksum-differs",
-        where: `${host.name}: ${url ?? path}`,
+        where: `${host.name}: ${url === undefined ? path : abbreviateUrls(url)}`,
         found: observation.found,
         expected: `SHA-512 ${sha512.toLowerCase()}`,
         fix: "Compare distribution.sha512 with the .sha512 file published beside the release. Nothing was installed.",

@@ -6,9 +6,8 @@ import {
   listDirectoryScript,
   resolveDirectoriesScript,
 } from "../../../../core/zookeeper/steps/install/check-directories";
-import { downloadHeadScript } from "../../../../core/zookeeper/steps/install/check-release";
 import { createDirectoriesScript } from "../../../../core/zookeeper/steps/install/configure";
-import { downloadArchiveScript } from "../../../../core/zookeeper/steps/install/fetch";
+import { downloadArchiveScript, downloadHeadScript } from "../../../../core/zookeeper/steps/install/download";
 import { inspectInstallationScript } from "../../../../core/zookeeper/steps/install/installation";
 import { inspectJavaScript } from "../../../../core/zookeeper/steps/install/java";
 import { readServerLogScript } from "../../../../core/zookeeper/server/server-log";
@@ -66,7 +65,7 @@ modelScript(resolveDirectoriesScript, () => ({
 modelScript(listDirectoryScript, () => []);
 
 // The content of a fake archive is its checksum, which the model of `sha512sum` prints.
-modelScript(downloadHeadScript, (_, { url }) => ({ head: gzipSync(url), error: undefined }));
+modelScript(downloadHeadScript, () => ({ head: gzipSync("a fake archive"), error: undefined }));
 modelScript(downloadArchiveScript, ({ disk }, { destination }) => disk.write(destination, "ab".repeat(64)));
 modelScript(unpackScript, ({ disk }, { archive, home }) => {
   disk.write(`${home}/bin/zkServer.sh`, "");

@@ -1,9 +1,9 @@
 #!/bin/sh
-# Downloads $url to the file $destination, and prints nothing. curl and wget follow a link at their output path, which
+# Downloads the URL on standard input to the file $destination. curl and wget follow a link at their output path, which
 # another user may have planted. So they write into a private directory beside the destination, and the file is then moved.
 . ../../../../host/safe-paths.sh
 . ./download.sh
-: "${url?}" "${destination?}"
+: "${destination?}"
 
 # Change to the destination's directory. This also sets $file_name to the destination's name in that directory.
 enter_parent "$destination"
@@ -14,4 +14,4 @@ rm -rf "./$scratch"
 enter_scratch "$scratch"
 trap 'cd -P .. && rm -rf "./$scratch"' EXIT
 
-download "$url" archive && move_durably archive "../$file_name"
+download archive && move_durably archive "../$file_name"
