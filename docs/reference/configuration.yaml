@@ -8,6 +8,7 @@
 #   pulumi config set --secret sudoPassword # if sudo asks for one
 #   pulumi config set --secret sshPrivateKey < ~/.ssh/id_ed25519 # if the machine that runs Pulumi has no key
 #   pulumi config set --secret sshPrivateKeyPassword # if the key has a passphrase
+#   pulumi config set --secret --path target.distribution.url # if it has a login or a signature
 #   pulumi config set --secret --path 'target.secretSettings["ssl.keyStore.password"]' # see docs/guides/secured-ensembles.md
 config:
   # Which ensemble is in use: `target` is the new one, `source` the old one. To move or roll back, change this and run `pulumi up`.

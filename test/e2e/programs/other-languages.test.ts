@@ -19,6 +19,7 @@ import { parse, stringify } from "yaml";
 import { buildLabArguments } from "../../lab/arguments";
 import { getCheckoutDir } from "../../lab/layout";
 import { runOrThrow, type Output } from "../../lab/shell";
+import { withDownloadServer } from "../direct/download";
 import { expectRefusal } from "../harness/expect";
 import { installTargetByHand } from "../harness/owners-target";
 import { initProgramStack } from "../harness/program";
@@ -33,17 +34,17 @@ describe("with a target that is installed", () => {
   const stage = useStage({ scenario: "clickhouse-single" });
   beforeAll(async () => (await stage.startLoad()).waitForWrites());
 
-  test("in a YAML program, a secret in a command is refused, and one in a password is not", async () => {
+  test("in a YAML program, a secret in a command is refused, and one in a password or a download URL is not", async () => {
     const pulumi = await installExample("yaml", buildLabArguments(stage.lab.inventory, { withLoad: true }));
     const file = join(directory, "yaml/Pulumi.yaml");
     const program = parse(readFileSync(file, "utf8")) as { resources: { zookeeper: { properties: object } } };
     const { source } = buildLabArguments(stage.lab.inventory);
     for (const { connection } of Object.values(source.hosts))
       connection["privateKey"] = { "fn::secret": connection["privateKey"] };
-    const preview = (verify: object) => {
+    const preview = (verify: object, ...flags: string[]) => {
       Object.assign(program.resources.zookeeper.properties, { source, verify });
       writeFileSync(file, stringify(program, { aliasDuplicateObjects: false }));
-      return pulumi("preview");
+      return pulumi("preview", ...flags);
     };
 
     const { code, stdout, stderr } = await preview({
@@ -53,6 +54,20 @@ describe("with a target that is installed", () => {
     expect(refusal).toContain("[secret-would-be-shown]");
     expect(refusal).not.toContain("hunter2");
     expectExitCodeZero(await preview({}));
+
+    const { path, sha512, version } = stage.lab.inventory.distribution;
+    await withDownloadServer(path, async (plainUrl) => {
+      const withLogin = plainUrl.replace("://", "://deploy:hunter2@");
+      for (const url of [plainUrl, withLogin, { "fn::secret": withLogin }]) {
+        const { target } = buildLabArguments(stage.lab.inventory);
+        Object.assign(program.resources.zookeeper.properties, {
+          target: { ...target, version, distribution: { url, sha512 } },
+        });
+        const result = await preview({}, "--diff");
+        expectExitCodeZero(result);
+        expect(result.stdout + result.stderr).not.toContain("hunter2");
+      }
+    });
   });
 
   test("a Python program migrates without losing an acknowledged write", async () => {

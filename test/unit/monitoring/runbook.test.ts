@@ -33,3 +33,11 @@ function toAnchor(heading: string): string {
     .replace(/[^\w\- ]/g, "")
     .replaceAll(" ", "-");
 }
+
+test("a login in the runbook's address is left out of the alerts", () => {
+  const { runbook } = applyMonitoringDefaults({
+    ...BOTH_SIDES,
+    runbook: "https://ops:p@ss@wiki.example.com/a@b",
+  });
+  expect(runbook).toBe("https://wiki.example.com/a@b");
+});
