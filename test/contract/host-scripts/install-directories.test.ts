@@ -22,7 +22,7 @@ import { checkInstallDirectories } from "../../../core/zookeeper/steps/install/c
 import { createDirectories, createDirectoriesStep } from "../../../core/zookeeper/steps/install/configure";
 import { planRemoval } from "../../../core/zookeeper/steps/install/plan-removal";
 import { inspectHostScript } from "../../../core/zookeeper/steps/install/inspect-host";
-import { remove, removeStep } from "../../../core/zookeeper/steps/install/remove";
+import { findRemainingScript, remove, removeStep } from "../../../core/zookeeper/steps/install/remove";
 import { toEnsemble } from "../../../core/zookeeper/server/build-ensemble";
 import { createShellHost } from "../../unit/shell";
 import { createTestContext, FakeRuntime } from "../../unit/runtime";
@@ -236,4 +236,14 @@ describe("a log directory that another ZooKeeper uses", () => {
     await once(fakeServer, "spawn");
     expect(await hasSharedLogs().finally(() => fakeServer.kill())).toBe(isShared);
   });
+});
+
+test("a directory that cannot be searched does not count as removed", async () => {
+  mkdirSync(join(top, "data"));
+  const args = [join(top, "data"), join(top, "gone")];
+  const fakeFailingFind = 'find() { echo "find: Input/output error" >&2; return 1; }';
+  expect(await createShellHost("zk1", SCRIPTS).query(findRemainingScript, { args })).toEqual([]);
+  expect(await createShellHost("zk1", SCRIPTS, fakeFailingFind).query(findRemainingScript, { args })).toEqual(
+    [args[0]],
+  );
 });

@@ -5,6 +5,7 @@ import type { ClickHouseServer } from "../../../core/consumers/clickhouse/query"
 import { loadConfigLocations } from "../../../core/consumers/clickhouse/recorded-locations";
 import { readSavedRecord } from "../../../core/consumers/pegasus/steps/record-file";
 import { loadSettings } from "../../../core/consumers/pegasus/table-settings";
+import { MigrationError } from "../../../core/engine/errors";
 import { getMigrationDirectory, STATE_DIRECTORY } from "../../../core/journal/state-directory";
 import { readUnexpectedStarts } from "../../../core/journal/unexpected-starts";
 import { readClaimFile, type RootsContext } from "../../../core/zookeeper/steps/custody/roots";
@@ -104,4 +105,14 @@ describe.each(RECORDS)("the record of $name", ({ path, content, isCopied, read }
     test("is read from another host if one copy is damaged", async () => {
       expect(await readFrom("{", sound)).toEqual(content);
     });
+});
+
+test("the ACLs of claimed roots do not count as absent if the hosts cannot be read", async () => {
+  const runtime = new FakeRuntime(HOSTS);
+  for (const name of HOSTS)
+    runtime.host(name).readFile = () =>
+      Promise.reject(new MigrationError("lab-failure", "Input/output error"));
+  await expect(
+    RECORDS.find(({ name }) => name === "the ACLs of claimed roots")?.read(runtime),
+  ).rejects.toThrow("Input/output error");
 });

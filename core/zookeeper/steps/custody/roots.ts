@@ -3,7 +3,7 @@
  * applications, so a root must be empty when it is claimed, and no server is stopped. `return-roots.ts` empties the roots again.
  */
 import { z } from "zod";
-import { askEach, listEvidence } from "../../../engine/ask";
+import { askEach, isFailedRequest, listEvidence } from "../../../engine/ask";
 import { filterConcurrently } from "../../../engine/concurrently";
 import { defineProblem, Refusal, type Problem } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
@@ -135,7 +135,11 @@ export async function readClaimFile(context: RootsContext, run: string): Promise
   const answers = await askEach(selectServingServers(context).servers, ({ host }) =>
     readCopy(host, path, kind),
   );
-  return requireSoundCopies(listEvidence(answers), path, kind)[0];
+  const [acls] = requireSoundCopies(listEvidence(answers), path, kind);
+  const failures = answers.map(([, answer]) => answer).filter(isFailedRequest);
+  // The file counts as absent only if most hosts say so.
+  if (!acls && failures[0] && failures.length >= answers.length / 2) throw failures[0].error;
+  return acls;
 }
 
 function selectServingServers({ ensemble, params: { servers } }: RootsContext): Ensemble {
