@@ -13,12 +13,13 @@ import type { Caller } from "../core/migration/session/progress";
 import { parseArguments } from "../core/migration/session/recovery-arguments";
 import { awaitSuccessor } from "../core/migration/session/recovery-pid-file";
 import { BACKGROUND_RECOVERY_MINUTES } from "../core/migration/session/recovery-process";
-import { recoverUnattended } from "../core/operations/migration/unattended-recovery";
+import { recoverUnattended, skipPasswordTrials } from "../core/operations/migration/unattended-recovery";
 
 async function main(): Promise<void> {
   const input = await text(process.stdin);
   if (input === "") return;
   const args = parseArguments(input);
+  skipPasswordTrials();
   const caller = addProgressLog({ log: () => undefined }, args.reports);
   caller.log("recovery: the command has left a move or a repointing unfinished");
   // If a later command starts its own recovery process, this one exits, even in the middle of an attempt. That is as

@@ -146,3 +146,19 @@ test("a wrong password appears in no message", async () => {
   expect(error?.message).toMatch(/refuses the login of root \(tried password, keyboard-interactive\)/);
   expect(error?.message).not.toContain("s3cret");
 });
+
+test("a wrong password is tried on one host, unless that takes only keys", async () => {
+  decideAuth = (context) => {
+    context.reject(["publickey"]);
+    return "later";
+  };
+  await tryLogin({ password: "mistyped" });
+
+  tried = [];
+  decideAuth = () => false;
+  const errors = await Promise.all([1, 2, 3].map(() => tryLogin({ password: "mistyped" })));
+  expect(tried).toEqual(["password", "keyboard-interactive"]);
+  expect(
+    errors.filter((error) => error?.message.includes("not sent, because zk1 has rejected it")),
+  ).toHaveLength(2);
+});

@@ -6,7 +6,7 @@ import { openHost } from "../../core/host/ssh";
 import { pollUntil } from "../lab/wait";
 import { execInlineScript } from "./inline-script";
 import { captureRejection } from "./rejection";
-import { PLAIN_USER, PLAIN_USER_PASSWORD, startSshd } from "./sshd";
+import { PLAIN_USER, PLAIN_USER_PASSWORD, startSshd, type Sshd } from "./sshd";
 
 async function withSudoHost<T>(
   sudoers: string,
@@ -158,6 +158,56 @@ describe("with a password", () => {
         ]);
       },
     ));
+
+  describe("on several hosts", () => {
+    const ASKS = "Defaults timestamp_timeout=0, logfile=/root/sudo.log\nops ALL=(root) ALL\n";
+    let servers: Sshd[] = [];
+    afterEach(() => Promise.all(servers.map((sshd) => sshd.stop())));
+
+    /** Runs a command on all hosts at once, as a resource does. @returns `ok` or the error of each */
+    function runOnAll(sudoPassword: string): Promise<string[]> {
+      return Promise.all(
+        servers.map(async (sshd, index) => {
+          const connection = { ...sshd.connection, user: PLAIN_USER, sudoPassword };
+          const host = await openHost(`zk${index + 1}`, { connection, sudo: true });
+          return host
+            .run(["true"])
+            .then(() => "ok", String)
+            .finally(() => host.close());
+        }),
+      );
+    }
+
+    test("a wrong password is tried on one, also if a later resource connects again, and the others name that host", async () => {
+      servers = await Promise.all(
+        [ASKS, ASKS, ASKS, "ops ALL=(root) NOPASSWD: ALL\n"].map((sudoers) => startSshd([], sudoers)),
+      );
+      const [rejection = "", ...others] = await runOnAll("wrong on all");
+      expect(rejection).toMatch(/zk[123]: sudo rejects the password.*\[sudo-password-rejected\]/s);
+      expect(others).toEqual([rejection, rejection, "ok"]);
+      expect(await runOnAll("wrong on all")).toEqual([rejection, rejection, rejection, "ok"]);
+
+      const readLogs = () =>
+        servers
+          .map(({ directory }) => `${directory}/home/sudo.log`)
+          .map((log) => (existsSync(log) ? readFileSync(log, "utf8") : ""));
+      await pollUntil(
+        "sudo's logs",
+        async () => (readLogs().filter(Boolean).length === 3 ? undefined : "empty"),
+        20_000,
+      );
+      expect(
+        readLogs()
+          .join()
+          .match(/\d+ incorrect password attempts?/g),
+      ).toEqual(["1 incorrect password attempt"]);
+    });
+
+    test("the right password works on all", async () => {
+      servers = await Promise.all([ASKS, ASKS, ASKS].map((sudoers) => startSshd([], sudoers)));
+      expect(await runOnAll(PLAIN_USER_PASSWORD)).toEqual(["ok", "ok", "ok"]);
+    });
+  });
 
   test("a command that sudoers does not allow is reported as such", () =>
     withSudoHost("ops ALL=(root) /usr/bin/id\n", PLAIN_USER_PASSWORD, async (host) => {

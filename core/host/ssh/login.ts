@@ -4,7 +4,7 @@
  * All problems that need no network are collected here, so that the user can correct the arguments of ten hosts at
  * once. No message contains a part of a key.
  */
-import type { AuthenticationType, ConnectConfig } from "ssh2";
+import type { ConnectConfig } from "ssh2";
 import type { Problem } from "../../engine/errors";
 import type { Connection } from "../contract";
 import { resolveLocalPath } from "../local-path";
@@ -20,7 +20,7 @@ export function checkConnection(connection: Connection, where: string): Problem[
 }
 
 /**
- * ssh2's configuration, without the socket and the check of the host key.
+ * ssh2's configuration, without the socket, the check of the host key and the order of the login methods.
  * @param deadAfterMs a host that does not answer for this long counts as dead
  */
 export function buildLoginConfig(connection: Connection, deadAfterMs: number): ConnectConfig {
@@ -30,8 +30,6 @@ export function buildLoginConfig(connection: Connection, deadAfterMs: number): C
     username: connection.user ?? "root",
     password: connection.password,
     agent: findAgentSocket(connection),
-    // The cast is needed because ssh2 accepts names and objects in one list, but its types do not.
-    authHandler: listAuthMethods(connection).map(({ method }) => method) as AuthenticationType[],
     tryKeyboard: connection.password !== undefined,
     readyTimeout: (connection.perDialTimeout ?? 15) * 1000,
     // ssh2 closes the connection one interval after the third unanswered probe: four intervals in all.

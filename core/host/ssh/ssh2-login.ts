@@ -1,6 +1,6 @@
 /** One attempt to log in with the library ssh2. `dial.ts` adds jump hosts and retries. */
 import type { Duplex } from "node:stream";
-import { Client } from "ssh2";
+import { Client, type AuthenticationType, type AuthHandlerMiddleware } from "ssh2";
 import { shell } from "../../engine/commands";
 import { HostUnreachable } from "../../engine/errors";
 import type { Connection } from "../contract";
@@ -8,6 +8,7 @@ import { findAgentSocket, listAuthMethods } from "./auth-methods";
 import { parseHostKey } from "./host-key";
 import { createHostKeyError } from "./host-key-errors";
 import { buildLoginConfig } from "./login";
+import { getPasswordTrial } from "./password-trial";
 import {
   ConnectFailed,
   createLoginRefusedError,
@@ -30,6 +31,8 @@ interface LoginProgress {
   /** That key, if it was not the expected one. */
   rejectedKey?: Buffer;
   agentError?: Error;
+  /** The host that has rejected the password, which was therefore not sent here. */
+  passwordRejectedBy?: string;
 }
 
 type Ssh2Error = NodeJS.ErrnoException & { readonly level?: string };
@@ -46,6 +49,7 @@ export function logInWithSsh2(
 ): Promise<Client> {
   const client = new Client();
   const progress: LoginProgress = { hasServerAnswered: false };
+  const { promise: isLoggedIn, resolve: reportEnd } = Promise.withResolvers<boolean>();
   return new Promise<Client>((resolve, reject) => {
     const fail = (error: Error) => {
       // ssh2 reports a lost connection more than once. Without a listener, the second report would end the process.
@@ -53,6 +57,7 @@ export function logInWithSsh2(
       clearTimeout(connectTimer);
       context.signal.removeEventListener("abort", failOnAbort);
       client.destroy();
+      reportEnd(false);
       reject(error);
     };
     const failOnAbort = () => fail(new ConnectFailed("the host was closed in the meantime"));
@@ -69,6 +74,7 @@ export function logInWithSsh2(
     client.on("ready", () => {
       client.removeAllListeners("error").removeAllListeners("close");
       context.signal.removeEventListener("abort", failOnAbort);
+      reportEnd(true);
       resolve(client);
     });
     client.on("error", (error: Ssh2Error) => {
@@ -82,6 +88,7 @@ export function logInWithSsh2(
     client.connect({
       ...buildLoginConfig(connection, context.deadAfterMs),
       sock: tunnel,
+      authHandler: createAuthHandler(connection, { name: context.name, progress, isLoggedIn }),
       hostVerifier: (key: Buffer) => {
         progress.hasServerAnswered = true;
         if (isKeyAccepted(connection, key)) return true;
@@ -90,6 +97,46 @@ export function logInWithSsh2(
       },
     });
   });
+}
+
+/** Offers the methods in their order, and lets the password wait for its turn in the trial. */
+function createAuthHandler(
+  connection: Connection,
+  {
+    name,
+    progress,
+    isLoggedIn,
+  }: { readonly name: string; readonly progress: LoginProgress; readonly isLoggedIn: Promise<boolean> },
+): AuthHandlerMiddleware {
+  const { user = "root", password } = connection;
+  const trial = password === undefined ? undefined : getPasswordTrial("login", user, password);
+  const methods = listAuthMethods(connection).map(({ method }) => method);
+  let hasEnded = false;
+  void isLoggedIn.then(() => (hasEnded = true));
+
+  /** @param offered the methods that the host has named in its last refusal @returns false to give up */
+  const chooseNext = async (offered: readonly string[] | null) => {
+    const method = methods.shift();
+    if (!trial) return method ?? false;
+    // A host that takes only keys says nothing about the password.
+    const takesPassword = offered?.some((candidate) =>
+      ["password", "keyboard-interactive"].includes(candidate),
+    );
+    if (method === undefined && takesPassword) trial.recordRejection(name);
+    if (method !== "password") return method ?? false;
+
+    const endAttempt = await trial.waitForTurn();
+    progress.passwordRejectedBy = trial.rejectingHost;
+    const sendsPassword = !hasEnded && trial.rejectingHost === undefined;
+    void isLoggedIn.then((hasSucceeded) => {
+      if (hasSucceeded) trial.recordAcceptance();
+      endAttempt();
+    });
+    return sendsPassword && method;
+  };
+  // The cast is needed because ssh2 also accepts `false`, but its types do not.
+  return (offered, _isPartial, next) =>
+    void chooseNext(offered).then((method) => hasEnded || next(method as AuthenticationType));
 }
 
 /** A prompt whose answer is hidden gets the password, and any other an empty answer. */
@@ -107,7 +154,7 @@ function isKeyAccepted({ hostKey, insecureIgnoreHostKey = false }: Connection, k
 
 function explainFailure(
   error: Ssh2Error,
-  { hasServerAnswered, rejectedKey, agentError }: LoginProgress,
+  { hasServerAnswered, rejectedKey, agentError, passwordRejectedBy }: LoginProgress,
   { connection, context }: { readonly connection: Connection; readonly context: DialContext },
 ): Error {
   if (rejectedKey) return createHostKeyError(connection, context, rejectedKey);
@@ -116,6 +163,12 @@ function explainFailure(
   if (error.level === "client-timeout" && hasServerAnswered)
     return new LoginTimedOut("the server answers, but the login took too long");
   if (!isLoginRefusal(error)) return new ConnectFailed(error.message);
+  if (passwordRejectedBy !== undefined)
+    return createLoginRefusedError(
+      connection,
+      context,
+      `the password was not sent, because ${passwordRejectedBy} has rejected it`,
+    );
   if (agentError) return createAgentError(connection, context, agentError);
   const methods = listAuthMethods(connection).map(({ description }) => description);
   return createLoginRefusedError(connection, context, `tried ${methods.join(", ")}`);

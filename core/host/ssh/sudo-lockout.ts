@@ -1,6 +1,6 @@
 /**
  * Keeps a wrong sudo password from locking the account. By default, `pam_faillock` locks it after three failures within 15
- * minutes. There are two rules:
+ * minutes. `password-trial.ts` decides which host tries the password first. On each host, there are two rules:
  *
  * 1. Commands start one at a time until sudo has started one, and again after each rejection.
  * 2. After a rejection the password is withheld, and commands fail without trying it:

@@ -7,7 +7,7 @@
  *
  * | standard error shows                        | meaning                       | we                         |
  * | ------------------------------------------- | ----------------------------- | -------------------------- |
- * | `MARK%prompt`                               | sudo asks for the password    | send it                    |
+ * | `MARK%prompt`                               | sudo asks for the password    | send it, in its turn       |
  * | `MARK%prompt` again, or sudo's own message  | sudo has rejected it          | fail                       |
  * | `MARK-started`                              | sudo has started the program  | hand over the channel      |
  * | none of these, and ends                     | sudo or the login has failed  | hand over the channel too  |
@@ -21,6 +21,7 @@ import type { Connection } from "../contract";
 import type { Deadline } from "../deadline";
 import { createOutputMark } from "../output";
 import type { ProgramChannel } from "./link";
+import { getPasswordTrial, type PasswordTrial } from "./password-trial";
 import { LockoutGuard } from "./sudo-lockout";
 import type { SshChannel } from "./transport";
 
@@ -38,8 +39,11 @@ export function findSudoPassword(name: string, connection: Connection): SudoPass
   const { host, port, user = "root", sudoPassword } = connection;
   if (sudoPassword === undefined) return undefined;
   const key = JSON.stringify([name, host, port, user, sudoPassword]);
-  if (!passwords.has(key)) passwords.set(key, new SudoPassword(name, user, sudoPassword));
-  return passwords.get(key);
+  const trial = getPasswordTrial("sudo", user, sudoPassword);
+  return passwords.getOrInsertComputed(
+    key,
+    () => new SudoPassword(name, { user, password: sudoPassword }, trial),
+  );
 }
 
 export class SudoPassword {
@@ -47,8 +51,8 @@ export class SudoPassword {
 
   constructor(
     private readonly name: string,
-    private readonly user: string,
-    private readonly password: string,
+    private readonly account: { readonly user: string; readonly password: string },
+    private readonly trial: PasswordTrial,
   ) {}
 
   /**
@@ -83,37 +87,61 @@ export class SudoPassword {
 
   /** Follows the table above. @returns standard error so far. The stream is left paused. */
   private answerPrompt(channel: SshChannel, mark: string): Promise<Buffer> {
-    return new Promise((resolve, reject) => {
-      let stderr = Buffer.alloc(0);
-      let hasSentPassword = false;
-      const onData = (chunk: Buffer) => {
-        stderr = Buffer.concat([stderr, chunk]);
-        const progress = readSudoProgress(stderr.toString("latin1"), { mark, hasSentPassword });
-        if (progress === "asks") {
-          hasSentPassword = true;
-          this.sendPassword(channel);
-        } else if (progress === "rejected") {
-          this.guard.recordRejection();
-          reject(this.createRejectedError());
-        } else if (progress === "started") {
-          this.guard.recordStart({ usedPassword: hasSentPassword });
-          channel.stderr.off("data", onData).pause();
-          resolve(stderr);
-        }
-      };
-      channel.on("error", () => {});
-      channel.stderr.on("data", onData).once("end", () => resolve(stderr));
+    const { promise: outcome, resolve, reject } = Promise.withResolvers<Buffer>();
+    let stderr = Buffer.alloc(0);
+    let hasAsked = false;
+    let hasSentPassword = false;
+    let isOver = false;
+
+    const answerInTurn = async () => {
+      const endAttempt = await this.trial.waitForTurn();
+      if (this.trial.rejectingHost !== undefined) {
+        // Another prompt would be left unanswered too, which some PAM modules count as a failure.
+        this.guard.recordRejection();
+        reject(this.createRejectedError());
+      } else if (!isOver) {
+        hasSentPassword = true;
+        this.sendPassword(channel);
+      }
+      await outcome.then(endAttempt, endAttempt);
+    };
+    const onData = (chunk: Buffer) => {
+      stderr = Buffer.concat([stderr, chunk]);
+      const progress = readSudoProgress(stderr.toString("latin1"), { mark, hasSentPassword });
+      if (progress === "asks" && !hasAsked) {
+        hasAsked = true;
+        void answerInTurn();
+      } else if (progress === "rejected") {
+        this.guard.recordRejection();
+        this.trial.recordRejection(this.name);
+        reject(this.createRejectedError());
+      } else if (progress === "started") {
+        this.guard.recordStart({ usedPassword: hasSentPassword });
+        if (hasSentPassword) this.trial.recordAcceptance();
+        isOver = true;
+        channel.stderr.off("data", onData).pause();
+        resolve(stderr);
+      }
+    };
+    channel.on("error", () => {});
+    channel.stderr.on("data", onData).once("end", () => {
+      isOver = true;
+      resolve(stderr);
     });
+    return outcome;
   }
 
   private sendPassword(channel: SshChannel): void {
     // sudo reads one line, and would leave any others for the program.
-    const [firstLine] = this.password.split("\n");
+    const [firstLine] = this.account.password.split("\n");
     channel.write(`${firstLine}\n`);
   }
 
   private createRejectedError(): LoginFailed {
-    return new LoginFailed(this.name, sudoPasswordRejectedProblem(this.name, this.user));
+    return new LoginFailed(
+      this.name,
+      sudoPasswordRejectedProblem(this.trial.rejectingHost ?? this.name, this.account.user),
+    );
   }
 
   private createSilentError(): HostUnreachable {
@@ -121,7 +149,7 @@ export class SudoPassword {
       code: "sudo-not-answering",
       failureCause: "timeout",
       reason: "sudo has neither started a command nor refused it in time",
-      fix: `Try \`sudo sh -c id\` there as ${this.user}, and check the load on the host.`,
+      fix: `Try \`sudo sh -c id\` there as ${this.account.user}, and check the load on the host.`,
     });
   }
 }
@@ -156,6 +184,8 @@ const sudoPasswordRejectedProblem = defineProblem(
   (where: string, user: string) => ({
     where,
     message: `sudo rejects the password of ${user}, or asks for a second factor.`,
-    fix: "Correct sudoPassword, in a stack's configuration with `pulumi config set --secret sudoPassword`.",
+    fix:
+      "Correct sudoPassword, in a stack's configuration with `pulumi config set --secret sudoPassword`. " +
+      "If only this host has another password, set that in its connection: a password that fails at first is not tried on other hosts.",
   }),
 );

@@ -30,6 +30,9 @@ import { withRecoverySession } from "./recover";
 import { CutoverRecovery } from "./recovery-attempt";
 import { isWorthRetrying } from "./retryable-failures";
 
+// The recovery process may not import the SSH layer itself.
+export { skipPasswordTrials } from "../../host/ssh/password-trial";
+
 /** The delay between attempts doubles, because each one writes to the journal. */
 const RETRY_DELAY_MS = { first: 1_000, longest: 30_000 };
 

@@ -1,6 +1,7 @@
 /** When a rejected password is sent again, with a fake sudo and a fake clock. test/contract/ssh-sudo.test.ts uses the real sudo. */
 import { PassThrough } from "node:stream";
 import { Deadline } from "../../../core/host/deadline";
+import { PasswordTrial } from "../../../core/host/ssh/password-trial";
 import { SudoPassword, type StartedCommand } from "../../../core/host/ssh/sudo-password";
 
 let nowMs: number;
@@ -33,14 +34,14 @@ async function runSudo(password: SudoPassword, answer: "accepted" | "rejected"):
 }
 
 test("a password that has never worked is not sent again", async () => {
-  const password = new SudoPassword("zk1", "ops", "word");
+  const password = new SudoPassword("zk1", { user: "ops", password: "word" }, new PasswordTrial());
   expect(await runSudo(password, "rejected")).toBe("rejected");
   nowMs += 86_400_000;
   expect(await runSudo(password, "accepted")).toBe("withheld");
 });
 
 test("one that has worked is sent again, but never fails three times in 15 minutes", async () => {
-  const password = new SudoPassword("zk1", "ops", "word");
+  const password = new SudoPassword("zk1", { user: "ops", password: "word" }, new PasswordTrial());
   for (const [secondsLater, answer, outcome] of [
     [0, "accepted", "accepted"],
     [0, "rejected", "rejected"],
