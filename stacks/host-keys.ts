@@ -5,19 +5,19 @@
  */
 import { connectionSchema } from "../core/arguments/hosts";
 import { readArguments } from "../core/arguments/read";
+import { formatKnownHostsName } from "../core/configuration/known-hosts";
 import type { CompletedConnection } from "../core/configuration/logins";
 import { formatProblem, type Problem } from "../core/engine/errors";
 import { toPrintableLine } from "../core/engine/printable";
 import type { Connection } from "../core/host/contract";
 import { fetchPresentedHostKey } from "../core/host/ssh/fetch-host-key";
-import { formatFingerprint, parseHostKey } from "../core/host/ssh/host-key";
+import { formatFingerprint, isSameHostKey, parseHostKey } from "../core/host/ssh/host-key";
 
 const HEADER = `# Compare each fingerprint with what the host's own console prints:
 #   ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub
 # Then add the lines to ~/.ssh/known_hosts, or set each key as hostKey of its connection.
 `;
 
-const DEFAULT_SSH_PORT = 22;
 /** Captures the host's short name in the path of a connection, such as `zk1` in `source.hosts.zk1.connection`. */
 const HOST_NAME_IN_PATH = /(?:hosts|metas|host)\.(.+)\.connection$/;
 
@@ -43,8 +43,8 @@ export async function printHostKeys(connections: readonly NamedConnection[], log
   const problems = connections.flatMap(checkConnectionArguments);
   for (const problem of problems) log(`# ${formatProblem(problem)}`);
   let areAllOk = problems.length === 0;
-  for (const [knownHostsName, address] of groupByAddress(connections)) {
-    const { isOk, lines } = await fetchAndDescribeHostKey(knownHostsName, address);
+  for (const address of groupByAddress(connections)) {
+    const { isOk, lines } = await fetchAndDescribeHostKey(address);
     // An error can quote an unauthenticated server, which must not add a line of its own to known_hosts.
     for (const line of lines) log(toPrintableLine(line));
     if (!isOk) areAllOk = false;
@@ -58,10 +58,8 @@ function checkConnectionArguments({ where, connection }: NamedConnection): Probl
   return read.problems.map((problem) => ({ ...problem, where: `${where}: ${problem.where}` }));
 }
 
-async function fetchAndDescribeHostKey(
-  knownHostsName: string,
-  { names, connection }: HostAddress,
-): Promise<KeyReport> {
+async function fetchAndDescribeHostKey({ names, connection }: HostAddress): Promise<KeyReport> {
+  const knownHostsName = formatKnownHostsName({ ...connection, alias: connection.hostKeyAlias });
   const title = `# ${names.join(", ")}:`;
   const reportFailure = (reason: string) => ({ isOk: false, lines: [`${title} ${reason}`] });
   const jumpHost = findUnknownJumpHost(connection.proxy);
@@ -73,6 +71,8 @@ async function fetchAndDescribeHostKey(
     const key = await fetchHostKey(knownHostsName, connection);
     const fingerprint = formatKeyFingerprint(key);
     const keyLine = `${knownHostsName} ${key}`;
+    if (isSameHostKey(key, connection.revokedHostKey))
+      return reportFailure(`shows ${fingerprint}, which counts as revoked.`);
     if (connection.hostKey === undefined) return { isOk: true, lines: [`${title} ${fingerprint}`, keyLine] };
     const knownFingerprint = formatKeyFingerprint(connection.hostKey);
     if (fingerprint === knownFingerprint)
@@ -85,16 +85,15 @@ async function fetchAndDescribeHostKey(
   }
 }
 
-/** Groups the valid connections by their name in known_hosts. Jump hosts come before the hosts behind them. */
-function groupByAddress(connections: readonly NamedConnection[]): Map<string, HostAddress> {
+/** Groups the valid connections by their address and their alias. Jump hosts come before the hosts behind them. */
+function groupByAddress(connections: readonly NamedConnection[]): HostAddress[] {
   const addresses = new Map<string, HostAddress>();
   for (const { name, connection } of connections.flatMap(listHops)) {
-    const { host, port = DEFAULT_SSH_PORT } = connection;
-    const knownHostsName = port === DEFAULT_SSH_PORT ? host : `[${host}]:${port}`;
-    const { names } = addresses.getOrInsert(knownHostsName, { names: [], connection });
+    const id = JSON.stringify([formatKnownHostsName(connection), connection.hostKeyAlias]);
+    const { names } = addresses.getOrInsert(id, { names: [], connection });
     if (!names.includes(name)) names.push(name);
   }
-  return addresses;
+  return [...addresses.values()];
 }
 
 /** Lists a host's jump hosts in the order in which they are dialled, and then the host. An invalid connection has no hops. */

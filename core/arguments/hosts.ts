@@ -59,7 +59,9 @@ const baseConnectionSchema = z.strictObject({
     .meta({ examples: ["ssh-ed25519 AAAA…"] }),
   insecureIgnoreHostKey: z.boolean().optional().describe("whether any host key is accepted"),
   sudoPassword: secretText.optional().describe("the password that sudo asks the user for"),
-  // See `Connection.systemSsh` in core/host/connection-args.ts.
+  // See `Connection` in core/host/connection-args.ts for these three.
+  hostKeyAlias: z.string().optional().meta({ internal: true }),
+  revokedHostKey: z.string().optional().meta({ internal: true }),
   systemSsh: z
     .custom<() => { destination: string; configuredHost: string; configText: string; isRequired: boolean }>(
       (value) => typeof value === "function",
@@ -81,16 +83,18 @@ export const connectionSchema: z.ZodType<ConnectionArgs> = baseConnectionSchema
   .meta({ examples: ["{ host: 192.0.2.11 }"] });
 
 /** Settings that all connections of a stack share. Each connection may set them too. */
-export const loginSchema = baseConnectionSchema.omit({ host: true, hostKey: true, systemSsh: true }).extend({
-  configFile: z.string().min(1).optional().describe("the file to read instead of ~/.ssh/config, or none"),
-  sudo: z.boolean().optional().describe("whether commands are run through sudo"),
-  get proxy() {
-    return connectionSchema
-      .optional()
-      .describe("the jump host for all hosts, as a connection of its own")
-      .meta(JUMP_HOST_EXAMPLE);
-  },
-});
+export const loginSchema = baseConnectionSchema
+  .omit({ host: true, hostKey: true, hostKeyAlias: true, revokedHostKey: true, systemSsh: true })
+  .extend({
+    configFile: z.string().min(1).optional().describe("the file to read instead of ~/.ssh/config, or none"),
+    sudo: z.boolean().optional().describe("whether commands are run through sudo"),
+    get proxy() {
+      return connectionSchema
+        .optional()
+        .describe("the jump host for all hosts, as a connection of its own")
+        .meta(JUMP_HOST_EXAMPLE);
+    },
+  });
 
 export const hostSchema = z
   .strictObject({

@@ -53,8 +53,8 @@ function needsSshProgram(askOpenSsh: SshConfigLookup, entry: SshEntry, proxyChai
  * Whether known_hosts has no key for the host, but only an authority that has signed its certificate. Only `ssh` can check that.
  * This matters for jump hosts alone: the final host must show the key in its connection's `hostKey`, whichever client connects.
  */
-function isKnownOnlyByCertificate({ hasHostAuthority, hostKey }: SshEntry): boolean {
-  return hasHostAuthority === true && hostKey === undefined;
+function isKnownOnlyByCertificate({ authorityKey, hostKey }: SshEntry): boolean {
+  return authorityKey !== undefined && hostKey === undefined;
 }
 
 /** The secrets that `ssh` could get only through a file or a prompt. */

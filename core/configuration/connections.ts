@@ -12,6 +12,8 @@ import { userInfo } from "node:os";
 import { isMap } from "../arguments/schema-lookup";
 import { defineProblem, type Problem } from "../engine/errors";
 import type { SystemSsh } from "../host/contract";
+import { isSameHostKey } from "../host/ssh/host-key";
+import { hostKeyRevokedProblem } from "../host/ssh/host-key-errors";
 import { chooseClient, type OpenSshHost } from "./client-choice";
 import { isRevokedByFile } from "./known-hosts";
 import type { SshConfigLookup, SshEntry } from "./openssh";
@@ -85,8 +87,12 @@ export class ConnectionResolver {
     const entry = lookUpSshEntry(this.askOpenSsh, settings);
     if (!entry) return { connection: settings, problems: [], jumpHost };
 
-    const connection = addSshEntry(settings, entry, scope.fallbackUser);
-    const keyProblems = checkHostKeyNotRevoked(connection, entry, scope.where);
+    // `ssh` knows nothing of a jump host in the arguments, and would dial the address in this machine's network.
+    const usableEntry = jumpHost ? { ...entry, probeHostKey: undefined } : entry;
+    const completed = addSshEntry(settings, usableEntry, scope.fallbackUser);
+    const keyProblems = checkHostKeyNotRevoked(completed, entry, scope.where);
+    const connection =
+      keyProblems.length > 0 ? { ...completed, revokedHostKey: completed["hostKey"] } : completed;
     // A jump host in the arguments takes precedence over OpenSSH's route to the host.
     if (jumpHost) return { connection, problems: keyProblems, jumpHost };
 
@@ -164,24 +170,23 @@ function toJumpScope(scope: Scope, { namedBy }: JumpHost): Scope {
 
 function checkHostKeyNotRevoked(
   { hostKey }: PlainObject,
-  { revokedKeys = [], revokedKeysFile }: SshEntry,
+  { revokedKeys = [], revokedKeysFiles = [], hasCommandFailed }: SshEntry,
   where: string,
 ): Problem[] {
   if (typeof hostKey !== "string") return [];
-  const key = hostKey.trim().split(/\s+/, 2).join(" ");
-  if (revokedKeys.includes(key)) return [hostKeyRevokedProblem(where)];
-  const isInFile = revokedKeysFile !== undefined && isRevokedByFile(key, revokedKeysFile);
-  return isInFile ? [hostKeyRevokedProblem(where, revokedKeysFile)] : [];
+  if (revokedKeys.some((key) => isSameHostKey(key, hostKey)))
+    return [hostKeyRevokedProblem(where, "known_hosts marks it as @revoked")];
+  if (hasCommandFailed)
+    return [hostKeyRevokedProblem(where, "the KnownHostsCommand of your SSH configuration fails")];
+  const file = revokedKeysFiles.find((candidate) => isRevokedByFile(hostKey, candidate));
+  if (file === undefined) return [];
+  return [
+    hostKeyRevokedProblem(
+      where,
+      `${file}, the RevokedHostKeys of your SSH configuration, lists it or cannot be read`,
+    ),
+  ];
 }
-
-export const hostKeyRevokedProblem = defineProblem("host-key-revoked", (where: string, file?: string) => ({
-  where,
-  message:
-    file === undefined
-      ? "known_hosts marks the host key as @revoked."
-      : `${file}, the RevokedHostKeys of your SSH configuration, lists the host key or cannot be read.`,
-  fix: "If the key is revoked, give the host a new one, and replace the old one in known_hosts and in the connection's hostKey.",
-}));
 
 const proxyCommandProblem = defineProblem("proxy-command-unsupported", (where: string) => ({
   where,

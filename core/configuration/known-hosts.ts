@@ -1,126 +1,190 @@
 /**
- * Looks up a host's key in the operator's known_hosts files, for `openssh.ts`. It runs `ssh-keygen -F`, so that patterns and
- * hashed names work exactly as with `ssh`.
+ * Finds the keys that `ssh` trusts or has revoked for a host, by the rules of `check_host_key` in OpenSSH's sshconnect.c. It runs
+ * `ssh-keygen -F`, so that patterns and hashed names work exactly as with `ssh`.
  */
 import { spawnSync } from "node:child_process";
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir, userInfo } from "node:os";
+import { mkdtempDisposableSync, readFileSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { MigrationError } from "../engine/errors";
 import { resolveLocalPath } from "../host/local-path";
+import { formatHostKey, isSameHostKey, parseHostKey } from "../host/ssh/host-key";
 
 export const DEFAULT_SSH_PORT = 22;
 
 export interface KnownHost {
-  /** Such as `ssh-ed25519 AAAA…` */
+  /** The trusted key that the host will most likely show, such as `ssh-ed25519 AAAA…`. We then ask the host for that type. */
   readonly hostKey?: string;
-  /** Whether known_hosts trusts a certificate authority for the host. */
-  readonly hasHostAuthority?: boolean;
-  /** The keys that known_hosts marks as `@revoked` for this host. */
+  /** All trusted keys, beginning with `hostKey`. */
+  readonly trustedKeys?: readonly string[];
+  /** The key of a certificate authority that is trusted for the host. */
+  readonly authorityKey?: string;
+  /** The keys that are marked as `@revoked` for this host. */
   readonly revokedKeys?: readonly string[];
+  /** Whether the KnownHostsCommand has failed, so that any key may be revoked. */
+  readonly hasCommandFailed?: boolean;
 }
 
 interface HostIdentity {
   readonly host: string;
-  readonly port: number;
+  readonly port?: number;
   /** The setting HostKeyAlias. */
   readonly alias?: string;
 }
 
-interface KnownHostLine {
-  /** `@revoked` or `@cert-authority` */
-  readonly mark?: string;
-  readonly key: string;
+interface LookupOptions {
+  /** The setting HostKeyAlgorithms, most preferred first. */
+  readonly algorithms?: readonly string[];
+  /** Returns the program and the arguments of the KnownHostsCommand for a name. @default there is no such command */
+  readonly buildCommand?: (name: string) => readonly string[];
 }
 
-/**
- * The order in which to choose among a host's known keys. One key is enough, because we then ask the host for that
- * type.
- */
-const PREFERRED_KEY_TYPES = ["ssh-ed25519 ", "ecdsa-", "ssh-rsa "];
+/** The keys in the lines that match one name. */
+interface MatchingKeys {
+  readonly plain: readonly string[];
+  readonly revoked: readonly string[];
+  readonly authorities: readonly string[];
+  readonly hasCommandFailed: boolean;
+}
+
+const NO_KEYS: MatchingKeys = { plain: [], revoked: [], authorities: [], hasCommandFailed: false };
+const DEFAULT_ALGORITHMS = [
+  "ssh-ed25519",
+  "ecdsa-sha2-nistp256",
+  "ecdsa-sha2-nistp384",
+  "ecdsa-sha2-nistp521",
+  "ssh-rsa",
+];
+const COMMAND_TIMEOUT_MS = 30_000;
 
 /**
  * Captures the mark and the key of `[@revoked] zk1 ssh-ed25519 AAAA…`, and does not match a comment. `ssh-keygen -F` prints a line
  * as it is written, with any blanks.
  */
-const LINE_PATTERN = /^\s*(?:(@\S+)\s+)?[^#\s]\S*\s+(\S+)\s+(\S+)/;
+const LINE_PATTERN = /^\s*(?:(@\S+)\s+)?[^#\s]\S*\s+(\S+\s+\S+)/;
 
-/** @param files the known_hosts files as `ssh -G` prints them. They need not exist */
-export function lookUpKnownHost(identity: HostIdentity, files: readonly string[]): KnownHost {
-  const existingFiles = files.flatMap(locateKnownHostsFile).filter((file) => existsSync(file));
-  const linesByName = listLookupNames(identity).map((name) =>
-    existingFiles.flatMap((file) => findLines(name, file)),
+/** @param files the paths of the known_hosts files. As with `ssh`, one that cannot be read is ignored */
+export function lookUpKnownHost(
+  identity: HostIdentity,
+  files: readonly string[],
+  { algorithms = DEFAULT_ALGORITHMS, buildCommand }: LookupOptions = {},
+): KnownHost {
+  const name = formatKnownHostsName(identity);
+  const exact = findKeys(name, files, buildCommand);
+  const hasPortInName = identity.alias === undefined && name !== identity.host;
+  const withoutPort = hasPortInName ? findKeys(identity.host, files, buildCommand) : NO_KEYS;
+
+  // `ssh` turns to the name without the port only if the name with it has no key at all, not even a revoked or a wrong one.
+  const candidates = exact.plain.length > 0 ? exact.plain : withoutPort.plain;
+  const revokedKeys = [...exact.revoked, ...withoutPort.revoked.filter((key) => !exact.plain.includes(key))];
+  const isUsable = (key: string) => !revokedKeys.includes(key);
+  const types = new Set(algorithms.map(toKeyType));
+  const trustedKeys = [...types].flatMap((type) =>
+    candidates.filter((key) => key.startsWith(`${type} `) && isUsable(key)),
   );
-  const allLines = linesByName.flat();
-  const revokedKeys = new Set(allLines.filter(({ mark }) => mark === "@revoked").map(({ key }) => key));
-  const knownHost = {
-    hostKey: linesByName.map((lines) => chooseKey(lines, revokedKeys)).find((key) => key !== undefined),
-    hasHostAuthority: allLines.some(({ mark }) => mark === "@cert-authority"),
+  return {
+    hostKey: trustedKeys[0],
+    trustedKeys,
+    authorityKey: [...exact.authorities, ...withoutPort.authorities].find(isUsable),
+    revokedKeys,
+    hasCommandFailed: exact.hasCommandFailed || withoutPort.hasCommandFailed,
   };
-  return revokedKeys.size > 0 ? { ...knownHost, revokedKeys: [...revokedKeys] } : knownHost;
+}
+
+/** Returns the name under which `ssh` looks a host up, and records it. */
+export function formatKnownHostsName({ host, port = DEFAULT_SSH_PORT, alias }: HostIdentity): string {
+  return alias ?? (port === DEFAULT_SSH_PORT ? host : `[${host}]:${port}`);
 }
 
 /**
- * Whether the file of the setting RevokedHostKeys, a list of keys or a binary KRL, revokes the key. As with `ssh`, a file that cannot be
- * read revokes every key.
+ * Whether a file of the setting RevokedHostKeys, a list of keys or a binary KRL, revokes the key. As with `ssh`, a file that cannot be
+ * read, or has a line that is no key, revokes every key.
  */
 export function isRevokedByFile(key: string, file: string): boolean {
   const path = resolveLocalPath(file);
-  let content: string;
+  const content = tryReadFile(path);
+  if (content === undefined) return true;
+  if (content.startsWith("SSHKRL")) {
+    // `ssh-keygen -Q` reads the key only from a file.
+    return withTemporaryFile(
+      `${key.trim()}\n`,
+      (keyFile) => spawnSync("ssh-keygen", ["-Q", "-f", path, keyFile]).status !== 0,
+    );
+  }
+  const lines = content.split("\n").filter((line) => !/^[ \t]*(#|$)/.test(line));
+  return lines.map(normalizeKey).some((listed) => listed === undefined || isSameHostKey(listed, key));
+}
+
+function findKeys(
+  name: string,
+  files: readonly string[],
+  buildCommand: LookupOptions["buildCommand"],
+): MatchingKeys {
+  const printed = buildCommand ? runCommand(buildCommand(name)) : "";
+  // One search of all the lines saves a process for each file.
+  const text = [...files.map(tryReadFile), printed].join("\n");
+  const lines = text.trim() === "" ? [] : withTemporaryFile(text, (file) => findLines(name, file));
+  const selectKeys = (wanted: string | undefined) => {
+    const keys = lines.map((line) => {
+      const [, mark, key = ""] = LINE_PATTERN.exec(line) ?? [];
+      return mark === wanted ? normalizeKey(key) : undefined;
+    });
+    return [...new Set(keys.filter((key) => key !== undefined))];
+  };
+  return {
+    plain: selectKeys(undefined),
+    revoked: selectKeys("@revoked"),
+    authorities: selectKeys("@cert-authority"),
+    hasCommandFailed: printed === undefined,
+  };
+}
+
+/** @throws MigrationError if `ssh-keygen` fails, because a revocation would then be missed */
+function findLines(name: string, file: string): string[] {
+  const { status, stdout, stderr, error } = spawnSync("ssh-keygen", ["-F", name, "-f", file], {
+    encoding: "utf8",
+  });
+  // The status is 1 if no line matches, or if some line is invalid.
+  if (status === 0 || status === 1) return stdout.split("\n");
+  throw new MigrationError(
+    "known-hosts-unreadable",
+    `${name} cannot be looked up in known_hosts: ${error?.message ?? stderr.trim()}. Install or repair OpenSSH's ssh-keygen.`,
+  );
+}
+
+/** @returns undefined if the command fails */
+function runCommand([program = "", ...args]: readonly string[]): string | undefined {
+  const { status, stdout } = spawnSync(program, args, {
+    encoding: "latin1",
+    timeout: COMMAND_TIMEOUT_MS,
+    maxBuffer: Infinity,
+  });
+  return status === 0 ? stdout : undefined;
+}
+
+/** Returns the type and the key without a comment, or undefined if the text is no key. */
+function normalizeKey(text: string): string | undefined {
+  const key = parseHostKey(text.replace(/\S+/, toKeyType));
+  return key && formatHostKey(key.blob);
+}
+
+/** RSA keys have several algorithms, whose names OpenSSH also accepts for the type. */
+function toKeyType(algorithm: string): string {
+  return algorithm.replace(/^rsa-sha2-(256|512)$/, "ssh-rsa");
+}
+
+/** Latin-1 keeps every byte as it is. */
+function tryReadFile(path: string): string | undefined {
   try {
-    content = readFileSync(path, "latin1");
+    return readFileSync(path, "latin1");
   } catch {
-    return true;
-  }
-  if (content.startsWith("SSHKRL")) return isRevokedByKrl(key, path);
-  const getBlob = (line: string) => line.trim().split(/\s+/)[1];
-  return content.split("\n").some((line) => !line.trim().startsWith("#") && getBlob(line) === getBlob(key));
-}
-
-/** `ssh-keygen -Q` reads the key only from a file. */
-function isRevokedByKrl(key: string, krl: string): boolean {
-  const directory = mkdtempSync(join(tmpdir(), "pulumi-zookeeper-key-"));
-  try {
-    const keyFile = join(directory, "host.pub");
-    writeFileSync(keyFile, `${key}\n`);
-    return spawnSync("ssh-keygen", ["-Q", "-f", krl, keyFile]).status !== 0;
-  } finally {
-    rmSync(directory, { recursive: true });
+    return undefined;
   }
 }
 
-/** Lists the names under which the host may be recorded, the most specific first. */
-function listLookupNames({ host, port, alias }: HostIdentity): string[] {
-  const names: string[] = [];
-  if (alias !== undefined) names.push(alias);
-  if (port !== DEFAULT_SSH_PORT) names.push(`[${host}]:${port}`);
-  // As in ssh: a key that is known without a port is valid for every port.
-  names.push(host);
-  return names;
-}
-
-function chooseKey(lines: readonly KnownHostLine[], revokedKeys: ReadonlySet<string>): string | undefined {
-  const usableKeys = lines
-    .filter(({ mark, key }) => mark === undefined && !revokedKeys.has(key))
-    .map(({ key }) => key);
-  for (const type of PREFERRED_KEY_TYPES) {
-    const key = usableKeys.find((candidate) => candidate.startsWith(type));
-    if (key !== undefined) return key;
-  }
-  return undefined;
-}
-
-/** `ssh` looks in the account's home, but the configuration was read from $HOME, which differs in some CI containers. */
-function locateKnownHostsFile(file: string): string[] {
-  const inHome = file.replace(`${userInfo().homedir}/.ssh/`, "~/.ssh/");
-  return [...new Set([inHome, file].map((path) => resolveLocalPath(path)))];
-}
-
-function findLines(name: string, file: string): KnownHostLine[] {
-  const { stdout } = spawnSync("ssh-keygen", ["-F", name, "-f", file], { encoding: "utf8" });
-  const lines: KnownHostLine[] = [];
-  for (const line of (stdout ?? "").split("\n")) {
-    const [, mark, type, blob] = LINE_PATTERN.exec(line) ?? [];
-    if (blob !== undefined) lines.push({ mark, key: `${type} ${blob}` });
-  }
-  return lines;
+function withTemporaryFile<Result>(content: string, use: (path: string) => Result): Result {
+  using directory = mkdtempDisposableSync(join(tmpdir(), "known-hosts-"));
+  const path = join(directory.path, "keys");
+  writeFileSync(path, content, "latin1");
+  return use(path);
 }

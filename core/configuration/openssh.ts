@@ -5,10 +5,11 @@
  * If OpenSSH is not installed, nothing is known.
  */
 import { existsSync } from "node:fs";
-import { userInfo } from "node:os";
+import { hostname, userInfo } from "node:os";
 import { MigrationError } from "../engine/errors";
 import { resolveLocalPath } from "../host/local-path";
 import { buildHostKeyOnlyConfig } from "./host-key-config";
+import { isKeyAmbiguous, probeHostKey } from "./host-key-probe";
 import { DEFAULT_SSH_PORT, lookUpKnownHost, type KnownHost } from "./known-hosts";
 import { readSshSettings, type SshQuery, type SshSettings } from "./ssh-settings";
 
@@ -22,8 +23,12 @@ export interface SshEntry extends KnownHost {
   readonly keyFiles: readonly string[];
   /** Socket of an SSH agent, if it is not the agent of the user's login. */
   readonly agent?: string;
+  /** The setting HostKeyAlias. */
+  readonly hostKeyAlias?: string;
   /** The setting RevokedHostKeys. */
-  readonly revokedKeysFile?: string;
+  readonly revokedKeysFiles?: readonly string[];
+  /** Present if `hostKey` is only a guess. It connects to the host, and returns the key that `ssh` accepts from it. */
+  readonly probeHostKey?: () => string | undefined;
   /** The jump hosts: `ops@bastion:2222`. The last one is next to the host. */
   readonly jumps: readonly string[];
   /** Whether a program makes the connection. The command itself is left to `ssh`, and is never copied or shown. */
@@ -65,6 +70,7 @@ function listConfigFiles(configFile: string | undefined): string[] {
  * lookup appends this made-up user to the configuration. `ssh` uses the first value that it finds, so any real setting wins.
  */
 const NO_USER = "nobody-is-named";
+const DEFAULT_USER = "root";
 
 /** @param includes the `Include` lines for the operator's configuration files */
 function resolveSshEntry(query: SshQuery, includes: string): SshEntry | undefined {
@@ -75,7 +81,8 @@ function resolveSshEntry(query: SshQuery, includes: string): SshEntry | undefine
   const port = Number(settings.get("port") ?? DEFAULT_SSH_PORT);
   const user = settings.get("user") ?? NO_USER;
   const agent = settings.get("identityagent");
-  const keyFiles = listKeyFiles(settings, { writtenHost: query.host, host, port, user });
+  const login = { writtenHost: query.host, host, port, user: user === NO_USER ? DEFAULT_USER : user };
+  const keyFiles = settings.getAll("identityfile").map((file) => expandSshTokens(file, login, { d: "~" }));
   return {
     host,
     port,
@@ -84,9 +91,8 @@ function resolveSshEntry(query: SshQuery, includes: string): SshEntry | undefine
     needsOpenSshLogin: needsOpenSshLogin(settings, keyFiles),
     configText: `${buildHostKeyOnlyConfig(query.host)}${includes}`,
     agent: agent === "SSH_AUTH_SOCK" ? undefined : agent,
-    revokedKeysFile: settings.get("revokedhostkeys"),
     ...parseJumpHosts(settings.get("proxyjump"), settings.get("proxycommand")),
-    ...lookUpKnownHost({ host, port, alias: settings.get("hostkeyalias") }, listKnownHostsFiles(settings)),
+    ...lookUpHostKeys(settings, login, includes),
   };
 }
 
@@ -97,14 +103,74 @@ interface Login {
   readonly user: string;
 }
 
-/** `ssh -G` prints a path such as `~/.ssh/%h.key` with its tokens. They are listed under TOKENS in ssh_config(5). */
-function listKeyFiles(settings: SshSettings, { writtenHost, host, port, user }: Login): string[] {
-  const tokens = { d: "~", h: host, n: writtenHost, p: String(port), r: user, u: userInfo().username };
-  return settings.getAll("identityfile").map((file) => expandSshTokens(file, tokens));
+function lookUpHostKeys(
+  settings: SshSettings,
+  login: Login,
+  config: string,
+): KnownHost & Pick<SshEntry, "hostKeyAlias" | "revokedKeysFiles" | "probeHostKey"> {
+  const alias = settings.get("hostkeyalias");
+  const command = settings.get("knownhostscommand");
+  const knownHostsFiles = ["userknownhostsfile", "globalknownhostsfile"]
+    .flatMap((keyword) => listPaths(settings, keyword))
+    .flatMap(locateKnownHostsFile);
+  const known = lookUpKnownHost({ ...login, alias }, knownHostsFiles, {
+    algorithms: settings.get("hostkeyalgorithms")?.split(","),
+    buildCommand:
+      command === undefined
+        ? undefined
+        : (name) => buildKnownHostsCommand(command, login, { H: name, k: alias ?? login.writtenHost }),
+  });
+
+  // A KnownHostsCommand may answer only once it is given the key that the host has shown.
+  const needsProbe = isKeyAmbiguous(known) || (command !== undefined && known.hostKey === undefined);
+  const route = { ...login, host: login.writtenHost, config, knownHostsFiles };
+  let probed: { readonly key: string | undefined } | undefined;
+  return {
+    ...known,
+    hostKeyAlias: alias,
+    revokedKeysFiles: listPaths(settings, "revokedhostkeys"),
+    probeHostKey: needsProbe ? () => (probed ??= { key: probeHostKey(route, known) }).key : undefined,
+  };
 }
 
-function expandSshTokens(path: string, tokens: Readonly<Record<string, string>>): string {
-  return path.replace(/%(.)/g, (match, token: string) => (token === "%" ? "%" : (tokens[token] ?? match)));
+/** Splits the command into words as `ssh` does, without a shell, and fills them in as for its first call, before a key is shown. */
+function buildKnownHostsCommand(
+  command: string,
+  login: Login,
+  names: Readonly<Record<string, string>>,
+): string[] {
+  const words = command.match(/(?:\\.|"(?:\\.|[^"])*"|'(?:\\.|[^'])*'|\S)+/g) ?? [];
+  const unquote = (word: string) =>
+    word
+      .replace(
+        /(\\.)|"((?:\\.|[^"])*)"|'((?:\\.|[^'])*)'/g,
+        (_, ...[escaped, double, single]: string[]) => escaped ?? double ?? single ?? "",
+      )
+      .replace(/\\(["'\\ ])/g, "$1");
+  const tokens = { ...names, I: "ORDER", t: "NONE", f: "NONE", K: "NONE" };
+  const expandVariables = (word: string) =>
+    word.replace(/\$\{(\w+)\}/g, (_, name: string) => process.env[name] ?? "");
+  return words.map(unquote).map((word) => expandSshTokens(expandVariables(word), login, tokens));
+}
+
+/** `ssh -G` prints some settings with their tokens, as in `~/.ssh/%h.key`. They are listed under TOKENS in ssh_config(5). */
+function expandSshTokens(
+  text: string,
+  { writtenHost, host, port, user }: Login,
+  more: Readonly<Record<string, string>>,
+): string {
+  const { homedir, uid, username } = userInfo();
+  const local = { d: homedir, i: String(uid), l: hostname(), L: hostname().replace(/\..*/, ""), u: username };
+  const tokens: Record<string, string> = {
+    "%": "%",
+    ...local,
+    h: host,
+    n: writtenHost,
+    p: String(port),
+    r: user,
+    ...more,
+  };
+  return text.replace(/%(.)/g, (match, token: string) => tokens[token] ?? match);
 }
 
 function needsOpenSshLogin(settings: SshSettings, keyFiles: readonly string[]): boolean {
@@ -130,8 +196,18 @@ function parseJumpHosts(
   return host === undefined ? { jumps: [], hasProxyCommand: command !== undefined } : { jumps: [host] };
 }
 
-/** Each of the two settings may have several paths, separated by spaces. */
-function listKnownHostsFiles(settings: SshSettings): string[] {
-  const values = [...settings.getAll("userknownhostsfile"), ...settings.getAll("globalknownhostsfile")];
-  return values.flatMap((paths) => paths.split(" "));
+/**
+ * `ssh -G` joins a setting's paths with spaces, and does not quote one that has a space. A word is therefore taken for the rest of the
+ * path before it, unless it begins like an absolute path, or no file has the joined name.
+ */
+function listPaths(settings: SshSettings, keyword: string): string[] {
+  const text = settings.get(keyword)?.replaceAll(NO_USER, DEFAULT_USER);
+  const paths = text?.split(/ (?=[/~])/) ?? [];
+  return paths.flatMap((path) => (existsSync(resolveLocalPath(path)) ? [path] : path.split(" ")));
+}
+
+/** `ssh` looks in the account's home, but the configuration was read from $HOME, which differs in some CI containers. */
+function locateKnownHostsFile(file: string): string[] {
+  const inHome = file.replace(`${userInfo().homedir}/.ssh/`, "~/.ssh/");
+  return [...new Set([inHome, file].map((path) => resolveLocalPath(path)))];
 }

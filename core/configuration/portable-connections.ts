@@ -9,8 +9,9 @@
 import { isDeepStrictEqual } from "node:util";
 import { Refusal } from "../engine/errors";
 import { omitUndefined } from "../engine/json";
+import { hostKeyRevokedProblem } from "../host/ssh/host-key-errors";
 import { mapConnections, type PortableConnection, type WrittenConnection } from "./connection-forms";
-import { ConnectionResolver, hostKeyRevokedProblem, type PlainObject } from "./connections";
+import { ConnectionResolver, type PlainObject } from "./connections";
 import type { CompletedConnection } from "./logins";
 import { SshLookups } from "./ssh-lookups";
 
@@ -34,7 +35,7 @@ function pinEndpoint(written: WrittenConnection, completed: unknown): PlainObjec
 
 /**
  * For the provider's `check`, which also gets written connections from a user's own program. Returns a function that makes every
- * connection in a resource's properties portable. That function throws a Refusal for a host key that known_hosts marks as revoked.
+ * connection in a resource's properties portable. That function throws a Refusal for a host key that is revoked.
  */
 export function createConnectionPinner(): (properties: PlainObject) => PlainObject {
   const lookups = new SshLookups();

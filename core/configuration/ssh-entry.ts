@@ -51,10 +51,15 @@ export function addSshEntry(settings: Settings, entry: SshEntry, fallbackUser: u
     host: entry.host,
     port: entry.port === DEFAULT_SSH_PORT ? undefined : entry.port,
     user: settings["user"] ?? entry.user ?? fallbackUser,
-    hostKey: hasHostKey ? undefined : entry.hostKey,
+    hostKey: hasHostKey ? undefined : selectHostKey(entry),
+    hostKeyAlias: entry.hostKeyAlias,
   });
   if (hasLogin) return { ...settings, ...endpoint };
   return { ...settings, ...endpoint, ...toLoginSettings(entry) };
+}
+
+function selectHostKey({ hostKey, probeHostKey }: SshEntry): string | undefined {
+  return probeHostKey ? probeHostKey() : hostKey;
 }
 
 /** With any of these settings, the user has chosen how to log in. */

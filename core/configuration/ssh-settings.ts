@@ -20,7 +20,7 @@ export interface SshSettings {
 
 /**
  * @param config the text of the ssh_config file to use
- * @returns undefined if `ssh` cannot be run
+ * @returns undefined if `ssh` is not installed
  */
 export function readSshSettings({ host, user, port }: SshQuery, config: string): SshSettings | undefined {
   const directory = mkdtempSync(join(tmpdir(), "ssh-config-"));
@@ -33,11 +33,11 @@ export function readSshSettings({ host, user, port }: SshQuery, config: string):
     const { error, status, stdout, stderr } = spawnSync("ssh", ["-G", "-F", file, ...login, "--", host], {
       encoding: "utf8",
     });
-    if (error) return undefined;
+    if (error && "code" in error && error.code === "ENOENT") return undefined;
     if (status !== 0)
       throw new MigrationError(
         "ssh-config-invalid",
-        `ssh cannot read its own configuration: ${stderr.trim()}. Correct it. In a project from init, you can also set ssh.configFile: none.`,
+        `ssh cannot read its own configuration: ${error?.message ?? stderr.trim()}. Correct it. In a project from init, you can also set ssh.configFile: none.`,
       );
     return parseSshSettings(stdout);
   } finally {

@@ -76,7 +76,7 @@ function addLogin(portable: PortableConnection, lookUp: SshConfigLookup): Usable
   return withStoredEndpoint(connection as PlainObject, stored);
 }
 
-/** The resolver labels its problems with a path. They are ignored here, because making the connection portable has reported them. */
+/** The resolver labels its problems with a path. Making the connection portable has reported them, and a login refuses a key that was revoked since. */
 const UNREPORTED_PATH = "";
 
 /** A connection without `openssh` was stored exactly as it was written, and so still has its written name. */

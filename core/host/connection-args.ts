@@ -27,6 +27,10 @@ export interface Connection {
   readonly perDialTimeout?: number;
   /** The server's public key, as in a known_hosts line without the host: `ssh-ed25519 AAAA…`. */
   readonly hostKey?: string;
+  /** The HostKeyAlias of the operator's configuration: the host's name in known_hosts. Never stored. */
+  readonly hostKeyAlias?: string;
+  /** Repeats `hostKey` if the operator's configuration has revoked that. Never stored. */
+  readonly revokedHostKey?: string;
   readonly proxy?: Connection;
   /** Accept any host key. @default false */
   readonly insecureIgnoreHostKey?: boolean;

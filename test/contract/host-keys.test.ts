@@ -10,10 +10,17 @@ import { setUpSshFixture } from "./ssh-fixture";
 const scene = setUpSshFixture();
 
 /** Runs the command for one host, and returns its output without the leading instructions. */
-async function runHostKeys(connection: object, known = ""): Promise<{ lines: string[]; isWell: boolean }> {
+async function runHostKeys(
+  connection: object,
+  known = "",
+  settings = "",
+): Promise<{ lines: string[]; isWell: boolean }> {
   const { directory } = scene.sshd;
   writeFileSync(`${directory}/known_hosts`, known);
-  writeFileSync(`${directory}/ssh_config`, `Host *\n  UserKnownHostsFile ${directory}/known_hosts\n`);
+  writeFileSync(
+    `${directory}/ssh_config`,
+    `Host *\n  UserKnownHostsFile ${directory}/known_hosts\n${settings}\n`,
+  );
   const ssh = { configFile: `${directory}/ssh_config`, privateKeyFile: `${directory}/user` };
   const source = { hosts: { zk1: { connection } } };
   const lines: string[] = [];
@@ -49,6 +56,13 @@ test("prints known_hosts lines, also through a jump host once its key is known",
     isWell: true,
     lines: [`# jump host of zk1: ${print}, as known`, line, `# zk1: ${print}`, `[localhost]:${port} ${key}`],
   });
+});
+
+test("prints a host under its HostKeyAlias, where ssh will look for it", async () => {
+  const direct = { host: "127.0.0.1", port: scene.sshd.port };
+  const line = `zk-alias ${scene.sshd.connection.hostKey}`;
+  expect((await runHostKeys(direct, "", "HostKeyAlias ZK-alias")).lines[1]).toBe(line);
+  expect((await runHostKeys(direct, `${line}\n`, "HostKeyAlias ZK-alias")).lines[0]).toContain("as known");
 });
 
 test("prints no line for a host whose key differs from the known key", async () => {

@@ -14,6 +14,7 @@ import type { Client } from "ssh2";
 import { HostUnreachable } from "../../engine/errors";
 import { LoginTooSlow, type Connection } from "../contract";
 import { useSuitableClient } from "./choose-client";
+import { requireKeyNotRevoked } from "./host-key-errors";
 import { getLoginQueue, openSshLoginQueue } from "./login-queue";
 import { logInWithOpenSsh } from "./openssh/login";
 import { CONNECT_TIMEOUT_SECONDS, logInWithSsh2 } from "./ssh2-login";
@@ -56,6 +57,7 @@ async function retryLogin<Result>(
   context: DialContext,
   logIn: () => Promise<Result>,
 ): Promise<Result> {
+  requireKeyNotRevoked(connection, context);
   const maxCountedFailures = Math.max(1, connection.dialErrorLimit ?? 1);
   let countedFailures = 0;
   let excusedFailures = 0;

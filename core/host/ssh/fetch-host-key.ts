@@ -33,7 +33,7 @@ async function fetchHostKeyWithSsh2(connection: Connection, context: DialContext
 }
 
 function readHandshakeKey(
-  { host, port, perDialTimeout = 15 }: Connection,
+  { host, port, hostKey, perDialTimeout = 15 }: Connection,
   sock: Duplex | undefined,
 ): Promise<string> {
   const client = new Client();
@@ -47,7 +47,7 @@ function readHandshakeKey(
         sock,
         username: "nobody",
         readyTimeout: perDialTimeout * 1000,
-        algorithms: { serverHostKey: listHostKeyAlgorithms(undefined) },
+        algorithms: { serverHostKey: listHostKeyAlgorithms(hostKey) },
         hostVerifier: (key: Buffer) => {
           resolve(formatHostKey(key));
           // Rejecting the key ends the connection before any login.

@@ -47,7 +47,25 @@ export const hostKeyUnknownProblem = defineProblem("host-key-unknown", (where: s
   fix: `Run \`pulumi-zookeeper host-keys${host === undefined ? "" : shell` ${host}`}\`. It prints the keys, and says how to compare them.`,
 }));
 
+export const hostKeyRevokedProblem = defineProblem("host-key-revoked", (where: string, reason: string) => ({
+  where,
+  message: `the host key counts as revoked, because ${reason}.`,
+  fix: "If it is revoked, give the host a new key, replace the old one in known_hosts and in the connection's hostKey, and run pulumi up. Otherwise correct your SSH configuration.",
+}));
+
 // During a login.
+
+/** A command such as `destroy` has the key of the last `pulumi up`, which may have been revoked since. */
+export function requireKeyNotRevoked(
+  { hostKey, revokedHostKey }: Connection,
+  { name, where }: KeyContext,
+): void {
+  if (!isSameHostKey(hostKey, revokedHostKey)) return;
+  throw new LoginFailed(
+    name,
+    hostKeyRevokedProblem(`${where}.hostKey`, "your SSH configuration no longer accepts it"),
+  );
+}
 
 /** The name of the host that was dialled, its `where`, and the keys of the other declared hosts, by their names. */
 type KeyContext = Pick<DialContext, "name" | "where" | "otherHostKeys">;

@@ -11,7 +11,15 @@ type FieldNames<T> = Required<{ [Name in keyof T]: true }>;
 
 /** This compiles only if `Connection` has every field of @pulumi/command's connection. The type check is the test. */
 const known: FieldNames<
-  Omit<Connection, "insecureIgnoreHostKey" | "privateKeyFile" | "sudoPassword" | "systemSsh">
+  Omit<
+    Connection,
+    | "insecureIgnoreHostKey"
+    | "privateKeyFile"
+    | "sudoPassword"
+    | "systemSsh"
+    | "hostKeyAlias"
+    | "revokedHostKey"
+  >
 > = {
   host: true,
   port: true,

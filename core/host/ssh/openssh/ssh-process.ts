@@ -11,6 +11,7 @@ import type { Connection, SystemSsh } from "../../contract";
 import { resolveLocalPath } from "../../local-path";
 import { readShellText } from "../../script";
 import { findAgentSocket } from "../auth-methods";
+import { formatHostKey, parseHostKey } from "../host-key";
 
 /** The host's name in the temporary known_hosts. It also tells this host from a jump host in the messages of `ssh`. */
 export const HOST_KEY_ALIAS = "pulumi-zookeeper-host";
@@ -127,9 +128,8 @@ export class SshProcess {
 
 /** Returns a known_hosts file with the connection's host key, without its comment, or an empty one. */
 function formatKnownHosts({ hostKey }: Connection): string {
-  if (!hostKey) return "";
-  const typeAndKey = hostKey.trim().split(/\s+/, 2);
-  return `${HOST_KEY_ALIAS} ${typeAndKey.join(" ")}\n`;
+  const key = parseHostKey(hostKey ?? "");
+  return key ? `${HOST_KEY_ALIAS} ${formatHostKey(key.blob)}\n` : "";
 }
 
 /** A socket's path is limited to about 100 bytes, and `ssh` would interpret spaces and `%` in it. */

@@ -1,0 +1,115 @@
+/**
+ * Lets `ssh` select a host's key where known_hosts alone cannot: the host has a certificate, or several keys of one type. A connection
+ * has exactly one key, which also tells its machine from any other. So `ssh` connects once, without logging in, and we take the key
+ * that it has accepted.
+ */
+import { spawnSync } from "node:child_process";
+import { mkdtempDisposableSync, readFileSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { formatFingerprint, parseHostKey } from "../host/ssh/host-key";
+import { buildHostKeyOnlyConfig } from "./host-key-config";
+import type { KnownHost } from "./known-hosts";
+import type { SshQuery } from "./ssh-settings";
+
+/** How `ssh` reaches and checks a host. */
+interface Route extends Required<SshQuery> {
+  /** The text of the ssh_config file. */
+  readonly config: string;
+  readonly knownHostsFiles: readonly string[];
+}
+
+const CONNECT_TIMEOUT_SECONDS = 8;
+/** Also covers the logins to jump hosts. */
+const PROBE_TIMEOUT_MS = 30_000;
+
+const PROBE_OPTIONS = [
+  "BatchMode=yes",
+  "PreferredAuthentications=none",
+  `ConnectTimeout=${CONNECT_TIMEOUT_SECONDS}`,
+  "ConnectionAttempts=1",
+  "LogLevel=DEBUG1",
+  "FingerprintHash=sha256",
+  // Each of these could skip the check of the key, or write to known_hosts.
+  "ControlPath=none",
+  "NoHostAuthenticationForLocalhost=no",
+  "CheckHostIP=no",
+  "UpdateHostKeys=no",
+];
+
+/** Captures the type, without the suffix of a certificate, and the fingerprint, which a certificate shares with its key. */
+const SHOWN_KEY =
+  /^debug1: Server host (?:key|certificate): (\S+?)(?:-cert-v01@openssh\.com)? (SHA256:[\w+/]+)/m;
+/** `ssh` gets this far only with a key that it trusts. */
+const KEY_ACCEPTED = /^debug1: SSH2_MSG_NEWKEYS received/m;
+
+/** Whether `ssh` may accept another key than `hostKey` from a host that has a key of that type. */
+export function isKeyAmbiguous({ trustedKeys = [], authorityKey }: KnownHost): boolean {
+  const [firstType, secondType] = trustedKeys.map((key) => parseHostKey(key)?.type);
+  return authorityKey !== undefined || (secondType !== undefined && secondType === firstType);
+}
+
+/** @returns undefined if `ssh` refuses the key that we would otherwise accept */
+export function probeHostKey(
+  route: Route,
+  { hostKey, trustedKeys = [], authorityKey }: KnownHost,
+): string | undefined {
+  const files = route.knownHostsFiles.map((file) => JSON.stringify(file.replaceAll("%", "%%")));
+  const log = runSsh(route, () => [
+    "StrictHostKeyChecking=yes",
+    `UserKnownHostsFile=${files.join(" ") || "none"}`,
+  ]).log;
+  const [, type, fingerprint] = SHOWN_KEY.exec(log) ?? [];
+  // A host that is down must not block a rollback for lack of a key. No host shows its authority's key, so none is trusted by that.
+  if (type === undefined) return hostKey ?? authorityKey;
+
+  const isShown = (key: string | undefined) => {
+    const parsed = parseHostKey(key ?? "");
+    return parsed !== undefined && formatFingerprint(parsed.blob) === fingerprint;
+  };
+  if (!KEY_ACCEPTED.test(log)) return isShown(hostKey) ? undefined : hostKey;
+  return trustedKeys.find(isShown) ?? [fetchKey(route, type)].find(isShown);
+}
+
+/** The log has only the fingerprint, so a second connection records the key itself. */
+function fetchKey(route: Route, type: string): string | undefined {
+  // `ssh` would not record a key that a KnownHostsCommand supplies.
+  const config = `${buildHostKeyOnlyConfig(route.host)}${route.config}`;
+  const { recorded } = runSsh({ ...route, config }, (emptyFile) => [
+    "StrictHostKeyChecking=no",
+    `UserKnownHostsFile=${JSON.stringify(emptyFile)}`,
+    "GlobalKnownHostsFile=/dev/null",
+    `HostKeyAlgorithms=${type === "ssh-rsa" ? "rsa-sha2-512,rsa-sha2-256,ssh-rsa" : type}`,
+  ]);
+  return /^\S+ (\S+ \S+)/.exec(recorded)?.[1];
+}
+
+/** @param listOptions gets the path of an empty file, whose later content is returned as `recorded` */
+function runSsh(
+  { host, user, port, config }: Route,
+  listOptions: (emptyFile: string) => readonly string[],
+): { readonly log: string; readonly recorded: string } {
+  using directory = mkdtempDisposableSync(join(tmpdir(), "ssh-probe-"));
+  const createFile = (name: string, content = "") => {
+    const path = join(directory.path, name);
+    writeFileSync(path, content);
+    return path;
+  };
+  const [logFile, emptyFile] = [createFile("log"), createFile("known_hosts")];
+  const options = [...PROBE_OPTIONS, ...listOptions(emptyFile)].flatMap((option) => ["-o", option]);
+  // With -E, the log has nothing that a jump host's `ssh` or a ProxyCommand prints.
+  const args = [
+    "-N",
+    "-E",
+    logFile,
+    "-F",
+    createFile("config", config),
+    "-l",
+    user,
+    "-p",
+    String(port),
+    ...options,
+  ];
+  spawnSync("ssh", [...args, "--", host], { stdio: "ignore", timeout: PROBE_TIMEOUT_MS });
+  return { log: readFileSync(logFile, "utf8"), recorded: readFileSync(emptyFile, "utf8") };
+}
