@@ -94,6 +94,7 @@ async function stageEdit<Args extends ConsumerArgs>(
     const isUnchanged = await stageFile(area, { path: handle.path, oldContent, newContent });
     if (!isUnchanged) throw new Refusal([fileChangedProblem(host.name, handle.path)]);
   }
+  await host.warmUp();
   runtime.state.stagedEdits.set(toKey(context), toEditResult(changes));
 }
 

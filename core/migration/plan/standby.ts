@@ -6,6 +6,7 @@ import type { Plan, Stage } from "../../engine/step";
 import { replicate } from "../../zookeeper/steps/cutover/replicate";
 import { resumeFollowerExpiry } from "../../zookeeper/steps/cutover/resume-expiry";
 import { restoreTimeouts } from "../../zookeeper/steps/cutover/timeout-steps";
+import { prepareCutoverAhead } from "../../zookeeper/steps/cutover/try-cutover";
 import { prepareForwardingDefinition } from "../../zookeeper/steps/forwarding/steps";
 import { restartFollower, selectFollower } from "../../zookeeper/steps/rehearsal/restart-follower";
 
@@ -42,13 +43,14 @@ export function omitSeeding(plan: Plan): Plan {
  * - `replicate`, because the standby's relay runs already.
  * - The restart of a follower, of the source for the rehearsal or of the destination for its TTL znodes, because a
  *   restart cannot be taken back.
+ * - `prepareCutoverAhead`, because the trial prepares a cutover itself.
  * - `restoreTimeouts`, because the standby's sessions must keep their long timeouts (see {@link selectStandbyStages}).
  *
  * @param cutover the plan that `pulumi up` would append to the standby's run
  */
 export function selectTrialStages(cutover: Plan): Stage[] {
   const followerRestartKinds = [selectFollower, restartFollower, resumeFollowerExpiry];
-  const omittedKinds = [replicate, ...followerRestartKinds, restoreTimeouts];
+  const omittedKinds = [replicate, ...followerRestartKinds, restoreTimeouts, prepareCutoverAhead];
   const hasOmittedStep = (stage: Stage) => omittedKinds.some((kind) => kind.isIn({ stages: [stage] }));
   const fenceIndex = cutover.stages.findIndex(({ phase }) => phase === "fence");
   return cutover.stages.slice(0, fenceIndex).filter((stage) => !hasOmittedStep(stage));

@@ -22,6 +22,7 @@ import { keepSessions } from "../../zookeeper/steps/cutover/keep-sessions";
 import { CutoverGivenUp } from "../../zookeeper/steps/cutover/prepare-attempt";
 import { brokersRestartedProblem, replicate } from "../../zookeeper/steps/cutover/replicate";
 import { restoreTimeouts } from "../../zookeeper/steps/cutover/timeout-steps";
+import { prepareCutoverAhead } from "../../zookeeper/steps/cutover/try-cutover";
 import { leaderChangedProblem } from "../../zookeeper/steps/fence/check-leader";
 import { treeDiffersProblem } from "../../zookeeper/steps/verify/loaded-tree";
 
@@ -56,7 +57,8 @@ export function canKeepStandby(run: OperationRun<Move>, error: MigrationError): 
   if (!(error instanceof StepFailed) || isCopyOutdated(error)) return false;
 
   const isRollback = run.plan.operation.to === "source";
-  if (isRollback && error.failed.kind === cutover.kind) return canKeepAfterRollbackCutover(error);
+  const hasCutoverFailed = [cutover, prepareCutoverAhead].some(({ kind }) => kind === error.failed.kind);
+  if (isRollback && hasCutoverFailed) return canKeepAfterRollbackCutover(error);
   const hasFailedOnCopy = STEPS_ON_COPY.some(({ kind }) => kind === error.failed.kind);
   return !hasFailedOnCopy;
 }

@@ -2,6 +2,7 @@
 import { prepareCluster } from "./scenarios";
 import { runPulumiUp, runStatus, type Command } from "./operator";
 import { consumerSchema } from "../../../core/consumers/drivers";
+import { armRequest } from "../../../core/zookeeper/server/fence/requests";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { copyCluster, getClientAddresses, readJournal, SIDES, type Cluster } from "./cluster";
 import { ModelHost } from "./model-host";
@@ -105,6 +106,29 @@ test.each(["ClickHouse 25.8", "Kafka"] as const)(
     expect(await readFindings(firstRetiring!)).not.toMatch(/paused/i);
   },
 );
+
+test.each([
+  ["at once finds the cutover prepared", 0, 0],
+  ["after a minute has the old hosts armed again", 60_000, 3],
+])("a pause command that returns %s", async (_, pauseMs, expectedArmings) => {
+  const { cluster, command } = await prepareFleet("live");
+  // oxlint-disable-next-line typescript/unbound-method -- they are called with the host below
+  const { exec, userCommand } = ModelHost.prototype;
+  let armings = 0;
+  jest.spyOn(ModelHost.prototype, "userCommand").mockImplementation(async function (
+    this: ModelHost,
+    ...args
+  ) {
+    if (args[0] === "replicas pause") await new Promise((resolve) => setTimeout(resolve, pauseMs));
+    return userCommand.apply(this, args);
+  });
+  jest.spyOn(ModelHost.prototype, "exec").mockImplementation(function (this: ModelHost, ...args) {
+    if ((args[0] as unknown) === armRequest && arePaused(cluster)) armings++;
+    return exec.apply(this, args);
+  });
+  expect(await runPulumiUp(cluster, command("target"))).toBeUndefined();
+  expect([armings, listFindings(cluster, "target")]).toEqual([expectedArmings, []]);
+});
 
 test("a file that changes before it is staged refuses the move, which has paused nobody", async () => {
   const { cluster, command } = await prepareFleet("live");

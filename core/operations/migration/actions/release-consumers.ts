@@ -32,6 +32,7 @@ export function prepareRelease(
 
   return async () => {
     const { handOvers } = getProcessState();
+    runtime.state.hasJustCommitted = true;
     for (const { name, plan, diffs } of repointings) {
       const key = toHandOverKey(runtime, name);
       handOvers.set(key, { plan, diffs });
@@ -43,7 +44,8 @@ export function prepareRelease(
         progress.log(`${name} is not repointed yet, and is tried again after the clean-up: ${error.text}`);
       }
     }
-    // A later repointing in this session, such as that of a rollback, must look at the files.
+    // A later repointing in this session, such as that of a rollback, must look at the hosts.
+    runtime.state.hasJustCommitted = false;
     runtime.state.stagedEdits.clear();
   };
 }

@@ -19,11 +19,12 @@ import { formatMs } from "../../../host/deadline";
 import type { EnsemblePair } from "../../server/ensemble";
 import { createAlwaysApplyObserver, defineMoveStep, type StepContextFor } from "../definition/define-step";
 import type { MoveArgs, MoveFacts } from "../definition/move";
+import type { SessionState } from "../definition/runtime";
 import { getArmedFence } from "../fence/arm";
 import { tail, tailResultSchema } from "../tail/tail";
 import { computePauseLimitMs } from "./pause-limit";
 import { pinResultSchema } from "./pin";
-import { CutoverGivenUp, prepareAttempt } from "./prepare-attempt";
+import { catchUpForAttempt, CutoverGivenUp, prepareEnsembles, type AttemptOptions } from "./prepare-attempt";
 import { runAttempt } from "./run-attempt";
 import { ensureRelay, relayParams } from "./running-relay";
 
@@ -92,15 +93,9 @@ async function attemptUntilPinned(context: Context) {
       runtime.options.maxPauseSeconds,
       relay.sessions.findShortestTimeoutMs(),
     );
-    const attempt = await prepareAttempt({
-      fence,
-      relay,
-      to,
-      forwards: params.forwards,
-      limitMs,
-      abortedMs,
-      log,
-    });
+    const options = { fence, relay, to, forwards: params.forwards, limitMs, abortedMs, log };
+    const logReaders = takePreparation(runtime.state, options) ?? (await prepareEnsembles(options));
+    const attempt = await catchUpForAttempt(options, logReaders);
     const outcome = await runAttempt(context, attempt, limitMs);
     if (outcome.kind === "pinned") return { ...outcome.result, abortedMs };
 
@@ -114,6 +109,17 @@ async function attemptUntilPinned(context: Context) {
     // The abort has released the fences on the hosts, so the next attempt needs new ones.
     fence = await fence.rearm();
   }
+}
+
+/** Returns the readers of the logs, if the ensembles were prepared a moment ago for these very fences and this relay. */
+function takePreparation(state: SessionState, { fence, relay }: AttemptOptions) {
+  const prepared = state.preparedAhead;
+  state.preparedAhead = undefined;
+  if (!prepared?.deadline.remaining() || prepared.relay !== relay) return undefined;
+  const hasSameFences = fence.names.every(
+    (name) => prepared.fences[name]?.attempt === fence.fences[name]?.attempt,
+  );
+  return hasSameFences ? prepared.logReaders : undefined;
 }
 
 function createAbortedError(cause: MigrationError, abortedMs: readonly number[]): MigrationError {

@@ -63,9 +63,13 @@ export interface AttemptOptions extends Pick<PreparedAttempt, "fence" | "relay">
   readonly log: (line: string) => void;
 }
 
-/** @throws MigrationError if the attempt must not begin */
-export async function prepareAttempt(options: AttemptOptions): Promise<PreparedAttempt> {
-  const { fence, relay } = options;
+/**
+ * Steps 1 to 3, for which paused writers need not wait (`try-cutover.ts`).
+ * @returns a reader at the present end of each log of `from`
+ * @throws MigrationError if the attempt must not begin
+ */
+export async function prepareEnsembles(options: AttemptOptions): Promise<PreparedAttempt["logReaders"]> {
+  const { relay } = options;
   // 1. Check the destination.
   await relay.whilePaused(() => requireHealthyDestination(options));
 
@@ -75,7 +79,18 @@ export async function prepareAttempt(options: AttemptOptions): Promise<PreparedA
   // 3. Prepare the hosts.
   const initialReaders = await prepareHosts(options);
   await requireEstimatedPauseWithinLimit(options);
+  return initialReaders;
+}
 
+/**
+ * Steps 4 to 6.
+ * @throws MigrationError if the attempt must not begin
+ */
+export async function catchUpForAttempt(
+  options: AttemptOptions,
+  initialReaders: PreparedAttempt["logReaders"],
+): Promise<PreparedAttempt> {
+  const { fence, relay } = options;
   // 4. Reach the checkpoint.
   const checkpoint = await catchUpToCheckpoint(options);
 

@@ -9,11 +9,14 @@ import type { EditResult } from "../../../engine/file-edit";
 import type { Run } from "../../../engine/journal";
 import type { ActiveSide } from "../../../engine/operation";
 import type { Connections, UserCommand } from "../../../host/contract";
+import type { Deadline } from "../../../host/deadline";
 import type { EnsembleArgs } from "../../config/args";
 import type { NamedCommand } from "../../discovery/root-programs";
 import type { ConsumerHost } from "../../observation/consumer-clients";
+import type { LogTail } from "../../relay/log-tail";
 import type { Relay } from "../../relay/relay";
 import type { Ensemble } from "../../server/ensemble";
+import type { ArmedFence } from "../../server/fence/fence";
 
 export interface Arguments {
   /** Returns the ensemble of one side. During an installation or removal, the only ensemble is the target. */
@@ -41,6 +44,16 @@ export interface Arguments {
 export class SessionState {
   /** Replicates in the background, from the replicate step to the cutover. See `cutover/running-relay.ts`. */
   relay?: Relay;
+  /** What was prepared for a live cutover before the writers stopped, until that takes it over. See `cutover/try-cutover.ts`. */
+  preparedAhead?: {
+    readonly fences: Readonly<Record<string, ArmedFence>>;
+    readonly relay: Relay;
+    readonly logReaders: ReadonlyMap<string, LogTail>;
+    /** When it is too old to be used. */
+    readonly deadline: Deadline;
+  };
+  /** Set while a move runs repointings right after its commit, for which it has just pinned the ensemble that it leaves. */
+  hasJustCommitted = false;
   /** The relay after its cutover, when it only keeps sessions alive. No later step may mistake it for a running relay. */
   retiredRelay?: Relay;
   /**

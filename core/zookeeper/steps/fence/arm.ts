@@ -60,7 +60,10 @@ async function armServer({ runtime, server, log }: Context): Promise<ArmResult> 
   const destination = runtime.ensemble(getOppositeSide(server.ensemble.side));
   await refuseAddressesOfDestination(server, destination);
   try {
-    const fence = await replaceFence(server);
+    // The freeze confirms on the host that the watchdogs still run, and that the server is the same process.
+    const { preparedAhead } = runtime.state;
+    const preparedFence = preparedAhead?.deadline.remaining() ? preparedAhead.fences[server.name] : undefined;
+    const fence = preparedFence ?? (await replaceFence(server));
     if (fence.isRunning) return { fence };
     const isDisabled = await server.isDisabled();
     return { fence, isDownButEnabled: !isDisabled };
