@@ -83,7 +83,7 @@ export async function planDataExchange(
   const restart = isExchangeInterrupted(history, move)
     ? "checked before"
     : { replicas: bestCopy.clickHouseReplicas, consent, loss: consent.requireAccepted("origin-data") };
-  const problems = await checkConsumersReadyForOlderData(context, consumers, history.active, restart);
+  const problems = await checkConsumersReadyForOlderData(context, consumers, { to: history.active, restart });
   if (problems.length > 0) throw new Refusal(problems);
 
   return {

@@ -31,7 +31,7 @@ export async function checkConsumersBeforeRestart(
   const args = toMigrationArgs(change);
   if (args.consumers.length === 0 && restart.replicas?.length === 0) return [];
   return withMigrationRuntime(args, (runtime) =>
-    checkConsumersReadyForOlderData(toContext(runtime, args), args.consumers, "target", restart),
+    checkConsumersReadyForOlderData(toContext(runtime, args), args.consumers, { to: "target", restart }),
   );
 }
 

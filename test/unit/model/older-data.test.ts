@@ -4,6 +4,7 @@ import { listLossOffers, readLossTokens } from "../../loss-tokens";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { getClientAddresses, getLeader, getMembers, isServing, LAYOUTS } from "./cluster";
 import { listErrorCodes } from "./explorer/driver";
+import { BACKUP_WITH_REPLICA } from "./explorer/program";
 import { describeOutage } from "./explorer/properties";
 import { parseCommand, parseSequence } from "./explorer/sequence";
 import { createSimulator, toInterrupter, type Simulation } from "./explorer/simulation";
@@ -479,6 +480,16 @@ describe("a ClickHouse that is not declared", () => {
       });
     },
   );
+
+  test("stops a restore on new hosts until the operator vouches for it, also across a kill", async () => {
+    const stack = await simulate(parseSequence("default; power-off zk-old1 zk-old2 zk-old3"));
+    const restore = `up source=false restoreFrom=${BACKUP_WITH_REPLICA}`;
+    expect(await listRefusals(stack, restore)).toEqual(["undeclared-clickhouse-unconfirmed"]);
+    await forEachKill(stack, await addNextToken(stack, restore), 6, async (killed) => {
+      await run(killed, "up");
+      expect(killed.driver.ledger.restores.get(BACKUP_WITH_REPLICA)).toBe("applied");
+    });
+  });
 
   test("stops a restore for as long as it is seen to be attached, whatever the tokens", async () => {
     const stack = await simulateWithReplica("up active=target; up finalized=true; up source=false");

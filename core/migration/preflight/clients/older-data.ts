@@ -55,8 +55,7 @@ export interface OlderDataRestart {
 export async function checkConsumersReadyForOlderData(
   context: MigrationContext,
   consumers: readonly Consumer[],
-  to: ActiveSide,
-  restart: OlderDataRestart | "checked before",
+  { to, restart }: { readonly to: ActiveSide; readonly restart: OlderDataRestart | "checked before" },
 ): Promise<Problem[]> {
   const checks = consumers.map(async (consumer) => {
     const procedure = getConsumerDriver(consumer).olderData?.procedure;

@@ -44,6 +44,6 @@ export class ClickHouseReplicaSearch {
 
 /** Compares bytes, because decoding the path of every znode would slow down the reading of a large tree. */
 function hasSuffix({ buffer, pathEnd, pathLength }: ZnodeView, suffix: Buffer): boolean {
-  const start = pathEnd - suffix.length;
-  return pathLength >= suffix.length && suffix.every((byte, index) => buffer[start + index] === byte);
+  if (pathLength < suffix.length || buffer[pathEnd - 1] !== suffix.at(-1)) return false;
+  return suffix.compare(buffer, pathEnd - suffix.length, pathEnd) === 0;
 }

@@ -36,8 +36,7 @@ type ObserverFactory = (snapshotName: string) => Observer | undefined;
  * @param createObserver is called for each snapshot that is read. If the files are usable, the last of these is the whole snapshot
  */
 export async function checkFilesUsable(
-  host: Host,
-  directories: DataDirectories,
+  { host, ensemble: directories }: { readonly host: Host; readonly ensemble: DataDirectories },
   earlierListing: DataFiles | undefined,
   createObserver?: ObserverFactory,
 ): Promise<FileUsability> {
@@ -72,7 +71,10 @@ async function validateSnapshotsUntilWhole(
   const { snapshots } = await listServerFiles(host, directories);
   const results: SnapshotFacts[] = [];
   for (const { name } of snapshots.toReversed()) {
-    const result = await validateSnapshot(host, directories.dataDir, name, createObserver?.(name));
+    const source = (await host.readStream(
+      getDataFilePath(directories.dataDir, name),
+    )) as AsyncIterable<Buffer>;
+    const result = await validateSnapshot(name, source, createObserver?.(name));
     results.push(result);
     if (result.whole) break;
   }
@@ -80,12 +82,10 @@ async function validateSnapshotsUntilWhole(
 }
 
 async function validateSnapshot(
-  host: Host,
-  dataDir: string,
   name: string,
+  source: AsyncIterable<Buffer>,
   observer: Observer | undefined,
 ): Promise<SnapshotFacts> {
-  const source = (await host.readStream(getDataFilePath(dataDir, name))) as AsyncIterable<Buffer>;
   try {
     const { summary } = await summarizeSnapshot(name, decompressSnapshot(name, source), observer);
     return { name, whole: true, maxZxid: summary.maxZxid };
