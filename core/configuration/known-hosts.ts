@@ -59,9 +59,9 @@ const COMMAND_TIMEOUT_MS = 30_000;
 
 /**
  * Captures the mark and the key of `[@revoked] zk1 ssh-ed25519 AAAA…`, and does not match a comment. `ssh-keygen -F` prints a line
- * as it is written, with any blanks.
+ * as it is written, with any blanks. A CR separates nothing.
  */
-const LINE_PATTERN = /^\s*(?:(@\S+)\s+)?[^#\s]\S*\s+(\S+\s+\S+)/;
+const LINE_PATTERN = /^[ \t]*(?:(@\S+)[ \t]+)?[^#\s]\S*[ \t]+(\S+[ \t]+\S+)\r*(?:[ \t]|$)/;
 
 /** @param files the paths of the known_hosts files. As with `ssh`, one that cannot be read is ignored */
 export function lookUpKnownHost(

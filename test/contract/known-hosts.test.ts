@@ -209,6 +209,7 @@ const REFUSED: Readonly<Record<string, Site>> = {
     known: "@revoked * WRONG\nNAME WRONG\nlocalhost KEY",
   },
   "a negated name": { known: "*,!NAME,!localhost KEY" },
+  "bare CRs, which make all of the file one line": { known: "NAME KEY\r@revoked * KEY" },
   "a byte order mark before the name": { known: "\uFEFFNAME KEY" },
   "a wrong key of the preferred type": { known: "NAME WRONG\nNAME RSA" },
   "a key of a type that HostKeyAlgorithms excludes": {
