@@ -68,7 +68,7 @@ class ActivityDisplay {
       stderr.write(`… ${toPrintableLine(activity)}\n`);
       return;
     }
-    const state = { seconds: (now - this.startedAt) / 1000, activity, isPaused: false };
+    const state = { seconds: (now - this.startedAt) / 1000, activity };
     this.draw(`\r${formatStatusLine(state, stderr.columns || DEFAULT_COLUMNS)}${ERASE_REST_OF_LINE}`);
     this.isDrawn = true;
   }

@@ -72,7 +72,9 @@ function formatHeadline(status: StatusResult): string {
   const wereServersSkipped = running !== undefined && running.serving === undefined;
   const dataHolder = nameDataHolder(status);
   if (wereServersSkipped && dataHolder !== undefined) {
-    const activity = running.writesPausedSeconds === undefined ? "it is being changed" : "writes are paused";
+    const isAnybodyWaiting =
+      running.writesPausedSeconds !== undefined || (running.stoppedJobs ?? []).length > 0;
+    const activity = isAnybodyWaiting ? "writes are paused" : "it is being changed";
     return `${dataHolder} has the data; ${activity}`;
   }
 

@@ -41,6 +41,8 @@ export class ConsumerRepoint extends OwnResource {
   declare readonly timeline: pulumi.Output<TimelineSpan[]>;
   /** The longest time for which the consumer, or one of its servers, could not write. The report has the details. */
   declare readonly writePauseSeconds: pulumi.Output<number | undefined>;
+  /** For how long the commands in `writers` kept the consumer's jobs stopped. */
+  declare readonly jobsStoppedSeconds: pulumi.Output<number | undefined>;
 
   /** The path of the HTML report of the last `up`. */
   declare readonly report: pulumi.Output<string | undefined>;
@@ -76,7 +78,14 @@ export class ConsumerRepoint extends OwnResource {
         // While other resources have yet to prepare the target's hosts, a preview does not know this input's value. The
         // provider then only validates the arguments, instead of contacting hosts that are not ready.
         internalInputs: { [PREPARED_BY_PROPERTY]: unknownUntilPrepared },
-        outputNames: ["plan", "report", "rollbackPlan", "timeline", "writePauseSeconds"],
+        outputNames: [
+          "plan",
+          "report",
+          "rollbackPlan",
+          "timeline",
+          "writePauseSeconds",
+          "jobsStoppedSeconds",
+        ],
       },
       pulumi.mergeOptions({ dependsOn }, options),
     );

@@ -174,10 +174,14 @@ async function applyRepoint(id: string, inputs: Properties, olds: Properties = {
     if (parsedArgs.migration.finalized) return keepFinalizedOutputs(inputs, olds);
     const discoveredArgs = await discoverRepointArgs(parsedArgs);
     const caller = { ...createCaller(getSelfUrn(inputs)), writesReports: true };
-    const { timeline, writePauseSeconds, report } = await repointOrRollBack(discoveredArgs, caller);
+    const { timeline, writePauseSeconds, jobsStoppedSeconds, report } = await repointOrRollBack(
+      discoveredArgs,
+      caller,
+    );
     return toResourceOutputs(inputs, {
       timeline,
       writePauseSeconds,
+      jobsStoppedSeconds,
       drift: [],
       report: report && toPortablePath(report),
       rollbackPlan: "the migration's rollback pauses the consumer, restores its configuration and resumes it",
@@ -189,7 +193,19 @@ async function applyRepoint(id: string, inputs: Properties, olds: Properties = {
 }
 
 function keepFinalizedOutputs(inputs: Properties, olds: Properties): Properties {
-  const { timeline = [], writePauseSeconds, report } = parseState(repointStateSchema, olds);
+  const {
+    timeline = [],
+    writePauseSeconds,
+    jobsStoppedSeconds,
+    report,
+  } = parseState(repointStateSchema, olds);
   const rollbackPlan = "finalized: destroy touches no host";
-  return toResourceOutputs(inputs, { timeline, writePauseSeconds, drift: [], report, rollbackPlan });
+  return toResourceOutputs(inputs, {
+    timeline,
+    writePauseSeconds,
+    jobsStoppedSeconds,
+    drift: [],
+    report,
+    rollbackPlan,
+  });
 }

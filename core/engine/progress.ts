@@ -14,6 +14,11 @@ export interface StepEvent {
   readonly result?: JsonObject;
 }
 
+export interface StageEvent {
+  readonly plan: Plan;
+  readonly steps: readonly Step[];
+}
+
 /** Emitted when a phase of a run begins, or its undo. */
 export interface PhaseEvent {
   readonly phase: Phase | "undo";
@@ -30,6 +35,8 @@ export interface WritesEvent {
   readonly state: "paused" | "resumed" | "verified";
   /** Whose writes these are, such as `ZooKeeper` or the name of a consumer. */
   readonly subject: string;
+  /** Set if these are a consumer's jobs, whose pause neither begins nor ends that of anybody else. @default false */
+  readonly isOfJobs?: boolean;
   readonly at: Date;
 }
 
@@ -52,6 +59,8 @@ export interface Progress {
   readonly statusIntervalMs?: number;
   begin?(event: PhaseEvent): void;
   writes?(event: WritesEvent): void;
+  /** Called before the steps of a stage begin. */
+  stage?(event: StageEvent): void;
   /** Names the steps that are about to run or to be undone, for a display that is redrawn. No log needs this line. */
   announce?(line: string): void;
   /** Called after the step's line is shown, and before its "done" entry is journaled. */

@@ -88,10 +88,12 @@ export interface Report extends ReportContext {
   readonly outcome: "done" | "undone" | "not finished";
   /** From the first journal entry to the last. */
   readonly whole: Interval;
-  /** The longest time for which any client could not write. Absent if writes were not paused. */
+  /** The longest time for which ZooKeeper or a consumer could not write. Absent if writes were not paused. */
   readonly writePause?: Pause;
   /** Who could not write, and when. */
   readonly pauses: readonly Pause[];
+  /** For how long the user's commands kept the jobs of each consumer stopped. Other clients could write, except during `pauses`. */
+  readonly stoppedJobs: readonly Pause[];
   /** Interruptions that are not write pauses, such as `pegasus: no meta server led for 2.3 s`. */
   readonly pauseSummaries: readonly string[];
   /** What was found on the hosts when the plans were made. */

@@ -7,6 +7,18 @@ export function formatPauses(pauses: readonly Pause[]): string {
   return listLongestPauses(pauses).map(formatPause).join(", ");
 }
 
+/** Formats for how long each consumer's jobs were stopped, the longest first: `50.1 s for clickhouse, 3.0 s for kafka`. */
+export function formatStoppedJobs(stops: readonly Pause[]): string {
+  return listLongestPauses(stops)
+    .map((stop) => `${formatPauseLength(stop)} for ${stop.name}`)
+    .join(", ");
+}
+
+/** Formats as `the jobs of clickhouse were stopped for 50.1 s`. */
+export function describeStoppedJobs(stop: Pause): string {
+  return `the jobs of ${stop.name} were stopped for ${formatPauseLength(stop)}`;
+}
+
 function formatPause(pause: Pause): string {
   const text = `${formatPauseLength(pause)} in ${pause.name}`;
   const attempts = (pause.abortedSeconds ?? []).map((seconds) => `aborted attempt: ${seconds.toFixed(1)} s`);

@@ -1,5 +1,5 @@
 /**
- * Reads from the journal the write pauses of a move: ZooKeeper's own, and those of the consumers. The terminal, `progress.log`, the
+ * Reads from the journal the write pauses of a move: ZooKeeper's own, those of the consumers, and for how long their jobs were stopped. The terminal, `progress.log`, the
  * report and `status` all state these, in the words of `format-pauses.ts`.
  *
  * A _run group_ is a move together with the repointings and the maintenance after it (`run-groups.ts`).
@@ -10,35 +10,56 @@ import { movesWholeEnsemble } from "../engine/route";
 import {
   findConsumerPausedTime,
   findPauseSummary,
+  findResumingRun,
   findWritesPausedTime,
   findWritesResumedTime,
   findZooKeeperPause,
   isAddedAfterMove,
+  isStepOfJobs,
   listConsumerPauses,
+  listJobStops,
+  omitJobs,
   resumesAtCutover,
   type Pause,
 } from "../engine/timeline";
 import { listPausesOfFailedMove, measureUntilLastEntry } from "./failed-move-pauses";
 import { findMoveRun, findRepointings } from "./run-groups";
 
-/** @param earlier the runs that preceded the group */
+/**
+ * Lists for how long the jobs of each consumer were stopped. That includes the time since an earlier move, if they have not run since.
+ * @param earlier the runs that preceded the group
+ */
+export function listStoppedJobs(runGroup: readonly Run[], earlier: readonly Run[] = []): Pause[] {
+  return listJobStops([...earlier, ...runGroup])
+    .filter(({ endedIn }) => endedIn === undefined || runGroup.includes(endedIn))
+    .map(({ endedIn: _, ...pause }) => pause);
+}
+
+/**
+ * Lists for how long ZooKeeper and each consumer could not write, whether or not any jobs were stopped.
+ * @param earlier the runs that preceded the group
+ */
 export function listPauses(runGroup: readonly Run[], earlier: readonly Run[] = []): Pause[] {
-  const move = findMoveRun(runGroup);
+  const wholeMove = findMoveRun(runGroup);
+  const move = omitJobs(wholeMove);
   const undoEntries = listUndoEntriesAfterEnd(move);
   if (undoEntries.length > 0)
     return [{ name: "the undo", ...toEnclosingInterval(undoEntries.map(({ at }) => at)) }];
 
   const pausedAt = findWritesPausedTime(move);
   if (pausedAt === undefined) return [];
-  if (move.outcome !== "done") return listPausesOfFailedMove(move, pausedAt);
+  const repointings = findRepointings(runGroup);
+  // A repointing may begin before the move has ended, but only once ZooKeeper serves again.
+  const isZooKeeperBack = move.outcome === "done" || (move.outcome === undefined && repointings.size > 0);
+  if (!isZooKeeperBack) return listPausesOfFailedMove(move, pausedAt);
 
   const consumerPauses: Pause[] = [];
-  for (const [consumer, repointing] of findRepointings(runGroup)) {
+  for (const [consumer, lastAttempt] of repointings) {
+    const repointing = findResumingRun(runGroup, consumer) ?? lastAttempt;
     // A consumer that was declared only after the move was not paused by it.
-    if (isAddedAfterMove([...earlier, ...runGroup], move, consumer)) continue;
-    const hasResumed = repointing.outcome === "done" || resumesAtCutover(move, consumer);
-    if (hasResumed) {
-      consumerPauses.push(...listConsumerPauses(move, consumer, repointing));
+    if (isAddedAfterMove([...earlier, ...runGroup], wholeMove, consumer)) continue;
+    if (resumesAtCutover(move, consumer) || hasRestoredService(repointing)) {
+      consumerPauses.push(...listConsumerPauses(wholeMove, consumer, repointing));
     } else {
       // The consumer has waited for a repointing that has not succeeded.
       const waitingSince = findConsumerPausedTime(move, consumer) ?? pausedAt;
@@ -50,6 +71,11 @@ export function listPauses(runGroup: readonly Run[], earlier: readonly Run[] = [
   const isPartial = move.plan.route !== undefined && !movesWholeEnsemble(move.plan.route);
   if (isPartial) return consumerPauses;
   return [measureZooKeeperPause(move, pausedAt), ...consumerPauses];
+}
+
+/** The user's commands follow the steps that let the consumer write, so one of them may fail although the consumer works. */
+function hasRestoredService({ outcome, begunSteps }: Run): boolean {
+  return outcome === "done" || begunSteps.some(isStepOfJobs);
 }
 
 /**

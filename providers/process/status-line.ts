@@ -41,7 +41,8 @@ export class StatusLine {
   /** The task that has reported last comes last. */
   private readonly tasks = new Set<Task>();
   private readonly startedAt = performance.now();
-  private pausedAt: number | undefined;
+  /** When the line first showed stopped jobs, and when it first showed a service that cannot write. */
+  private readonly pausedAt: { jobs?: number; services?: number } = {};
   private timer: NodeJS.Timeout | undefined;
   private writer: LineWriter | undefined;
 
@@ -85,13 +86,18 @@ export class StatusLine {
   private draw(): void {
     const tasks = [...this.tasks];
     const now = performance.now();
-    const isPaused = tasks.some((task) => task.isPaused) || getProcessState().isAnyConsumerWaiting;
-    this.pausedAt = isPaused ? (this.pausedAt ?? now) : undefined;
-    const state = {
-      seconds: (now - (this.pausedAt ?? this.startedAt)) / 1000,
-      activity: tasks.at(-1)?.activity ?? "",
-      isPaused,
-    };
+    const { jobs, services } = getProcessState().pausedParties;
+    // A phase that blocks writes does not say whose, so it counts only while nobody is known by name.
+    const isServicePaused = services.length > 0 || (jobs.length === 0 && tasks.some((task) => task.isPaused));
+    const { pausedAt } = this;
+    pausedAt.jobs = jobs.length > 0 ? (pausedAt.jobs ?? now) : undefined;
+    pausedAt.services = isServicePaused ? (pausedAt.services ?? now) : undefined;
+    const pauses: ShownPause[] = [];
+    if (pausedAt.jobs !== undefined)
+      pauses.push({ who: `jobs of ${jobs.join(", ")}`, seconds: (now - pausedAt.jobs) / 1000 });
+    if (pausedAt.services !== undefined)
+      pauses.push({ who: services.join(", "), seconds: (now - pausedAt.services) / 1000 });
+    const state = { seconds: (now - this.startedAt) / 1000, activity: tasks.at(-1)?.activity ?? "", pauses };
     this.writer ??= openLineWriter(this.terminal);
     this.writer.write(formatStatusLine(state, this.columns));
   }
@@ -102,22 +108,34 @@ export class StatusLine {
     this.timer = undefined;
     this.writer = undefined;
     // A consumer's pause continues in its own resource, which Pulumi calls next.
-    if (!getProcessState().isAnyConsumerWaiting) this.pausedAt = undefined;
+    const { jobs, services } = getProcessState().pausedParties;
+    if (jobs.length === 0) this.pausedAt.jobs = undefined;
+    if (services.length === 0) this.pausedAt.services = undefined;
     if (writer) await Promise.race([writer.close(), sleep(ERASE_TIMEOUT_MS)]);
   }
 }
 
+interface ShownPause {
+  /** Empty if that is not known. */
+  readonly who: string;
+  readonly seconds: number;
+}
+
 /**
  * Formats as ` 0:42  zk1, zk2  start`, with the first part in reverse video. The text is cut off, because it must not wrap.
- * @param state.seconds since the pause began or, without one, since the first task
+ * Pauses replace the clock, as in ` WRITES PAUSED for 21 s: jobs of ck; for 1 s: ZooKeeper, ck `.
+ * @param state.seconds since the first task
  */
 export function formatStatusLine(
-  state: { readonly seconds: number; readonly activity: string; readonly isPaused: boolean },
+  state: { readonly seconds: number; readonly activity: string; readonly pauses?: readonly ShownPause[] },
   columns: number,
 ): string {
   const seconds = Math.floor(state.seconds);
   const clock = `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, "0")}`;
-  const label = state.isPaused ? `WRITES PAUSED for ${seconds} s` : clock;
+  const pauses = (state.pauses ?? []).map(
+    (pause) => `for ${Math.floor(pause.seconds)} s${pause.who && `: ${pause.who}`}`,
+  );
+  const label = pauses.length > 0 ? `WRITES PAUSED ${toPrintableLine(pauses.join("; "))}` : clock;
   const badge = ` ${label} `.slice(0, columns - 1);
   const text = truncate(` ${toPrintableLine(state.activity)}`, columns - 1 - badge.length);
   return REVERSE_VIDEO_ON + badge + REVERSE_VIDEO_OFF + text;

@@ -87,6 +87,11 @@ export const RESOURCES: readonly Resource[] = [
         shape: { kind: "number", isWhole: false },
         isOptional: true,
       },
+      jobsStoppedSeconds: {
+        text: "for how long the commands in `writers` kept the consumer's jobs stopped, in seconds",
+        shape: { kind: "number", isWhole: false },
+        isOptional: true,
+      },
       timeline,
       report,
     },

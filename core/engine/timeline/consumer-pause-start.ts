@@ -9,7 +9,7 @@ import type { Run } from "../journal";
 import { findLostServiceTime, findPauseSummary } from "./step-results";
 import { findConsumerPausedTime } from "./write-times";
 
-/** A consumer's name, the move, and the run that has repointed the consumer afterwards. */
+/** A consumer's name, the move, and the run that has repointed the consumer, both without the steps of its jobs. */
 export interface ConsumerRuns {
   readonly move: Run;
   readonly consumer: string;
@@ -21,22 +21,8 @@ export function findConsumerPauseStart({ move, consumer, repointing }: ConsumerR
   const stoppedByMoveAt = findConsumerPausedTime(move, consumer);
   const lostServiceAt = findLostServiceTime(repointing);
 
-  // Writers that the move has paused stop at once, even if the consumer would have served them for longer.
-  if (hasPausedWriters(repointing)) return findEarliestTime([stoppedByMoveAt, lostServiceAt]);
-
   // A summary, such as `no meta server led for 2.3 s`, means that the consumer was back before its clients lost their service.
   if (findPauseSummary(repointing) !== undefined) return undefined;
 
-  // Nothing has stopped the writers, so they have gone on for as long as the consumer served them.
   return lostServiceAt ?? stoppedByMoveAt;
-}
-
-/** Whether the move has paused the consumer's writers themselves. Only then does the repointing have to release them. */
-function hasPausedWriters(repointing: Run): boolean {
-  return repointing.plan.stages.some(({ phase }) => phase === "release");
-}
-
-function findEarliestTime(times: readonly (string | undefined)[]): string | undefined {
-  const [earliest] = times.filter((time) => time !== undefined).sort();
-  return earliest;
 }

@@ -54,8 +54,6 @@ export function findWritesResumedTime(run: Run): string | undefined {
   // Writers do not wait for the `clean up` phase.
   const phases = buildTimeline(run).filter(({ phase }) => phase !== "clean up");
   const evidenceBestFirst = [
-    // A repointing has released the writers that were paused.
-    phases.find(({ phase }) => phase === "release")?.to,
     // A move has committed, and ZooKeeper is available again.
     findZooKeeperPause(run)?.to,
     // Steps have polled the consumer's servers, and found the last of them writable.

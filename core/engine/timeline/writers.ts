@@ -1,10 +1,15 @@
 /**
  * Reads from the journal when the user's commands have paused and resumed a consumer's writers. A move pauses them. They are
- * resumed by that move, by its undo, or by a repointing, which may follow a later move.
+ * resumed by its undo, or by a repointing, which may follow a later move.
+ *
+ * Stopped jobs say nothing about their consumer, which may serve other clients all the while. So a consumer's own pause is measured
+ * on the runs without the jobs' steps.
  */
 import { z } from "zod";
+import { createInterval } from "../interval";
 import type { Entry, Run } from "../journal";
 import { listSteps, type Plan, type Step } from "../step";
+import type { Pause } from "./pause";
 
 /** The params of a step that runs such a command. `index` counts the commands of its list in the order in which they run. */
 const commandSchema = z.object({
@@ -60,4 +65,107 @@ export function findWritersResumedTime(runs: readonly Run[], consumer: string): 
     .slice(Math.max(0, lastMove))
     .flatMap((run) => listWriterEntries(run, consumer))
     .findLast(({ command, entry }) => command === "resume" && entry.event === "done")?.entry.at;
+}
+
+/** Lists the consumers whose writers the plan pauses. */
+function listConsumersWithPausedWriters(plan: Pick<Plan, "stages">): string[] {
+  const commands = listSteps(plan).flatMap((step) => readWriterCommand(step) ?? []);
+  return [...new Set(commands.filter(({ command }) => command === "pause").map(({ consumer }) => consumer))];
+}
+
+/** From the beginning of the first pause command to the end of the last resume command. `name` is the consumer's. */
+export interface JobStop extends Pause {
+  /** The run that has resumed the jobs. Absent while they are stopped. */
+  readonly endedIn?: Run;
+}
+
+/** @param runs all runs of the migration up to some point, oldest first */
+export function listJobStops(runs: readonly Run[]): JobStop[] {
+  const consumers = new Set(runs.flatMap(({ plan }) => listConsumersWithPausedWriters(plan)));
+  return [...consumers].flatMap((consumer) => listJobStopsOf(runs, consumer));
+}
+
+/** Lists the stops that have not ended. */
+export function listStoppedJobsNow(runs: readonly Run[]): Pause[] {
+  return listJobStops(runs).filter(({ endedIn }) => endedIn === undefined);
+}
+
+function listJobStopsOf(runs: readonly Run[], name: string): JobStop[] {
+  const stops: JobStop[] = [];
+  let start: { readonly at: string; readonly run: Run } | undefined;
+  for (const run of runs) {
+    const lastResumeIndex = listWriterSteps(run.plan, name, "resume").length - 1;
+    for (const { command, index, entry } of listWriterEntries(run, name)) {
+      if (command === "pause" && entry.event === "intent") start ??= { at: entry.at, run };
+      const hasResumedAll =
+        command === "pause"
+          ? entry.event === "undone" && index === 0
+          : entry.event === "done" && index === lastResumeIndex;
+      if (!start || !hasResumedAll) continue;
+      stops.push({ name, ...createInterval(start.at, entry.at), endedIn: run });
+      start = undefined;
+    }
+    // Without resume commands, the operator starts the jobs, at a time that no run knows.
+    if (start && (hasRepointed(run, name) || (run === start.run && run.outcome === "undone"))) {
+      stops.push({ ...measureUntilEndOf(run, name, start.at), endedIn: run });
+      start = undefined;
+    }
+  }
+  const lastRun = runs.at(-1);
+  if (start && lastRun) stops.push(measureUntilEndOf(lastRun, name, start.at));
+  return stops;
+}
+
+function hasRepointed({ plan: { operation }, outcome }: Run, consumer: string): boolean {
+  return operation.kind === "repoint" && operation.consumer === consumer && outcome === "done";
+}
+
+function measureUntilEndOf({ entries }: Run, name: string, from: string): Pause {
+  return { name, ...createInterval(from, entries.at(-1)?.at ?? from), bound: "at least" };
+}
+
+/** Whether the step runs one of the user's commands for a consumer, or waits for its writers to disconnect. */
+export function isStepOfJobs({ kind }: Step): boolean {
+  return kind === "user.command" || kind === "zk.awaitWritersDisconnected";
+}
+
+export function omitStepsOfJobs(plan: Plan): Plan {
+  const stages = plan.stages.map((stage) => ({
+    ...stage,
+    steps: stage.steps.filter((step) => !isStepOfJobs(step)),
+  }));
+  return { ...plan, stages: stages.filter(({ steps }) => steps.length > 0) };
+}
+
+/** Returns the run without the steps of jobs, and without what the journal says about them. */
+export function omitJobs(run: Run): Run {
+  const omittedIds = new Set(
+    listSteps(run.plan)
+      .filter(isStepOfJobs)
+      .map(({ id }) => id),
+  );
+  return {
+    ...run,
+    plan: omitStepsOfJobs(run.plan),
+    entries: run.entries.filter((entry) => !("step" in entry && omittedIds.has(entry.step))),
+    begunSteps: run.begunSteps.filter(({ id }) => !omittedIds.has(id)),
+  };
+}
+
+/** Returns the repointing as it was before it began to resume the jobs, which it does only once their consumer can write. */
+export function cutAtResumption(repointing: Run, consumer: string): Run {
+  const resumption = listWriterEntries(repointing, consumer).find(({ command }) => command === "resume");
+  if (!resumption) return repointing;
+  return {
+    ...repointing,
+    entries: repointing.entries.slice(0, repointing.entries.indexOf(resumption.entry)),
+  };
+}
+
+/**
+ * Returns the repointing that the jobs have waited for. If that was planned anew afterwards, the later run says nothing about a pause.
+ * @param runs those since the move
+ */
+export function findResumingRun(runs: readonly Run[], consumer: string): Run | undefined {
+  return runs.find((run) => listWriterEntries(run, consumer).some(({ command }) => command === "resume"));
 }

@@ -1,11 +1,11 @@
 /**
  * Words the preview's row `WRITES PAUSE`. Its first line is the pause of the move itself, with the time limit, which applies only
- * to that pause. Each consumer that waits longer gets another line. Pure.
+ * to that pause. Each consumer that waits longer gets another line, and so do its jobs if they are stopped. Pure.
  *
  * ```
  * about 200 ms in ZooKeeper, gives up after 3 s (3 attempts)
  * 0.1 to 8 s in clickhouse, again as each replica is repointed
- * 2 to 30 s for the writers of logs, whose jobs are stopped
+ * 2 to 30 s for the writers of clickhouse, whose jobs are stopped
  * 1 to 20 s in app, plus its restarts
  * ```
  */
@@ -13,7 +13,7 @@ import type { ConsumerState } from "../../consumers/driver";
 import { getConsumerDriver } from "../../consumers/drivers";
 import type { SecondsRange } from "../../engine/interval";
 import { listSteps } from "../../engine/step";
-import { resumesAtCutover } from "../../engine/timeline";
+import { omitStepsOfJobs, resumesAtCutover } from "../../engine/timeline";
 import type { LinkSpeed } from "../../zookeeper/relay/measure";
 import { buildConsumerMove, describeConsumer } from "../declared-consumers";
 import { estimateOutage, estimateWholePause } from "../estimates/estimate-consumer-pause";
@@ -40,7 +40,7 @@ export function formatExpectedPauses(move: MeasuredMove, pauseWithoutLink?: Expe
   if (move.route.strategy === "none") return firstLine;
 
   const zookeeperPause = toRange(movePause?.seconds);
-  const consumerLines = move.consumers.map((state) => formatConsumerLine(move, state, zookeeperPause));
+  const consumerLines = move.consumers.flatMap((state) => listConsumerLines(move, state, zookeeperPause));
   return [firstLine, ...consumerLines.filter((line) => line !== undefined)].join("\n");
 }
 
@@ -54,18 +54,28 @@ function toRange(seconds: number | undefined): SecondsRange | undefined {
   return seconds === undefined ? undefined : { low: seconds / 2, high: seconds };
 }
 
-/** @returns undefined if the consumer waits only as long as ZooKeeper, as far as is known */
-function formatConsumerLine(
+/** @returns a line for the consumer, unless it waits only as long as ZooKeeper as far as is known, and one for its stopped jobs */
+function listConsumerLines(
   move: MeasuredMove,
   state: ConsumerState,
   zookeeperPause: SecondsRange | undefined,
-): string | undefined {
+): (string | undefined)[] {
+  const { name, writers } = state.consumer;
   // A consumer that keeps working through the forwarded addresses is without ZooKeeper only during the cutover.
-  if (resumesAtCutover(move, state.consumer.name)) return askDriverForLine(move, state, zookeeperPause);
-  // Any other consumer is without ZooKeeper until it is repointed.
+  if (resumesAtCutover(move, name)) return [askDriverForLine(move, state, zookeeperPause)];
   const { link } = move;
   const outage = link && zookeeperPause && estimateOutage(move, state, { zookeeperPause, link });
-  return formatPauseUntilRepointed(move, state, outage);
+  const formatUntilRepointed = (subject: string) =>
+    formatPauseUntilRepointed(move, state, { subject, outage });
+  // The same holds if only its jobs are stopped. Any other consumer is without ZooKeeper until it is repointed.
+  const consumerLine = resumesAtCutover({ plan: omitStepsOfJobs(move.plan) }, name)
+    ? askDriverForLine(move, state, zookeeperPause)
+    : (askDriverForLine(move, state, outage) ?? formatUntilRepointed(`in ${name}`));
+  const stopsJobs = (writers?.pause?.length ?? 0) > 0;
+  return [
+    consumerLine,
+    stopsJobs ? formatUntilRepointed(`for the writers of ${name}, whose jobs are stopped`) : undefined,
+  ];
 }
 
 /** A driver may know how its kind of consumer reacts to being without ZooKeeper for the time `outage`. */
@@ -81,15 +91,8 @@ function askDriverForLine(
 function formatPauseUntilRepointed(
   move: MeasuredMove,
   state: ConsumerState,
-  outage: SecondsRange | undefined,
+  { subject, outage }: { readonly subject: string; readonly outage: SecondsRange | undefined },
 ): string {
-  const { name, writers } = state.consumer;
-  // The user can give commands that stop the jobs which write to the consumer. The driver's estimate does not cover those jobs.
-  const stopsWriters = (writers?.pause?.length ?? 0) > 0;
-  const driverLine = stopsWriters ? undefined : askDriverForLine(move, state, outage);
-  if (driverLine !== undefined) return driverLine;
-
-  const subject = stopsWriters ? `for the writers of ${name}, whose jobs are stopped` : `in ${name}`;
   if (!outage) return `${subject} until repointed`;
 
   const consumerMove = buildConsumerMove(move.args, state, move.route);

@@ -6,7 +6,7 @@ import type { Run } from "../../engine/journal";
 import { getOppositeSide, type ActiveSide } from "../../engine/operation";
 import { applySetting, formatActivateCommand } from "../../engine/remedy";
 import type { Pause } from "../../engine/timeline";
-import { formatPauses } from "../../report/format-pauses";
+import { describeStoppedJobs, formatPauses, listLongestPauses } from "../../report/format-pauses";
 import type { Row } from "../../report/model";
 import { isManaged } from "../../zookeeper/config/target";
 import type { MigrationArgs } from "../inputs/args";
@@ -47,6 +47,7 @@ export function formatUpToDateRows(
  * Returns the last lines of `up`: some rows, and the verdict that follows them.
  * @param moveRuns the runs that the report covers
  * @param outcome.pauses those that this command has caused or ended
+ * @param outcome.stoppedJobs likewise. @default none
  * @returns undefined if a consumer has yet to be repointed, because its resource runs next
  */
 export function describeOutcome(
@@ -54,9 +55,15 @@ export function describeOutcome(
   moveRuns: readonly Run[],
   {
     pauses,
+    stoppedJobs = [],
     page,
     destroys,
-  }: { readonly pauses: readonly Pause[]; readonly page: string; readonly destroys?: boolean },
+  }: {
+    readonly pauses: readonly Pause[];
+    readonly stoppedJobs?: readonly Pause[];
+    readonly page: string;
+    readonly destroys?: boolean;
+  },
 ): { readonly rows: Row[]; readonly verdict: string } | undefined {
   const { active, finalized, consumers } = args;
   const hasFinalized = moveRuns.some(({ plan }) => plan.operation.kind === "finalize");
@@ -71,7 +78,10 @@ export function describeOutcome(
   if (!finalized && !destroys) rows.push(...formatRollbackRows(active, measureRollbackTime(moveRuns)));
   rows.push(["Report", page]);
   if (active === "target" && !finalized) rows.push(["Next", formatFinalizeHint()]);
-  return { rows, verdict: `the ${active} is active${formatMeasuredPause(pauses)}` };
+  const clauses = [`the ${active} is active`];
+  if (pauses.length > 0) clauses.push(`writes were paused for ${formatPauses(pauses)}`);
+  clauses.push(...listLongestPauses(stoppedJobs).map(describeStoppedJobs));
+  return { rows, verdict: clauses.join("; ") };
 }
 
 /** Returns the rows at the top of a report, which say how things stand and what to do next. */
@@ -99,10 +109,6 @@ export function describeForwarding(to: ActiveSide): string {
   return to === "source"
     ? "the new hosts forward their client port until destroy or the next migration"
     : "the old hosts forward their client port until finalized or a rollback";
-}
-
-function formatMeasuredPause(pauses: readonly Pause[]): string {
-  return pauses.length > 0 ? `; writes were paused for ${formatPauses(pauses)}` : "";
 }
 
 function formatFinalizeHint(): string {

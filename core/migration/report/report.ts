@@ -89,7 +89,8 @@ function logOutcome(
 ): void {
   const journalOpenedAt = getProcessState().journals.get(getMigrationId(args))?.since ?? "";
   const pauses = selectOwnPauses(report.pauses, journalOpenedAt);
-  const outcome = describeOutcome(args, moveRuns, { pauses, page, destroys });
+  const stoppedJobs = selectOwnPauses(report.stoppedJobs, journalOpenedAt);
+  const outcome = describeOutcome(args, moveRuns, { pauses, stoppedJobs, page, destroys });
   if (outcome) logSuccess(progress, (label) => formatFacts([...outcome.rows, [label, outcome.verdict]]));
   else logReportPath(progress, page);
 }

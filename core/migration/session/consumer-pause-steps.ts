@@ -101,7 +101,7 @@ export function hasPassedEndOfPause(
 
 /** Returns the index of the repointing's stage after which the consumer's clients can write. */
 function findLastStageOfPause(stages: readonly Stage[]): number {
-  // 1. If the consumer's writers were paused, it is the stage that resumes them.
+  // 1. If the driver has a phase `release`, it is the last stage of that.
   const releaseIndex = stages.findLastIndex(({ phase }) => phase === "release");
   if (releaseIndex !== -1) return releaseIndex;
 

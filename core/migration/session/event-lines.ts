@@ -14,6 +14,7 @@ import { getOppositeSide } from "../../engine/operation";
 import type { PhaseEvent, Progress, WritesEvent } from "../../engine/progress";
 import { LOCAL_HOST } from "../../engine/step";
 import { PauseTracker } from "./pause-tracker";
+import { getProcessState } from "./process-state";
 
 export interface EventLine {
   readonly text: string;
@@ -40,6 +41,8 @@ export type LineProgress = Required<Pick<Progress, "log" | "show" | "conclude" |
 /** Returns the handlers for the events of one run, each of which passes its line to `write`. */
 export function formatEventsAsLines(write: (line: EventLine) => void): LineProgress {
   const pause = new PauseTracker();
+  // A consumer's pause outlasts the phases of the move, and even its resource. The status line has it from the same source.
+  const isAnybodyWaiting = () => pause.isPaused || getProcessState().isAnyConsumerWaiting;
 
   function writePhase(event: PhaseEvent): void {
     pause.beginPhase(event);
@@ -47,12 +50,14 @@ export function formatEventsAsLines(write: (line: EventLine) => void): LineProgr
     write({
       text: formatPhase(event),
       at: new Date(),
-      showsPausedPrefix: isPaused,
+      showsPausedPrefix: isAnybodyWaiting(),
       isPausedFromNowOn: isPaused,
     });
   }
 
   function writePauseChange(event: WritesEvent): void {
+    if (event.isOfJobs)
+      return write({ text: `WRITES ${event.state.toUpperCase()}: ${event.subject}`, at: event.at });
     switch (event.state) {
       case "paused":
         return writePaused(event);
@@ -78,7 +83,7 @@ export function formatEventsAsLines(write: (line: EventLine) => void): LineProgr
 
   return {
     log: (text) => write({ text }),
-    show: (text) => write({ text, isTransient: true, showsPausedPrefix: pause.isPaused }),
+    show: (text) => write({ text, isTransient: true, showsPausedPrefix: isAnybodyWaiting() }),
     conclude: (verdict) => write(verdict),
     begin: writePhase,
     writes: writePauseChange,

@@ -14,7 +14,7 @@ import type {
 import type { SessionState } from "../../zookeeper/steps/definition/runtime";
 import type { KnownJournal } from "./known-journal";
 import { SessionQueue } from "./session-queue";
-import type { WaitingConsumers } from "./waiting-consumers";
+import type { PausedParties, WaitingConsumers } from "./waiting-consumers";
 
 export class ProcessState {
   /** The running session, and those that wait for it. */
@@ -47,7 +47,16 @@ export class ProcessState {
   /** The consumers that cannot write at present, by migration id (`waiting-consumers.ts`). */
   readonly waitingConsumers = new Map<string, WaitingConsumers>();
 
-  /** Whether a consumer of any migration cannot write. */
+  /** Who cannot write at present, in any migration. */
+  get pausedParties(): PausedParties {
+    const parties = [...this.waitingConsumers.values()].map((waiting) => waiting.parties);
+    return {
+      jobs: parties.flatMap(({ jobs }) => jobs),
+      services: parties.flatMap(({ services }) => services),
+    };
+  }
+
+  /** Whether a consumer of any migration cannot write, or has its jobs stopped. */
   get isAnyConsumerWaiting(): boolean {
     return this.waitingConsumers.values().some(({ isAnyWaiting }) => isAnyWaiting);
   }

@@ -11,7 +11,7 @@ import { createInterval } from "../../engine/interval";
 import type { Run } from "../../engine/journal";
 import { formatOperation } from "../../engine/operation";
 import { listSteps, type Step } from "../../engine/step";
-import { findWritesPausedTime } from "../../engine/timeline";
+import { findWritesPausedTime, omitJobs } from "../../engine/timeline";
 import type { Host } from "../../host/contract";
 import type { LockHolder } from "../../journal/lock-rank";
 import { numberSteps } from "../../report/model";
@@ -31,8 +31,10 @@ export interface RunningOperation {
   readonly since?: string;
   /** Absent while the hosts are checked, before and after each run. */
   readonly step?: RunningStep;
-  /** Absent unless writes are paused. The beginning is by the operator's clock, and the end by this machine's. */
+  /** Absent unless ZooKeeper or a consumer cannot write. The beginning is by the operator's clock, and the end by this machine's. */
   readonly writesPausedSeconds?: number;
+  /** For how many seconds the jobs of each consumer have been stopped, by the same clocks. Absent or empty if none are. */
+  readonly stoppedJobs?: readonly { readonly name: string; readonly seconds: number }[];
   /** Which ensemble serves. Absent if the servers were not queried, because this part of the run may stop them. */
   readonly serving?: Serving;
 }
@@ -77,11 +79,11 @@ export function measureCurrentPause(
   { abandoned, now = new Date() }: { readonly abandoned?: readonly string[]; readonly now?: Date } = {},
 ): number | undefined {
   const pause = findWritePauseInJournal(history, { consumers, abandonedConsumers: abandoned });
-  if (!pause) return undefined;
+  if (!pause || pause.isOnlyOfJobs) return undefined;
   // The pause can outlast the move that began it, while consumers await their repointing.
   const hasMoveFinished = pause.destination === history.active;
   const move = hasMoveFinished ? history.findLastMoveTo(history.active) : history.pendingMove;
-  return move ? measureSecondsSince(findWritesPausedTime(move), now) : undefined;
+  return move ? measureSecondsSince(findWritesPausedTime(omitJobs(move)), now) : undefined;
 }
 
 /** @param since in ISO 8601, by the operator's clock, which may be ahead of this machine's */

@@ -1,5 +1,5 @@
 /**
- * Tracks whether any consumer cannot write, for the pause indicator in the terminal's last line. A consumer's pause begins in
+ * Tracks which consumers cannot write, and whose jobs are stopped, for the pause indicator in the terminal's last line. A consumer's pause begins in
  * the migration's resource and ends in the consumer's own resource, so neither resource's progress covers it.
  *
  * The journal has the same information, but is too slow to evaluate several times a second. So this file follows the steps as
@@ -12,12 +12,16 @@
  * | suspended    | stops only its coordinator                | the end of its lease     | it is repointed               |
  * | reconnecting | forwards its connections to the new hosts | a step that stops writes | its checks find it writable   |
  *
+ * A consumer's jobs are stopped from the beginning of their first pause command to the end of their last resume command. The table
+ * applies to the plans without the jobs' steps.
+ *
  * The *lease* is the consumer's own, and is unrelated to that of a frozen ZooKeeper server. For example, Pegasus's replica
  * servers go on serving for some seconds after its meta servers have stopped. If a meta server is back within that time, it
  * renews the lease, and the clients notice nothing.
  */
-import type { StepEvent } from "../../engine/progress";
+import type { StageEvent, StepEvent, WritesEvent } from "../../engine/progress";
 import type { Plan } from "../../engine/step";
+import { isStepOfJobs, listWriterSteps, omitStepsOfJobs, readWriterCommand } from "../../engine/timeline";
 import {
   classifyConsumer,
   hasFoundWritable,
@@ -29,7 +33,20 @@ import {
   readLeaseEnd,
 } from "./consumer-pause-steps";
 
+export interface PausedParties {
+  /** The consumers whose jobs are stopped. */
+  readonly jobs: readonly string[];
+  /** The consumers that cannot write, and `ZooKeeper` during a cutover. */
+  readonly services: readonly string[];
+}
+
+/** Each plan without the steps of jobs. */
+const servicePlans = new WeakMap<Plan, Plan>();
+
 export class WaitingConsumers {
+  /** Since when the jobs of each consumer are stopped, in milliseconds since the epoch. */
+  private stoppedJobs = new Map<string, number>();
+  private isZooKeeperPaused = false;
   /** The consumers that the move has paused or suspended, and that are not repointed yet. */
   private awaitingRepointing = new Set<string>();
   /** What the journal had in that set before the current plan. An undo returns to this. */
@@ -44,26 +61,91 @@ export class WaitingConsumers {
   private readonly finishedSteps = new Map<string, StepEvent>();
 
   get isAnyWaiting(): boolean {
-    if (this.reconnecting.size > 0) return true;
-    return [...this.awaitingRepointing].some((consumer) => !this.hasValidLease(consumer));
+    return this.stoppedJobs.size > 0 || this.listWaitingServices().length > 0;
   }
 
-  /** @param consumers those that the journal has as paused, which includes the suspended ones */
-  setPaused(consumers: readonly string[]): void {
+  get parties(): PausedParties {
+    const services = this.listWaitingServices();
+    return {
+      jobs: [...this.stoppedJobs.keys()],
+      services: this.isZooKeeperPaused ? ["ZooKeeper", ...services] : services,
+    };
+  }
+
+  /**
+   * @param consumers those that the journal has as unable to write, which includes the suspended ones
+   * @param stoppedJobs since when the journal has each consumer's jobs as stopped, in milliseconds since the epoch
+   */
+  setPaused(consumers: readonly string[], stoppedJobs: ReadonlyMap<string, number> = new Map()): void {
     this.awaitingRepointingBeforePlan = consumers;
     this.awaitingRepointing = new Set(consumers);
+    this.stoppedJobs = new Map(stoppedJobs);
+    this.isZooKeeperPaused = false;
   }
 
-  /** @param consumers all consumers of the migration */
-  followStep(event: StepEvent, consumers: readonly string[]): void {
-    if (event.state === "undone") return this.followUndoneStep(event);
-    this.rememberFinishedStep(event);
+  followWrites({ state, subject }: WritesEvent): void {
+    if (state === "verified" || subject.startsWith("ZooKeeper")) this.isZooKeeperPaused = state === "paused";
+  }
+
+  /** @returns the event to report if the stage stops jobs that were running */
+  followStage({ steps }: StageEvent): WritesEvent | undefined {
+    const command = steps[0] && readWriterCommand(steps[0]);
+    if (!command) return undefined;
+    const { consumer } = command;
+    // Jobs are resumed only once their consumer can write, even if a deferred host has left some of its steps unfinished.
+    if (command.command === "resume") this.endServicePause(consumer);
+    if (command.command === "resume" || this.stoppedJobs.has(consumer)) return undefined;
+    const at = new Date();
+    this.stoppedJobs.set(consumer, at.getTime());
+    return { state: "paused", subject: `the jobs of ${consumer}`, isOfJobs: true, at };
+  }
+
+  /**
+   * @param consumers all consumers of the migration
+   * @returns the event to report if the step has resumed the last of a consumer's jobs
+   */
+  followStep(wholeEvent: StepEvent, consumers: readonly string[]): WritesEvent | undefined {
+    if (isStepOfJobs(wholeEvent.step)) return this.followStepOfJobs(wholeEvent);
+    const event = { ...wholeEvent, plan: servicePlans.getOrInsertComputed(wholeEvent.plan, omitStepsOfJobs) };
     const { operation } = event.plan;
+    if (event.state === "undone") {
+      this.followUndoneStep(event);
+      return undefined;
+    }
+    this.rememberFinishedStep(event);
     if (operation.kind === "move") {
       for (const consumer of consumers) this.followMoveStep(event, consumer);
     } else if (operation.kind === "repoint") {
       this.followRepointingStep(event, operation.consumer);
     }
+    return undefined;
+  }
+
+  private listWaitingServices(): string[] {
+    const paused = [...this.awaitingRepointing].filter((consumer) => !this.hasValidLease(consumer));
+    return [...new Set([...paused, ...this.reconnecting])];
+  }
+
+  private endServicePause(consumer: string): void {
+    this.awaitingRepointing.delete(consumer);
+    this.leaseEnds.delete(consumer);
+    this.reconnecting.delete(consumer);
+  }
+
+  private followStepOfJobs({ plan, step, state }: StepEvent): WritesEvent | undefined {
+    const command = readWriterCommand(step);
+    if (!command) return undefined;
+    const { consumer, index } = command;
+    const hasResumedAll =
+      command.command === "pause"
+        ? state === "undone" && index === 0
+        : step === listWriterSteps(plan, consumer, "resume").at(-1);
+    const stoppedAt = this.stoppedJobs.get(consumer);
+    if (!hasResumedAll || stoppedAt === undefined) return undefined;
+    this.stoppedJobs.delete(consumer);
+    const at = new Date();
+    const seconds = ((at.getTime() - stoppedAt) / 1000).toFixed(1);
+    return { state: "resumed", subject: `the jobs of ${consumer}, after ${seconds} s`, isOfJobs: true, at };
   }
 
   private followUndoneStep(event: StepEvent): void {
@@ -100,11 +182,8 @@ export class WaitingConsumers {
   private followRepointingStep(event: StepEvent, consumer: string): void {
     const isLeaseRenewedInTime = hasRenewedLease(event) && this.hasValidLease(consumer);
     const isPauseOver = isLeaseRenewedInTime || hasPassedEndOfPause(event, this.finishedSteps);
-    if (isPauseOver) {
-      this.awaitingRepointing.delete(consumer);
-      this.leaseEnds.delete(consumer);
-    }
-    if (isPauseOver || hasFoundWritable(event)) this.reconnecting.delete(consumer);
+    if (isPauseOver) this.endServicePause(consumer);
+    if (hasFoundWritable(event)) this.reconnecting.delete(consumer);
   }
 
   private hasValidLease(consumer: string): boolean {

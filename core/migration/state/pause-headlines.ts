@@ -13,7 +13,7 @@ import { CONSUMER_STATES, MOVE_STATES } from "./state-table";
 
 const AUTO_RESTART_NOTE = "If the move has left a server stopped, its host restarts it within seconds";
 
-/** For the consumers that an unfinished move keeps from writing. */
+/** For the consumers that an unfinished move keeps from writing. @param consumers each a name, or `the jobs of` a name */
 export function formatPausedConsumers(move: UnfinishedMove, consumers: readonly string[]): string {
   const names = consumers.join(", ");
   const reason = `because the ${formatUnfinishedMove(move)}`;

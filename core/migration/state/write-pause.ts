@@ -9,7 +9,7 @@
  * 3. An unfinished move has made ZooKeeper itself unavailable.
  */
 import type { ActiveSide } from "../../engine/operation";
-import { resumesAtCutover } from "../../engine/timeline";
+import { listStoppedJobsNow, omitJobs, resumesAtCutover } from "../../engine/timeline";
 import { hasMoveReleased } from "./consumer-state";
 import { listStillFencedConsumers } from "./fenced-consumers";
 import type { History, UnfinishedMove } from "./history";
@@ -38,6 +38,8 @@ interface FoundPause {
   readonly cause: "consumers" | "servers" | "frozen servers";
   /** Begins with `WRITES ARE PAUSED` or `WRITES MAY BE PAUSED`, and contains {@link stateLabel}. Has no full stop. */
   readonly headline: string;
+  /** Whether only jobs are stopped, while ZooKeeper and the consumers serve all other clients. @default false */
+  readonly isOnlyOfJobs?: boolean;
   /** Names the state of the move or of the consumers, such as `(state: armed)`. */
   readonly stateLabel: string;
   /** The side on which finishing the interrupted work resumes the writes. */
@@ -78,14 +80,36 @@ export function listUndeclaredConsumers(
   );
 }
 
-function findConsumerPauseInMove(
-  { unfinishedMove: move, runs }: History,
-  consumers: readonly string[],
-): FoundPause | undefined {
+/** Lists the consumers whose jobs are stopped, and that accept the writes of all other clients. */
+export function listServingDespiteStoppedJobs({
+  runs,
+  unfinishedMove: move,
+  getConsumerState,
+}: History): string[] {
+  const stopped = listStoppedJobsNow(runs).map(({ name }) => name);
+  const connected = stopped.filter(
+    (name) => CONSUMER_STATES[getConsumerState(name)].reachesData !== "not yet",
+  );
+  if (!move) return connected;
+  const { writes, dataIsOn } = MOVE_STATES[move.state];
+  const isZooKeeperReachable =
+    writes === "continue" && (dataIsOn === "sending side" || move.run.plan.route?.forwards === true);
+  if (!isZooKeeperReachable) return [];
+  const withServersStopped = listConsumersFencedBy(omitJobs(move.run));
+  return connected.filter((name) => !withServersStopped.includes(name));
+}
+
+function findConsumerPauseInMove(history: History, consumers: readonly string[]): FoundPause | undefined {
+  const { unfinishedMove: move, runs } = history;
   if (!move) return undefined;
   const paused = selectPausedInMove(move, consumers).filter((name) => !hasMoveReleased(runs, move.run, name));
   if (paused.length === 0) return undefined;
-  return toPauseOfMove(move, "consumers", formatPausedConsumers(move, paused));
+  const serving = listServingDespiteStoppedJobs(history);
+  const parties = paused.map((name) => (serving.includes(name) ? `the jobs of ${name}` : name));
+  return {
+    ...toPauseOfMove(move, "consumers", formatPausedConsumers(move, parties)),
+    isOnlyOfJobs: paused.every((name) => serving.includes(name)),
+  };
 }
 
 function selectPausedInMove({ run, state }: UnfinishedMove, consumers: readonly string[]): string[] {
@@ -105,9 +129,13 @@ function findPauseUntilRepointing(history: History, consumers: readonly string[]
   const finishedMove = history.findLastMoveTo(history.active);
   if (!finishedMove || waiting.length === 0) return undefined;
   const states = waiting.map(history.getConsumerState);
+  const serving = listServingDespiteStoppedJobs(history);
+  const isOnlyOfJobs = waiting.every((name) => serving.includes(name));
+  const headline = formatAwaitedRepointing(finishedMove, waiting, states);
   return {
     cause: "consumers",
-    headline: formatAwaitedRepointing(finishedMove, waiting, states),
+    isOnlyOfJobs,
+    headline: isOnlyOfJobs ? `${headline}. Only its jobs are stopped` : headline,
     stateLabel: formatStateLabel(...states),
     destination: history.active,
   };

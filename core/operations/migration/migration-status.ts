@@ -25,7 +25,7 @@ import { readJournal } from "../../migration/session/unlocked-journal";
 import type { MigrationContext } from "../../migration/state/context";
 import { findServingSide, type History } from "../../migration/state/history";
 import { readRecordedState } from "../../migration/state/recorded-state";
-import { listPauses } from "../../report/pauses";
+import { listPauses, listStoppedJobs } from "../../report/pauses";
 import { findMoveRun, groupRunsByReport } from "../../report/run-groups";
 import { toFinding } from "../../zookeeper/observation/verify-serving";
 import type { Server } from "../../zookeeper/server/ensemble";
@@ -119,7 +119,7 @@ async function observeAtRest(
     ...(rollback && { rollback }),
     keptCopies,
     ...(slowExpiry.length > 0 && { slowExpiry }),
-    pauses: listLastPauses(history),
+    ...measureLastMove(history),
   };
 }
 
@@ -152,13 +152,13 @@ async function listServersWithSlowExpiry({ runtime, history }: MigrationContext)
   return selectConfirmed(modes, isExpiryDelayed).map(({ name }) => name);
 }
 
-/** Lists who could not write during the last finished move. */
-function listLastPauses({ runs, finalized }: History): Pause[] | undefined {
+/** Lists who could not write during the last finished move, and whose jobs were stopped. */
+function measureLastMove({ runs, finalized }: History): { pauses?: Pause[]; stoppedJobs?: Pause[] } {
   // A group is a move with the repointings that follow it.
   const lastGroup = groupRunsByReport(runs).findLast(hasFinishedMove);
-  if (!lastGroup || finalized) return undefined;
+  if (!lastGroup || finalized) return {};
   const earlierRuns = runs.slice(0, runs.indexOf(findMoveRun(lastGroup)));
-  return listPauses(lastGroup, earlierRuns);
+  return { pauses: listPauses(lastGroup, earlierRuns), stoppedJobs: listStoppedJobs(lastGroup, earlierRuns) };
 }
 
 function hasFinishedMove(group: readonly Run[]): boolean {

@@ -86,8 +86,7 @@ export async function runOperation<Result>(
 
 /** Wraps the caller, so that the operation's progress also updates the terminal's status line and, if wanted, `progress.log`. */
 function addStatusLineAndLogFile(args: MigrationArgs, { writesReports, ...caller }: OperationCaller): Caller {
-  const withStatusLine = trackPausesInStatusLine(args, caller);
-  return writesReports ? addProgressLog(withStatusLine, args.reports) : withStatusLine;
+  return trackPausesInStatusLine(args, writesReports ? addProgressLog(caller, args.reports) : caller);
 }
 
 function actUnderLock<Result>(
@@ -111,8 +110,9 @@ function actUnderLock<Result>(
  * Shows in the status line which consumers a move has stopped from writing. This asks no host: the open session has read the journal,
  * and keeps this process's copy of it up to date.
  */
-async function refreshPausedConsumers(args: MigrationArgs): Promise<{ readonly isAnyPaused: boolean }> {
-  const pausedConsumers = await withKnownHistory(args, listPausedConsumers);
-  showPausedConsumers(args, pausedConsumers);
-  return { isAnyPaused: pausedConsumers.length > 0 };
+function refreshPausedConsumers(args: MigrationArgs): Promise<{ readonly isAnyPaused: boolean }> {
+  return withKnownHistory(args, (context) => {
+    showPausedConsumers(context);
+    return { isAnyPaused: listPausedConsumers(context).length > 0 };
+  });
 }

@@ -8,20 +8,25 @@ import {
   buildTimeline,
   findLongestPause,
   findPauseSummary,
+  findResumingRun,
   formatTimeline,
   isAddedAfterMove,
   listConsumerPauses,
   resumesAtCutover,
+  type Pause,
   type PhaseSpan,
 } from "../../engine/timeline";
 import type { RepointRequest } from "../../migration/prepare/repoint";
 import type { Session } from "../../migration/session/session";
 import type { History } from "../../migration/state/history";
+import { listPauses, listStoppedJobs } from "../../report/pauses";
 
 export interface RepointResult {
   readonly timeline: readonly PhaseSpan[];
   /** The longest time for which the consumer, or one of its servers, could not write, by the operator's clock. */
   readonly writePauseSeconds?: number;
+  /** For how long the user's commands kept the consumer's jobs stopped. */
+  readonly jobsStoppedSeconds?: number;
 }
 
 interface FinishedRepointing {
@@ -58,7 +63,29 @@ export async function reportRepointing(
   const sideEffects = await findSideEffects(session, request, { history, run });
   for (const warning of [...stepWarnings, ...sideEffects])
     progress.log(`warning: ${name}: ${toPrintableLine(warning)}`);
-  return { timeline, writePauseSeconds: pause?.seconds };
+  const jobsStop = findJobsStop(history, name, run);
+  const writePauseSeconds = pause?.seconds ?? (jobsStop && findTimeWithoutZooKeeper(history, run));
+  return { timeline, writePauseSeconds, jobsStoppedSeconds: jobsStop?.seconds };
+}
+
+function findJobsStop({ runs }: History, consumer: string, repointing: Run): Pause | undefined {
+  const allRuns = [...runs.filter(({ id }) => id !== repointing.id), repointing];
+  const moveIndex = Math.max(0, allRuns.findLastIndex(isFinishedMove));
+  const stops = listStoppedJobs(allRuns.slice(moveIndex), allRuns.slice(0, moveIndex));
+  return findLongestPause(stops.filter(({ name }) => name === consumer));
+}
+
+/** A consumer with stopped jobs always has the output. If no step has seen its service stop, it was only without ZooKeeper. */
+function findTimeWithoutZooKeeper({ runs }: History, repointing: Run): number {
+  const move = runs.findLast(isFinishedMove);
+  const hasKeptServing = findPauseSummary(repointing) !== undefined;
+  if (!move || hasKeptServing) return 0;
+  return findLongestPause(listPauses([move]).filter(({ name }) => name === "ZooKeeper"))?.seconds ?? 0;
+}
+
+/** A standby or an undone rollback has not paused the consumer. */
+function isFinishedMove({ plan, outcome }: Run): boolean {
+  return plan.operation.kind === "move" && outcome === "done";
 }
 
 /** Measures the consumer's longest write pause in the last move and its repointing. */
@@ -67,10 +94,10 @@ export function findWritePause(
   consumer: string,
   repointing: Run,
 ): ConsumerPause | undefined {
-  // Use the last finished move, because a standby or an undone rollback has not paused this consumer.
-  const move = runs.findLast(({ plan, outcome }) => plan.operation.kind === "move" && outcome === "done");
+  const move = runs.findLast(isFinishedMove);
   if (!move || isAddedAfterMove(runs, move, consumer)) return undefined;
-  const pause = findLongestPause(listConsumerPauses(move, consumer, repointing));
+  const measuredRun = findResumingRun(runs.slice(runs.indexOf(move)), consumer) ?? repointing;
+  const pause = findLongestPause(listConsumerPauses(move, consumer, measuredRun));
   if (!pause) return undefined;
   return {
     until: new Date(pause.to),

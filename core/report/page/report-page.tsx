@@ -102,6 +102,17 @@ function TimelineWithPauses({ report }: { report: Report }) {
           <Facts facts={report.pauses.map(toPauseRow)} />
         </>
       )}
+      {report.stoppedJobs.length > 0 && (
+        <>
+          <p class="soft">Your commands kept these jobs stopped. Other clients did not wait for them.</p>
+          <Facts
+            facts={report.stoppedJobs.map((stop): Row => [
+              `the jobs of ${stop.name}`,
+              formatPauseLength(stop),
+            ])}
+          />
+        </>
+      )}
       {report.runs
         .flatMap(({ restarted }) => restarted)
         .map((because) => (
@@ -120,13 +131,17 @@ function toPauseRow(pause: Pause): Row {
 
 /** The large numbers at the top of the page. A figure that no step has reported is left out. */
 function listFigures(report: Report): Row[] {
-  const { pauses, whole, verifications } = report;
+  const { pauses, stoppedJobs, whole, verifications } = report;
   const findCompared = (key: string) =>
     verifications.findLast(({ compared }) => key in compared)?.compared[key] ?? "";
   const figures: Row[] = [
     ...listLongestPauses(pauses).map((pause): Row => [
       `writes paused in ${pause.name}`,
       formatPauseLength(pause),
+    ]),
+    ...listLongestPauses(stoppedJobs).map((stop): Row => [
+      `jobs of ${stop.name} stopped`,
+      formatPauseLength(stop),
     ]),
     ["znodes verified in the first copy", findCompared("znodes")],
     ["later transactions verified", findCompared("transactions")],

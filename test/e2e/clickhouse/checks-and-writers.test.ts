@@ -8,6 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { migrationLifecycle } from "../../../providers/zk-data-migration";
 import { repointLifecycle } from "../../../providers/consumer-repoint";
+import { quote } from "../../../core/engine/commands";
 import type { Report } from "../../../core/report/model";
 import { setProgressSink } from "../../../core/migration/session/progress";
 import { waitForWritableTables } from "../../lab/clickhouse";
@@ -33,6 +34,13 @@ beforeEach(async () => {
 afterEach(() => rmSync(reports, { recursive: true, force: true }));
 
 const buildLoggingCommand = (text: string) => ({ run: `echo ${text} >> ${LOG}`, on: "ck1" });
+/** A path that a shell would not leave alone if it became a part of a command. */
+const SAVEPOINT = "/save points/it's $(false)";
+const PAUSE_WITH_SAVEPOINT = { run: `echo pause-real-time >> ${LOG} && echo ${quote(SAVEPOINT)}`, on: "ck1" };
+const RESUME_FROM_SAVEPOINT = {
+  run: `test "$PAUSE_OUTPUT" = ${quote(SAVEPOINT)} && echo resume-real-time >> ${LOG}`,
+  on: "ck1",
+};
 const readCommandLog = () => scene.runOnHost("ck1", `cat ${LOG} 2>/dev/null || true`);
 
 /** Builds arguments for ClickHouse with two writers and one check, whose commands each append a line to the log. */
@@ -43,8 +51,9 @@ function buildArgsWithWritersAndCheck(change: (args: Arguments) => void = () => 
       clickhouse: {
         ...lab["clickhouse"],
         writers: {
-          pause: [buildLoggingCommand("pause-offline"), buildLoggingCommand("pause-real-time")],
-          resume: [buildLoggingCommand("resume-offline"), buildLoggingCommand("resume-real-time")],
+          pause: [buildLoggingCommand("pause-offline"), PAUSE_WITH_SAVEPOINT],
+          resume: [buildLoggingCommand("resume-offline"), RESUME_FROM_SAVEPOINT],
+          check: [buildLoggingCommand("writing")],
         },
       },
     };
@@ -141,18 +150,25 @@ test("after a failed restart or check, ClickHouse stays fenced, both options are
   await scene.runOnHost("ck1", "touch /var/tmp/fixed");
   expect(await retryRepoint()).toMatchObject({ failed: "" });
   expect((await readCommandLog()).split("\n").slice(3).join(" ")).toBe(
-    "checked resume-real-time resume-offline",
+    "checked resume-real-time resume-offline writing",
   );
   await expectWriterRowsOnAllReplicas(scene.lab.clickhouse, "over", 1);
 
   expect(readReports()).toMatchObject([{ outcome: "done", onCall: [["Li Wei", "+86 10 5555 0100"]] }]);
   const [report] = readReports();
   expect(report?.verifications.map(({ shows }) => shows)).toEqual(
-    expect.arrayContaining(["your verify command passes", "a replicated test table works"]),
+    expect.arrayContaining([
+      "your verify command passes",
+      "your check of the writers passes",
+      "a replicated test table works",
+    ]),
   );
   expect(report?.diffs.map(({ where }) => where)).toEqual([`ck1:${METRIKA}`, `ck2:${METRIKA}`]);
   expect(report?.writePause?.seconds).toBeGreaterThan(0);
   expect(report?.writePause?.seconds).toBeLessThan(report?.whole.seconds ?? 0);
+  // The jobs have also waited for the failed check and its repetition, while ClickHouse accepted writes.
+  expect(report?.stoppedJobs).toMatchObject([{ name: "clickhouse" }]);
+  expect(report?.stoppedJobs[0]?.seconds).toBeGreaterThan(report?.writePause?.seconds ?? Infinity);
   const page = readdirSync(reports).find((name) => name.endsWith(".html"))!;
   const privateKey = readFileSync(scene.lab.inventory.hosts["ck1"]!.keyPath, "utf8");
   expect(readFileSync(join(reports, page), "utf8")).not.toContain(privateKey.split("\n")[1]);
@@ -169,7 +185,7 @@ test("the rollback pauses the writers in order and resumes them in reverse, and 
   expect(failed).toBe("");
   expect(output).toMatch(/stop ClickHouse[^]*(freeze|pause) the (source|target)/);
   expect((await readCommandLog()).split("\n").join(" ")).toBe(
-    "pause-offline pause-real-time checked resume-real-time resume-offline",
+    "pause-offline pause-real-time checked resume-real-time resume-offline writing",
   );
   await expectWriterRowsOnAllReplicas(scene.lab.clickhouse, "over", 2);
   expect(readReports()).toMatchObject([
@@ -182,4 +198,28 @@ test("the rollback pauses the writers in order and resumes them in reverse, and 
       ],
     },
   ]);
+});
+
+test("a check of the jobs that never passes leaves them running and names the rollback, and up repeats only the check", async () => {
+  const check = [{ run: 'test "$RESUMED_AT" -le "$(date +%s)" && test -e /var/tmp/writing', on: "ck1" }];
+  const args = buildArgsWithWritersAndCheck((input) =>
+    Object.assign(input.consumers["clickhouse"]!["writers"]!, { check, checkTimeoutSeconds: 3 }),
+  );
+  const allCommands = "checked pause-offline pause-real-time checked resume-real-time resume-offline";
+
+  const { failed, output } = await migrateByCreatingResources(args);
+
+  expect(failed).toMatch(/\[writers-check-failed\].*config set active source.*\[consumer-not-restarted\]/s);
+  expect(failed).not.toContain("WRITES ARE PAUSED");
+  expect(output).toMatch(
+    /WRITES PAUSED: the jobs of clickhouse[^]*WRITES RESUMED: the jobs of clickhouse, after/,
+  );
+  expect((await readCommandLog()).split("\n").join(" ")).toBe(allCommands);
+
+  await scene.runOnHost("ck1", "touch /var/tmp/writing");
+  const retry = await runAndCaptureProgress(() =>
+    repointLifecycle.update("", {}, { consumer: getClickHouseConsumer(args), migration: args }),
+  );
+  expect(retry.failed).toBe("");
+  expect((await readCommandLog()).split("\n").join(" ")).toBe(allCommands);
 });

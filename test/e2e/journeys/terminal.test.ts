@@ -144,10 +144,10 @@ test("^C in the pause reports that writes are paused, and how to continue", asyn
   const hold = await holdAtPause();
   const up = startInTerminalWithEventLog(["up", "--yes", "--skip-preview"]);
   await hold.waitUntilReached();
-  await up.waitForScreen(/ WRITES PAUSED for \d+ s +ck1 +pause writers of clickhouse/);
+  await up.waitForScreen(/ WRITES PAUSED for \d+ s: jobs of clickhouse +ck1 +pause writers of clickhouse/);
   const { stdout: status } = await stage.runCli("status");
   expect(status).toMatch(
-    /^RUNNING +the source has the data; writes are paused\nRun by +\S+@\S+, pid \d+, since [^]*to the target, step \d+ of \d+\n[^]*paused for \d+ s/,
+    /^RUNNING +the source has the data; writes are paused\nRun by +\S+@\S+, pid \d+, since [^]*to the target, step \d+ of \d+\n[^]*stopped for \d+ s/,
   );
   expect(status).not.toMatch(/pulumi up|recover|half done/);
   expect(readFileSync(join(stage.pulumi.reports, "progress.log"), "utf8")).toMatch(
@@ -160,7 +160,7 @@ test("^C in the pause reports that writes are paused, and how to continue", asyn
   expectScreensMatch(
     [up, ...(await replayEventsAtAllWidths())],
     [
-      /WRITES ARE PAUSED: clickhouse cannot write/,
+      /WRITES ARE PAUSED: the jobs of clickhouse cannot write/,
       /Continue to target: run the same command again\./,
       /pulumi config set active source && pulumi up/,
     ],
@@ -197,7 +197,7 @@ test("the same command continues, and ends with a status summary", async () => {
   const up = startInTerminalWithEventLog(["up", "--yes", "--skip-preview"], 80, 24);
   // The consumer's own resource resumes the writers, after the migration's has ended.
   await up
-    .waitForScreen(/ WRITES PAUSED for \d+ s +ck1 +resume writers of clickhouse/)
+    .waitForScreen(/ WRITES PAUSED for \d+ s: jobs of clickhouse +ck1 +resume writers of clickhouse/)
     .finally(() => ck1.exec(["rm", HOLD_RESUME_FILE]));
   await expectRunSucceeds(up);
   expect(up.screen).toMatch(/DONE +the target is active/);

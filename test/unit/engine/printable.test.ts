@@ -63,7 +63,7 @@ test("a host cannot begin a line of an error", () => {
 });
 
 test("the status line stays one line", () => {
-  const line = formatStatusLine({ seconds: 0, activity: "a\n\x1b[2J", isPaused: false }, 80);
+  const line = formatStatusLine({ seconds: 0, activity: "a\n\x1b[2J" }, 80);
   expect(line).toContain("a \\u001b[2J");
 });
 

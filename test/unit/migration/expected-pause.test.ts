@@ -42,18 +42,29 @@ function formatPauses({
 }
 
 function readHighEnd(options: Parameters<typeof formatPauses>[0]): number {
-  return Number(/ to (\d+) s/.exec(formatPauses(options)[1] ?? "")?.[1]);
+  return Number(/ to (\d+) s/.exec(formatPauses(options).at(-1) ?? "")?.[1]);
 }
 
 test("paused writers get a figure, and are told that their jobs are stopped", () => {
-  expect(formatPauses({ writers: WRITERS })[1]).toMatch(
+  expect(formatPauses({ writers: WRITERS })[2]).toMatch(
     /^\d+ to \d+ s for the writers of ck, whose jobs are stopped$/,
   );
-  expect(formatPauses({ writers: WRITERS, version: "18.16" })[1]).toMatch(/are stopped, plus its restarts$/);
+  expect(formatPauses({ writers: WRITERS, version: "18.16" })[2]).toMatch(/are stopped, plus its restarts$/);
 });
 
+test.each(["live", "snapshot"])(
+  "by %s, the consumer's own pause is stated whether or not its jobs are stopped",
+  (strategy) => {
+    const [, consumerLine, jobsLine] = formatPauses({ strategy, writers: WRITERS });
+    expect([consumerLine, jobsLine]).toEqual([
+      expect.stringMatching(/^[\d.]+ to \d+ s in ck\b/),
+      expect.stringContaining("jobs are stopped"),
+    ]);
+  },
+);
+
 test("no figure is given if the link could not be measured", () => {
-  expect(formatPauses({ writers: WRITERS, link: null })[1]).toBe(
+  expect(formatPauses({ writers: WRITERS, link: null })[2]).toBe(
     "for the writers of ck, whose jobs are stopped until repointed",
   );
 });

@@ -6,7 +6,11 @@ import { readHistory } from "../../../core/migration/state/history";
 import { findWritePause } from "../../../core/operations/repoint/repoint-report";
 import { formatWriteStatus, WRITES_NOT_PAUSED } from "../../../core/migration/session/last-line";
 import { buildReport } from "../../../core/report/model";
-import { formatPauses } from "../../../core/report/format-pauses";
+import type { Phase } from "../../../core/engine/step";
+import type { MigrationArgs } from "../../../core/migration/inputs/args";
+import { describeOutcome } from "../../../core/migration/preview/next-steps";
+import { formatPauses, formatStoppedJobs } from "../../../core/report/format-pauses";
+import { renderReportPage } from "../../../core/report/page/report-page";
 import { context, buildSampleRun } from "../report/sample";
 
 const LIVE: Route = { to: "target", strategy: "live", forwards: false };
@@ -191,6 +195,97 @@ test("the pause of a consumer whose repointing has failed is not stated as over"
 test("a later repair of a consumer's files does not lengthen the reported pause", () => {
   const runs = [FORWARDED_MOVE, buildRepointRun("paused"), buildRepointRun("paused", { minute: 9 })];
   expect(buildReport(runs, [], context).writePause?.seconds).toBe(150);
+});
+
+describe("stopped jobs", () => {
+  const toTime = (seconds: number) =>
+    new Date(Date.parse("2026-11-28T01:00:00.000Z") + seconds * 1000).toISOString();
+  const command = (list: string, phase: Phase, takes: number) => ({
+    ...{ phase, takes, host: "ck1", description: list, kind: "user.command" },
+    params: { consumer: "ck", list, index: 0 },
+  });
+  const PAUSE = { ...command("pause", "fence", 10), undo: "resume" };
+  const buildMove = (begun: number, { forwards = true } = {}) =>
+    buildSampleRun(
+      { title: "move", operation: createMoveOperation("target"), route: { ...LIVE, forwards } },
+      [
+        PAUSE,
+        {
+          ...{ phase: "cutover", host: "zk-new1", description: "commit", takes: 0.5 },
+          result: { clientPause: { from: toTime(begun + 10), to: toTime(begun + 10.5), abortedMs: [] } },
+        },
+      ],
+      toTime(begun),
+    );
+  const poll = (host: string, writable: number) => ({
+    ...{ phase: "repoint" as const, host, description: "poll", takes: 1 },
+    result: { blockedAt: toTime(writable - 0.2), writableAt: toTime(writable) },
+  });
+  const buildRepointing = (begun: number, steps = 5, outcome: "done" | "failed" = "done") =>
+    buildSampleRun(
+      { title: "repoint", operation: { kind: "repoint", consumer: "ck", to: "target" } },
+      [
+        poll("ck1", begun + 1),
+        poll("ck2", begun + 2),
+        command("verify", "repoint", 20),
+        command("resume", "release", 5),
+        poll("ck1", begun + 28),
+      ].slice(0, steps),
+      toTime(begun),
+      outcome,
+    );
+  const formatFigures = (runs: Run[], earlier: Run[] = []) => {
+    const { pauses, stoppedJobs } = buildReport(runs, earlier, context);
+    return [formatPauses(pauses), formatStoppedJobs(stoppedJobs)];
+  };
+
+  test.each([true, false])("do not lengthen their consumer's pause, with forwards: %s", (forwards) => {
+    expect(formatFigures([buildMove(0, { forwards }), buildRepointing(11)])).toEqual([
+      "3.0 s in ck, 0.5 s in ZooKeeper",
+      "38.0 s for ck",
+    ]);
+  });
+
+  test.each([true, false])(
+    "go on waiting after a failed verify, unlike their consumer, with forwards: %s",
+    (forwards) => {
+      expect(formatFigures([buildMove(0, { forwards }), buildRepointing(11, 3, "failed")])).toEqual([
+        "3.0 s in ck, 0.5 s in ZooKeeper",
+        "at least 33.0 s for ck",
+      ]);
+    },
+  );
+
+  test("are measured by the repointing that has resumed them, and not by a new plan after it", () => {
+    const runs = [buildMove(0), buildRepointing(11, 5, "failed"), buildRepointing(300)];
+    expect(formatFigures(runs)).toEqual(["3.0 s in ck, 0.5 s in ZooKeeper", "38.0 s for ck"]);
+  });
+
+  test("count from an earlier move only if they have not run since", () => {
+    const second = [buildMove(100), buildRepointing(111)];
+    expect(formatFigures(second, [buildMove(0), buildRepointing(11, 3, "failed")])[1]).toBe("138.0 s for ck");
+    expect(formatFigures(second, [buildMove(0), buildRepointing(11)])[1]).toBe("38.0 s for ck");
+  });
+
+  test("are the only pause of a move that was undone before its cutover", () => {
+    const undone = buildSampleRun(
+      { title: "move", operation: createMoveOperation("target"), route: LIVE },
+      [PAUSE],
+      toTime(0),
+      "undone",
+    );
+    expect(formatFigures([undone])).toEqual(["", "10.7 s for ck"]);
+  });
+
+  test("have their own figure in the verdict and on the report's page", () => {
+    const runs = [buildMove(0), buildRepointing(11)];
+    const report = buildReport(runs, [], context);
+    const args = { active: "target", consumers: [{}] } as unknown as MigrationArgs;
+    expect(describeOutcome(args, runs, { ...report, page: "" })?.verdict).toBe(
+      "the target is active; writes were paused for 3.0 s in ck, 0.5 s in ZooKeeper; the jobs of ck were stopped for 38.0 s",
+    );
+    expect(renderReportPage(report)).toContain("jobs of ck stopped");
+  });
 });
 
 describe("the last line", () => {

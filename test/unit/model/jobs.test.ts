@@ -1,8 +1,14 @@
-/** The jobs that write through a consumer: their savepoints, their checks, and what a failed check leads to. */
+/** The jobs that write through a consumer: their savepoints, their checks, and for how long they are said to be stopped. */
 import { prepareCluster } from "./scenarios";
 import { buildCommandArgs, runPulumiUp, runRecover, runStatus, type Command } from "./operator";
 import { consumerSchema } from "../../../core/consumers/drivers";
 import type { ActiveSide } from "../../../core/engine/operation";
+import { getProcessState } from "../../../core/migration/session/process-state";
+import { createTimedProgress } from "../../../core/migration/session/progress";
+import type { PausedParties } from "../../../core/migration/session/waiting-consumers";
+import { moveData } from "../../../core/operations/migration/move";
+import { repointOrRollBack } from "../../../core/operations/migration/repoint-or-roll-back";
+import { formatStatusRows } from "../../../core/operations/migration/status/rows";
 import { previewMigration } from "../../../core/operations/migration/preview";
 import { CONSUMER } from "./clients";
 import { copyCluster, readJournal, type Cluster } from "./cluster";
@@ -19,6 +25,9 @@ interface FakeJob {
   /** `$RESUMED_AT` of each check. */
   checks: number[];
   startedAt: number;
+  /** What the pause prints if it finds the job stopped. */
+  outputIfStopped: string;
+  onCommand?: (verb: string) => void;
   /** How often each command has yet to fail. A pause fails only after it has stopped the job. */
   failures: { pause: number; verify: number; resume: number; check: number };
 }
@@ -26,10 +35,11 @@ interface FakeJob {
 let job: FakeJob;
 
 function runJobCommand(verb: string, env: Readonly<Record<string, string>> = {}) {
+  job.onCommand?.(verb);
   const code = job.failures[verb as keyof FakeJob["failures"]]-- > 0 ? 1 : 0;
   let stdout = "";
   if (verb === "pause") {
-    stdout = job.isRunning ? `savepoint-${++job.savepoints}\n` : "no such job\n";
+    stdout = job.isRunning ? `savepoint-${++job.savepoints}\n` : job.outputIfStopped;
     job.isRunning = false;
   } else if (verb === "resume" && code === 0 && !job.isRunning) {
     job.starts.push(env["PAUSE_OUTPUT"]);
@@ -43,7 +53,15 @@ function runJobCommand(verb: string, env: Readonly<Record<string, string>> = {})
 
 beforeEach(() => {
   const failures = { pause: 0, verify: 0, resume: 0, check: 0 };
-  job = { isRunning: true, savepoints: 0, starts: [], checks: [], startedAt: 0, failures };
+  job = {
+    isRunning: true,
+    savepoints: 0,
+    starts: [],
+    checks: [],
+    startedAt: 0,
+    outputIfStopped: "no such job\n",
+    failures,
+  };
   const userCommand = Reflect.get(ModelHost.prototype, "userCommand");
   jest.spyOn(ModelHost.prototype, "userCommand").mockImplementation(async function (
     this: ModelHost,
@@ -123,6 +141,45 @@ describe.each(SITES)("$title", (site) => {
     expect([job.starts, job.checks.length]).toEqual([["savepoint-1", "savepoint-2"], 5]);
   });
 
+  test.each(["target", "source"] as const)(
+    "a move to the %s states the jobs' stop apart from the pauses of the services",
+    async (to) => {
+      const { cluster, buildCommand, lines, name } = await prepareSite(site);
+      if (to === "source") expect(await runPulumiUp(cluster, buildCommand("target"))).toBeUndefined();
+      const shown: Record<string, PausedParties> = {};
+      job.onCommand = (verb) => (shown[verb] = getProcessState().pausedParties);
+      const progress = createTimedProgress((line) => lines.push(line.slice("01:10:22  ".length)));
+      const migration = buildCommandArgs(buildCommand(to));
+      const outputs = await runInVirtualTime(cluster, undefined, async () => {
+        await moveData(migration, to, progress);
+        return repointOrRollBack({ consumer: migration.consumers[0]!, migration }, progress);
+      });
+
+      // `verify` takes far longer than anything else, and holds up only the jobs.
+      const status = await runStatus(cluster, buildCommand(to));
+      const [stop, ...otherStops] = status.stoppedJobs ?? [];
+      expect([stop?.name, stop?.bound, otherStops]).toEqual([name, undefined, []]);
+      const longestPause = Math.max(...status.pauses!.map(({ seconds }) => seconds));
+      expect(stop!.seconds - longestPause).toBeGreaterThanOrEqual(VERIFY_SECONDS - 0.001);
+      const isObserved = site.program?.startsWith("ClickHouse") || site.strategy === "snapshot";
+      expect(status.pauses!.some((pause) => pause.name === name)).toBe(isObserved);
+      const seconds = stop!.seconds.toFixed(1);
+      expect(new Map(formatStatusRows(status)).get("Jobs stopped")).toBe(`${seconds} s for ${name}`);
+      expect(outputs.jobsStoppedSeconds).toBe(Number(seconds));
+      expect(outputs.writePauseSeconds).toBeLessThanOrEqual(longestPause + 0.05);
+
+      const [onlyJobs, nobody] = [
+        { jobs: [name], services: [] },
+        { jobs: [], services: [] },
+      ];
+      expect(shown).toMatchObject({ pause: onlyJobs, resume: onlyJobs, check: nobody });
+      const from = lines.indexOf(`WRITES PAUSED: the jobs of ${name}`);
+      const until = lines.findIndex((line) => line.startsWith(`WRITES RESUMED: the jobs of ${name}, after `));
+      expect([from > 0, until > from]).toEqual([true, true]);
+      expect(lines.slice(from, until)).toContainEqual(expect.stringMatching(/^WRITES PAUSED .*job verify/));
+    },
+  );
+
   test("a check that never passes fails the run, leaves the job running, and names the rollback", async () => {
     const { cluster, buildCommand } = await prepareSite(site);
     job.failures.check = Infinity;
@@ -154,12 +211,28 @@ describe.each(SITES)("$title", (site) => {
 
   test("a rollback that pauses the stopped job again resumes it from the first savepoint", async () => {
     const { cluster, buildCommand } = await prepareSite(site);
-    job.failures.resume = 1;
+    job.failures.resume = Infinity;
     expect(await runPulumiUp(cluster, buildCommand("target"))).toContain("resume is broken");
+    job.failures.resume = 0;
     expect(await runPulumiUp(cluster, buildCommand("source"))).toBeUndefined();
     expect(job.starts).toEqual(["savepoint-1"]);
   });
 });
+
+test.each([
+  [CLICKHOUSE, true],
+  [{ ...GENERIC, strategy: "snapshot" }, false],
+] as const)(
+  "after a failed resume command, status says whether only the jobs wait (%#)",
+  async (site, isOnlyOfJobs) => {
+    const { cluster, buildCommand } = await prepareSite(site);
+    job.failures.resume = Infinity;
+    expect(await runPulumiUp(cluster, buildCommand("target"))).toContain("resume is broken");
+    const { findings, stoppedJobs } = await runStatus(cluster, buildCommand("target"));
+    expect(findings.some(({ text }) => text.includes("Only its jobs are stopped"))).toBe(isOnlyOfJobs);
+    expect(stoppedJobs).toMatchObject([{ bound: "at least" }]);
+  },
+);
 
 test("the rollback that a failed check names works", async () => {
   const { cluster, buildCommand } = await prepareSite(CLICKHOUSE);
@@ -199,6 +272,8 @@ test.each([CLICKHOUSE, GENERIC])(
   "$title: another process resumes the job from its savepoint after any kill",
   async (site) => {
     const { cluster, buildCommand } = await prepareSite(site);
+    // After a kill in the resume command, only the pause's silence tells that the job has not run since the first savepoint.
+    job.outputIfStopped = "";
     const kills = new Map<string, { readonly state: Cluster; readonly job: FakeJob }>();
     const atCrashPoint = () => {
       const journal = readJournal(cluster.servers[0]!);

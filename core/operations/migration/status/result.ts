@@ -47,6 +47,8 @@ export interface MigrationStatus {
   readonly slowExpiry?: readonly string[];
   /** Who could not write during the last finished move, and for how long. Absent once the migration is finalized. */
   readonly pauses?: readonly Pause[];
+  /** For how long that move kept the jobs of each consumer stopped. */
+  readonly stoppedJobs?: readonly Pause[];
   readonly findings: readonly Finding[];
 }
 

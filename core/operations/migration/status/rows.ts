@@ -2,7 +2,7 @@
 import { formatMegabytes } from "../../../engine/progress";
 import { formatMovedNameRows } from "../../../migration/preflight/network/moved-names";
 import { formatStateRows } from "../../../migration/state/recorded-state";
-import { formatPauses } from "../../../report/format-pauses";
+import { formatPauses, formatStoppedJobs } from "../../../report/format-pauses";
 import type { Row } from "../../../report/model";
 import { formatForwardedClients } from "../../../zookeeper/observation/format-forwarded-clients";
 import type { ForwardedClient } from "../../../zookeeper/observation/forwarded-clients";
@@ -20,7 +20,7 @@ export function formatStatusRows(
   status: Omit<ServersStatus, "serving"> & { readonly finalized?: boolean },
 ): Row[] {
   const { state, servers, forwarded, standby, rollback, ensemble, slowExpiry, findings } = status;
-  const { movedNames = [], keptCopies = [], pauses = [] } = status;
+  const { movedNames = [], keptCopies = [], pauses = [], stoppedJobs = [] } = status;
   const rows: Row[] = [];
   if (state) rows.push(...formatStateRows(state));
   for (const [side, modes] of Object.entries(servers)) {
@@ -29,6 +29,7 @@ export function formatStatusRows(
   }
   if (forwarded) rows.push(...formatForwardedRows(forwarded));
   if (pauses.length > 0) rows.push(["Last pause", formatPauses(pauses)]);
+  if (stoppedJobs.length > 0) rows.push(["Jobs stopped", formatStoppedJobs(stoppedJobs)]);
   if (slowExpiry) rows.push(formatExpiryRow(slowExpiry));
   rows.push(...formatMovedNameRows(movedNames));
   if (ensemble) rows.push(...formatEnsembleRows(ensemble));

@@ -25,13 +25,18 @@ export function toRunningStatus(running: RunningOperation): Omit<MigrationStatus
   };
 }
 
-function judgeRunningOperation({ operator, writesPausedSeconds = 0, serving }: RunningOperation): Finding {
+function judgeRunningOperation({
+  operator,
+  writesPausedSeconds = 0,
+  stoppedJobs = [],
+  serving,
+}: RunningOperation): Finding {
   const escalate = (symptom: string): Finding => ({
     level: "critical",
     text: `${symptom}. Ask ${operator} about the run in progress.`,
   });
   if (lacksQuorum(serving)) return escalate("no quorum of ZooKeeper is open to clients");
-  if (writesPausedSeconds > MAX_ROUTINE_PAUSE_SECONDS)
+  if (Math.max(writesPausedSeconds, ...stoppedJobs.map(({ seconds }) => seconds)) > MAX_ROUTINE_PAUSE_SECONDS)
     return escalate(`writes have been paused for over ${MAX_ROUTINE_PAUSE_SECONDS / 60} minutes`);
   const checked = serving ? "only the quorum was checked" : "the servers were not checked";
   return { level: "warning", text: `a run is in progress, so ${checked}` };
@@ -47,7 +52,7 @@ function lacksQuorum(serving: Serving | undefined): boolean {
 
 /** Formats the rows below the headline, which begin with `Run by  ana@ops1, pid 4711, since 03:51:07`. */
 export function formatRunningRows(running: RunningOperation): Row[] {
-  const { operator, pid, since, step, writesPausedSeconds, serving } = running;
+  const { operator, pid, since, step, writesPausedSeconds, stoppedJobs = [], serving } = running;
   const process = since === undefined ? "" : `, pid ${pid}, since ${formatTimeOfDay(new Date(since))}`;
   const rows: Row[] = [
     ["Run by", `${operator}${process}`],
@@ -55,6 +60,8 @@ export function formatRunningRows(running: RunningOperation): Row[] {
   ];
   if (lacksQuorum(serving)) rows.push(["Writes", "not possible"]);
   else if (writesPausedSeconds !== undefined) rows.push(["Writes", `paused for ${writesPausedSeconds} s`]);
+  for (const { name, seconds } of stoppedJobs)
+    rows.push(["Jobs", `those of ${name} have been stopped for ${seconds} s`]);
   return rows;
 }
 

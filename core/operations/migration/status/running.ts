@@ -6,6 +6,7 @@
  * example upgrading it, which takes the same lock but has a journal of its own. So the migration's journal is read first, and the
  * target's journal fills in what is missing.
  */
+import { listStoppedJobsNow } from "../../../engine/timeline";
 import type { LockHolder } from "../../../journal/lock-rank";
 import type { MigrationArgs } from "../../../migration/inputs/args";
 import { getRecordedEnsemble } from "../../../migration/inputs/sides";
@@ -14,6 +15,7 @@ import { readMigrationHistory } from "../../../migration/session/read-journal";
 import {
   describeRunningOperation,
   measureCurrentPause,
+  measureSecondsSince,
   observeServing,
   type RunningOperation,
   type RunningStep,
@@ -38,6 +40,10 @@ export async function observeRunning(
   const inMigrationJournal = {
     ...describeRunningOperation(lock, history.runs, listConsumerNames(args)),
     writesPausedSeconds: measurePauseSeconds(args, history),
+    stoppedJobs: listStoppedJobsNow(history.runs).map(({ name, from }) => ({
+      name,
+      seconds: measureSecondsSince(from) ?? 0,
+    })),
   };
   const inTargetJournal = await observeChangeOfTarget(context, inMigrationJournal, options);
 
@@ -104,5 +110,5 @@ async function findEnsembleThatMustServe({ runtime, args }: MigrationContext): P
 }
 
 function areWritesPaused(args: MigrationArgs, history: History): boolean {
-  return measurePauseSeconds(args, history) !== undefined;
+  return measurePauseSeconds(args, history) !== undefined || listStoppedJobsNow(history.runs).length > 0;
 }
