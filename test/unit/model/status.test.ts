@@ -147,7 +147,9 @@ test("an undo keeps the copy on each target host, and status lists them", async 
 });
 
 test("status reports a paused consumer that a killed up has added", async () => {
-  const { driver } = await reach("default; up; up active=target consumer=true @ end#1 @ kill");
+  const { driver } = await reach(
+    "default; up; up active=target consumer=true @ intent resume writers of app 1#1 @ kill",
+  );
   expect([driver.ledger.isWritable, driver.cluster.consumer.areWritersPaused]).toEqual([true, true]);
   expect((await driver.status()).findings[0]).toMatchObject({
     level: "critical",
@@ -231,7 +233,11 @@ describe("beside a run that holds the lock", () => {
   });
 
   test("after the commit, the target has the data although a consumer is still paused", async () => {
-    const { headline } = await observeBeside(await reach(COMMITTED.replace("default", "consumer=true")));
+    const { headline } = await observeBeside(
+      await reach(
+        `${MIGRATED.replace("default", "consumer=true")} @ intent resume writers of app 1#1 @ kill`,
+      ),
+    );
     expect(headline).toBe("RUNNING the target has the data; writes are paused");
   });
 
