@@ -72,6 +72,12 @@ export function defineGenericDriver<Args extends ProgramArgs, Schema extends Con
       return buildStages("fence", planPerHost(move, serviceSteps.planStop));
     },
 
+    planStaging(move) {
+      const mayReload = move.consumer.reload !== undefined;
+      if (!mayReload || chooseTreatment(toProgramMove(move)) !== "cut off") return undefined;
+      return planPerHost(move, fileSteps.planStaging);
+    },
+
     planRepoint(move) {
       return planRepointStages(toProgramMove(move), {
         edit: (host) => fileSteps.planEdit(move, host),

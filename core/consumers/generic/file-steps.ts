@@ -1,12 +1,14 @@
 /**
- * Defines the two steps that touch the files of a generic or Kafka consumer, and the functions that plan them for one host.
- * `KIND.tryEdit` rewrites the files unchanged before the move, and `KIND.edit` writes the destination's addresses afterwards.
+ * Defines the steps that touch the files of a generic or Kafka consumer, and the functions that plan them for one host.
+ * `KIND.tryEdit` rewrites the files unchanged before the move, `KIND.stage` may prepare their edit, and `KIND.edit` writes the
+ * destination's addresses afterwards.
  */
 import type { Step } from "../../engine/step";
 import type { ConfigFile } from "../config-files";
-import type { ConsumerAndEnsembles, ConsumerSchema } from "../driver";
+import type { ConsumerAndEnsembles, ConsumerMove, ConsumerSchema } from "../driver";
 import { defineEditStep } from "../steps/config-file";
 import type { DriverFiles } from "../steps/file-changes";
+import { defineStagingStep, toStagingOptions } from "../steps/staged-edit";
 import { defineTrialWriteStep } from "../steps/trial-write";
 import type { ProgramArgs } from "./args";
 
@@ -19,12 +21,18 @@ export function defineFileSteps<Args extends ProgramArgs>(
     schema,
     configFiles: async ({ consumer }) => listFiles(consumer),
     formatFiles: (consumer) => formatPaths(listFiles(consumer)),
+    mayStageEdits: ({ reload }) => reload !== undefined,
   };
   const trialWrite = defineTrialWriteStep(`${kind}.tryEdit`, files);
+  const staging = defineStagingStep(`${kind}.stage`, files);
   const edit = defineEditStep(`${kind}.edit`, files);
 
   function planTrialWrite(subject: ConsumerAndEnsembles<Args>, host: string): Step {
     return trialWrite.step(subject, { id: `try to edit ${subject.consumer.name} ${host}`, host, params: {} });
+  }
+
+  function planStaging(move: ConsumerMove<Args, unknown>, host: string): Step {
+    return staging.step(move, toStagingOptions(move, host));
   }
 
   function planEdit(subject: ConsumerAndEnsembles<Args>, host: string): Step {
@@ -37,7 +45,7 @@ export function defineFileSteps<Args extends ProgramArgs>(
     return edit.step(subject, { id, host, params: { loads: "atStart" } });
   }
 
-  return { definitions: [trialWrite, edit], planTrialWrite, planEdit };
+  return { definitions: [trialWrite, staging, edit], planTrialWrite, planStaging, planEdit };
 }
 
 function formatPaths(files: readonly ConfigFile[]): string {

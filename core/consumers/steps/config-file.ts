@@ -57,15 +57,17 @@ export function defineEditStep<Args extends ConsumerArgs>(kind: string, files: D
     },
     async observe(context) {
       // Clients are waiting, so do not read the files before the first attempt. `apply` leaves correct files untouched anyway.
-      if (context.params.loads === "atOnce" && isAboutToApply(context))
-        return { done: false, found: "not edited yet" };
+      const isUrgent = context.params.loads === "atOnce" || isEditStaged(context);
+      if (isUrgent && isAboutToApply(context)) return { done: false, found: "not edited yet" };
       // The request that has installed the edit has compared the files. They are read again once the writers have resumed.
       if (context.applied && isEditStaged(context))
         return { done: true, found: "the prepared files are in place" };
       return observeAllWritten(await computePlannedChanges(context, files));
     },
     async apply(context) {
-      const installed = files.stagesEdits ? await installStagedEdit(context) : undefined;
+      const installed = files.mayStageEdits?.(context.consumer)
+        ? await installStagedEdit(context)
+        : undefined;
       const result = installed ?? (await applyChanges(context, await computePlannedChanges(context, files)));
       if (context.params.loads !== "atOnce") return result;
       // The timeline needs the time at which the server gives up its old session, which is when the loading begins.

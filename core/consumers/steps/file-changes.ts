@@ -40,8 +40,8 @@ export interface DriverFiles<Args> {
   configFiles(context: HostContext<Args>): Promise<readonly ConfigFile[]>;
   /** Names the files for the preview, if the planner has not passed their observed paths (`descriptionDetail`). */
   formatFiles(consumer: Args): string;
-  /** Whether the driver has a staging step (`staged-edit.ts`). @default false */
-  readonly stagesEdits?: boolean;
+  /** Whether a move may stage this consumer's edits (`staged-edit.ts`). @default false */
+  mayStageEdits?(consumer: Args): boolean;
   /**
    * Tells the running server to load its files. Called only for the load time `atOnce`.
    * @returns whether the server has loaded them

@@ -20,7 +20,7 @@ import {
 import { createAlwaysApplyObserver } from "../../zookeeper/steps/definition/define-step";
 import { computeFileChecksums, type LoadedConfigFile } from "../config-files";
 import { createConsumerStepDefiner, type ConsumerStepContext } from "../define-step";
-import type { ConsumerArgs } from "../driver";
+import type { ConsumerArgs, ConsumerMove } from "../driver";
 import {
   computePlannedChanges,
   toEditResult,
@@ -61,8 +61,14 @@ export function defineStagingStep<Args extends ConsumerArgs>(kind: string, files
   });
 }
 
+/** Builds the id and the params of one host's staging step. */
+export function toStagingOptions({ consumer, files }: ConsumerMove<ConsumerArgs, unknown>, host: string) {
+  const reviewedFiles = files && fingerprintFiles(files.filter((file) => file.host === host));
+  return { id: `stage ${consumer.name} ${host}`, host, params: { reviewedFiles } };
+}
+
 /** Identifies the content of one host's files, as the plan has read it. */
-export function fingerprintFiles(files: readonly LoadedConfigFile[]): string {
+function fingerprintFiles(files: readonly LoadedConfigFile[]): string {
   return computeFingerprint(computeFileChecksums(files));
 }
 

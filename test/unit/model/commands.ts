@@ -3,7 +3,7 @@ import { CommandFailed } from "../../../core/engine/errors";
 import { startConsumer, stopConsumer } from "./clients";
 import type { Machine } from "./cluster";
 import { NotModelled } from "./not-modelled";
-import { isReplica, RESTART_COMMAND, restartReplica } from "./replicas";
+import { isReplica, reloadReplica, RESTART_COMMAND, restartReplica } from "./replicas";
 import type { ScriptContext } from "./script-models";
 
 export interface CommandModel {
@@ -24,6 +24,7 @@ const CONSUMER_COMMANDS: Readonly<Record<string, (context: ScriptContext) => unk
       throw createCommandFailedError(machine, "no connection to ZooKeeper");
   },
   [RESTART_COMMAND]: ({ cluster, machine }) => isReplica(machine) && restartReplica(cluster, machine),
+  "replica reload": ({ cluster, machine }) => isReplica(machine) && reloadReplica(cluster, machine),
   "replica stop": ({ cluster, machine }) => isReplica(machine) && stopConsumer(cluster, machine),
   "replica health": () => undefined,
   "replicas pause": ({ cluster }) => cluster.replicas.forEach((replica) => (replica.areWritersPaused = true)),

@@ -5,6 +5,7 @@ import { consumerSchema } from "../../../core/consumers/drivers";
 import { armRequest } from "../../../core/zookeeper/server/fence/requests";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { copyCluster, getClientAddresses, readJournal, SIDES, type Cluster } from "./cluster";
+import { declareAsGeneric } from "./fleets";
 import { ModelHost } from "./model-host";
 import { buildReplicaConsumer, readConfiguredServers, type ReplicaProgram } from "./replicas";
 
@@ -17,7 +18,11 @@ const WRITERS = {
 };
 const STRATEGIES = ["live", "snapshot"] as const;
 
-async function prepareFleet(strategy: "live" | "snapshot", program: ReplicaProgram = "ClickHouse 25.8") {
+async function prepareFleet(
+  strategy: "live" | "snapshot",
+  program: ReplicaProgram = "ClickHouse 25.8",
+  declare = (usual: object) => usual,
+) {
   const setup = {
     strategy,
     forwards: strategy === "live",
@@ -28,7 +33,7 @@ async function prepareFleet(strategy: "live" | "snapshot", program: ReplicaProgr
   const cluster = await prepareCluster({ ...setup, title: "", to: "target", surroundings: "configured" });
   cluster.areReplicasInstant = true;
   const consumers = [
-    consumerSchema.parse({ ...buildReplicaConsumer(program, FLEET_SIZE), writers: WRITERS }),
+    consumerSchema.parse({ ...declare(buildReplicaConsumer(program, FLEET_SIZE)), writers: WRITERS }),
   ];
   const command = (active: ActiveSide, more: Partial<Command> = {}): Command => ({
     ...setup,
@@ -42,7 +47,12 @@ async function prepareFleet(strategy: "live" | "snapshot", program: ReplicaProgr
 const arePaused = ({ replicas }: Cluster) => replicas.some(({ areWritersPaused }) => areWritersPaused);
 const listHostsWithStagedFiles = ({ replicas }: Cluster) =>
   replicas
-    .filter(({ disk }) => disk.list(CONFIG_DIR).some((name) => name.includes("staged")))
+    .filter(({ disk }) =>
+      [CONFIG_DIR, "/etc/kafka"]
+        .flatMap((dir) => disk.list(dir))
+        .join()
+        .includes("staged"),
+    )
     .map(({ name }) => name);
 
 function listFindings(cluster: Cluster, active: ActiveSide): string[] {
@@ -106,6 +116,27 @@ test.each(["ClickHouse 25.8", "Kafka"] as const)(
     expect(await readFindings(firstRetiring!)).not.toMatch(/paused/i);
   },
 );
+
+test("a generic program without forwarding is reloaded from staged files, before the move cleans up", async () => {
+  const declare = (usual: object) => ({ ...declareAsGeneric(usual), reload: "replica reload" });
+  const { cluster, command } = await prepareFleet("snapshot", "Kafka", declare);
+  for (const active of ["target", "source"] as const) {
+    let stagedAtPause: string[] | undefined;
+    let journalAtResumption: string | undefined;
+    const atCrashPoint = () => {
+      if (arePaused(cluster)) stagedAtPause ??= listHostsWithStagedFiles(cluster);
+      else if (stagedAtPause) journalAtResumption ??= readJournal(cluster.servers[0]!);
+    };
+    const countEnds = (journal: string) => journal.match(/"event":"end"/g)?.length ?? 0;
+    const endsBefore = countEnds(readJournal(cluster.servers[0]!));
+    expect(await runPulumiUp(cluster, command(active, { atCrashPoint }))).toBeUndefined();
+    expect(stagedAtPause).toHaveLength(FLEET_SIZE);
+    expect(countEnds(journalAtResumption!)).toBe(endsBefore);
+    expect(countEnds(readJournal(cluster.servers[0]!))).toBeGreaterThan(endsBefore);
+    expect(listFindings(cluster, active)).toEqual([]);
+  }
+  expect(cluster.replicas.map(({ restarts }) => restarts)).toEqual([0, 0, 0, 0]);
+});
 
 test.each([
   ["at once finds the cutover prepared", 0, 0],

@@ -143,6 +143,10 @@ export function restartReplica(cluster: Cluster, replica: ReplicaMachine): void 
   loadConfiguration(cluster, replica, 1_000 + cluster.nextId++);
 }
 
+export function reloadReplica(cluster: Cluster, replica: ReplicaMachine): void {
+  if (replica.process) loadConfiguration(cluster, replica, replica.process.pid);
+}
+
 /** Lets the replicas notice changed files and lost connections. */
 export function settleReplicas(cluster: Cluster): void {
   for (const replica of cluster.replicas) {

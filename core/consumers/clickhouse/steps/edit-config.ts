@@ -6,7 +6,7 @@
 import type { Step } from "../../../engine/step";
 import { defineEditStep, type LoadTime } from "../../steps/config-file";
 import type { DriverFiles } from "../../steps/file-changes";
-import { defineStagingStep, fingerprintFiles } from "../../steps/staged-edit";
+import { defineStagingStep, toStagingOptions } from "../../steps/staged-edit";
 import { clickhouseSchema, type ClickHouseArgs } from "../args";
 import type { Move } from "../facts";
 import { reloadConfig } from "../query";
@@ -24,7 +24,7 @@ const AT_ANY_TIME: LoadTime = "unknown";
 
 const FILES: DriverFiles<ClickHouseArgs> = {
   schema: clickhouseSchema,
-  stagesEdits: true,
+  mayStageEdits: () => true,
   configFiles: listConfigFiles,
   // This is only the fallback. A description normally shows the real paths, from `showPathsInDescription`.
   formatFiles: () => UNKNOWN_PATHS_LABEL,
@@ -40,12 +40,7 @@ export const stageConfig = defineStagingStep("ck.stage", FILES);
 export const editConfig = defineEditStep("ck.edit", FILES);
 
 export function stageConfigStep(move: Move, server: ServerFacts): Step {
-  const files = move.files?.filter(({ host }) => host === server.name);
-  return stageConfig.step(showPathsInDescription(move, server), {
-    id: `stage ${move.consumer.name} ${server.name}`,
-    host: server.name,
-    params: { reviewedFiles: files && fingerprintFiles(files) },
-  });
+  return stageConfig.step(showPathsInDescription(move, server), toStagingOptions(move, server.name));
 }
 
 /**
