@@ -1,6 +1,8 @@
 /** The jobs that write through a consumer: their savepoints, their checks, and for how long they are said to be stopped. */
 import { prepareCluster } from "./scenarios";
 import { buildCommandArgs, runPulumiUp, runRecover, runStatus, type Command } from "./operator";
+import { tryCanary } from "../../../core/consumers/clickhouse/steps/try-canary";
+import { MigrationError } from "../../../core/engine/errors";
 import { consumerSchema } from "../../../core/consumers/drivers";
 import type { ActiveSide } from "../../../core/engine/operation";
 import { getProcessState } from "../../../core/migration/session/process-state";
@@ -242,6 +244,42 @@ test("the rollback that a failed check names works", async () => {
   expect(await runPulumiUp(cluster, buildCommand("source"))).toBeUndefined();
   expect(job.starts).toEqual(["savepoint-1", "savepoint-2"]);
 });
+
+test("a consumer that comes after another does not stay paused while that one's jobs are checked", async () => {
+  const setup = { strategy: "snapshot", forwards: false, hasConsumer: true, replicas: "Kafka" } as const;
+  const cluster = await prepareCluster({ ...setup, title: "", to: "target", surroundings: "configured" });
+  const consumers = [
+    { ...buildReplicaConsumer("Kafka"), writers: { check: [{ run: "job check", on: "replica1" }] } },
+    { ...CONSUMER, after: ["replicas"] },
+  ].map((consumer) => consumerSchema.parse(consumer));
+  const pausedDuringCheck: boolean[] = [];
+  job.onCommand = () => pausedDuringCheck.push(cluster.consumer.areWritersPaused);
+  expect(
+    await runPulumiUp(cluster, { ...setup, active: "target", configure: (args) => ({ ...args, consumers }) }),
+  ).toBeUndefined();
+  expect(pausedDuringCheck).toEqual([false]);
+});
+
+test.each([
+  ["stop", /Roll back: .*active source.*\[consumer-not-restarted\]/s, ["savepoint-1"]],
+  ["rollBack", /\[rolled-back\]/, ["savepoint-1", "savepoint-2"]],
+] as const)(
+  "a canary that fails after the resumption obeys onFailure: %s",
+  async (onFailure, error, starts) => {
+    const { cluster, buildCommand } = await prepareSite(CLICKHOUSE);
+    // The model has no tables that a canary could create, so a fake stands in for the step.
+    jest.spyOn(tryCanary.handler, "apply").mockImplementation(async () => {
+      if (job.savepoints === 1) throw new MigrationError("fake", "the canary is broken");
+    });
+    const command = buildCommand("target", onFailure);
+    const configure: Command["configure"] = (usual) => {
+      const args = command.configure!(usual);
+      return { ...args, consumers: args.consumers.map((consumer) => ({ ...consumer, canary: true })) };
+    };
+    expect(await runPulumiUp(cluster, { ...command, configure })).toMatch(error);
+    expect([job.isRunning, job.starts]).toEqual([true, starts]);
+  },
+);
 
 test("a check that fails on both sides does not claim that writers are paused", async () => {
   const { cluster, buildCommand } = await prepareSite(GENERIC);

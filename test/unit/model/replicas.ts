@@ -259,6 +259,7 @@ function answerSql(
     return new Error("Code: 999. all connection tries failed");
   if (sql.startsWith("SELECT count() FROM system.zookeeper ")) return [[1]];
   if (sql.includes("system.disks")) return [[CLICKHOUSE_DATA_DIR]];
+  if (sql.startsWith("SELECT engine FROM system.databases")) return [["Atomic"]];
   if (sql.startsWith("SELECT data_path")) return [[`${CLICKHOUSE_DATA_DIR}data/system/`]];
   if (sql.startsWith("SELECT replica_path")) return [[`${getTablePath(replica)}/replicas/${name}`]];
   if (sql.startsWith("SELECT DISTINCT zookeeper_path")) return [[getTablePath(replica)]];
