@@ -7,6 +7,8 @@
  *
  * A client that was seen in every round of a watch is _steady_, and counts as gone once it has been silent for a whole watch. Silence
  * proves nothing about any other, which may be a nightly job, so the operator must also vouch for that one with a loss's token.
+ *
+ * A shared target has other clients too, so there a client of this migration shows only by its writes below the roots.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { ask } from "../../engine/ask";
@@ -15,6 +17,7 @@ import { defineProblem, formatTruncatedList, Refusal, type Problem } from "../..
 import { groupBy } from "../../engine/group-by";
 import type { ClientSighting } from "../../engine/operation";
 import { advise, SAME_COMMAND, type Advice } from "../../engine/remedy";
+import type { Plan } from "../../engine/step";
 import { unobservedProblem } from "../../engine/unknown-answers";
 import { isLoopback } from "../../host/addresses";
 import { findReachable, pingHost } from "../../host/reachable";
@@ -30,6 +33,10 @@ import { isProcessUp } from "../../zookeeper/protocol/srvr";
 import { formatServers, listServerNames, type Server } from "../../zookeeper/server/ensemble";
 import { readForwardingState } from "../../zookeeper/server/forwarding-rules";
 import { hasServingQuorum } from "../../zookeeper/server/quorum";
+import { returnRoots } from "../../zookeeper/steps/custody/return-roots";
+import { openNamespace } from "../../zookeeper/steps/tree/tree-clients";
+import { readLastZxid } from "../../zookeeper/tree/namespace";
+import { listLaterZnodes } from "../../zookeeper/tree/own-writes";
 
 /**
  * Hands the target back if no migration to it has finished, and no move or standby still needs it. This cannot wait for
@@ -60,7 +67,9 @@ export async function handBackForDestroy(
   await endMigration();
   const plan = await planFinalHandBack(await session.readContext());
   if (problems.length > 0) throw new Refusal(problems);
-  if (plan) await session.run(plan);
+  if (!plan) return;
+  await requireRootsUnused(session, plan);
+  await session.run(plan);
 }
 
 /** Call this before a rollback's forwarding ends without a hand-back. */
@@ -115,6 +124,22 @@ async function checkTargetUnused(session: MigrationSession, consent: Consent): P
   };
   if (consent.accepts(loss)) return problems;
   return [rareClientsProblem(rareClients, consent.offer(loss, "source")), ...problems];
+}
+
+/** After a migration that was only attempted, no client has had a reason to use the roots. */
+async function requireRootsUnused(session: MigrationSession, handBack: Plan): Promise<void> {
+  const { runtime, progress } = session;
+  const params = returnRoots.findParams(handBack);
+  if (!params || readCustody(await session.readHistory())?.state === "attempted") return;
+  const target = openNamespace(runtime, runtime.ensemble("target").selectServers(params.servers));
+  const zxidBefore = await readLastZxid(target);
+  progress.log(
+    `watching ${params.roots.join(", ")} on the target for ${WATCH_SECONDS} s, for clients that still write there`,
+  );
+  await sleep(1000 * WATCH_SECONDS);
+  const written = await Promise.all(params.roots.map((root) => listLaterZnodes(target, root, zxidBefore)));
+  const paths = written.flat().map(({ path }) => path);
+  if (paths.length > 0) throw new Refusal([rootInUseProblem(paths)]);
 }
 
 /** What one host has seen. A sighting from before the watch has no round. */
@@ -246,7 +271,7 @@ const targetInUseProblem = defineProblem("hand-back-client-remains", (sighting: 
     pulumi-zookeeper reconnect instead. Then run ${SAME_COMMAND} again.`,
 }));
 
-const MAX_LISTED_CLIENTS = 20;
+const MAX_LISTED_ITEMS = 20;
 
 const rareClientsProblem = defineProblem(
   "hand-back-client-may-return",
@@ -255,13 +280,22 @@ const rareClientsProblem = defineProblem(
     message:
       `these clients have used the new addresses: ${formatTruncatedList(
         sightings.map(formatSighting),
-        MAX_LISTED_CLIENTS,
+        MAX_LISTED_ITEMS,
       )}. They are silent now, but so is a job that connects only now and then. The source has the data, and the target ` +
       "stays closed, because it would accept their writes without that data.",
     ...advise`Make sure that each has the old addresses, or is gone for good, and confirm that with this token. Then
       run ${SAME_COMMAND} again. ${offer}`,
   }),
 );
+
+const rootInUseProblem = defineProblem("hand-back-root-in-use", (paths: readonly string[]) => ({
+  where: "target",
+  message:
+    `a client still writes to ${formatTruncatedList(paths, MAX_LISTED_ITEMS)}. The source has the data, so these writes ` +
+    "go to an outdated copy.",
+  ...advise`Give that client the old addresses and restart it, or stop it, and run ${SAME_COMMAND} again. If it is meant to
+    have this path from now on, pause it during that command. Its znodes then stay on the target.`,
+}));
 
 const hostMissedWatchProblem = defineProblem("hand-back-host-not-watched", (where: string) => ({
   where,
