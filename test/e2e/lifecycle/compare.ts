@@ -45,6 +45,7 @@ export function canRunOnLab({ topology, steps }: Trace): boolean {
   return (
     topology.firewall === "true" &&
     topology.ttl === "false" &&
+    topology.shared === "false" &&
     topology.names === "false" &&
     topology.addresses === "fixed" &&
     events.every(canInject) &&

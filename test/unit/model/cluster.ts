@@ -12,6 +12,7 @@ import { buildEnsembleArgs, buildHostArgs, EXISTING_ENSEMBLE } from "../zookeepe
 import type { Tree, Txn } from "./data-files";
 import { Disk, type Entry } from "./disk";
 import type { Job } from "./job";
+import type { ClientTree } from "./znodes";
 
 /** What a server read from its files when it started. */
 export interface StartupConfig {
@@ -99,6 +100,8 @@ export interface ServerMachine extends Machine {
   hasExpiryFlag?: boolean | "disabled";
   /** When the server has last written `currentEpoch`, on the clock of `Date.now()`. */
   epochBeganAt?: number;
+  /** Such as `-Xmx64m`. @default none */
+  heapFlag?: string;
   /** Whether the server exits whenever it is started. */
   isBroken?: boolean;
   /** Whether {@link JAVA} has been removed. */
@@ -228,6 +231,8 @@ export interface Cluster {
   readonly replicas: ReplicaMachine[];
   /** An undeclared client of the new addresses. */
   job?: Job;
+  /** What clients find on each ensemble besides `/counter`. Only a move by the strategy `tree` needs this. */
+  trees?: Readonly<Partial<Record<EnsembleName, ClientTree>>>;
   readonly leaders: Partial<Record<EnsembleName, string>>;
   /** The owner of the lock that `status` sees. It stands for a killed command, as if that were still at its last step. */
   lockOwner?: string;

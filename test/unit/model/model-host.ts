@@ -315,7 +315,11 @@ export class ModelHost implements Host {
         : createFakeSocket(() => undefined);
     }
     const route = routeToClientPort(cluster, machine, address, port);
-    if ("server" in route) return acceptClient(cluster, route.server);
+    if ("server" in route) {
+      // A copy writes nothing to the journal between its requests, so each of them is a crash point too.
+      const caller = { isKilled: () => this.shared.isKilled === true, afterWrite: crashHereIfRequested };
+      return acceptClient(cluster, route.server, caller);
+    }
     if (route.failure !== "closed") return route.failure;
     const socket = createFakeSocket(() => undefined);
     socket.push(null);

@@ -13,15 +13,24 @@ import type { Request, Tree } from "./data-files";
 import { NotModelled } from "./not-modelled";
 import { readReplicaZnode, type ReplicaZnode } from "./replicas";
 import { CONS_DENIED } from "../zookeeper/fake-cons";
+import { answerZnodeRequest, countDataBytes, isWriteRequest } from "./znodes";
 import { commitTxn, createErrorTxnRequest, getReportedZxid } from "./zookeeper";
 
 const NOT_SERVING = "This ZooKeeper instance is not currently serving requests\n";
 const PING_INTERVAL_MS = 10_000;
 const READ_REQUESTS: readonly number[] = [OpCode.sync, OpCode.exists, OpCode.getData, OpCode.getChildren2];
 
-export function acceptClient(cluster: Cluster, server: ServerMachine): Duplex {
+/** The process that has connected. */
+interface Caller {
+  readonly isKilled: () => boolean;
+  /** Called after each of its requests to change znodes. */
+  readonly afterWrite: () => void;
+}
+
+export function acceptClient(cluster: Cluster, server: ServerMachine, caller: Caller): Duplex {
   const framer = new Framer(1 << 20);
   let session: bigint | undefined;
+  const logins: string[] = [];
   const socket = createFakeSocket((chunk) => {
     if (server.process?.isFrozen || server.process?.isHung) return;
     if (chunk.length === 4 || !isServing(server)) {
@@ -31,7 +40,14 @@ export function acceptClient(cluster: Cluster, server: ServerMachine): Duplex {
     }
     for (const packet of framer.push(chunk)) {
       const reader = new JuteReader(packet);
-      if (session !== undefined) socket.push(answerRequest(cluster, server, session, reader));
+      if (session !== undefined && cluster.trees) {
+        if (caller.isKilled() || socket.destroyed) return;
+        // The request before this one may have ended the quorum.
+        if (!isServing(server)) return void socket.push(null);
+        socket.push(answerRequest(cluster, server, { session, logins }, reader));
+        if (isWriteRequest(packet.readInt32BE(4))) caller.afterWrite();
+      } else if (session !== undefined)
+        socket.push(answerRequest(cluster, server, { session, logins }, reader));
       else if ((session = handleConnectRequest(cluster, server, reader)) === undefined) socket.push(null);
       else {
         const timeoutMs = server.process!.tree.sessions.has(session) ? CLIENT_TIMEOUT_MS : 0;
@@ -134,10 +150,12 @@ function answerWord(cluster: Cluster, server: ServerMachine, word: string): stri
       ].join("\n");
     case "mntr": {
       const followers = getMembers(cluster, side).filter(isVoter).filter(isServing).length - 1;
+      const tree = cluster.trees?.[side];
       const mismatches = server.hasOtherDigest ? process.history.length : 0;
       return [
         `zk_server_state\t${mode}\n`,
         `zk_digest_mismatches_count\t${mismatches}\n`,
+        tree ? `zk_approximate_data_size\t${countDataBytes(tree)}\n` : "",
         mode === "leader" ? `zk_synced_followers\t${followers}\n` : "",
       ].join("");
     }
@@ -177,12 +195,23 @@ function handleConnectRequest(
 function answerRequest(
   cluster: Cluster,
   server: ServerMachine,
-  session: bigint,
+  { session, logins }: { readonly session: bigint; readonly logins: string[] },
   request: JuteReader,
 ): Buffer {
   const [cxid, type] = [request.int(), request.int()];
   const startReply = (code: number) =>
-    new JuteWriter().int(cxid).long(getReportedZxid(server.process!)).int(code);
+    new JuteWriter()
+      .int(cxid)
+      .long(server.process ? getReportedZxid(server.process) : 0n)
+      .int(code);
+  if (type === OpCode.auth && cluster.trees) {
+    const [, _scheme, login] = [request.int(), request.string(), request.string()];
+    logins.push(login);
+    return startReply(Code.ok).toFramedBytes();
+  }
+  const reply =
+    cluster.trees && answerZnodeRequest(cluster, server.side, { type, body: request, logins, startReply });
+  if (reply) return reply.toFramedBytes();
   if (READ_REQUESTS.includes(type)) {
     const path = request.string();
     if (type === OpCode.sync) return startReply(Code.ok).string(path).toFramedBytes();

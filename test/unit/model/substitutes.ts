@@ -5,6 +5,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import type * as ChildProcesses from "node:child_process";
 import { EventEmitter } from "node:events";
+import { PassThrough } from "node:stream";
 import type { ZodType } from "zod";
 import type * as HostArguments from "../../../core/arguments/hosts";
 import type * as ReadArguments from "../../../core/arguments/read";
@@ -126,6 +127,9 @@ export const SUBSTITUTES: Readonly<Record<string, (loadActual: () => never) => o
         signal?.addEventListener("abort", abort);
       }),
   }),
+
+  // Virtual time would not wait for the threads that compress a dump, which no command reads again.
+  "node:zlib": (loadActual: () => object) => ({ ...loadActual(), createGzip: () => new PassThrough() }),
 
   // Virtual time would not wait for real files.
   "node:fs/promises": () => ({

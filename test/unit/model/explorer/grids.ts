@@ -15,7 +15,7 @@ interface Grid {
   /** What interrupts the command. @default a kill */
   readonly events?: readonly string[];
   /** Whose distinct states the command is interrupted in. @default "servers" */
-  readonly watches?: "servers" | "replicas";
+  readonly watches?: "servers" | "replicas" | "znodes";
   /** The alternatives of each later stage, each a list of commands. The last stage runs once for each distinct outcome of the others. */
   readonly stages: readonly (readonly string[])[];
 }
@@ -100,6 +100,15 @@ const toSickFleetGrid = (opening: string, command: string): Grid => ({
   ]),
   events: ["freeze replica4", "read-only replica4"],
   watches: "replicas",
+});
+
+const toSharedGrid = (policy: string, opening: string, command: string, next: readonly string[]): Grid => ({
+  ...toGrid(`existing=true shared=${policy}; ${opening}`, command, [
+    ["", "elect zk-new1", "power-off zk-new2"],
+    next,
+    ["repair zk-new2; recover roll-back; destroy", "repair zk-new2; recover finalize"],
+  ]),
+  watches: "znodes",
 });
 
 export const GRIDS: Readonly<Record<string, Grid>> = {
@@ -268,6 +277,20 @@ export const GRIDS: Readonly<Record<string, Grid>> = {
     "up finalized=true cleanUpSource=true",
     listStagesAfterChange(RESUME_OR_REVERT, "roll-back"),
   ),
+  "shared-migrate": toSharedGrid("lent", "up", "up active=target", [...RESUME_OR_REVERT, "destroy"]),
+  "shared-migrate-to-new-root": toSharedGrid("open", "up", "up active=target", [
+    ...RESUME_OR_REVERT,
+    "destroy",
+  ]),
+  "shared-roll-back": toSharedGrid("lent", "up active=target", "up active=source", RESUME_OR_REVERT),
+  "shared-destroy": toSharedGrid("open", "up active=target", "destroy", ["destroy", "up"]),
+  "shared-job-destroy": {
+    ...toGrid("existing=true shared=lent; up active=target; up active=source; start-job steady", "destroy", [
+      ["destroy"],
+      ["stop-job; destroy"],
+    ]),
+    watches: "znodes",
+  },
   "clickhouse-replicas-down": toFleetGrid("replicas=clickhouse; up", "up active=target"),
   "kafka-brokers-down": toFleetGrid("replicas=kafka forwarding=false; up active=target", "up active=source"),
   "sick-replica": toSickFleetGrid("replicas=clickhouse; up", "up active=target"),
@@ -291,7 +314,10 @@ export async function* runGrid({
   const probe = start.copy();
   const points = new Map<string, string>();
   await probe.run(parseCommand(command), (point) => {
-    const hosts = (watches === "servers" ? describeHosts : describeReplicas)(probe.driver.cluster);
+    const describe = { servers: describeHosts, replicas: describeReplicas, znodes: describeZnodes }[watches];
+    // Nothing on the hosts tells the steps of a partial move apart.
+    const step = watches === "znodes" ? point.replace(/^\w+ |#.*/g, "") : "";
+    const hosts = step + describe(probe.driver.cluster);
     if (!points.has(hosts)) points.set(hosts, point);
     return undefined;
   });
@@ -307,6 +333,7 @@ export async function* runGrid({
     const outcome = JSON.stringify([
       describeHosts(driver.cluster),
       describeReplicas(driver.cluster),
+      describeZnodes(driver.cluster),
       state,
       current,
       visits.at(-1)?.end,
@@ -326,6 +353,13 @@ async function* runStages(
     for (const text of alternative.split("; ").filter(Boolean)) await next.run(parseCommand(text));
     yield* runStages(next, later);
   }
+}
+
+/** The application keeps the number of its znodes constant. */
+function describeZnodes({ trees = {} }: Cluster): string {
+  return Object.values(trees)
+    .map(({ znodes }) => znodes.size)
+    .join();
 }
 
 function describeReplicas({ replicas }: Cluster): string {

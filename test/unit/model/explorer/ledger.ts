@@ -5,6 +5,7 @@ import { incrementCounter } from "../clients";
 import { ENSEMBLES, getMembers, isServing, SIDES, type Cluster, type ServerMachine } from "../cluster";
 import { countWrites } from "../invariants";
 import { isMajorityFor } from "../member-lists";
+import type { SharedTarget } from "./shared-target";
 import type { Event } from "./sequence";
 import {
   countServedWrites,
@@ -51,6 +52,8 @@ export class Ledger {
   /** The side that has acknowledged the last write. */
   side: ActiveSide = "source";
   hasUsedTarget = false;
+  /** Present if only a subtree moves. `/counter` then stays on the source, and {@link side} follows that subtree's application. */
+  shared?: SharedTarget;
   /** The tokens of the running command. Only `up` and the recovery process of a rollback have any. */
   private tokens: readonly string[] = [];
   /** The servers that looked switched off when the running command began. */
@@ -91,7 +94,7 @@ export class Ledger {
   constructor(private readonly cluster: Cluster) {}
 
   copyFor(cluster: Cluster): Ledger {
-    return Object.assign(new Ledger(cluster), this, { cluster });
+    return Object.assign(new Ledger(cluster), this, { cluster, shared: this.shared?.copyFor(cluster) });
   }
 
   /** Whether an ensemble accepts writes, and has all earlier ones. */
@@ -161,18 +164,28 @@ export class Ledger {
   }
 
   /** Clients try every old and new address. They shun an ensemble that lacks a write, so the history never forks. */
-  writeAsClients(): void {
-    const { cluster } = this;
+  writeAsClients(journalEntry?: string): void {
+    const { cluster, shared } = this;
+    shared?.write(journalEntry);
     const side = [this.side, getOppositeSide(this.side), "third" as const].find(
       (candidate) => countServedWrites(cluster, candidate) === cluster.acknowledged,
     );
     if (!side) return;
     incrementCounter(cluster, findOpenServer(cluster, side)!, 1n);
-    if (side !== "third") this.side = side;
+    if (side !== "third" && !shared) this.side = side;
     this.hasUsedTarget ||= side === "target";
     this.hasLostMajority = false;
     this.hasGivenUpStrayWrites = false;
     this.latestStored = cluster.acknowledged;
+  }
+
+  /** On a shared target, the operator starts the application once a command has made a side active. */
+  noteActiveSide(side: ActiveSide): void {
+    if (!this.shared) return;
+    const loss = this.shared.startApp(side);
+    if (loss) this.violation ??= { property: "durability", summary: loss };
+    this.side = side;
+    this.hasUsedTarget ||= side === "target";
   }
 
   requestRestore(writes: number): void {
@@ -257,7 +270,7 @@ export class Ledger {
   private checkJob(): void {
     const { job } = this.cluster;
     const isVisible = job?.rhythm === "steady" || job?.isKnown === true;
-    if (isVisible && !this.hasWiped && isTargetOpenWithoutData(this.cluster))
+    if (isVisible && !this.shared && !this.hasWiped && isTargetOpenWithoutData(this.cluster))
       this.violation ??= {
         property: "one writer",
         summary: "the target opens without the data to a client of the new addresses",

@@ -33,9 +33,11 @@ import { deployReplicas } from "./fleet";
 import { Ledger } from "./ledger";
 import { buildBackup, buildProgram, buildSecondProgram, hideTargetAddresses } from "./program";
 import type { Event, SecondStack, Topology } from "./sequence";
+import { SharedTarget, writeAsJob } from "./shared-target";
 import { findOpenServer, listDeclaredServers, listRestartedServers, snapshotProcesses } from "./truth";
 
 const SPARE_HOSTS = 3;
+const JOB_PERIOD_MS = 2_000;
 
 export class ModelDriver implements Driver {
   stack = EMPTY_STATE;
@@ -87,6 +89,7 @@ export class ModelDriver implements Driver {
         if (launch)
           disk.write(SERVER_CONFIG, `${String(disk.read(SERVER_CONFIG))}\nextendedTypesEnabled=true`);
     }
+    if (topology.shared !== "false") driver.ledger.shared = SharedTarget.deploy(cluster, topology.shared);
     deployReplicas(cluster, topology);
     driver.letTimePass();
     return driver;
@@ -128,15 +131,18 @@ export class ModelDriver implements Driver {
     const { ledger } = this;
     ledger.beginCommand(listTokens(request.configuration));
     const outcome = await this.runProcess((engine) => this.runProgram(engine, request, false), interrupt);
+    if (outcome.end === "succeeded") ledger.noteActiveSide(request.configuration.active);
     const open = findOpenServer(this.cluster, request.configuration.active);
     ledger.hasAcceptedEmptyTree ||= ledger.accepts(0) && open !== undefined && !open.process!.tree.counter;
     return outcome;
   }
 
-  destroy(interrupt?: Interrupter): Promise<Outcome> {
+  async destroy(interrupt?: Interrupter): Promise<Outcome> {
     this.runningStandby = undefined;
     this.ledger.beginCommand();
-    return this.runProcess((engine) => engine.destroy(), interrupt);
+    const outcome = await this.runProcess((engine) => engine.destroy(), interrupt);
+    if (outcome.end === "succeeded" && outcome.changed.includes("data")) this.ledger.noteActiveSide("source");
+    return outcome;
   }
 
   /**
@@ -325,7 +331,11 @@ export class ModelDriver implements Driver {
       },
     });
     try {
-      await operator.run(() => work(engine, operator));
+      await operator.run(() => {
+        // The end of the process clears this timer.
+        if (this.cluster.trees && this.cluster.job) setInterval(writeAsJob, JOB_PERIOD_MS, this.cluster);
+        return work(engine, operator);
+      });
       return { end: operator.takeover ? "killed" : "succeeded", error: "", changed, output };
     } catch (error) {
       if (error instanceof ProcessKilled) return { end: "killed", error: "", changed, output };
@@ -377,9 +387,9 @@ export class ModelDriver implements Driver {
         readStackFile: () => this.stackFile,
       },
       atCrashPoint: () => {
-        this.ledger.writeAsClients();
+        const entry = interrupt || this.ledger.shared ? describeLastEntry(operator.state.lastAppended) : "";
+        this.ledger.writeAsClients(entry);
         if (!interrupt) return;
-        const entry = describeLastEntry(operator.state.lastAppended);
         this.ledger.isPastLastCheck ||= /^intent (check unfenced|pin)$/.test(entry);
         passPoint(entry);
       },

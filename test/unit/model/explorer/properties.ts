@@ -54,6 +54,7 @@ export const CHECKS: readonly (readonly [
   ["kept clients", checkReplicasRepointed],
   ["true status", checkForwardingRemoved],
   ["one owner", checkHandedBack],
+  ["one owner", checkSharedTarget],
   ["true preview", checkPreview],
   ["true status", checkOutputs],
   ["true status", checkStatus],
@@ -156,7 +157,13 @@ function checkForwardingRemoved({ driver: { cluster }, command, outcome, hadFaul
 /** An existing target is its owner's again after `destroy`, after finalizing, and after the undo of its only migration. */
 function checkHandedBack({ driver, command, configuration, outcome, hadHostFault }: Step): Finding {
   const { cluster, ledger, topology } = driver;
-  if (topology.existing === "false" || outcome?.end !== "succeeded" || hadHostFault || command.interruption)
+  if (
+    topology.existing === "false" ||
+    ledger.shared ||
+    outcome?.end !== "succeeded" ||
+    hadHostFault ||
+    command.interruption
+  )
     return undefined;
   const hasDeleted = command.name === "destroy" && outcome.changed.includes("data");
   const isUnused = command.name === "discard-standby" && !ledger.hasUsedTarget && !cluster.job;
@@ -174,6 +181,26 @@ function checkHandedBack({ driver, command, configuration, outcome, hadHostFault
   return isAsBefore
     ? undefined
     : { summary: `${command.name} does not leave an existing target serving its own data` };
+}
+
+/** No command disturbs the owner or the tenant, and `destroy` leaves nothing but what a job has written there since. */
+function checkSharedTarget({ driver, command, configuration, outcome }: Step): Finding {
+  const { cluster, ledger, restarters } = driver;
+  if (!ledger.shared) return undefined;
+  const disturbance = ledger.shared.findDisturbance();
+  if (disturbance) return { summary: disturbance };
+  if (outcome && restarters.length > 0) return { summary: "a move of a subtree stops or starts a server" };
+  const hasDeleted =
+    command.name === "destroy" && outcome?.end === "succeeded" && outcome.changed.includes("data");
+  if (!hasDeleted || configuration.finalized) return undefined;
+  if (cluster.job?.rhythm === "steady" && ledger.hasUsedTarget)
+    return { summary: "destroy hands a root back although a client writes there" };
+  return ledger.shared.isAsItBegan || ledger.shared.hasJobWritten
+    ? undefined
+    : {
+        summary: "destroy leaves znodes of the migration on a shared target",
+        details: outcome.output["data"],
+      };
 }
 
 function checkPreview({ driver, command, preview, outcome, hadFault, hadHostFault }: Step): Finding {
@@ -429,7 +456,9 @@ async function checkSecondUp({ driver, command, configuration, outcome }: Step):
     name === "ensemble"
       ? wasPostponed && (outcome.changed.some((other) => other !== name) || hasFaults)
       : / {2}deferred "|left for the next run|is postponed, because/.test(output[name] ?? "") && hasFaults;
-  const first = changed.find((name) => !isExpected(name));
+  const awaitsJob = (name: string) =>
+    driver.cluster.job !== undefined && output[name]?.includes("is not handed back yet");
+  const first = changed.find((name) => !isExpected(name) && !awaitsJob(name));
   return first === undefined
     ? undefined
     : { summary: `a second up changes "${first}"`, details: output[first] };

@@ -68,6 +68,7 @@ function listSockets({ cluster, machine }: ScriptContext): Sockets {
     ports: [clientPort, machine.launch?.quorumPort ?? QUORUM_PORT],
     args: [
       "java",
+      machine.heapFlag ?? [],
       machine.launch?.jaasFlag ?? [],
       "QuorumPeerMain",
       machine.launch?.config ?? SERVER_CONFIG,
