@@ -194,6 +194,7 @@ test("the rollback pauses the writers in order and resumes them in reverse, and 
       runs: [
         { operation: "move to the source" },
         { operation: "repoint clickhouse to the source" },
+        { operation: "maintenance", title: "record that the source serves" },
         { operation: "maintenance", title: "release both ensembles" },
       ],
     },

@@ -269,7 +269,7 @@ test.each([
     const { cluster, buildCommand } = await prepareSite(CLICKHOUSE);
     // The model has no tables that a canary could create, so a fake stands in for the step.
     jest.spyOn(tryCanary.handler, "apply").mockImplementation(async () => {
-      if (job.savepoints === 1) throw new MigrationError("fake", "the canary is broken");
+      if (job.savepoints === 1) throw new MigrationError("fake-failure", "the canary is broken");
     });
     const command = buildCommand("target", onFailure);
     const configure: Command["configure"] = (usual) => {
