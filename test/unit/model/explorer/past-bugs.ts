@@ -638,7 +638,7 @@ export const PAST_BUGS = {
   "destroy opened an emptied target to a client of the new addresses":
     "existing=true; up active=target acceptForeignClients=true; start-job steady; destroy; stop-job; destroy",
   "after a move by snapshot, destroy opened the target to a client that kept dialling it":
-    "existing=true strategy=snapshot; up active=target; start-job steady; destroy",
+    "strategy=snapshot existing=true; up active=target; start-job steady; destroy",
   "destroy opened the target to a rare client that only the removed forwarding had seen":
     "existing=true; up active=target; up active=source; start-job rare; up forwarding=false; destroy",
   "a discarded standby opened the target to a client that had been given its addresses":

@@ -428,6 +428,7 @@ function describeDegradation(
   );
   if (undeclared.some((server) => isServing(server) && isFormerMemberRunning(cluster, server)))
     return "a former member serves";
+  if (ledger.shared?.isAppStopped) return undefined;
   // A new host becomes a member once the leader lists it.
   const voterIds = getLeader(cluster, ledger.side)?.launch?.voterIds;
   const members = listDeclaredServers(cluster, configuration, ledger.side).filter(

@@ -47,7 +47,8 @@ const POLICIES: Readonly<
 export class SharedTarget {
   /** The side on which the application runs, or was stopped. */
   private side: ActiveSide = "source";
-  private isAppStopped = false;
+  /** From the final copy until a command succeeds. Either side may be the active one meanwhile. */
+  isAppStopped = false;
   /** The application's znodes after its last write. */
   private written: Znodes;
   /** The target's znodes before the first command. */
