@@ -4,16 +4,19 @@
  * The wait is the sum of four terms. The first two together are the consumer's *outage*.
  * 1. ZooKeeper's own pause.
  * 2. The steps that repoint the consumer. Consumers are repointed one after the other, so at worst it waits for all of them.
- * 3. Pulumi's change from the migration's resource to the consumer's.
+ * 3. Pulumi's change from the migration's resource to the consumer's, unless the move releases the consumer itself.
  * 4. The time that the consumer's servers need to get ready after they have opened a new ZooKeeper session.
  */
 import type { ConsumerState } from "../../consumers/driver";
 import type { SecondsRange } from "../../engine/interval";
 import type { LinkSpeed } from "../../zookeeper/relay/measure";
-import { estimateStagesSeconds, listPausedUntilRepointed, type PlannedMove } from "./estimate-repointing";
+import {
+  chooseCosts,
+  estimateStagesSeconds,
+  listPausedUntilRepointed,
+  type PlannedMove,
+} from "./estimate-repointing";
 
-/** Pulumi ends the migration's resource and starts the consumer's, which takes the lock and observes its hosts again. */
-const RESOURCE_CHANGE_SECONDS = { low: 0.5, high: 15 };
 /** A consumer's server gets a new session when it is repointed and, if it is forwarded, one before that at the cutover. */
 const MAX_NEW_SESSIONS = 2;
 
@@ -39,9 +42,14 @@ export function estimateOutage(
 }
 
 /** Adds the last two terms to the outage, and rounds to whole seconds. */
-export function estimateWholePause(outage: SecondsRange, secondsPerNewSession: number): SecondsRange {
+export function estimateWholePause(
+  move: PlannedMove,
+  consumer: ConsumerState,
+  { outage, secondsPerNewSession }: { readonly outage: SecondsRange; readonly secondsPerNewSession: number },
+): SecondsRange {
+  const { handOverSeconds } = chooseCosts(move, consumer);
   return {
-    low: Math.floor(outage.low + RESOURCE_CHANGE_SECONDS.low),
-    high: Math.ceil(outage.high + RESOURCE_CHANGE_SECONDS.high + MAX_NEW_SESSIONS * secondsPerNewSession),
+    low: Math.max(1, Math.round(outage.low + handOverSeconds.low)),
+    high: Math.ceil(outage.high + handOverSeconds.high + MAX_NEW_SESSIONS * secondsPerNewSession),
   };
 }

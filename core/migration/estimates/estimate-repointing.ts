@@ -32,11 +32,33 @@ export interface PlannedMove {
 // In these ranges, `low` is for idle, fast hosts, and `high` for a whole fleet that is simulated on one machine with
 // two cores. `npm run bench -- fleet` checks them.
 
-/** A stage is journaled, observed, applied and observed again, and most requests take two round trips. */
-const ROUND_TRIPS_PER_STAGE = { low: 4, high: 16 };
-/** The steps of a stage run concurrently, but they share this machine, the jump host and the link. */
-const SECONDS_PER_STEP = { low: 0.001, high: 0.08 };
-const BYTES_PER_STEP = { low: 2_000, high: 20_000 };
+interface Costs {
+  readonly roundTripsPerStage: SecondsRange;
+  /** The steps of a stage run concurrently, but they share this machine, the jump host and the link. */
+  readonly secondsPerStep: SecondsRange;
+  readonly bytesPerStep: SecondsRange;
+  /** From the end of the move's own stages to the first stage of the repointing. */
+  readonly handOverSeconds: SecondsRange;
+}
+
+/** A stage is journaled, observed, applied and observed again. The consumer's resource first takes the lock, and observes its hosts. */
+const COSTS_IN_OWN_RESOURCE: Costs = {
+  roundTripsPerStage: { low: 4, high: 16 },
+  secondsPerStep: { low: 0.001, high: 0.08 },
+  bytesPerStep: { low: 2_000, high: 20_000 },
+  handOverSeconds: { low: 0.5, high: 15 },
+};
+/** The move has planned the repointing and staged its files, so that a step is one request or query. */
+const COSTS_IN_MOVE: Costs = {
+  roundTripsPerStage: { low: 3, high: 6 },
+  secondsPerStep: { low: 0.003, high: 0.008 },
+  bytesPerStep: { low: 1_000, high: 4_000 },
+  handOverSeconds: { low: 0, high: 0 },
+};
+
+export function chooseCosts({ args, route }: PlannedMove, state: ConsumerState): Costs {
+  return isReleasedByMove(buildConsumerMove(args, state, route)) ? COSTS_IN_MOVE : COSTS_IN_OWN_RESOURCE;
+}
 
 /**
  * Estimates the time for the stages that the consumer waits for, without the time that its servers and the user's
@@ -49,10 +71,11 @@ export function estimateStagesSeconds(
 ): SecondsRange {
   const stages = listStagesInPause(move, state);
   const stepCount = countStepsOnConsumerHosts(state, stages);
+  const { roundTripsPerStage, secondsPerStep, bytesPerStep } = chooseCosts(move, state);
   const estimate = (bound: "low" | "high") => {
-    const roundTripCount = stages.length * ROUND_TRIPS_PER_STAGE[bound];
-    const secondsPerStep = SECONDS_PER_STEP[bound] + BYTES_PER_STEP[bound] / link.bytesPerSecond;
-    return roundTripCount * link.roundTripSeconds + stepCount * secondsPerStep;
+    const roundTripCount = stages.length * roundTripsPerStage[bound];
+    const stepSeconds = secondsPerStep[bound] + bytesPerStep[bound] / link.bytesPerSecond;
+    return roundTripCount * link.roundTripSeconds + stepCount * stepSeconds;
   };
   return { low: estimate("low"), high: estimate("high") };
 }
@@ -106,10 +129,12 @@ function doesPauseDependOnLink(route: Route, pausedConsumers: readonly ConsumerS
 }
 
 function estimateBytesInPause(move: PlannedMove, pausedConsumers: readonly ConsumerState[]): number {
-  let stepCount = 0;
-  for (const state of pausedConsumers)
-    stepCount += countStepsOnConsumerHosts(state, listStagesInPause(move, state));
-  return stepCount * BYTES_PER_STEP.high;
+  let bytes = 0;
+  for (const state of pausedConsumers) {
+    const stepCount = countStepsOnConsumerHosts(state, listStagesInPause(move, state));
+    bytes += stepCount * chooseCosts(move, state).bytesPerStep.high;
+  }
+  return bytes;
 }
 
 /**

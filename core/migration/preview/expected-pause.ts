@@ -98,7 +98,7 @@ function formatPauseUntilRepointed(
   const consumerMove = buildConsumerMove(move.args, state, move.route);
   const { activationSeconds: secondsPerNewSession = 0, reloads: onlyReloads } =
     describeConsumer(consumerMove);
-  const { low, high } = estimateWholePause(outage, secondsPerNewSession);
+  const { low, high } = estimateWholePause(move, state, { outage, secondsPerNewSession });
   const line = `${low} to ${high} s ${subject}`;
   // The duration of a restart cannot be estimated. A reload of the configuration is a step of the same role, but adds no time.
   return !onlyReloads && hasRestartStepInPause(move, state) ? `${line}, plus its restarts` : line;
