@@ -121,7 +121,8 @@ module.exports = {
       from: { path: "^core/(host|arguments)/" },
       to: {
         path: "^core/(engine|editors)/",
-        pathNot: "^core/engine/(ask|concurrently|errors/index|remedy|observation|unknown-answers)\\.ts$",
+        pathNot:
+          "^core/engine/(ask|commands|concurrently|errors/index|remedy|observation|unknown-answers)\\.ts$",
       },
     },
     {

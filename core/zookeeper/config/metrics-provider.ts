@@ -4,7 +4,6 @@
  * ZooKeeper's own providers keep a series for each top-level znode, and show its name to anybody, in `mntr`, on the metrics port and
  * in the admin server. No setting turns that off, so a managed server runs them behind `PulumiMetricsProvider.java`.
  */
-import type { EnsembleArgs } from "./args";
 import { hasReleaseTrait } from "./releases";
 import type { Settings } from "./setting-values";
 
@@ -17,7 +16,14 @@ const EXPORTER_KEY = "metricsProvider.exporter";
 /** A new ensemble inherits this as `true` from servers whose `mntr` has the format of the Prometheus provider. */
 export const EXPORTER_MNTR_KEY = "metricsProvider.exporterAnswersMntr";
 
-export function buildMetricsEntries(args: EnsembleArgs): Record<string, string> {
+/** The arguments of a managed ensemble that choose its providers. */
+interface MetricsArgs {
+  readonly version: string;
+  readonly metrics: false | { readonly port: number; readonly exportJvmInfo: boolean };
+  readonly namespaceMetrics?: boolean;
+}
+
+export function buildMetricsEntries(args: MetricsArgs): Record<string, string> {
   const { metrics } = args;
   const wrapper = usesOurProvider(args) ? { [CLASS_KEY]: OUR_PROVIDER } : undefined;
   if (metrics === false) return { ...wrapper };
@@ -29,7 +35,7 @@ export function buildMetricsEntries(args: EnsembleArgs): Record<string, string> 
   };
 }
 
-export function usesOurProvider({ namespaceMetrics, version }: EnsembleArgs): boolean {
+export function usesOurProvider({ namespaceMetrics, version }: MetricsArgs): boolean {
   return !namespaceMetrics && hasReleaseTrait(version, "metricsProviders");
 }
 

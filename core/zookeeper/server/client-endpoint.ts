@@ -13,15 +13,20 @@
  * - A four-letter word is first repeated at the reserved address (by `query-server.ts`), and then at the address of the server's
  *   container, if it has one.
  */
-import { DialFailed, type Endpoint } from "../../host/contract";
+import { DialFailed, type Endpoint, type Host } from "../../host/contract";
 import { findContainerAddress, type ServerPort } from "../discovery/process";
 import type { ZooKeeperClient } from "../protocol/client";
-import { connectZooKeeper } from "../protocol/client/connect";
+import { connectZooKeeper, createConnector } from "../protocol/client/connect";
 import { RESERVED_ADDRESS } from "../protocol/reserved-address";
 import { startClientTls } from "../security/tls";
 import type { Ensemble, Server } from "./ensemble";
 import { isPortClosed } from "./port-rule";
 import type { ServerConnectOptions } from "./server-options";
+
+/** Reaches each server as a consumer on another host does that has neither TLS nor a login. */
+export function listAnonymousConnectors({ servers, clientPort: port }: Ensemble, host: Host) {
+  return servers.map(({ address }) => createConnector({ host, port, address }));
+}
 
 export function buildClientEndpoint(server: Server, port: number): ServerPort {
   const { inContainers, dataDir, tls } = server.ensemble;

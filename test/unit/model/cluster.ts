@@ -11,8 +11,7 @@ import type { FenceState } from "../../../core/zookeeper/server/fence/fence";
 import { buildEnsembleArgs, buildHostArgs, EXISTING_ENSEMBLE } from "../zookeeper/samples";
 import type { Tree, Txn } from "./data-files";
 import { Disk, type Entry } from "./disk";
-import type { Job } from "./job";
-import type { ClientTree } from "./znodes";
+import type { Acl } from "../../../core/zookeeper/protocol/client/records";
 
 /** What a server read from its files when it started. */
 export interface StartupConfig {
@@ -222,6 +221,34 @@ export interface Connection {
   /** The client's address and port as that server sees them, which are the proxy's if it is forwarded. */
   readonly seenAs: string;
   readonly seenPort: number;
+}
+
+/** See `job.ts`. */
+interface Job {
+  readonly rhythm: "steady" | "rare";
+  /** Whether a proxy has seen it, and has been neither rebooted nor stopped by a migration since. */
+  readonly isKnown?: boolean;
+}
+
+export interface Znode {
+  readonly data: Buffer | null;
+  readonly acl: readonly Acl[];
+  readonly czxid: bigint;
+  readonly mzxid: bigint;
+  readonly pzxid: bigint;
+  readonly version: number;
+  readonly cversion: number;
+  readonly aversion: number;
+}
+
+export type Znodes = ReadonlyMap<string, Znode>;
+
+export interface ClientTree {
+  readonly znodes: Znodes;
+  /** The servers exit once their data exceeds this. @default no limit */
+  readonly heapBytes?: number;
+  /** Stands for the data of further tenants, which no test wants to allocate. @default 0 */
+  readonly otherBytes?: number;
 }
 
 export interface Cluster {

@@ -9,12 +9,6 @@ import { getMembers, type Cluster, type ServerMachine } from "./cluster";
 export const JOB_ADDRESS = "10.0.0.51";
 const STEADY_PERIOD_SECONDS = 2;
 
-export interface Job {
-  readonly rhythm: "steady" | "rare";
-  /** Whether a proxy has seen it, and has been neither rebooted nor stopped by a migration since. */
-  readonly isKnown?: boolean;
-}
-
 /** Call this between two commands. @param nowMs the wall clock */
 export function runJob(cluster: Cluster, nowMs: number): void {
   const proxy = cluster.job && getMembers(cluster, "target").find(forwardsJob);

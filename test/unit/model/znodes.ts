@@ -14,31 +14,18 @@ import {
   type Acl,
 } from "../../../core/zookeeper/protocol/client/records";
 import { isAtOrBelow } from "../../../core/zookeeper/protocol/znode-path";
-import { getLeader, getMembers, type Cluster, type EnsembleName } from "./cluster";
+import {
+  getLeader,
+  getMembers,
+  type ClientTree,
+  type Cluster,
+  type EnsembleName,
+  type Znode,
+  type Znodes,
+} from "./cluster";
 import { encodeInt } from "./data-files";
 import { NotModelled } from "./not-modelled";
 import { commitTxn, createErrorTxnRequest, getReportedZxid } from "./zookeeper";
-
-export interface Znode {
-  readonly data: Buffer | null;
-  readonly acl: readonly Acl[];
-  readonly czxid: bigint;
-  readonly mzxid: bigint;
-  readonly pzxid: bigint;
-  readonly version: number;
-  readonly cversion: number;
-  readonly aversion: number;
-}
-
-export type Znodes = ReadonlyMap<string, Znode>;
-
-export interface ClientTree {
-  readonly znodes: Znodes;
-  /** The servers exit once their data exceeds this. @default no limit */
-  readonly heapBytes?: number;
-  /** Stands for the data of further tenants, which no test wants to allocate. @default 0 */
-  readonly otherBytes?: number;
-}
 
 export type Write =
   | {

@@ -38,9 +38,9 @@ import { checkNetworksStayPrivate } from "../network/compare-networks";
 import { checkAnnouncedAddresses } from "../network/quorum-network";
 import { probeTargetPorts } from "../network/target-ports";
 import { concurrently, runChecks, type Check } from "../run-checks";
-import { checkMetricsHideNames } from "../settings/compare-metrics";
 import { compareSecurity } from "../settings/compare-security";
 import { checkAddedAccessSettings, checkExistingTarget } from "../settings/existing-target";
+import { checkMetricsHideNames } from "../settings/hidden-names";
 import { checkSourceOpened } from "../split-brain/closed-source";
 
 export async function checkRequestedRoute(move: ObservedMigration): Promise<Problem[]> {

@@ -20,8 +20,8 @@ import {
   type MultiOp,
   type ZooKeeperClient,
 } from "../../protocol/client";
-import { createConnector } from "../../protocol/client/connect";
 import type { MultiFailed } from "../../protocol/client/errors";
+import { listAnonymousConnectors } from "../../server/client-endpoint";
 import { listServerNames, type Ensemble } from "../../server/ensemble";
 import { formatAcl, isRestricted, isWiderForWorld } from "../../tree/acl";
 import { createNamespace, listAncestors, splitPath } from "../../tree/namespace";
@@ -159,10 +159,10 @@ async function checkConsumerAdmitted(
   destination: Ensemble,
   consumer: ConsumerAccess,
 ): Promise<Problem[]> {
-  const { side, servers, clientPort: port } = destination;
+  const { side } = destination;
   const checkHost = async (name: string): Promise<Problem[]> => {
     const host = runtime.host(name);
-    const connectors = servers.map(({ address }) => createConnector({ host, port, address }));
+    const connectors = listAnonymousConnectors(destination, host);
     const connecting = createNamespace({ name: side, servers: connectors }).open();
     const answer = await ask(withClient(connecting, (client) => tryConsumerStart(client, consumer)));
     const attempt = { consumer: consumer.name, host: name, side };

@@ -7,9 +7,9 @@ import { isDeepStrictEqual } from "node:util";
 import type { ActiveSide } from "../../../../core/engine/operation";
 import { OPEN_ACL, type Acl } from "../../../../core/zookeeper/protocol/client/records";
 import { isAtOrBelow } from "../../../../core/zookeeper/protocol/znode-path";
-import { getMembers, type Cluster } from "../cluster";
+import { getMembers, type ClientTree, type Cluster, type Znodes } from "../cluster";
 import { commitWrites, createZnodes, grantToLogin, listSubtree, PERMISSIONS } from "../znodes";
-import type { ClientTree, Write, Znodes } from "../znodes";
+import type { Write } from "../znodes";
 import type { Topology } from "./sequence";
 import { findOpenServer } from "./truth";
 
