@@ -1,6 +1,6 @@
 /**
  * The whole published procedure for ClickHouse: install the new ensemble, pause the write jobs, copy the snapshot and the
- * logs, edit metrika.xml, run the business checks, and monitor both ensembles.
+ * logs, edit metrika.xml, run the business checks, check the jobs, and monitor both ensembles.
  */
 import * as command from "@pulumi/command";
 import * as pulumi from "@pulumi/pulumi";
@@ -24,9 +24,9 @@ const ensemble = new ZooKeeperEnsemble("new", {
   namespaceMetrics: true, // Apache's provider for Prometheus, unfiltered, as in the procedure
 });
 
-/** The offline and the real-time jobs that write to ClickHouse, and a table that each writes to continuously. */
-const JOBS = "datax flink-job@2948 flink-job@10295 flink-job@2959 flink-job@10379 flink-job@10626";
-const JOB_TABLES = "warehouse.orders realtime.events";
+/** The names of the real-time jobs that write to ClickHouse, and the tables that they and DataX write to continuously. */
+const FLINK_JOBS = ["job-2948", "job-10295", "job-2959", "job-10379", "job-10626"];
+const JOB_TABLES = ["warehouse.orders", "realtime.events"];
 
 /** Inserts, queries and changes a replicated table. These run before the pause, and again before the jobs resume. */
 const BUSINESS_CHECKS = `
@@ -39,61 +39,55 @@ const BUSINESS_CHECKS = `
   ALTER TABLE zookeeper_check DROP PARTITION '2000-01-01';
   DROP TABLE zookeeper_check SYNC`.replace(/\s+/g, " ");
 
-/** Fails unless each job's table receives an insert within five minutes. A part of level 0 has not been merged. */
-const AWAIT_INSERTS = `
-  since=$(date +%s)
-  for table in ${JOB_TABLES}; do
-    until error=$(clickhouse-client --query "SELECT throwIf(count() = 0, 'no new insert') FROM system.parts
-        WHERE database || '.' || table = '$table' AND level = 0 AND modification_time > $since" 2>&1 </dev/null); do
-      [ "$(date +%s)" -lt $((since + 300)) ] || { echo "$table: $error" >&2; exit 1; }
-      sleep 2
-    done
-    echo "$table receives inserts"
-  done`;
+/** Each fails until its table has received an insert since the jobs resumed. A part of level 0 has not been merged. */
+const INSERT_CHECKS = JOB_TABLES.map((table) => ({
+  run: `clickhouse-client --query "SELECT throwIf(count() = 0, 'no new insert') FROM system.parts
+    WHERE database || '.' || table = '${table}' AND level = 0 AND modification_time > $RESUMED_AT"`.replace(
+    /\s+/g,
+    " ",
+  ),
+  on: "ck1",
+}));
 
-// Pulumi deletes this after the migration that depends on it, and so after the rollback of a destroy or a revert.
-const checkAfterDeletion = new command.local.Command("jobs-write-after-deletion", {
-  delete: "ssh root@ck1 sh",
-  stdin: AWAIT_INSERTS,
-});
+/** Runs flink-job.sh, which lies beside this file and was copied to ck1. A savepoint can take minutes. */
+function onFlink(words: string) {
+  return { run: `/usr/local/bin/flink-job.sh ${words}`, on: "ck1", timeoutSeconds: 600 };
+}
 
-const migration = new ZkDataMigration(
-  "data",
-  {
-    source: {
-      hosts: ["zk-old1", "zk-old2", "zk-old3"],
-      start: "/opt/zookeeper/bin/zkServer.sh start",
-      stop: "/opt/zookeeper/bin/zkServer.sh stop",
-    },
-    target: ensemble,
-    strategy: "snapshot", // the default replicates live, and pauses writes for much less time
-    consumers: {
-      events: {
-        kind: "clickhouse",
-        hosts: ["ck1", "ck2"],
-        writers: {
-          pause: [{ run: `systemctl stop ${JOBS}`, on: "ck1" }],
-          resume: [{ run: `systemctl start ${JOBS}`, on: "ck1" }],
-        },
+const migration = new ZkDataMigration("data", {
+  source: {
+    hosts: ["zk-old1", "zk-old2", "zk-old3"],
+    start: "/opt/zookeeper/bin/zkServer.sh start",
+    stop: "/opt/zookeeper/bin/zkServer.sh stop",
+  },
+  target: ensemble,
+  strategy: "snapshot", // the default replicates live, and pauses writes for much less time
+  consumers: {
+    events: {
+      kind: "clickhouse",
+      hosts: ["ck1", "ck2"],
+      writers: {
+        // Each resume command gets what the pause command at its position has printed: here, the path of a savepoint.
+        pause: [
+          { run: "systemctl stop datax", on: "ck1" },
+          ...FLINK_JOBS.map((job) => onFlink(`pause ${job}`)),
+        ],
+        resume: [
+          { run: "systemctl start datax", on: "ck1" },
+          ...FLINK_JOBS.map((job) => onFlink(`resume ${job} /opt/jobs/${job}.jar`)),
+        ],
+        check: [...FLINK_JOBS.map((job) => onFlink(`check ${job}`)), ...INSERT_CHECKS],
       },
     },
-    // Here, and not in the ConsumerRepoint, so that they also run in the rollback of a destroy.
-    verify: { events: [{ run: `clickhouse-client --multiquery --query "${BUSINESS_CHECKS}"`, on: "ck1" }] },
-    onCall: [{ name: "On-call SRE", contact: "sre@example.com" }, { name: "Data warehouse team" }],
-    active: config.get<"source" | "target">("active"), // "source" rolls back
-    finalized: config.getBoolean("finalized"), // true closes the rollback for good
   },
-  { dependsOn: checkAfterDeletion },
-);
+  // Here, and not in the ConsumerRepoint, so that they also run in the rollback of a destroy.
+  verify: { events: [{ run: `clickhouse-client --multiquery --query "${BUSINESS_CHECKS}"`, on: "ck1" }] },
+  onCall: [{ name: "On-call SRE", contact: "sre@example.com" }, { name: "Data warehouse team" }],
+  active: config.get<"source" | "target">("active"), // "source" rolls back
+  finalized: config.getBoolean("finalized"), // true closes the rollback for good
+});
 
 const repoint = new ConsumerRepoint("events", { migration, consumer: "events" });
-
-// Runs again after every move, including a rollback.
-new command.local.Command("jobs-write", {
-  create: "ssh root@ck1 sh",
-  stdin: AWAIT_INSERTS,
-  triggers: [migration.activeSide, repoint.timeline],
-});
 
 // Alerts for the hosts' CPU, memory and disks, for the servers and for their key metrics, and a Grafana dashboard.
 const monitoring = new ZooKeeperMonitoring(

@@ -40,9 +40,9 @@ beforeAll(async () => {
     .replace(/writers: \{\n.*?\n *\},\n/s, "")
     .replace(/const PROVISION_DASHBOARD.*?\n\);\n/s, "");
   example.edit({
-    '["ck1", "ck2"]': formatLabReplicas(),
+    '["ck1", "ck2"]': formatLabReplicas().replace(/\}\}$/, ", check: INSERT_CHECKS }}"),
     "-Xms4096m -Xmx5120m": `-Xms256m -Xmx768m ${getLabJvmFlags("target").join(" ")}`,
-    "warehouse.orders realtime.events": "lab.events",
+    '"warehouse.orders", "realtime.events"': '"lab.events"',
     ', host: ["prometheus"]': "",
   });
   original = example.program;
@@ -118,7 +118,7 @@ test("pulumi config set active source is refused if the program passes another s
 test("deleteBeforeReplace that a transform forces does not roll back", async () => {
   const transform = "({ props, opts }) => ({ props, opts: { ...opts, deleteBeforeReplace: true } })";
   example.edit({
-    "{ dependsOn: checkAfterDeletion }": `{ dependsOn: checkAfterDeletion, transforms: [${transform}] }`,
+    "for good\n});": `for good\n}, { transforms: [${transform}] });`,
   });
   const output = await example.succeed(`${UP} --replace '${await findMigrationUrn()}'`);
   expect(output).toContain("the program still has this resource");
@@ -127,7 +127,7 @@ test("deleteBeforeReplace that a transform forces does not roll back", async () 
 });
 
 test("removing the migration from the program warns, and rolls back", async () => {
-  example.program = original.slice(0, original.indexOf("const JOBS"));
+  example.program = original.slice(0, original.indexOf("const FLINK_JOBS"));
   const output = await example.succeed("up --yes");
   expect(output).toMatch(/no longer has the migration .* ROLL BACK.*DONE +the source is active/s);
   await expectCheckedOn("old");
