@@ -397,6 +397,16 @@ describe("a rollback by tree", () => {
     expect(await source.getChildren(root)).toMatchObject({ children: ["table"] });
   });
 
+  test("needs consent to bring back what another client has deleted, but not for the consumers' new znodes", async () => {
+    await target.create(`${root}/new-table`, null);
+    await source.delete(await writeOnSource("temporary"));
+    expect((await review()).problems).toEqual([]);
+    await source.delete(`${root}/table`);
+    expect((await review()).problems).toMatchObject([
+      { fix: expect.stringContaining(`${root}/table (1 in all)`) },
+    ]);
+  });
+
   test("needs no consent for a write that was repeated on the target", async () => {
     await Promise.all([writeOnSource("theirs"), writeAsOtherApplication()]);
     expect((await review()).problems).toEqual([]);

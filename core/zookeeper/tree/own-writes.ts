@@ -105,6 +105,37 @@ export async function selectUnique(
   return withTreeReader(side, 1, (first) => withTreeReader(other, 1, (second) => compare(first, second)));
 }
 
+/**
+ * Lists the persistent znodes that were deleted on `side` since both sides were equal, and that `other` still has.
+ * @param equalAt the zxid of each at that time
+ */
+export function listDeletedPaths(
+  { side, other }: Record<"side" | "other", Namespace>,
+  root: string,
+  equalAt: Record<"side" | "other", bigint>,
+): Promise<string[]> {
+  const compare = async (sideReader: TreeReader, otherReader: TreeReader) => {
+    const deleted: string[] = [];
+    for await (const { path, stat } of walkZnodes(sideReader, [root])) {
+      if (stat.pzxid <= equalAt.side) continue;
+      const [[ours], [theirs]] = await Promise.all([
+        sideReader.listChildren([path]),
+        otherReader.listChildren([path]),
+      ]);
+      const missing = new Set(theirs?.children).difference(new Set(ours?.children));
+      const paths = otherReader
+        .selectVisited(path, [...missing], {})
+        .map((name) => joinChildPath(path, name));
+      for (const [child, listing] of await otherReader.listChildrenByPath(paths))
+        if (listing?.stat.ephemeralOwner === 0n && listing.stat.czxid <= equalAt.other) deleted.push(child);
+    }
+    return deleted;
+  };
+  return withTreeReader(side, READER_SESSIONS, (first) =>
+    withTreeReader(other, 1, (second) => compare(first, second)),
+  );
+}
+
 async function* walkZnodes(reader: TreeReader, paths: readonly string[]): AsyncGenerator<Znode> {
   for (const batch of splitIntoBatches(paths, BATCH_LIMITS, (path) => path.length)) {
     const children: string[][] = [];

@@ -15,7 +15,12 @@ import type { Route } from "../../../engine/route";
 import type { EnsemblePair } from "../../../zookeeper/server/ensemble";
 import { openNamespace } from "../../../zookeeper/steps/tree/tree-clients";
 import { verifyCopy } from "../../../zookeeper/steps/tree/verify-copy";
-import { listLaterZnodes, selectUnique, type Znode } from "../../../zookeeper/tree/own-writes";
+import {
+  listDeletedPaths,
+  listLaterZnodes,
+  selectUnique,
+  type Znode,
+} from "../../../zookeeper/tree/own-writes";
 import { listReplacedRoots, readRootStamps, type RootStamp } from "../../../zookeeper/tree/root-stamps";
 import { omitServers } from "../../inputs/sides";
 import type { MigrationContext } from "../../state/context";
@@ -70,45 +75,51 @@ export async function reviewSourceWrites(
   const endOfMigrationMs = Date.parse(migration.entries.at(-1)?.at ?? migration.begun);
 
   let reviewedZxid = 0n;
-  let lost: Znode[] = [];
+  let written: Znode[] = [];
+  let deleted: string[] = [];
   for (const root of roots) {
-    const equalAtZxid = findLastEqualZxid(runs, root);
-    const later = await listLaterZnodes(source, root, equalAtZxid);
-    reviewedZxid = findHighestZxid(later, equalAtZxid > reviewedZxid ? equalAtZxid : reviewedZxid);
+    const equalAt = findLastEqualZxids(runs, root);
+    const later = await listLaterZnodes(source, root, equalAt.source);
+    reviewedZxid = findHighestZxid(later, equalAt.source > reviewedZxid ? equalAt.source : reviewedZxid);
     // A migration by `none`, or by a release before 0.6.0, has recorded no zxid, so only the clocks can tell.
-    const written = equalAtZxid > 0n ? later : later.filter(({ stat }) => stat.mtime > endOfMigrationMs);
-    lost = lost.concat(await selectUnique(source, target, written));
+    const suspects = equalAt.source > 0n ? later : later.filter(({ stat }) => stat.mtime > endOfMigrationMs);
+    written = written.concat(await selectUnique(source, target, suspects));
+    const zxids = { side: equalAt.source, other: equalAt.target };
+    if (zxids.other > 0n)
+      deleted = deleted.concat(await listDeletedPaths({ side: source, other: target }, root, zxids));
   }
 
   const review = { problems: [], reviewedZxid: String(reviewedZxid) };
-  if (lost.length === 0) return review;
-  const examples = lost
-    .map(({ path }) => path)
-    .sort()
-    .slice(0, MAX_EXAMPLES)
-    .join(", ");
+  const paths = [...written.map(({ path }) => path), ...deleted].sort();
+  if (paths.length === 0) return review;
   const loss: Loss = {
     kind: "source-writes",
     continues: "source",
     run: history.lastMoveId,
     hosts: [],
-    zxid: findHighestZxid(lost, 0n),
-    outcome: `with the target's znodes. Its own writes to ${examples} (${lost.length} in all) would stay only in a dump beside the journal`,
+    zxid: findHighestZxid(written, 0n),
+    evidence: deleted.sort(),
+    outcome: `with the target's znodes, and lose its own changes to ${paths.slice(0, MAX_EXAMPLES).join(", ")} (${paths.length} in all), apart from a dump beside the journal`,
   };
   if (runtime.consent.accepts(loss)) return review;
   return { problems: [sourceWrittenProblem(roots, runtime.consent.offer(loss))] };
 }
 
-/** Returns the source's zxid when a copy in either direction last proved the subtree equal on both sides, or 0. */
-function findLastEqualZxid(runs: readonly Run[], root: string): bigint {
-  const zxids = runs.flatMap((run) => {
+/** Returns each side's zxid when a copy in either direction last proved the subtree equal, or 0 if that is not recorded. */
+function findLastEqualZxids(runs: readonly Run[], root: string): Record<"source" | "target", bigint> {
+  const records = runs.flatMap((run) => {
     const { operation } = run.plan;
     const isRollback = "to" in operation && operation.to === "source";
     return listVerifiedCopies(run)
       .filter(({ stamps }) => stamps?.some(({ path }) => path === root) ?? true)
-      .flatMap(({ copiedZxid, writtenZxid }) => (isRollback ? writtenZxid : copiedZxid) ?? []);
+      .map(({ copiedZxid, writtenZxid }) =>
+        isRollback
+          ? { source: writtenZxid, target: copiedZxid }
+          : { source: copiedZxid, target: writtenZxid },
+      );
   });
-  return BigInt(zxids.at(-1) ?? 0);
+  const last = records.findLast(({ source }) => source !== undefined);
+  return { source: BigInt(last?.source ?? 0), target: BigInt(last?.target ?? 0) };
 }
 
 function findHighestZxid(znodes: readonly Znode[], atLeast: bigint): bigint {
@@ -119,8 +130,7 @@ const sourceWrittenProblem = defineProblem(
   "tree-source-written",
   (roots: readonly string[], offer: Advice) => ({
     where: `source: ${roots.join(", ")}`,
-    message:
-      "a client has written here since the migration, and the rollback would replace or delete those znodes.",
+    message: "a client has written here since the migration, and the rollback would undo that.",
     ...advise`Stop that client (\`cons\` lists it). To keep its writes, make them on the target too, and run ${SAME_COMMAND} again. ${OR}${offer}`,
   }),
 );
