@@ -1811,8 +1811,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "a partial move drops the protection of ACLs on an existing target",
     file: "core/migration/preflight/passes/requested-route.ts",
-    text: "  checkAddedAccessSettings,\n  checkRootsUnused,",
-    instead: "  (move) => checkAddedAccessSettings(move).slice(0, 0),\n  checkRootsUnused,",
+    text: "  checkAddedAccessSettings,\n  checkTargetRoots,",
+    instead: "  (move) => checkAddedAccessSettings(move).slice(0, 0),\n  checkTargetRoots,",
     caughtBy: "test/unit/model/existing-target.test.ts",
     title: "only the target skips ACLs",
   },

@@ -35,6 +35,10 @@ jest.mock("../../../core/consumers/pegasus/meta-service", () => ({
 
 // The fake servers have no tree.
 jest.mock("../../../core/migration/preflight/data/tree-copy", () => ({ checkTreeRollback: async () => [] }));
+jest.mock("../../../core/zookeeper/tree/own-writes", () => ({
+  listLaterZnodes: async () => [],
+  selectUnique: async () => [],
+}));
 
 const PEGASUS = {
   kind: "pegasus",
