@@ -14,7 +14,7 @@
  */
 import { omitUndefined } from "../../engine/json";
 import type { Move } from "../../engine/operation";
-import type { Plan, Stage, Step } from "../../engine/step";
+import type { Plan, Stage } from "../../engine/step";
 import { formatServers, listServerNames, type Ensemble } from "../../zookeeper/server/ensemble";
 import { recordWriteBoundStep } from "../../zookeeper/steps/custody/own-znodes";
 import { awaitQuorumStep } from "../../zookeeper/steps/service/await-quorum";
