@@ -94,7 +94,7 @@ test.each([
       succeeds(`timeout 5 setpriv --reuid ${uid} ${connect}`),
     );
   // A fake of sudo, which sets only the variable that names its caller.
-  const runScript = machine.host.fallback!;
+  const runScript = machine.host.fallback;
   let login = OPERATOR;
   machine.host.fallback = (script, params, options) => {
     const rendered = script.render(params);

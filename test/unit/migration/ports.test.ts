@@ -41,7 +41,9 @@ describe("a firewall on the old hosts", () => {
     (await prepare({ metrics: false, ...target })).problems.map(
       ({ message }) => message?.split(". Clients")[0],
     );
-  const admitting = (clients: string) => [expect.stringContaining(`admits ${clients} to port 2181 (client)`)];
+  const admitting = (clients: string): unknown[] => [
+    expect.stringContaining(`admits ${clients} to port 2181 (client)`),
+  ];
 
   test("that restricts only the quorum ports is missed on each new host that lacks it for the new ports", async () => {
     restrictPorts(OLD, "2888,3888");

@@ -51,7 +51,7 @@ export function parseIptables(lines: readonly string[], inContainer: boolean): I
     const [, declared, policy] = /^(?::|-[PN] )(\S+) ?(\S*)/.exec(line) ?? [];
     const [, appended, specification = ""] = /^-A (\S+)(.*)/.exec(line) ?? [];
     if (headerFamily) [family, isInNftables] = [headerFamily, version.includes("nf_tables")];
-    if (headerFamily || tableName) [table, chains] = [tableName ?? "filter", new Map()];
+    if (headerFamily || tableName) [table, chains] = [tableName ?? "filter", new Map<string, Chain>()];
     if (declared) getChain(declared).dropsByDefault = policy === "DROP";
     if (appended && !isOurs(line)) getChain(appended).rules.push(...parseRule(specification, chains, ipsets));
   }

@@ -217,7 +217,7 @@ function describeNewClients(
     tryAssumptions((assume) => {
       const admitted = firewall.admit(entrance, pair.target.port, assume);
       const formerly = restricting.map((old) =>
-        admitAsBefore(old, { firewall, entrance }, pair.source.port, assume),
+        admitAsBefore(old, { firewall, entrance }, { port: pair.source.port, assume }),
       );
       const clients = subtract(admitted, unite([...formerly, members]));
       return { clients, isOpen: includes(admitted, entrance.clients), isIPv6: isIPv6(entrance.address) };
@@ -240,8 +240,7 @@ const MAX_RANGES_SHOWN = 3;
 function admitAsBefore(
   old: Firewall,
   { firewall, entrance }: { readonly firewall: Firewall; readonly entrance: Entrance },
-  port: number,
-  assume: Assumption,
+  { port, assume }: { readonly port: number; readonly assume: Assumption },
 ): Ranges {
   const sameFamily = old.entrances.filter(({ clients }) => includes(clients, entrance.clients));
   // An old host without IPv6 has kept out every client of the new host's IPv6 address. But nearly every host has a link-local

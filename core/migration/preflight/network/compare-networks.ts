@@ -53,17 +53,21 @@ export async function checkNetworksStayPrivate(move: ObservedMigration): Promise
     const publicPorts = privatePorts.filter(
       ({ binding }) => publicAddresses[binding === "own" ? "declared" : "all"].length > 0,
     );
-    const exposed = await selectUnguarded(move, server, publicPorts, PRIVATE_NETWORKS);
+    const exposed = await selectUnguarded(move, server, { ports: publicPorts, insiders: PRIVATE_NETWORKS });
     if (exposed.length > 0)
       return [
-        publicPortProblem(server, publicAddresses.all, exposed, adviseAcceptingGaps(args.target, exposed)),
+        publicPortProblem(
+          { name: server.name, addresses: publicAddresses.all },
+          exposed,
+          adviseAcceptingGaps(args.target, exposed),
+        ),
       ];
 
     const finding = old.hasQuorumNetwork
       ? await findUnusedQuorumAddress(server, listQuorumHosts(sourceFacts))
       : undefined;
     if (finding === undefined) return [];
-    const moved = await selectUnguarded(move, server, boundPeerPorts, NOTHING);
+    const moved = await selectUnguarded(move, server, { ports: boundPeerPorts, insiders: NOTHING });
     return moved.length > 0
       ? [otherNetworkProblem(server, finding, adviseAcceptingGaps(args.target, moved))]
       : [];
@@ -113,8 +117,7 @@ async function listPublicAddresses({
 async function selectUnguarded(
   move: ObservedMigration,
   { name }: Server,
-  ports: readonly OpenPort[],
-  insiders: Ranges,
+  { ports, insiders }: { readonly ports: readonly OpenPort[]; readonly insiders: Ranges },
 ): Promise<readonly OpenPort[]> {
   if (ports.length === 0) return [];
   const firewalls = assumeIfUnknown(await ask(readNewFirewalls(move)), []);
@@ -134,7 +137,11 @@ async function selectUnguarded(
 
 const publicPortProblem = defineProblem(
   "port-becomes-public",
-  ({ name }: Server, addresses: readonly string[], ports: readonly OpenPort[], acceptance: Advice) => ({
+  (
+    { name, addresses }: { name: string; addresses: readonly string[] },
+    ports: readonly OpenPort[],
+    acceptance: Advice,
+  ) => ({
     where: name,
     message:
       `this server would open ${[...new Set(ports.map(formatPort))].join(", ")} at the public address ${addresses.join(" and ")}, ` +
