@@ -10,7 +10,7 @@
 
 main() {
   read_nft_rules
-  iptables_rules=$(print_iptables ip iptables && print_iptables ip6 ip6tables) || exit
+  iptables_rules=$(print_both_families) || exit
   routing_rules=$(if has ip; then ip rule; fi) || exit
   addresses=$(if has ip; then ip -o address; fi) || exit
 
@@ -34,6 +34,10 @@ read_nft_rules() {
 
 is_nftables_unsupported() {
   LC_ALL=C nft list tables 2>&1 | grep -q 'not supported'
+}
+
+print_both_families() {
+  print_iptables ip iptables && print_iptables ip6 ip6tables
 }
 
 # print_iptables FAMILY PROGRAM
