@@ -17,7 +17,8 @@ const JVMFLAGS =
 // The procedure's ports and data directories are the defaults.
 const ensemble = new ZooKeeperEnsemble("new", {
   hosts: ["zk-new1", "zk-new2", "zk-new3"],
-  distribution: { path: "apache-zookeeper-3.7.1-bin.tar.gz", sha512 },
+  // The procedure names 3.7.1, which works too, but has known bugs that lose data.
+  distribution: { path: "apache-zookeeper-3.9.6-bin.tar.gz", sha512 },
   jvm: { flags: [JVMFLAGS] },
   logDir: "/alidata1/log/zookeeper",
   service: "zkServer",

@@ -8,6 +8,7 @@
 import { copyFileSync, existsSync } from "node:fs";
 import { join } from "node:path";
 import { readDocumentedProgram, RESTORE_CLICKHOUSE_COMMAND } from "../../documents";
+import { RECOMMENDED_VERSION } from "../../../core/zookeeper/config/releases";
 import { ensureAssets, readReleaseSha512, PUBLISHED_PROCEDURE_VERSION } from "../../lab/assets";
 import { getLabJvmFlags } from "../../lab/layout";
 import { useExamples, type Example } from "../harness/example";
@@ -40,6 +41,7 @@ beforeAll(async () => {
     .replace(/writers: \{\n.*?\n *\},\n/s, "")
     .replace(/const PROVISION_DASHBOARD.*?\n\);\n/s, "");
   example.edit({
+    [`zookeeper-${RECOMMENDED_VERSION}`]: `zookeeper-${PUBLISHED_PROCEDURE_VERSION}`,
     '["ck1", "ck2"]': formatLabReplicas().replace(/\}\}$/, ", check: INSERT_CHECKS }}"),
     "-Xms4096m -Xmx5120m": `-Xms256m -Xmx768m ${getLabJvmFlags("target").join(" ")}`,
     '"warehouse.orders", "realtime.events"': '"lab.events"',

@@ -19,7 +19,7 @@ test("setup and the lab agree on the release of the published procedure", () => 
 test.each([
   ["new-machines", RECOMMENDED_VERSION],
   ["typescript", RECOMMENDED_VERSION],
-  ["clickhouse", PUBLISHED_PROCEDURE_VERSION],
-])("the example %s names %s, the release that its lab has", (example, version) => {
+  ["clickhouse", RECOMMENDED_VERSION],
+])("the example %s names %s", (example, version) => {
   expect(readSource(`examples/${example}/index.ts`)).toContain(`apache-zookeeper-${version}-bin.tar.gz`);
 });
