@@ -86,6 +86,7 @@ function isLiterallyFinalized({ finalized }: LinkedArgs): boolean {
  * | ------------------------------------ | ------------------ | ----------------------------------------- |
  * | the migration is finalized           | `owns-consumers`   | repoints them whenever its members change |
  * | the target may restart on older data | `checks-consumers` | only checks them before such a restart    |
+ * | a consumer has `stopDuringPause`     | `checks-consumers` | restarts no server while it is connected  |
  * | otherwise                            | `none`             | nothing                                   |
  *
  * This decision can wait, so `finalized` may be an output here. The result is a promise and not an output, because Pulumi
@@ -102,8 +103,16 @@ async function decideHandover(args: LinkedArgs, target: ZooKeeperEnsemble): Prom
   const mayRestartOnOlderData = acceptLoss !== undefined;
 
   if (finalized === true) return { mode: "owns-consumers", consumers };
-  if (mayRestartOnOlderData) return { mode: "checks-consumers", consumers };
+  if (mayRestartOnOlderData || hasFragileConsumer(declaredConsumers))
+    return { mode: "checks-consumers", consumers };
   return { mode: "none" };
+}
+
+/** Only a plain `true` counts, because an output may in turn wait for the target. */
+function hasFragileConsumer(consumers: object): boolean {
+  return Object.values(consumers).some(
+    (consumer?: { stopDuringPause?: unknown }) => consumer?.stopDuringPause === true,
+  );
 }
 
 /**

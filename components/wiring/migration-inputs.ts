@@ -7,7 +7,7 @@
  *
  * - `none`: the migration looks after the consumers, or there is no migration.
  * - `checks-consumers`: the migration still looks after them. But the ensemble has `acceptLoss`, and so may restart on
- *   older data. That affects the consumers, so it checks them first.
+ *   older data. Or a consumer has `stopDuringPause`, and so bears no restart at all. The ensemble checks them first.
  * - `owns-consumers`: the migration is finalized, and the ensemble repoints the consumers whenever its members change.
  *
  * The names of the inputs are stored in Pulumi's state, and cannot change.

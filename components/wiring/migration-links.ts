@@ -32,7 +32,7 @@ export interface IncomingMigration {
 export interface Handover {
   /**
    * - `none`: the migration's `ConsumerRepoint` resources look after the consumers.
-   * - `checks-consumers`: they still do, but the ensemble checks the consumers before it restarts on older data.
+   * - `checks-consumers`: they still do, but the ensemble checks the consumers before a restart that could harm them.
    * - `owns-consumers`: the migration ends, and the ensemble repoints the consumers whenever its members change.
    */
   readonly mode: "none" | "checks-consumers" | "owns-consumers";

@@ -12,7 +12,7 @@ import { chooseHeapSize } from "../lab/old-zookeeper";
  */
 const AUTOGROUPS = "/proc/sys/kernel/sched_autogroup_enabled";
 
-/** With more, the preview advises a higher `initLimit`. */
+/** With more, the preview demands a higher `initLimit`. */
 const ZNODES_WITHIN_INIT_LIMIT = 4_000_000;
 
 export async function withLiveLab<T>(

@@ -147,6 +147,8 @@ export function getSecureTargetArgs(security: Security): Record<string, unknown>
   );
   return {
     files: Object.fromEntries(files) as unknown,
+    // The authenticated client has znodes that only it may read.
+    notInherited: ["existsWithoutRead"],
     ...(!isSasl(security) && { secretSettings: Object.fromEntries(passwords) }),
   };
 }

@@ -83,7 +83,7 @@ function formatDisconnectionRow({ olderData = [] }: Pick<EnsembleReview, "olderD
   return [
     "Disconnects",
     `each client up to once per restart; elected leaders step down each time; ${sessions}. ` +
-      "A program that exits when disconnected must be stopped by hand, even with stopDuringPause",
+      "Stop any program that exits when disconnected",
   ];
 }
 

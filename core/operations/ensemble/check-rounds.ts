@@ -2,17 +2,25 @@
  * The checks of a change to a managed ensemble that can run only once its rounds are chosen. Changes nothing.
  * - {@link requireRoundsAllowed}: may the ensemble go through these rounds at this time?
  * - {@link requireRestartable}: will the servers that the next round stops come back, and still admit their clients?
+ * - {@link requireHarmlessToClients}: will restarts that can wait harm the clients or their ACLs?
  */
 import { isDeepStrictEqual } from "node:util";
-import { requireNoProblems } from "../../engine/errors";
+import { listHostNames } from "../../arguments/hosts";
+import { defineProblem, requireNoProblems, type Problem } from "../../engine/errors";
+import { checkExistsStaysAllowed } from "../../migration/preflight/data/unreadable-znodes";
 import { compareSecurityOfChange } from "../../migration/preflight/settings/security-of-change";
 import { requireAllowed } from "../../migration/state/allowed-operations";
+import type { EnsembleArgs } from "../../zookeeper/config/args";
+import { RECOMMENDED_VERSION } from "../../zookeeper/config/releases";
+import { findRestartHazard } from "../../zookeeper/server/acl-loss";
+import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { hasTransactions } from "../../zookeeper/server/member-data";
 import { checkPeerNames } from "../../zookeeper/server/peer-names";
 import { isServing, needsChange } from "../../zookeeper/steps/install/drift";
 import { isDead, listNames, type ServerState } from "../../zookeeper/steps/install/observe";
 import { checkChange } from "./check-change";
 import type { ChosenRounds, Rounds } from "./choose-rounds";
+import { checkFragileConsumersStopped } from "./fragile-consumers";
 import type { EnsembleObservation } from "./observe-hosts";
 
 /** @throws Refusal if the ensemble's migration does not allow these rounds, or the servers would not survive them */
@@ -81,3 +89,52 @@ function hasSettingsInUse(server: ServerState): boolean {
   // be the very mistake that the operator is now taking back.
   return !server.isUnconfirmed;
 }
+
+/**
+ * A change that also brings a member back, or that replaces a lost one, cannot wait and is never refused for its restarts. Its ACLs are
+ * still checked after each of them.
+ */
+export async function requireHarmlessToClients(
+  { runtime, roster, servers, wantedArgs, options }: EnsembleObservation,
+  [firstRound]: Rounds,
+): Promise<void> {
+  const members = servers.filter(
+    ({ name }) => firstRound.members.includes(name) && !firstRound.added.includes(name),
+  );
+  const problems = await checkUpgrade(runtime.ensemble("target"), servers, wantedArgs);
+
+  const isHealthy = servers.length === listHostNames(roster.args.hosts).length && members.every(isServing);
+  if (isHealthy && members.some((server) => hasSettingsInUse(server) && needsChange(wantedArgs, server))) {
+    const names = listNames(servers.filter(isServing));
+    const hazard = await findRestartHazard(
+      runtime.ensemble("target").selectServers(names),
+      wantedArgs.version,
+    );
+    if (hazard) problems.push(restartDamagesAclsProblem(hazard));
+    problems.push(
+      ...(await checkFragileConsumersStopped({ roster, members: names, consumers: options.consumers ?? [] })),
+    );
+  }
+  requireNoProblems(problems);
+}
+
+/** An upgrade that has begun is not refused, because clients have met the new release already. */
+async function checkUpgrade(
+  ensemble: Ensemble,
+  servers: readonly ServerState[],
+  args: EnsembleArgs,
+): Promise<Problem[]> {
+  const leader = servers.find(({ mode }) => mode === "leader" || mode === "standalone");
+  if (
+    leader?.runningVersion === undefined ||
+    servers.some(({ runningVersion }) => runningVersion === args.version)
+  )
+    return [];
+  return checkExistsStaysAllowed(ensemble.server(leader.name), leader.runningVersion, args);
+}
+
+const restartDamagesAclsProblem = defineProblem("restart-damages-acls", (hazard: string) => ({
+  where: "distribution",
+  message: `this change restarts the servers, but ${hazard}.`,
+  fix: `Set distribution to ZooKeeper ${RECOMMENDED_VERSION}: that upgrade is safe while the clients keep running. Or pause those clients during the change.`,
+}));

@@ -27,7 +27,7 @@ import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { ServerState } from "../../zookeeper/steps/install/observe";
 import type { Roster } from "../../zookeeper/steps/install/roster";
 import type { ChangeOptions } from "./change-options";
-import { requireRestartable, requireRoundsAllowed } from "./check-rounds";
+import { requireHarmlessToClients, requireRestartable, requireRoundsAllowed } from "./check-rounds";
 import { chooseRounds, type Rounds } from "./choose-rounds";
 import { checkConsumersBeforeRestart } from "./hold-consumers";
 import { describeEmptiedMember, findLostData } from "./lost-data";
@@ -74,6 +74,7 @@ export async function decideChange(
 
   await requireRestartable(observation, selectServersOfFirstRound(observation, rounds));
   const { cause, emptiedMembers } = await findDataLoss(observation, rounds, knownCause);
+  if (!cause) await requireHarmlessToClients(observation, rounds);
   const change = await buildStartingChange(observation, rounds, emptiedMembers);
   return cause ? adaptToRestartCause(observation, change, cause) : change;
 }

@@ -18,6 +18,7 @@ import { requireServing } from "../../migration/verification/require-serving";
 import { formatFacts } from "../../report/plan-text";
 import { getHostAddress, getRestoreId } from "../../zookeeper/config/args";
 import { findHighestZxid, formatServerAnswers } from "../../zookeeper/protocol/srvr";
+import { AclsKeepBreaking } from "../../zookeeper/server/acl-loss";
 import { openToClients } from "../../zookeeper/server/closed";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import { removeForwarding } from "../../zookeeper/server/forwarding-rules";
@@ -136,7 +137,7 @@ async function runOrRestoreFiles(
   } catch (error) {
     if (!(error instanceof StepFailed)) throw error;
     // The recovery starts servers, and servers that must stay stopped would then accept writes to an outdated copy.
-    if (change.reasonToStayStopped) throw error;
+    if (change.reasonToStayStopped || error.cause instanceof AclsKeepBreaking) throw error;
     throw await recoverFromFailure(session, { roster, round: change.rounds[0] }, error);
   }
 }

@@ -11,6 +11,8 @@ const TRAITS = {
   containers: ">=3.5.0-0",
   /** `skipACL` does not turn off the validation of ACLs, or the expansion of `auth` (ZOOKEEPER-1877). */
   alwaysValidatesAcls: ">=3.5.0-0",
+  /** A leader can bring a follower up to date from its logs, instead of sending a snapshot (ZOOKEEPER-1413). */
+  syncsFromLogs: ">=3.5.0-0",
   localSessions: ">=3.5.0-0",
   /** The znode /zookeeper/config lists the members (ZOOKEEPER-107). */
   configZnode: ">=3.5.0-0",
@@ -33,6 +35,11 @@ const TRAITS = {
   getAclChecksAcl: "~3.4.14 || >=3.5.5",
   /** `exists` and watch events need the permission READ (ZOOKEEPER-2590, ZOOKEEPER-4799). */
   existsChecksAcl: "~3.8.4 || >=3.9.2",
+  /**
+   * Replaying a `create` corrects the ACL of a znode that the snapshot already has (ZOOKEEPER-4846), so that a copy from the leader is
+   * rarely damaged. No release loads every snapshot correctly (ZOOKEEPER-4689).
+   */
+  replaysAcls: "~3.8.5 || >=3.9.4",
   /** A change of members by rolling restarts leaves a leader that can commit (ZOOKEEPER-3829). */
   rollingChanges: ">=3.7.1",
   /** These releases can be upgraded by rolling restarts. Older ones do not reliably form a quorum with a newer one. */
@@ -139,14 +146,6 @@ export function findHandshakeObstacle(from: string, to: string): string | undefi
   return `${to} locks out clients that use the old form of the handshake, such as ClickHouse 23.7 and older`;
 }
 
-/** Lists the operations for which `to` checks a znode's ACL, and `from` does not. No setting turns these checks off. */
-export function listNewAclChecks(from: string, to: string): string[] {
-  const operations: string[] = [];
-  if (gainsTrait(from, to, "getAclChecksAcl")) operations.push("getACL");
-  if (gainsTrait(from, to, "existsChecksAcl")) operations.push("exists", "watches");
-  return operations;
-}
-
 /**
  * Returns the zoo.cfg entries with which `version` keeps the TLS defaults of `firstVersion`. Without them, an
  * upgraded server could reach neither its clients nor the servers that are still to be upgraded.
@@ -203,7 +202,7 @@ function findDowngradeObstacle(
   return `${to} speaks only TLS 1.2, and ${from} defaults to TLS 1.3 until ${prefix}.enabledProtocols is set`;
 }
 
-function gainsTrait(from: string, to: string, trait: ReleaseTrait): boolean {
+export function gainsTrait(from: string, to: string, trait: ReleaseTrait): boolean {
   return hasReleaseTrait(to, trait) && !hasReleaseTrait(from, trait);
 }
 

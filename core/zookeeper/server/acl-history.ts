@@ -38,19 +38,16 @@ export interface AclIntroduction {
 interface SnapshotScan {
   /** Receives each unchanged znode. */
   readonly onUnchanged: (znode: ZnodeView, acl: AclList) => void;
-  /** Receives each znode whose ACL is missing from the snapshot's table. */
-  readonly onMissingAcl?: (znode: ZnodeView) => void;
   /** Ends the scan early. @default it reads every znode */
   readonly isDone?: () => boolean;
 }
-
-/** The key of a znode without an ACL list, such as the root. */
-const NO_ACL_KEY = -1;
 
 /** The ACLs that a server's logs have set since its newest snapshot. */
 export class AclHistory {
   /** Oldest first. */
   readonly introductions: AclIntroduction[] = [];
+  /** When each transaction was made, by the leader's clock. */
+  readonly txnTimesMs: number[] = [];
   /** The ACL of each changed znode, by its path. The value is undefined if the logs have deleted the znode. */
   readonly changed = new Map<string, AclList | undefined>();
   /** How many of the znodes in `changed` have each ACL. */
@@ -82,7 +79,7 @@ export class AclHistory {
   }
 
   /** @throws BrokenFileError if the snapshot is damaged */
-  async scanSnapshot({ onUnchanged, onMissingAcl, isDone }: SnapshotScan): Promise<void> {
+  async scanSnapshot({ onUnchanged, isDone }: SnapshotScan): Promise<void> {
     const { server, snapshot } = this;
     if (snapshot === undefined || isDone?.()) return;
     const acls = new Map<number, AclList>();
@@ -90,10 +87,8 @@ export class AclHistory {
     const walk = walkSnapshot(snapshot, decompressSnapshot(snapshot, bytes), {
       onAcl: (key, list) => acls.set(key, list.toString("latin1")),
       onNode: (znode) => {
-        if (znode.aclKey === NO_ACL_KEY) return;
         const acl = acls.get(znode.aclKey);
-        if (acl === undefined) onMissingAcl?.(znode);
-        else if (this.isUnchanged(znode)) onUnchanged(znode, acl);
+        if (acl !== undefined && this.isUnchanged(znode)) onUnchanged(znode, acl);
       },
     });
     // The walk yields between chunks of the file, which lets us stop before its end.
@@ -110,6 +105,7 @@ export class AclHistory {
 
   /** Replays one transaction. */
   private apply(txn: Txn, file: string): void {
+    this.txnTimesMs.push(Number(txn.time));
     if (txn.type === OpCode.closeSession) {
       for (const path of this.ephemerals.closeSession(txn.clientId)) this.markDeleted(path);
     }

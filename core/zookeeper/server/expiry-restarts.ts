@@ -10,12 +10,12 @@
  * 2. Shortly before the cutover, the followers resume it. That is harmless while they follow, because only a leader deletes.
  * 3. After the cutover, the leader and any remaining servers resume it.
  */
-import type { HandlerContext } from "../../engine/step";
 import { hasLeader } from "../protocol/srvr";
-import { restartUnlessAclsAtRisk } from "./acl-loss";
+import { findRestartHazard, repairAclsAfterSync } from "./acl-loss";
 import { formatServers, type Ensemble, type Server, type ServerStatus } from "./ensemble";
 import type { Expiry } from "./expiry";
 import { awaitAllServersJoined, findLeader, waitForLeader } from "./quorum";
+import type { Reporter } from "./server-options";
 
 interface ExpiryRestarts {
   readonly servers: readonly Server[];
@@ -28,8 +28,6 @@ interface ExpiryRestarts {
    */
   readonly hasClients?: boolean;
 }
-
-type Reporter = Pick<HandlerContext<unknown>, "log" | "warn">;
 
 /**
  * Restarts these servers one at a time, the leader last, so that there is only one election. If a restart would endanger the
@@ -48,19 +46,14 @@ export async function restartWithExpiryMode(
   while (isNotEmpty(pending)) {
     const leader = await findLeader(servingMembers);
     const server = pickFollowerFirst(pending, leader);
-    const restart = async () => {
-      await killAndStart(server, restarts.wanted, reporter.log);
-      // If there was no leader before the restart, the servers may have none to join afterwards.
-      if (leader) await awaitAllServersJoined(servingMembers);
-    };
+    const obstacle =
+      (await findQuorumRisk(ensemble, restarts.wanted)) ?? (await findAclRisk(ensemble, restarts));
+    if (obstacle) return reporter.warn(describePostponement(pending, obstacle, restarts));
 
-    const quorumRisk = await findQuorumRisk(ensemble, restarts.wanted);
-    if (quorumRisk) return reporter.warn(describePostponement(pending, quorumRisk, restarts));
-
-    // Without clients, the caller has paused the replication, so no transaction arrives during the restart.
-    const isPaused = !restarts.hasClients;
-    const outcome = await restartUnlessAclsAtRisk(server, restart, { isPaused, warn: reporter.warn });
-    if (!outcome.restarted) return reporter.warn(describePostponement(pending, outcome.reason, restarts));
+    await killAndStart(server, restarts.wanted, reporter);
+    // If there was no leader before the restart, the servers may have none to join afterwards.
+    if (leader) await awaitAllServersJoined(servingMembers);
+    if (leader && restarts.hasClients) await repairAclsAfterSync(server, reporter);
 
     pending = pending.filter((other) => other !== server);
   }
@@ -98,6 +91,12 @@ async function findQuorumRisk(ensemble: Ensemble, wanted: Expiry): Promise<strin
   return "it would cost the quorum. That lasts until the other servers are back";
 }
 
+/** Without clients, the caller has paused the replication, so a copy from the leader is exact. */
+async function findAclRisk(ensemble: Ensemble, { hasClients }: ExpiryRestarts): Promise<string | undefined> {
+  const hazard = hasClients ? await findRestartHazard(ensemble) : undefined;
+  return hazard && `${hazard}. That lasts until those clients pause, or the ensemble is upgraded`;
+}
+
 function isObserver({ server, answer }: ServerStatus): boolean {
   if (server.observer) return true;
   return answer?.kind === "serving" && answer.mode === "observer";
@@ -107,13 +106,13 @@ function isObserver({ server, answer }: ServerStatus): boolean {
  * The server is killed, because a leader that shuts down gracefully takes longer to release its followers. That is
  * safe, since every acknowledged write is on disk.
  */
-async function killAndStart(server: Server, expiry: Expiry, log: (line: string) => void): Promise<void> {
+async function killAndStart(server: Server, expiry: Expiry, reporter: Reporter): Promise<void> {
   const suspendsExpiry = expiry === "suspended";
-  log(
+  reporter.log(
     `${server.name}  restart, so that it ${suspendsExpiry ? "keeps" : "deletes"} empty containers and expired TTL znodes`,
   );
   await server.stop({ kill: true });
-  await server.start({ suspendsExpiry });
+  await server.start({ suspendsExpiry, reporter });
 }
 
 function describePostponement(

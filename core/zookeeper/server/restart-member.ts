@@ -15,9 +15,11 @@ import { askEach, listEvidence, RETHROW_FAILED } from "../../engine/ask";
 import { gatherOrRefuse, Refusal } from "../../engine/errors";
 import { createSerialQueue } from "../../engine/serial-queue";
 import type { Host } from "../../host/contract";
+import { repairAclsOfLateJoiner } from "./acl-loss";
 import type { Ensemble, Server } from "./ensemble";
 import { hasAcknowledgedWrites, hasTransactions, observeMemberData, type MemberData } from "./member-data";
 import { awaitAllServersJoined } from "./quorum";
+import type { Reporter } from "./server-options";
 import { checkNoEmptyMajority } from "./start-checks";
 import { computeStartOrder, listLateJoiners, listMembersToStopFirst, type StartOrder } from "./start-order";
 
@@ -26,6 +28,7 @@ export interface RestartOptions {
   readonly startableMembers: Ensemble;
   /** A transaction that the ensemble is known to have reached. A member whose snapshot reaches it counts as having the data. */
   readonly expectedZxid?: bigint;
+  readonly reporter?: Reporter;
 }
 
 /**
@@ -35,8 +38,9 @@ export interface RestartOptions {
 export async function restartMember(server: Server, options: RestartOptions): Promise<void> {
   const member = await observeMemberData(server);
   const canStartAlone = member.isRunning || hasAcknowledgedWrites(member, options.expectedZxid);
-  if (canStartAlone) return startUnlessAlreadyStarting(server);
-  await queueOrderedStart(() => startMembersInOrder(server, options));
+  if (canStartAlone) await startUnlessAlreadyStarting(server, options.reporter);
+  else await queueOrderedStart(() => startMembersInOrder(server, options));
+  if (!member.isRunning) await repairAclsOfLateJoiner(server, options.reporter);
 }
 
 /** Concurrent restarts take turns, because each one may start the same members. */
@@ -105,9 +109,9 @@ async function startOthersOneAtATime(ensemble: Ensemble, order: StartOrder): Pro
  */
 const pendingStarts = new WeakMap<Host, Promise<void>>();
 
-function startUnlessAlreadyStarting(server: Server): Promise<void> {
+function startUnlessAlreadyStarting(server: Server, reporter?: Reporter): Promise<void> {
   const { host } = server;
   return pendingStarts.getOrInsertComputed(host, () =>
-    server.start().finally(() => pendingStarts.delete(host)),
+    server.start({ reporter }).finally(() => pendingStarts.delete(host)),
   );
 }

@@ -1,4 +1,5 @@
 /** The options of the methods of a `Server` (`ensemble.ts`). */
+import type { HandlerContext } from "../../engine/step";
 import type { Host } from "../../host/contract";
 import type { ConnectOptions } from "../protocol/client";
 
@@ -19,6 +20,8 @@ export interface StatusOptions {
   readonly port?: number;
 }
 
+export type Reporter = Pick<HandlerContext<unknown>, "log" | "warn">;
+
 export interface StartOptions {
   /**
    * Also removes the firewall rule that keeps clients out of a server while it receives a live copy (`closed.ts`). The
@@ -30,6 +33,10 @@ export interface StartOptions {
   readonly timeoutMs?: number;
   /** Gives the server a long interval for deleting containers and TTL znodes (`server/expiry.ts`). @default false */
   readonly suspendsExpiry?: boolean;
+  /** Whether a move has just written the server's files, so that their ACLs need no check (`acl-loss.ts`). @default false */
+  readonly isOnFreshCopy?: boolean;
+  /** Is told about a repair of those ACLs. */
+  readonly reporter?: Reporter;
 }
 
 export interface StopOptions {

@@ -6,6 +6,7 @@ import { Refusal } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import { isListening } from "../../host/sockets";
 import { formatAnswer, isProcessUp } from "../protocol/srvr";
+import { repairAclsBeforeStart } from "./acl-loss";
 import { enableForStart, openToClients } from "./closed";
 import type { Server } from "./ensemble";
 import { requireExpirySuspended } from "./expiry";
@@ -32,6 +33,7 @@ export async function startServer(server: Server, options: StartOptions = {}): P
   if (isClosed && options.opens) await openToClients(server);
   if ((await observeStarted(server)).done) return;
 
+  if (!options.isOnFreshCopy) await repairAclsBeforeStart(server, options.reporter);
   await new StartAttempt(server, commands, options).run();
   if (options.suspendsExpiry) await requireExpirySuspended(server);
 }

@@ -104,7 +104,10 @@ async function createZnode(session: ZooKeeperSession, run: string, id: number): 
   );
   const path = await session.create(`${LOAD_ROOT}/${run}/${shape}-${id}-`, data, shape);
   if (hasDigestAcl)
-    await session.setAcl(path, [{ perms: 31, scheme: "digest", auth: toDigestIdentity(LOAD_DIGEST) }]);
+    await session.setAcl(path, [
+      { perms: 31, scheme: "digest", auth: toDigestIdentity(LOAD_DIGEST) },
+      { perms: 1, scheme: "world", auth: "anyone" },
+    ]);
   return {
     kind: "znode",
     at: Date.now(),

@@ -94,6 +94,18 @@ test("the ensemble of a finalized migration takes over the consumers, and forget
   expect(inputs).not.toHaveProperty("inheritFrom");
 });
 
+test("the ensemble learns of the consumers before finalizing if one must not be disconnected", async () => {
+  const consumers = { spark: { kind: "generic", hosts: EVENTS.hosts, stopDuringPause: true } };
+  await Promise.all(
+    [construct("fragile", { consumers } as object), construct("plain")].map(({ wiring }) => wiring.finished),
+  );
+  expect(unpackContributions(registered.get("fragile-ensemble")!)).toMatchObject({
+    consumers,
+    onlyChecksConsumers: true,
+  });
+  expect(unpackContributions(registered.get("plain-ensemble")!)).not.toHaveProperty("consumers");
+});
+
 test("of the inputs that Pulumi shows, finalizing changes only finalized", async () => {
   await Promise.all(
     [false, true].map((finalized) => construct(`${finalized}`, { finalized }).wiring.finished),

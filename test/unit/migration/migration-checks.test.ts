@@ -1,5 +1,4 @@
 /** Tests when the checks of a migration run, and how often. The hosts are fakes. */
-import { warnOfShortInitLimit } from "../../../core/migration/preflight/data/data-warnings";
 import { setServerState, OLD, buildMigrationArgs, fake, NEW, runPreview } from "./fake-migration";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { CommandFailed } from "../../../core/engine/errors";
@@ -17,7 +16,7 @@ import { listFilesScript } from "../../../core/zookeeper/server/data/data-direct
 import { readHistory } from "../../../core/migration/state/history";
 import { listStoredFilesScript } from "../../../core/zookeeper/observation/observe";
 import { readRecordedFile } from "../zookeeper/protocol/recorded";
-import { buildEnsembleArgs, buildEnsembleInput } from "../zookeeper/samples";
+import { buildEnsembleInput } from "../zookeeper/samples";
 import { fakeNameResolution } from "../sockets";
 import { listAffectedServicesScript } from "../../../core/migration/preflight/hosts/check-service";
 import { listSteps } from "../../../core/engine/step";
@@ -204,12 +203,6 @@ describe("the leader's snapshot", () => {
     expect(problems.map(({ code }) => code)).toContain("forwarding-ip-acl");
     expect(scans).toBe(1);
   });
-});
-
-test("the preview advises a higher initLimit for a tree whose snapshot may take longer", () => {
-  const target = buildEnsembleArgs({ initLimit: 10, tickTime: 2000 });
-  expect(warnOfShortInitLimit(target, 1_000_000)).toEqual([]);
-  expect(warnOfShortInitLimit(target, 5_000_000)).toEqual([expect.stringContaining("initLimit to 25")]);
 });
 
 describe.each([

@@ -473,6 +473,39 @@ test("a consumer is repointed before a member that it uses is removed, also afte
   for (const state of sampleKills(killed)) await runAndWatch(state);
 });
 
+describe("a consumer with stopDuringPause", () => {
+  const change = { before: THREE, after: { ...THREE, tickTime: 3000 }, hasConsumer: true, isFragile: true };
+
+  async function installWithConsumer(dead?: readonly number[]): Promise<Cluster> {
+    const cluster = await install(THREE, dead);
+    cluster.consumer.disk.write(
+      CONSUMER_CONFIG,
+      `zookeeper.connect=${getClientAddresses(cluster, "target").slice(0, 3).join()}\n`,
+    );
+    startConsumer(cluster);
+    settleCluster(cluster);
+    return cluster;
+  }
+
+  test("must be stopped for a rolling change", async () => {
+    const cluster = await installWithConsumer();
+    const epoch = getEpoch(cluster);
+    expect(await runUp(cluster, change)).toMatch(
+      /app is connected from app1.*\[restart-disconnects-consumer\]/s,
+    );
+    expect(await runUp(cluster, { ...change, after: THREE })).toBeUndefined();
+    expect(getEpoch(cluster)).toBe(epoch);
+
+    cluster.consumer.process = undefined;
+    expect((await runUp(cluster, change)) ?? listViolations(cluster, change)).toEqual([]);
+  });
+
+  test("does not hold up the replacement of a dead member", async () => {
+    const cluster = await installWithConsumer([1]);
+    expect(await runUp(cluster, { ...change, ...REPLACEMENT })).toBeUndefined();
+  });
+});
+
 test("the preview shows every added line, and the restarts in their order", async () => {
   const after = { members: [1, 2, 3, 4], zooCfg: { snapCount: 5000 } };
   const rows = await preview(await install(THREE), { before: THREE, after });
@@ -481,7 +514,7 @@ test("the preview shows every added line, and the restarts in their order", asyn
       "Edit zk1, zk2, zk3 /opt/zookeeper/apache-zookeeper-3.7.1-bin/conf/zoo.cfg\n+snapCount=5000\n+server.4=10.0.0.24:3181:4181",
       "Add zk4 (10.0.0.24, id 4)",
       "Restart zk1 (follower), then zk2 (follower), then zk3 (leader)",
-      expect.stringMatching(/^Disconnects .*stopped by hand, even with stopDuringPause/),
+      expect.stringMatching(/^Disconnects .*Stop any program that exits when disconnected/),
       "Warning 4 voters survive no more failures than 3: use an odd number",
       expect.stringContaining("ZOOKEEPER-4785"),
     ]),
@@ -546,7 +579,10 @@ test("a new member that has data is refused", async () => {
   expect(failure).toContain("[new-member-has-data]");
 });
 
-type Command = Pick<Change, "before" | "after" | "ids" | "interrupts"> & { readonly hasConsumer?: boolean };
+type Command = Pick<Change, "before" | "after" | "ids" | "interrupts"> & {
+  readonly hasConsumer?: boolean;
+  readonly isFragile?: boolean;
+};
 
 const CONSUMER = {
   kind: "generic",
@@ -575,10 +611,10 @@ function buildInput({ members, version = "3.7.1", ...others }: State) {
   };
 }
 
-function buildOptions({ before, hasConsumer }: Command): ChangeOptions {
+function buildOptions({ before, hasConsumer, isFragile }: Command): ChangeOptions {
   const { hosts, consumers } = managedEnsembleSchema.parse({
     ...buildInput(before),
-    consumers: hasConsumer ? [CONSUMER] : [],
+    consumers: hasConsumer ? [{ ...CONSUMER, stopDuringPause: isFragile }] : [],
   });
   return { previousHosts: hosts, consumers };
 }

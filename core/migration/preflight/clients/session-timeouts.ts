@@ -17,7 +17,7 @@ export async function warnOfShortSessions(
   facts: MigrationFacts,
 ): Promise<ComparedWarning[]> {
   const neededMs = TIMEOUT_PER_PAUSE * computePauseLimitMs(maxPauseSeconds, 0);
-  const timeouts = (await readTimeoutsFromCons(facts.source)) ?? (await readTimeoutsFromLeader(facts));
+  const timeouts = await readSessionTimeouts(facts);
   const consequence = `an aborted cutover may expire sessions whose timeout is under ${formatMs(neededMs)}`;
   if (!timeouts) return [`the clients' session timeouts could not be read: ${consequence}`];
   const shortestMs = timeouts.reduce((shortest, ms) => Math.min(shortest, ms), Infinity);
@@ -26,6 +26,14 @@ export async function warnOfShortSessions(
   return [
     `a client has a session timeout of ${formatMs(shortestMs)}: ${consequence}. Raise it${alternative}`,
   ];
+}
+
+/** @returns in milliseconds, or undefined if they cannot be read */
+export async function readSessionTimeouts(facts: MigrationFacts): Promise<number[] | undefined> {
+  // Only a server that serves has clients.
+  const serving = facts.sourceFacts.servers.filter(({ seen }) => seen?.answer.kind === "serving");
+  const source = facts.source.selectServers(serving.map(({ server }) => server.name));
+  return (await readTimeoutsFromCons(source)) ?? readTimeoutsFromLeader(facts);
 }
 
 /** @returns undefined unless every server answers, which 3.5 and later do only if `cons` is whitelisted */

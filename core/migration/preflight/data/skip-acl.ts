@@ -5,6 +5,7 @@
 import { isIP } from "node:net";
 import type { ComparedWarning } from "../../../engine/compared-warning";
 import { defineProblem, formatTruncatedList, type Problem } from "../../../engine/errors";
+import { advise, setting } from "../../../engine/remedy";
 import { hasReleaseTrait } from "../../../zookeeper/config/releases";
 import { isEnabled } from "../../../zookeeper/config/setting-values";
 import { getTargetSettings, type TargetArgs } from "../../../zookeeper/config/target";
@@ -45,7 +46,27 @@ export async function checkAclsValid(move: ObservedMigration): Promise<Problem[]
   if (unloadable.length > 0)
     return [unloadableAclProblem(unloadable.map(({ path }) => JSON.stringify(path)))];
   const pathsByDefect = await findZnodesWithDefects(history, args.target);
+  if (pathsByDefect.size === 0) return checkNoClientSendsInvalidAcls(history, args.target);
   return [...pathsByDefect].map(([defect, paths]) => invalidAclProblem(defect, paths));
+}
+
+/** The name in `notInherited` of what the old servers allow. */
+const INVALID_ACLS = "invalidAcls";
+
+/** No znode has an invalid ACL at this moment, but one that has come and gone repeatedly, as with a lock, will be sent again. */
+function checkNoClientSendsInvalidAcls({ introductions }: AclHistory, target: TargetArgs): Problem[] {
+  if (target.notInherited.includes(INVALID_ACLS)) return [];
+  return [...Map.groupBy(introductions, ({ acl }) => acl)].flatMap(([acl, uses]) => {
+    const defect = uses.length > 1 ? findAclDefect(acl, target) : undefined;
+    return defect === undefined
+      ? []
+      : [
+          recurringInvalidAclProblem(
+            defect,
+            uses.map(({ path }) => JSON.stringify(path)),
+          ),
+        ];
+  });
 }
 
 /** @returns for each defect, the quoted paths of the znodes whose current ACL has it */
@@ -143,6 +164,17 @@ const invalidAclProblem = defineProblem("source-acl-invalid", (defect: string, p
     "The old servers accept that only because of skipACL, and the target does not.",
   fix: "Correct the clients that send this ACL. Then give each znode a valid one, as with setAcl PATH world:anyone:cdrwa, or delete it.",
 }));
+
+const recurringInvalidAclProblem = defineProblem(
+  "client-sends-invalid-acl",
+  (defect: string, paths: readonly string[]) => ({
+    where: "source",
+    message:
+      `a client has repeatedly sent ${defect}, for ${formatTruncatedList([...new Set(paths)], MAX_NAMED_ZNODES)}. ` +
+      "The old servers accept that only because of skipACL, and the target would answer with InvalidACL.",
+    ...advise`Correct that client. Its requests stay in the log for a while, so then set ${setting("target.notInherited", `[${INVALID_ACLS}]`)}.`,
+  }),
+);
 
 /**
  * The source writes such a transaction to its log, and then fails to apply it (`Id.hashCode`). So an ACL with a null

@@ -41,6 +41,7 @@ import { concurrently, runChecks, type Check } from "../run-checks";
 import { compareSecurity } from "../settings/compare-security";
 import { checkAddedAccessSettings, checkExistingTarget } from "../settings/existing-target";
 import { checkMetricsHideNames } from "../settings/hidden-names";
+import { checkLoweredLimits } from "../settings/lowered-limits";
 import { checkSourceOpened } from "../split-brain/closed-source";
 
 export async function checkRequestedRoute(move: ObservedMigration): Promise<Problem[]> {
@@ -106,6 +107,7 @@ const WHOLE_ENSEMBLE_CHECKS: readonly Check[] = [
     ({ source, sourceFacts }) => checkServerIdsExist(source, sourceFacts),
     compareSecurity,
     ({ settings }) => settings.problems,
+    checkLoweredLimits,
     checkAddressesStayPrivate,
     checkAnnouncedAddresses,
     checkMigrationPython,

@@ -5,7 +5,11 @@
  */
 import type { Problem } from "../../../engine/errors";
 import { checkAclsValid } from "../data/skip-acl";
-import { checkTargetCanLoadTree } from "../data/snapshot-checks";
+import {
+  checkTargetAllowsExists,
+  checkTargetCanLoadTree,
+  checkTargetSettingsSuitTree,
+} from "../data/snapshot-checks";
 import { checkTreeMigration } from "../data/tree-copy";
 import { checkDonorDigest, checkTargetHeap } from "../data/tree-fits";
 import type { ObservedMigration } from "../facts";
@@ -29,6 +33,8 @@ const SLOW_WHOLE_ENSEMBLE_CHECKS: readonly Check[] = [
   // server, before any data is replaced.
   (move) => (move.standby ? [] : checkTargetReachable(move)),
   checkTargetCanLoadTree,
+  checkTargetAllowsExists,
+  checkTargetSettingsSuitTree,
   checkTargetHeap,
   checkDonorDigest,
 ];

@@ -84,16 +84,20 @@ export function isChosenByUser(key: string, { args, settings }: ComparedTarget):
   return settings.has(key);
 }
 
+/** Without these, clients cannot create TTL znodes, or are no longer held to their quotas. */
+const FEATURES = ["extendedTypesEnabled", "enforceQuota"];
+
 function isRequired({ key, value, kind }: Setting, target: ComparedTarget): boolean {
   if (kind === "access" || kind === "site") return true;
+  if (FEATURES.includes(key)) return isSameValue(key, value, "true");
   // `closeSessionTxn.enabled=false` keeps a session with very many ephemerals from stopping the servers
   // (ZOOKEEPER-4306). A target that we install must keep it. Recent releases do not have it by default, so an existing
-  // target only causes a warning.
+  // target is refused only if the tree has many ephemerals (`snapshot-checks.ts`).
   return isManaged(target.args) && key === CLOSE_SESSION_TXN && isSameValue(key, value, "false");
 }
 
 /**
- * The limits for clients matter only if they become stricter, which `lowered-limits.ts` warns of. `tickTime`, `initLimit` and
+ * The limits for clients matter only if they become stricter, which `lowered-limits.ts` judges. `tickTime`, `initLimit` and
  * `syncLimit` have arguments of their own, and the summary lists any change to them.
  */
 function isReportedElsewhere({ key }: Setting): boolean {

@@ -22,6 +22,7 @@ export interface DamageDetails {
 
 /** A file whose content is not what ZooKeeper writes. */
 export class BrokenFileError extends MigrationError {
+  readonly file: string;
   readonly kind: DamageKind;
   readonly offset: number;
   /** What is wrong with the file, without advice. */
@@ -33,6 +34,7 @@ export class BrokenFileError extends MigrationError {
       "data-file-broken",
       `${file}: ${damage}. This ZooKeeper data file is damaged, so use the copy on another server.`,
     );
+    this.file = file;
     this.damage = damage;
     this.kind = kind;
     this.offset = offset;

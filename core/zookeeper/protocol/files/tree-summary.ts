@@ -181,7 +181,7 @@ export function parseAclSchemes(list: Buffer): string[] {
 const READ_PERMISSION = 1;
 
 /** ZooKeeper permits everything for an empty list. */
-function isReadableByAnyone(list: Buffer): boolean {
+export function isReadableByAnyone(list: Buffer): boolean {
   const fields = new JuteReader(list);
   const count = fields.int();
   for (let left = count; left > 0; left--) {

@@ -1,5 +1,5 @@
 /**
- * Unpacks a snapshot that its server has compressed (`snapshot.compression.method`, from 3.6 on).
+ * Unpacks and packs a snapshot that its server has compressed (`snapshot.compression.method`, from 3.6 on).
  *
  *     gz     = one gzip stream
  *     snappy = 0x82 "SNAPPY" 0x00 · int version · int oldest version that can read it · { int length, block }…
@@ -7,11 +7,11 @@
  * Both are unpacked as a stream, block by block. The files that we stage or distribute are uncompressed, so no server
  * needs snappy's native library to read them.
  */
-import { Readable } from "node:stream";
-import { createGunzip } from "node:zlib";
-import { uncompress } from "snappyjs";
+import { pipeline, Readable } from "node:stream";
+import { createGunzip, createGzip } from "node:zlib";
+import { compress, uncompress } from "snappyjs";
 import { BrokenFileError } from "./broken-file";
-import { JuteStream, type Bytes } from "./jute-stream";
+import { encodeInt, JuteStream, type Bytes } from "./jute-stream";
 
 /**
  * @param file name for error messages; its extension, as the server wrote it, says how the file is compressed
@@ -20,6 +20,13 @@ import { JuteStream, type Bytes } from "./jute-stream";
 export function decompressSnapshot(file: string, bytes: Bytes): Bytes {
   if (file.endsWith(".gz")) return gunzip(file, bytes);
   return file.endsWith(".snappy") ? decompressSnappy(file, bytes) : bytes;
+}
+
+/** The inverse of {@link decompressSnapshot}, for a snapshot that is replaced under its own name. */
+export function compressSnapshot(file: string, bytes: Bytes): Bytes {
+  // A failure of the input destroys the gzip stream, and so reaches its reader.
+  if (file.endsWith(".gz")) return pipeline(bytes, createGzip(), () => undefined);
+  return file.endsWith(".snappy") ? compressSnappy(bytes) : bytes;
 }
 
 async function* gunzip(file: string, bytes: Bytes): AsyncGenerator<Buffer> {
@@ -66,6 +73,25 @@ const SNAPPY_HEADER_BYTES = 16;
 const LENGTH_BYTES = 4;
 /** The largest snappy block that we accept. It is generous, since servers write blocks of 32 KiB. */
 const MAX_BLOCK_BYTES = 16 * 1024 * 1024;
+
+const WRITTEN_BLOCK_BYTES = 32 * 1024;
+const SNAPPY_VERSION = 1;
+
+async function* compressSnappy(bytes: Bytes): AsyncGenerator<Buffer> {
+  yield Buffer.concat([SNAPPY_MAGIC, encodeInt(SNAPPY_VERSION), encodeInt(SNAPPY_VERSION)]);
+  let rest: Buffer = Buffer.alloc(0);
+  for await (const chunk of bytes) {
+    rest = Buffer.concat([rest, chunk]);
+    for (; rest.length > WRITTEN_BLOCK_BYTES; rest = rest.subarray(WRITTEN_BLOCK_BYTES))
+      yield compressBlock(rest.subarray(0, WRITTEN_BLOCK_BYTES));
+  }
+  yield compressBlock(rest);
+}
+
+function compressBlock(plain: Buffer): Buffer {
+  const block = compress(plain);
+  return Buffer.concat([encodeInt(block.length), block]);
+}
 
 async function* decompressSnappy(file: string, bytes: Bytes): AsyncGenerator<Buffer> {
   const reader = new JuteStream(file, bytes);

@@ -12,6 +12,7 @@ import { getFinalizedMarkFile } from "../../../journal/finalized-marks";
 import { getEnsembleId, type EnsembleArgs } from "../../config/args";
 import { UNIT_PATH } from "../../config/config-files";
 import { findServerProcesses } from "../../discovery/process";
+import { repairAclsAfterSync } from "../../server/acl-loss";
 import { toEnsemble } from "../../server/build-ensemble";
 import type { Server } from "../../server/ensemble";
 import { probeWrite } from "../../server/probe";
@@ -22,6 +23,7 @@ import { defineInstallStep } from "./define";
 import { inspectInstallation } from "./installation";
 import { discardPreviousFiles, restorePreviousFiles } from "./previous-files";
 import { disableUnitScript } from "./remove";
+import { selectMembers } from "./roster";
 
 const modeParam = z.enum(["leader", "follower", "standalone", "no quorum", "no answer", "hung"]);
 
@@ -73,7 +75,29 @@ export const startUnchanged = defineInstallStep({
   role: "restart",
   describe: () => ({ action: "start with the files that it has" }),
   observe: ({ runtime, step }) => observeStarted(runtime.ensemble("target").server(step.host)),
-  apply: async (context) => (await findInstalledServer(context)).start(),
+  apply: async (context) => (await findInstalledServer(context)).start({ reporter: context }),
+});
+
+/** @param members the servers that vote, which must be able to spare this one for a repair */
+export function checkAclsStep(installed: EnsembleArgs, name: string, members: readonly string[]): Step {
+  return checkAcls.step(
+    { installed },
+    { id: `check the ACLs of ${name}`, host: name, params: { members: [...members] } },
+  );
+}
+
+/** Follows the start of a member that has joined a serving ensemble, and so may have got a copy from its leader. */
+export const checkAcls = defineInstallStep({
+  kind: "zk.checkAcls",
+  role: "restart",
+  params: z.object({ members: z.array(nameParam) }),
+  describe: () => ({ action: "check its ACLs, and restart it if they need a repair" }),
+  observe: createAlwaysApplyObserver("checked", "not checked yet"),
+  async apply(context) {
+    const { runtime, host, params } = context;
+    const installed = selectMembers(context.installed, params.members);
+    await repairAclsAfterSync(await findInstalledServer({ runtime, host, installed }), context);
+  },
 });
 
 /** @param witnesses the servers that must apply the test write. With none, nothing is written. */

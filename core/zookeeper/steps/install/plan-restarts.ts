@@ -24,6 +24,7 @@ import { retireStep, startUnchangedStep } from "./member-steps";
 import { isDead, type ServerState } from "./observe";
 import { planEmptyMemberStarts } from "./plan-empty-members";
 import {
+  planAclChecks,
   planAwaitQuorum,
   planConfiguration,
   planConfirmations,
@@ -105,6 +106,12 @@ function planChecks(
   if (args.metrics)
     stages.push({ phase: "start", steps: immediate.started.map(({ name }) => checkMetricsStep(args, name)) });
 
+  // An unconfirmed member may have joined right before an interruption. It must not become the leader unchecked.
+  const joined = context.liveMembers.filter(
+    (state) => state.isUnconfirmed || immediate.started.includes(state),
+  );
+  stages.push(...planAclChecks(context, joined));
+
   const unconfirmed = without(listUnconfirmedMembers(context, immediate), rolling);
   const notTriedYet = without(unconfirmed, immediate.triedBeforeStart);
   stages.push(planLoginTrials(context, notTriedYet));
@@ -158,6 +165,7 @@ function planRestart(context: RoundContext, state: ServerState, peers: readonly 
     planLoginTrials(context, [state]),
     { phase: "start", steps: planStarts(ensemble, [state]) },
     planAwaitQuorum(context, peers, { id: `joined after ${state.name}`, via: state }),
+    ...planAclChecks(context, [state]),
     ...planConfirmations(context, [state]),
   ];
 }

@@ -1,9 +1,10 @@
 /** Plans going back to the previous configuration files, for servers that did not start or join with their new files. Pure. */
-import type { Plan } from "../../../engine/step";
+import { listHostNames } from "../../../arguments/hosts";
+import type { Plan, Stage } from "../../../engine/step";
 import type { EnsembleArgs } from "../../config/args";
 import { toEnsemble } from "../../server/build-ensemble";
 import { awaitQuorumStep } from "../service/await-quorum";
-import { restoreStep, startUnchangedStep, stopMemberStep } from "./member-steps";
+import { checkAclsStep, restoreStep, startUnchangedStep, stopMemberStep } from "./member-steps";
 
 /**
  * @param names the servers that get their previous files back
@@ -26,6 +27,10 @@ export function planRevertFiles(
       { phase: "install", steps: names.map((name) => restoreStep(args, name)) },
       { phase: "start", steps: names.map((name) => startUnchangedStep(args, name)) },
       { phase: "start", steps: waits },
+      ...names.map((name): Stage => ({
+        phase: "start",
+        steps: [checkAclsStep(args, name, listHostNames(args.hosts))],
+      })),
     ],
   };
 }

@@ -9,12 +9,12 @@
 import type { Stage, Step } from "../../../engine/step";
 import type { EnsembleArgs } from "../../config/args";
 import { renderConfigFiles, UNIT_PATH, type ConfigFile } from "../../config/config-files";
-import type { Ensemble } from "../../server/ensemble";
+import { listServerNames, type Ensemble } from "../../server/ensemble";
 import { awaitQuorumStep } from "../service/await-quorum";
 import { startStep } from "../service/start";
 import { configureStep } from "./configure";
 import { listChangedFiles } from "./drift";
-import { confirmStep, stopMemberStep } from "./member-steps";
+import { checkAclsStep, confirmStep, stopMemberStep } from "./member-steps";
 import { listNames, type ServerState } from "./observe";
 import type { RoundContext } from "./round-context";
 import { tryLoginSteps } from "./try-login";
@@ -78,6 +78,18 @@ export function planAwaitQuorum(
 /** Plans a trial login with each server's new files (`try-login.ts`). */
 export function planLoginTrials({ args, testsWrites }: RoundContext, states: readonly ServerState[]): Stage {
   return { phase: "install", steps: testsWrites ? tryLoginSteps(args, listNames(states)) : [] };
+}
+
+/** The servers take turns, because a repair restarts its server. Only clients' writes damage a copy, and a single server gets none. */
+export function planAclChecks(
+  { args, ensemble, membersAndLeaver, testsWrites }: RoundContext,
+  states: readonly ServerState[],
+): Stage[] {
+  if (!testsWrites || membersAndLeaver.length === 1) return [];
+  return states.map(({ name }) => ({
+    phase: "start",
+    steps: [checkAclsStep(args, name, listServerNames(ensemble))],
+  }));
 }
 
 /** Plans a test write through each server in turn, after which its previous files are discarded. */

@@ -11,10 +11,11 @@ import { findServerProcesses } from "../../discovery/process";
 import { checkDataDirArguments } from "../../observation/donor";
 import { observeEnsemble } from "../../observation/observe";
 import { hasLeader } from "../../protocol/srvr";
-import { restartUnlessAclsAtRisk } from "../../server/acl-loss";
+import { findRestartHazard, repairAclsAfterSync } from "../../server/acl-loss";
 import { listServerNames, type Server } from "../../server/ensemble";
 import { awaitAllServersJoined, hasServingQuorum } from "../../server/quorum";
 import { restartMember } from "../../server/restart-member";
+import type { Reporter } from "../../server/server-options";
 import type { StepContext } from "../definition/define-step";
 import { findRestartObstacle } from "./choose-follower";
 import { findStoppedNeighbours, listNeighbours, type HostProcess } from "./neighbours";
@@ -22,29 +23,23 @@ import { findStoppedNeighbours, listNeighbours, type HostProcess } from "./neigh
 type TrialOutcome = { readonly kind: "restarted" } | { readonly kind: "skipped"; readonly obstacle: string };
 
 /**
- * Skips the restart if it has become unsafe since the follower was selected. That includes a risk to its ACLs: a
- * restarted server loads a snapshot, and a snapshot that was written while clients introduced new ACLs may lack those
- * ACLs (`server/acl-loss.ts`).
+ * Skips the restart if it has become unsafe since the follower was selected.
  *
  * @throws Refusal once the follower has rejoined, if the commands did anything other than restart it
  * @throws FollowerNotRestarted
  */
 export async function restartIfSafe(
   server: Server,
-  { runtime, log, warn }: Pick<StepContext<unknown>, "runtime" | "log" | "warn">,
+  context: Pick<StepContext<unknown>, "runtime" | "log" | "warn">,
 ): Promise<TrialOutcome> {
-  const obstacle = await findRestartObstacle(runtime, server);
+  const obstacle =
+    (await findRestartObstacle(context.runtime, server)) ?? (await findRestartHazard(server.ensemble));
   if (obstacle !== undefined) return { kind: "skipped", obstacle };
 
-  const outcome = await restartUnlessAclsAtRisk(server, () => restartAndCheck(server, log), { warn });
-  if (!outcome.restarted) return { kind: "skipped", obstacle: outcome.reason };
-  return { kind: "restarted" };
-}
-
-async function restartAndCheck(server: Server, log: (line: string) => void): Promise<void> {
-  log(`restarting ${server.name}`);
-  const problems = listRestartProblems(server, await restartAndObserve(server));
+  context.log(`restarting ${server.name}`);
+  const problems = listRestartProblems(server, await restartAndObserve(server, context));
   if (problems.length > 0) throw new Refusal(problems);
+  return { kind: "restarted" };
 }
 
 interface RestartEffects {
@@ -56,7 +51,7 @@ interface RestartEffects {
   readonly otherDirectories: readonly string[];
 }
 
-async function restartAndObserve(server: Server): Promise<RestartEffects> {
+async function restartAndObserve(server: Server, reporter: Reporter): Promise<RestartEffects> {
   const { host, endpoint } = server;
   const serverPids = (await findServerProcesses(endpoint)).map(({ pid }) => pid);
   const neighbours = await listNeighbours(host, serverPids);
@@ -65,21 +60,22 @@ async function restartAndObserve(server: Server): Promise<RestartEffects> {
   const stayedDown = (await findServerProcesses(endpoint)).length === 0;
   const stoppedByStop = await findStoppedNeighbours(host, neighbours);
 
-  await startAndAwaitJoin(server);
+  await startAndAwaitJoin(server, reporter);
   // Neighbours that `stop` has ended are still missing now, and must not be blamed on `start` as well.
   const stoppedByStart = stoppedByStop.length > 0 ? [] : await findStoppedNeighbours(host, neighbours);
   return { stayedDown, stoppedByStop, stoppedByStart, otherDirectories: await listOtherDirectories(server) };
 }
 
 /** Starts the follower, and waits until it and all servers that serve have the same leader. @throws FollowerNotRestarted */
-export async function startAndAwaitJoin(server: Server): Promise<void> {
+export async function startAndAwaitJoin(server: Server, reporter: Reporter): Promise<void> {
   const { ensemble } = server;
   try {
-    await restartMember(server, { startableMembers: ensemble });
+    await restartMember(server, { startableMembers: ensemble, reporter });
     const expected = (await ensemble.status()).filter(
       (status) => hasLeader(status) || status.name === server.name,
     );
     await awaitAllServersJoined(ensemble.selectServers(listServerNames({ servers: expected })));
+    await repairAclsAfterSync(server, reporter);
   } catch (error) {
     if (!(error instanceof MigrationError)) throw error;
     throw new FollowerNotRestarted(server, error, await hasServingQuorum(ensemble));

@@ -16,6 +16,7 @@ import type { Observation, Step } from "../../../engine/step";
 import { waitFor } from "../../../engine/wait";
 import { hasReleaseTrait } from "../../config/releases";
 import { formatAnswer, formatServerAnswers, hasLeader, isLeader, isProcessUp } from "../../protocol/srvr";
+import { repairAclsAfterSync } from "../../server/acl-loss";
 import { listServerNames, type Ensemble, type Server, type ServerStatus } from "../../server/ensemble";
 import { waitForJoin } from "../../server/join-time";
 import { probeSessionId } from "../../server/probe";
@@ -109,7 +110,7 @@ async function restartFollowers(context: Context): Promise<void> {
   for (const server of await selectFollowersToRestart(context)) {
     const { name } = server;
     await server.stop();
-    await server.start();
+    await server.start({ reporter: context });
     const observeRejoined = async () => {
       const answer = await server.status();
       return { done: hasLeader({ answer }), found: formatAnswer(answer) };
@@ -120,6 +121,7 @@ async function restartFollowers(context: Context): Promise<void> {
         "follower-not-rejoined",
         `${name}: this follower has not rejoined the ensemble ${limitSeconds} s after its restart (${found}). Check its log, fix the cause, and run the same command again.`,
       );
+    await repairAclsAfterSync(server, context);
   }
 }
 

@@ -16,6 +16,7 @@
  * `opens` together with `servesOthers` is a _hand-back_, which returns a server of an existing target to its owner.
  */
 import { listSteps, type Observation, type Plan, type Step } from "../../../engine/step";
+import { repairAclsOfLateJoiner } from "../../server/acl-loss";
 import type { Ensemble, Server } from "../../server/ensemble";
 import { observeStarted } from "../../server/start-server";
 import { defineServerStep, type StepContextFor } from "../definition/define-step";
@@ -105,8 +106,13 @@ async function isReplicaWithoutSeed({
   return !(await hasReplicatedCopy(server, seeded.name));
 }
 
-function startServer({ server, params: { isReplicating, opens }, resultIfAny }: Context): Promise<void> {
-  return server.start({
+async function startServer(context: Context): Promise<void> {
+  const { server, resultIfAny } = context;
+  const { isReplicating, opens, ownFiles, servesOthers } = context.params;
+  await server.start({
+    reporter: context,
+    // Only the destination of a move by snapshot has this flag as false. It starts while writes are paused.
+    isOnFreshCopy: isReplicating === false,
     // Whether to remove the firewall rule that keeps clients out.
     opens,
     // While it replicates, the server must not delete container or TTL znodes by its own clock.
@@ -114,6 +120,8 @@ function startServer({ server, params: { isReplicating, opens }, resultIfAny }: 
     // In a move by snapshot, the old servers are frozen for a limited time, and waiting beyond that is pointless.
     timeoutMs: getLeaseRemainingMs({ resultIfAny }),
   });
+  // Clients return to these servers as soon as they have a quorum. The plan of a managed ensemble has a step for this.
+  if (ownFiles || servesOthers) await repairAclsOfLateJoiner(server, context);
 }
 
 /** The owner of an existing target may have reset the server and taken it back since the start. It then keeps running. */

@@ -115,6 +115,7 @@ async function restartAbandonedServer(context: Context): Promise<void> {
     await restartMember(server, {
       startableMembers: server.ensemble,
       expectedZxid: findCopiedUpToZxid(context),
+      reporter: context,
     });
   } catch (error) {
     throw error instanceof HostUnreachable ? toManualStartError(server, error) : error;

@@ -10,6 +10,7 @@ import { defineProblem, Refusal } from "../../../engine/errors";
 import { advise, repair, SAME_COMMAND } from "../../../engine/remedy";
 import type { Step } from "../../../engine/step";
 import { formatServerAnswers, hasLeader } from "../../protocol/srvr";
+import { repairAclsAfterSync } from "../../server/acl-loss";
 import { openToClients } from "../../server/closed";
 import { backUpVersionDirs } from "../../server/data/backup";
 import { listServerNames, type Ensemble, type Server } from "../../server/ensemble";
@@ -43,7 +44,7 @@ export const rejoin = defineServerStep({
     action: "back up its outdated version-2, and start it empty so that it syncs with the leader",
   }),
   observe: createAlwaysApplyObserver("it has joined", "not joined yet"),
-  async apply({ server, params, run }) {
+  async apply({ server, params, run, log, warn }) {
     const { ensemble } = server;
     const holders = listServerNames(ensemble.voters).filter((name) => !params.leftOut.includes(name));
     // The quorum is checked before the stop, which must not break it, and again afterwards, because this server may
@@ -55,6 +56,7 @@ export const rejoin = defineServerStep({
     await openToClients(server);
     await server.start();
     await awaitServing(ensemble, [server.name], 1);
+    await repairAclsAfterSync(server, { log, warn });
   },
 });
 

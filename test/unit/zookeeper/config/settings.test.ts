@@ -3,11 +3,7 @@ import { ensembleSchema } from "../../../../core/zookeeper/config/args";
 import { renderConfigFiles } from "../../../../core/zookeeper/config/config-files";
 import { PROMETHEUS_PROVIDER } from "../../../../core/zookeeper/config/metrics-provider";
 import { compareSettings } from "../../../../core/migration/preflight/settings/compare-settings";
-import {
-  listNewAclChecks,
-  pinCloseSessionTxn,
-  pinDefaultTlsProtocol,
-} from "../../../../core/zookeeper/config/releases";
+import { pinCloseSessionTxn, pinDefaultTlsProtocol } from "../../../../core/zookeeper/config/releases";
 import { selectInheritedSettings } from "../../../../core/zookeeper/config/settings";
 import { completeEnsembleArgs } from "../../../../core/zookeeper/discovery/complete-managed";
 import type { EnsembleInput } from "../../inputs";
@@ -301,13 +297,4 @@ describe("closeSessionTxn.enabled", () => {
         inherit("3.4.14", {}, { inheritFrom: false, zooCfg: { "closeSessionTxn.enabled": value } }).problems,
       ).toEqual([]);
   });
-});
-
-test.each([
-  ["3.4.5", "3.7.1", ["getACL"]],
-  ["3.4.14", "3.7.1", []],
-  ["3.4.14", "3.8.6", ["exists", "watches"]],
-  ["3.8.4", "3.9.5", []],
-])("from %s to %s, ACLs newly apply to %j", (from, to, operations) => {
-  expect(listNewAclChecks(from, to)).toEqual(operations);
 });

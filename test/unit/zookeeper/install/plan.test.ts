@@ -82,6 +82,7 @@ test("rolls out a change one server at a time, the leader last, and waits for al
       `configure ${name}`,
       `start ${name}`,
       `joined after ${name}`,
+      `check the ACLs of ${name}`,
       `confirm ${name}`,
     ]),
   ]);
@@ -112,6 +113,7 @@ test("changes only the server and the file that differ", () => {
     ["zk-new3", "write java.env"],
     ["zk-new3", "start"],
     ["zk-new3", "wait for one leader and 2 synced followers"],
+    ["zk-new3", "check its ACLs, and restart it if they need a repair"],
     ["zk-new3", "test a write through it, and keep its new files"],
   ]);
   expect(describeDrift(buildEnsembleArgs(), observed)).toEqual([
@@ -163,7 +165,8 @@ test("repairs a stopped server first, because the quorum needs it", () => {
     "joined zk-new1 zk-new2 zk-new3",
     "metrics zk-new3",
   ]);
-  expect(plan.stages.slice(7, 9).map(({ steps }) => steps[0]!.id)).toEqual([
+  expect(plan.stages.slice(7, 10).map(({ steps }) => steps[0]!.id)).toEqual([
+    "check the ACLs of zk-new3",
     "confirm zk-new3",
     "stop zk-new2",
   ]);
@@ -188,11 +191,14 @@ test("starts all stopped servers before waiting for a quorum", () => {
     "start zk-new1, start zk-new2, start zk-new3",
     "joined zk-new1 zk-new2 zk-new3",
     "metrics zk-new1, metrics zk-new2, metrics zk-new3",
+    "check the ACLs of zk-new1",
+    "check the ACLs of zk-new2",
+    "check the ACLs of zk-new3",
   ]);
 });
 
 describe("members that have lost their data", () => {
-  const isNotMetricsStage = (stage: string) => !stage.startsWith("metrics");
+  const isNotCheckStage = (stage: string) => !/^(metrics|check the ACLs)/.test(stage);
 
   test("join one at a time after the member with data, and get their myid only when it is their turn", () => {
     const stages = planStepIdsByStage({}, [
@@ -200,7 +206,7 @@ describe("members that have lost their data", () => {
       buildWipedServer("zk-new2"),
       buildInstalledServer("zk-new3", "down"),
     ]);
-    expect(stages.filter(isNotMetricsStage)).toEqual([
+    expect(stages.filter(isNotCheckStage)).toEqual([
       "start zk-new3",
       "configure zk-new1",
       "start zk-new1",
@@ -219,7 +225,7 @@ describe("members that have lost their data", () => {
       buildInstalledServer("zk-new2", "down"),
       buildInstalledServer("zk-new3", "down"),
     ]);
-    expect(stages.filter(isNotMetricsStage)).toEqual([
+    expect(stages.filter(isNotCheckStage)).toEqual([
       "stop zk-new1",
       "start zk-new2, start zk-new3",
       "joined zk-new2 zk-new3",
@@ -296,12 +302,13 @@ test("repairs the server that cannot join first once the argument is reverted", 
     buildInstalledServer("zk-new2", "leader"),
     buildInstalledServer("zk-new3", "follower"),
   ]);
-  expect(stages.slice(0, 7)).toEqual([
+  expect(stages.slice(0, 8)).toEqual([
     "stop zk-new1",
     "configure zk-new1",
     "start zk-new1",
     "joined zk-new1 zk-new2 zk-new3",
     "metrics zk-new1",
+    "check the ACLs of zk-new1",
     "confirm zk-new1",
     "stop zk-new3",
   ]);

@@ -45,6 +45,7 @@ function setUpFakeServers(states: readonly FakeServerState[], expiry: Expiry) {
       createFakeServerSocket(
         !expiries.has(host.name) ? "stopped" : state === "stopped" ? "no quorum" : state,
       );
+    fakeAclFiles(host, {});
     fakeDataDirectory(host)
       .on(stopScript, () => {
         expiries.delete(host.name);
@@ -128,15 +129,23 @@ test("restarts that would cost the quorum are postponed with a warning, and stay
   expect(await resumeExpiry.handler.observe(context)).toMatchObject({ done: false });
 });
 
-test.each<[Expiry, Expiry, RegExp]>([
-  ["suspended", "normal", /Run pulumi up after that/],
-  ["normal", "suspended", /must be copied again/],
-])("from %s to %s, the restarts end at a server that would lose an ACL", async (current, wanted, effect) => {
-  const { runtime, ensemble, restarted } = setUpFakeServers(["leader", "follower", "follower"], current);
-  fakeAclFiles(runtime.host("zk3"), { znodes: { "/a": undefined }, txns: [{ create: "/a", user: "a" }] });
-  const warn = jest.fn();
-  await switchExpiry(ensemble, wanted, { ...SILENT, warn });
-  expect(restarted).toEqual(["zk2"]);
-  expect(warn.mock.calls).toEqual([[expect.stringMatching(/zk1, zk3 is postponed.* zk3 lacks the ACL/)]]);
-  expect(warn.mock.calls).toEqual([[expect.stringMatching(effect)]]);
-});
+test.each<[Expiry, Expiry]>([
+  ["suspended", "normal"],
+  ["normal", "suspended"],
+])(
+  "from %s to %s, a snapshot that lacks an ACL is repaired, and no restart is postponed",
+  async (current, wanted) => {
+    const { runtime, ensemble, restarted } = setUpFakeServers(["leader", "follower", "follower"], current);
+    const files = {
+      znodes: { "/a": undefined },
+      stats: { "/a": { czxid: 2n } },
+      txns: [{ create: "/a", user: "a" }],
+    };
+    fakeAclFiles(runtime.host("zk3"), files);
+    const reporter = { log: jest.fn(), warn: jest.fn() };
+    await switchExpiry(ensemble, wanted, reporter);
+    expect(restarted).toEqual(["zk2", "zk3", "zk1"]);
+    expect(reporter.log).toHaveBeenCalledWith("zk3  repaired the ACLs of 1 znodes in snapshot.1");
+    expect(reporter.warn).not.toHaveBeenCalled();
+  },
+);
