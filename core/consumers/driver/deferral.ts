@@ -56,8 +56,11 @@ export function tolerateDownHosts(
 }
 
 /** Like {@link tolerateDownHosts}, for stages that paused writers wait for. A host that fails or falls silent is deferred too. */
-export function tolerateSickHosts(move: ConsumerMove<unknown>, stages: readonly Stage[]): Stage[] {
-  const limit = chooseSilenceLimit(move.route);
+export function tolerateSickHosts(
+  move: ConsumerMove<unknown>,
+  stages: readonly Stage[],
+  limit = chooseSilenceLimit(move.route),
+): Stage[] {
   return tolerateDownHosts(move, stages).map((stage) =>
     toleratesDownHosts(stage) ? { ...stage, defersSickHosts: true, ...limit } : stage,
   );

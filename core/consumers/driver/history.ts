@@ -13,6 +13,8 @@ export interface ConsumerHistory {
   readonly placement: ConsumerPlacement;
   /** False while a move or a repointing has left the writers paused, or the servers stopped. */
   readonly hasRunningWriters: boolean;
+  /** Whether an unfinished repointing has run all resume commands since the last finished move. @default false */
+  readonly hasResumedWriters?: boolean;
   /** Whether no repointing to the target has ever begun, not even one that was undone. */
   readonly knowsOnlySource: boolean;
   /** The hosts that were down during the last finished repointing, so that their files may name either side. */

@@ -17,6 +17,9 @@ import type { ProgramArgs } from "./args";
 import { chooseBatchSize, sortHostsForRestart, splitIntoBatches } from "./batches";
 import { chooseTreatment, mayBeRunning, type ProgramMove } from "./treatment";
 
+/** No writer waits for the edits of a rolling change, so a silent host gets as long as SSH gives it. */
+const EDIT_SILENCE_MS = 60_000;
+
 /** Creates the steps for the consumer that is being planned. */
 export interface StepFactories {
   edit(host: string): Step;
@@ -62,11 +65,17 @@ function planRollingChange(move: ProgramMove, steps: StepFactories): Stage[] {
     // The migration resumes paused writers right after the phase `release`. The program already works, so that phase comes first
     // here, and the writers need not wait for the restarts.
     ...tolerate(move, checks),
-    ...tolerateDownHosts(
-      move,
-      batches.flatMap((batch) => planBatch(batch, options, steps)),
-    ),
+    ...batches.flatMap((batch) => tolerateFailedEdits(move, planBatch(batch, options, steps))),
   ];
+}
+
+/** An edit that fails, as on a read-only disk, has done no harm, so the other hosts go on. A failed restart stops the change. */
+function tolerateFailedEdits(move: ProgramMove, stages: readonly Stage[]): Stage[] {
+  return stages.flatMap((stage) =>
+    stage.steps.every(({ role }) => role === "edit")
+      ? tolerateSickHosts(move, [stage], { maxSilenceMs: EDIT_SILENCE_MS })
+      : tolerateDownHosts(move, [stage]),
+  );
 }
 
 /**

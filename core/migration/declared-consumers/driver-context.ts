@@ -7,6 +7,7 @@ import type { Consumer } from "../../consumers/drivers";
 import { selectPlainOrTlsEnsembles } from "../../consumers/secure";
 import type { Run } from "../../engine/journal";
 import type { Move, Repointing } from "../../engine/operation";
+import { findWritersResumedTime } from "../../engine/timeline";
 import { getMoveEnsembles } from "../inputs/sides";
 import type { ConsumerStateName } from "../state/consumer-state";
 import type { MigrationContext } from "../state/context";
@@ -41,6 +42,9 @@ function getConsumerHistory(history: History, consumer: Consumer): ConsumerHisto
     precedingMove: findPrecedingMove(history, state),
     placement: history.getPlacement(name),
     hasRunningWriters: !hasMoveHaltedWriters(state),
+    hasResumedWriters:
+      (state === "forwarded" || state === "resumed") &&
+      findWritersResumedTime(history.runs, name) !== undefined,
     knowsOnlySource: !history.runs.some((run) => isRepointingToTarget(run, name)),
     deferredHosts: readDeferredHosts(history, consumer).declared,
     restartedHosts: listRestartedHosts(history, name),

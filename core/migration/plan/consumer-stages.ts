@@ -5,7 +5,13 @@
  * The consumer's driver supplies most stages. The last of them in the phase `release` lets the consumer's servers
  * accept writes again. This file adds the user's commands and a safety check around those stages. Pure.
  */
-import type { ConsumerAndEnsembles, ConsumerArgs, ConsumerMove, ConsumerState } from "../../consumers/driver";
+import {
+  hasMovedWithoutPausingWriters,
+  type ConsumerAndEnsembles,
+  type ConsumerArgs,
+  type ConsumerMove,
+  type ConsumerState,
+} from "../../consumers/driver";
 import { getConsumerDriver } from "../../consumers/drivers";
 import { commandSteps } from "../../consumers/steps/command";
 import { movesWholeEnsemble, type Route } from "../../engine/route";
@@ -70,6 +76,8 @@ function planWriterResumption(move: ConsumerMove): Stage[] {
   // is paused.
   const isRepair = move.staleHosts !== undefined;
   if (isRepair) return [];
+  // An interrupted repointing is being planned anew. A second resumption might start the jobs twice.
+  if (move.past?.hasResumedWriters && hasMovedWithoutPausingWriters(move)) return [];
   return buildStages("release", ...commandSteps(move, "resume").map((step) => [step]));
 }
 

@@ -59,7 +59,7 @@ export function readConsumerState(runs: readonly Run[], consumer: string): Consu
 /** For a consumer that is not repointed yet, and can reach the data through the old addresses. */
 function readForwardedState({ consumer, move, repointings }: ConsumerRuns): ConsumerStateName {
   const repointing = findRepointingUnderWay(repointings, move.plan.operation.to);
-  if (repointing && hasResumedWriters(repointing)) return "forwarded";
+  if (repointing && areWritersResumed(repointing, repointings)) return "forwarded";
   const hasRepointingStoppedWrites = repointing?.begunSteps.some(({ role }) => role === "fence");
   if (hasRepointingStoppedWrites) return "paused";
   const hasMovePausedWriters = !resumesAtCutover(move, consumer);
@@ -79,8 +79,18 @@ function readUnforwardedState({
   // A consumer that was declared only after a rollback has never left the source.
   if (!isInJournal) return active === "source" ? "settled" : "added";
   const repointing = findRepointingUnderWay(repointings, active);
-  if (repointing && hasResumedWriters(repointing)) return "resumed";
+  if (repointing && areWritersResumed(repointing, repointings)) return "resumed";
   return listStillFencedConsumers(runsThroughMove).includes(consumer) ? "stopped" : "cut off";
+}
+
+/** A repointing that replaces an interrupted one does not pause the writers again, unless it stops the consumer itself. */
+function areWritersResumed(current: Run, repointings: readonly Run[]): boolean {
+  if (hasResumedWriters(current)) return true;
+  const hasStoppedWrites = ({ begunSteps }: Run) => begunSteps.some(({ role }) => role === "fence");
+  const lastResumption = repointings.findLastIndex(
+    (run) => run.outcome === undefined && hasResumedWriters(run),
+  );
+  return lastResumption !== -1 && !repointings.slice(lastResumption + 1).some(hasStoppedWrites);
 }
 
 /** Returns the last of the repointings, if it leads to the active side and has not ended. */

@@ -114,6 +114,19 @@ test.each([
   },
 );
 
+test("a repointing that is planned anew after its writers have resumed does not resume them again", async () => {
+  const { cluster, buildCommand } = await prepareFleet(GENERIC);
+  powerOff(cluster, "replica6");
+  const broken = cluster.replicas[2]!;
+  broken.rejectedServer = getClientAddresses(cluster, "target")[0];
+  const { pause, command } = watchPause(cluster, buildCommand("target"));
+  expect(await runPulumiUp(cluster, command)).toContain("[consumer-not-restarted]");
+  broken.rejectedServer = undefined;
+  endAllFaults(cluster);
+  await expectDeferred(cluster, command, []);
+  expect(pause.lines.filter((line) => line.includes("replicas resume"))).toHaveLength(1);
+});
+
 test("if the program starts on no host of the first batch, the other hosts are not restarted", async () => {
   const { cluster, buildCommand } = await prepareFleet({ ...GENERIC, strategy: "snapshot" });
   for (const replica of cluster.replicas) replica.rejectedServer = getClientAddresses(cluster, "target")[0];

@@ -11,6 +11,7 @@ import { findMergedConfig } from "../../../../core/consumers/clickhouse/loaded-c
 import { listFiles } from "../../../../core/consumers/clickhouse/observe-preflight";
 import { readInstalledVersion } from "../../../../core/consumers/clickhouse/version";
 import { modelScript } from "../script-models";
+import { requireWritableDisk } from "./host";
 
 modelScript(hasExited, ({ cluster }, { pid }) => cluster.consumer.process?.pid !== pid);
 
@@ -29,14 +30,16 @@ const listStagedPaths = (disk: Disk, list: string) =>
     .split("\n")
     .filter(Boolean);
 
-modelScript(stageFileScript, ({ disk, stdin }, { list, path, oldChecksum }) => {
+modelScript(stageFileScript, ({ machine, disk, stdin }, { list, path, oldChecksum }) => {
+  requireWritableDisk(machine);
   disk.write(list, [...listStagedPaths(disk, list), path].join("\n"));
   disk.write(`${toStagingDir(path)}/signature`, readSignature(disk, path));
   disk.write(`${toStagingDir(path)}/content`, stdin!);
   return readSignature(disk, path) === oldChecksum;
 });
 
-modelScript(installStagedFilesScript, ({ disk }, { list }) => {
+modelScript(installStagedFilesScript, ({ machine, disk }, { list }) => {
+  requireWritableDisk(machine);
   const paths = listStagedPaths(disk, list);
   const changed = paths.find(
     (path) => String(disk.read(`${toStagingDir(path)}/signature`)) !== readSignature(disk, path),
@@ -50,7 +53,8 @@ modelScript(installStagedFilesScript, ({ disk }, { list }) => {
   return undefined;
 });
 
-modelScript(discardStagedFilesScript, ({ disk }, { list }) => {
+modelScript(discardStagedFilesScript, ({ machine, disk }, { list }) => {
+  if (disk.exists(list)) requireWritableDisk(machine);
   for (const path of listStagedPaths(disk, list)) disk.remove(toStagingDir(path));
   disk.remove(list);
 });
