@@ -4,11 +4,15 @@
  *
  * A host that was down during the repointing is _deferred_: it is repointed once it is back.
  */
+import type { LoadedConfigFile } from "../../consumers/config-files";
 import { findLastEdits } from "../../consumers/driver";
 import { askEach } from "../../engine/ask";
+import { requestEach } from "../../engine/concurrently";
 import type { Problem } from "../../engine/errors";
 import type { HandlerContext } from "../../engine/step";
 import { findReachable } from "../../host/reachable";
+import { readInterruptedWriteContent } from "../../journal/in-place";
+import { checkReplaceable } from "../../journal/replaceable";
 import {
   buildConsumerMove,
   findObstacles,
@@ -96,7 +100,24 @@ async function observeObstacles(
     .map(({ name }) => name)
     .filter((name) => !hosts.includes(name));
   const state = await observeConsumer(context, omitHosts(consumer, otherHosts), { kind: "repoint", to });
-  return findObstacles(buildConsumerMove(args, state, chooseRepointRoute(args, history, { to })));
+  const obstacles = findObstacles(buildConsumerMove(args, state, chooseRepointRoute(args, history, { to })));
+  const files = state.files?.filter(({ host }) => !obstacles.has(host)) ?? [];
+  for (const [{ host }, problems] of await requestEach(files, (file) =>
+    checkInterruptedWrite(context, file),
+  )) {
+    if (problems.length > 0) obstacles.set(host, problems);
+  }
+  return obstacles;
+}
+
+/** A file whose write in place has failed already counts as edited, so its driver does not check whether it can be written. */
+async function checkInterruptedWrite(
+  { runtime }: MigrationContext,
+  { host: name, path }: LoadedConfigFile,
+): Promise<Problem[]> {
+  const host = runtime.host(name);
+  const unwritten = await readInterruptedWriteContent({ host, migration: runtime.migration, path });
+  return unwritten ? checkReplaceable(host, path) : [];
 }
 
 async function readFileDrift(

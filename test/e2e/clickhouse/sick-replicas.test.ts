@@ -1,4 +1,4 @@
-/** Two shards of two ClickHouse replicas with paused writers. During the pause, a disk turns read-only, or a host freezes. */
+/** Two shards of two ClickHouse replicas with paused writers. During the pause, disks turn read-only, or a host freezes. */
 import { dirname } from "node:path";
 import { METRIKA_XML, queryConnectedZooKeeper, waitForWritableTables } from "../../lab/clickhouse";
 import { ZK_CLIENT_PORT } from "../../lab/layout";
@@ -55,21 +55,30 @@ async function moveWithFault(active: string, beginFault: () => Promise<unknown>)
   return output;
 }
 
-async function expectConnectedTo(side: "old" | "new", { except }: { except?: string } = {}): Promise<void> {
+async function expectConnectedTo(
+  side: "old" | "new",
+  { except = [] }: { except?: string[] } = {},
+): Promise<void> {
   const servers = stage[side].map(({ address }) => `${address}:${ZK_CLIENT_PORT}`);
-  for (const replica of stage.clickhouse.filter(({ name }) => name !== except))
+  for (const replica of stage.clickhouse.filter(({ name }) => !except.includes(name)))
     expect(servers).toContain(await queryConnectedZooKeeper(replica));
 }
 
-test("a migration defers a replica whose disk turns read-only, and the next up repoints it once that is fixed", async () => {
+test("a migration defers the replicas whose disks turn read-only, and the next up repoints them once that is fixed", async () => {
   const output = await moveWithFault("target", () =>
-    runOn("ck2", `mount --bind ${CONFIG_DIR} ${CONFIG_DIR} && mount -o remount,bind,ro ${CONFIG_DIR}`),
+    Promise.all([
+      // On ck2 the file is a mount point, and so is written in place.
+      runOn("ck2", `mount -o remount,bind,ro ${METRIKA_XML}`),
+      runOn("ck3", `mount --bind ${CONFIG_DIR} ${CONFIG_DIR} && mount -o remount,bind,ro ${CONFIG_DIR}`),
+    ]),
   );
-  expect(output).toMatch(/ck2:\s+deferred/);
-  await expectConnectedTo("new", { except: "ck2" });
+  expect(output).toMatch(/ck2 cannot be repointed.*Read-only file system/);
+  expect(output).toMatch(/ck3 cannot be repointed.*Read-only file system/);
+  await expectConnectedTo("new", { except: ["ck2", "ck3"] });
   await waitForWritableTables(stage.clickhouse);
 
-  await runOn("ck2", `umount ${CONFIG_DIR}`);
+  await runOn("ck2", `mount -o remount,bind,rw ${METRIKA_XML}`);
+  await runOn("ck3", `umount ${CONFIG_DIR}`);
   expectSuccess(await stage.pulumi.up());
   await expectConnectedTo("new");
 });
@@ -77,7 +86,7 @@ test("a migration defers a replica whose disk turns read-only, and the next up r
 test("a rollback does not wait for a host that freezes, and the next up repoints it once it runs again", async () => {
   const output = await moveWithFault("source", () => signalPrograms("ck4", "STOP"));
   expect(output).toMatch(/ck4:\s+deferred/);
-  await expectConnectedTo("old", { except: "ck4" });
+  await expectConnectedTo("old", { except: ["ck4"] });
 
   await signalPrograms("ck4", "CONT");
   await waitForWritableTables(stage.clickhouse);
