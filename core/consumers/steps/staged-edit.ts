@@ -117,7 +117,8 @@ export function isEditStaged(context: Context): boolean {
 export async function installStagedEdit(context: Context): Promise<EditResult | undefined> {
   const staged = context.runtime.state.stagedEdits.get(toKey(context));
   if (!staged) {
-    await discardStagedFiles(toStagingArea(context));
+    // Leftovers do no harm, and a host with a read-only disk may need no edit.
+    await ask(discardStagedFiles(toStagingArea(context)));
     return undefined;
   }
   const changedPath = await installStagedFiles(toStagingArea(context));
