@@ -75,7 +75,6 @@ test.each(STRATEGIES)(
     // A query to ClickHouse crosses the network too, but as a forwarded connection that starts no program on the host.
     const requests = { all: 0, dials: 0 };
     const isCounted = (host: ModelHost) => host.name === "replica2" && arePaused(cluster);
-    // oxlint-disable-next-line typescript/unbound-method -- it is called with the host below
     const { dial } = ModelHost.prototype;
     jest.spyOn(ModelHost.prototype, "crossNetwork").mockImplementation(function (this: ModelHost) {
       if (isCounted(this)) requests.all++;
@@ -143,7 +142,6 @@ test.each([
   ["after a minute has the old hosts armed again", 60_000, 3],
 ])("a pause command that returns %s", async (_, pauseMs, expectedArmings) => {
   const { cluster, command } = await prepareFleet("live");
-  // oxlint-disable-next-line typescript/unbound-method -- they are called with the host below
   const { exec, userCommand } = ModelHost.prototype;
   let armings = 0;
   jest.spyOn(ModelHost.prototype, "userCommand").mockImplementation(async function (
