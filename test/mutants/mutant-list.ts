@@ -859,8 +859,8 @@ const FLEET_MUTANTS: readonly Mutant[] = [
   {
     name: "fleet: paused writers wait for another consumer's rolling restart",
     file: "core/engine/execute.ts",
-    text: "await execution.afterRelease();",
-    instead: "",
+    text: 'phase === "release" ? afterRelease : undefined',
+    instead: "undefined",
     caughtBy: "test/unit/model/fleet.test.ts",
     title: "another consumer's rolling restart",
   },

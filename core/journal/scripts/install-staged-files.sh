@@ -14,7 +14,7 @@ enter_staging_dir() {
 }
 
 is_unchanged() {
-  enter_staging_dir "$1" && read -r signature < signature && [ "$(print_signature "../$file_name")" = "$signature" ]
+  enter_staging_dir "$1" && read -r staged < signature && [ "$(print_signature "../$file_name")" = "$staged" ]
 }
 
 set -e

@@ -7,6 +7,7 @@
 # Changes to the file's directory. Sets $file_name, and $staging_dir to the name of the hidden directory beside the file.
 enter_parent_of_staged() {
   enter_parent "$1"
+  # shellcheck disable=SC2034 # the scripts that include this file read it
   staging_dir=.$file_name.pulumi-zookeeper-staged
 }
 

@@ -25,6 +25,7 @@ import { buildBrief } from "../../migration/preview/brief";
 import { buildReview } from "../../migration/preview/review";
 import { writePlanPage } from "../../migration/report/plan-page";
 import type { Caller } from "../../migration/session/progress";
+import { listHostsDeferredInLastMove } from "../../migration/state/deferred-hosts";
 import { isManaged } from "../../zookeeper/config/target";
 import { reviewEnsemble } from "../ensemble/review-change";
 import { isFullPreview, runCheckSteps, type Preview, type PreviewContext } from "./preview-result";
@@ -54,9 +55,11 @@ interface CheckedMigration {
 
 export async function previewNewMigration(context: PreviewContext, caller: Caller): Promise<Preview> {
   // The caller has already checked whether the target can be installed, and passes the result as `installProblems`.
-  const { runtime, args, installProblems = [] } = context;
-  // Steps 1 to 3.
-  await tryHostPrerequisites(runtime);
+  const { runtime, args, history, installProblems = [] } = context;
+  // Steps 1 to 3. A host that is still sick is deferred again, and must not keep the others from moving.
+  const deferred = args.consumers.flatMap((consumer) => listHostsDeferredInLastMove(history, consumer));
+  const hostNames = runtime.hostNames.filter((name) => !deferred.includes(name));
+  await tryHostPrerequisites({ host: (name) => runtime.host(name), hostNames });
   const prepared = await prepareMigration({ ...context, progress: caller }, "preview", context.reviewed);
   const install = isManaged(args.target) ? await reviewEnsemble(args.target, { isTarget: true }) : undefined;
   if (!prepared.plan) {

@@ -7,7 +7,7 @@
  *
  * `repoint-order.ts` orders several consumers, `review-repoint.ts` has the preview, and `repoint-failure.ts` decides what a failure means.
  */
-import { formatHostList, requireNoProblems } from "../../engine/errors";
+import { requireNoProblems } from "../../engine/errors";
 import type { RunOptions as RunHooks } from "../../engine/execution";
 import type { Run } from "../../engine/journal";
 import type { Plan } from "../../engine/step";

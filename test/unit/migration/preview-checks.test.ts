@@ -147,6 +147,8 @@ test("up calls no check of its own: the preview calls each of them too", () => {
   expect(inUp).toContain("checkMigration");
   // The preview may omit `checkQuorumServes`, which refuses nothing and only decides how to continue after a failed undo.
   // `destroy.ts` calls the other two only for `destroy`, for whose preview Pulumi does not call a provider.
-  const unpreviewed = inUp.filter((name) => !inPreview.includes(name));
+  // The preview reaches `planDeferredSteps` through `planDeferred`.
+  expect(inPreview).toContain("planDeferred");
+  const unpreviewed = inUp.filter((name) => !inPreview.includes(name) && name !== "planDeferredSteps");
   expect(unpreviewed).toEqual(["checkNoDeferredHosts", "checkNoStaleForwarding", "checkQuorumServes"]);
 });

@@ -35,7 +35,7 @@ test.each([
   [
     "committed",
     `consumer=true; ${MIGRATE} @ intent keep forwarding zk-old3#2 @ kill`,
-    { serving: "target", end: "failed" },
+    { serving: "target", end: "succeeded" },
   ],
   [
     "undoing cutover",
@@ -96,7 +96,8 @@ test.each(["default", "consumer=true"])(
 test("the background recovery repoints a consumer that has no writers to resume", async () => {
   const scenario = {
     ...SCENARIOS.find(({ title }) => title === "migration (snapshot)")!,
-    replicas: "ClickHouse 25.8",
+    // The move itself would repoint a version that needs only a reload.
+    replicas: "ClickHouse 18.16",
   } as const;
   const command = { ...scenario, active: "target" } as const;
   const [cluster, args] = [await prepareCluster(scenario), buildCommandArgs(command)];

@@ -43,7 +43,8 @@ modelScript(findObstaclesScript, ({ machine }) =>
 );
 modelScript(checkMountPointScript, () => false);
 
-modelScript(beginTrialScript, ({ disk }) => {
+modelScript(beginTrialScript, ({ disk, machine }) => {
+  requireWritableDisk(machine);
   disk.makeDirectory("/tmp/trial");
   return { isRoot: true, user: "root", folder: "/tmp/trial" };
 });
