@@ -14,8 +14,8 @@ import {
   staysHidden,
   type Argument,
 } from "../../core/arguments/secrets";
-import { defineProblem, type Problem } from "../../core/engine/errors";
 import { formatConfigSetSecret } from "../../core/engine/commands";
+import { defineProblem, type Problem } from "../../core/engine/errors";
 import { collectSecrets } from "../../core/report/conceal";
 import { listConfiguredSecrets, type ConfiguredSecret } from "./configured-secrets";
 import { readOutput } from "./deferred";

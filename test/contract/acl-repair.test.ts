@@ -3,7 +3,7 @@ import { cpSync, readFileSync, rmSync } from "node:fs";
 import type { ZooKeeperClient } from "../../core/zookeeper/protocol/client";
 import { repairAclsAfterSync, repairAclsBeforeStart } from "../../core/zookeeper/server/acl-loss";
 import type { Server } from "../../core/zookeeper/server/ensemble";
-import { countWrongAcls, createFiller, Tenants } from "../lab/tenants";
+import { countWrongAcls, createFiller, Tenants } from "../tenants";
 import { setUpSshFixture } from "./ssh-fixture";
 import { Ensemble, type Member } from "./zookeeper-ensemble";
 

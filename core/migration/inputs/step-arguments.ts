@@ -101,7 +101,7 @@ function toConsumerHost(consumer: Consumer, hostName: string): ConsumerHost {
     consumer: consumer.name,
     host: hostName,
     stopDuringPause: "stopDuringPause" in consumer && consumer.stopDuringPause,
-    hasWriters: consumer.writers.pause.length > 0,
+    hasWriters: Boolean(consumer.writers?.pause.length),
     selectOwn: (programs) => selectOwn(programs, consumer),
   };
   // Only some drivers can ask their consumer for its ZooKeeper sessions.

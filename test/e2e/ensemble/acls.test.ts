@@ -1,7 +1,7 @@
 /** Changes of an ensemble of 3.7.1 whose clients introduce ACLs (ZOOKEEPER-4846), with the real Pulumi CLI. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { RECOMMENDED_VERSION } from "../../../core/zookeeper/config/releases";
-import { countWrongAcls, createFiller, Tenants } from "../../lab/tenants";
+import { countWrongAcls, createFiller, Tenants } from "../../tenants";
 import { connectToServer } from "../cutover/ledger";
 import { expectRefusal, expectSuccess } from "../harness/expect";
 import { getReleaseArgs, queryMembers } from "../harness/members";

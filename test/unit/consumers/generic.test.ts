@@ -111,6 +111,7 @@ describe("the preview", () => {
       health: [{ run: "ask it", on: "app1" }],
       "writers.pause": [{ run: "pause" }],
       "writers.resume": [],
+      "writers.check": [],
     });
   });
 });

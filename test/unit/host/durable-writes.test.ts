@@ -15,7 +15,8 @@ const TEMPORARY = `
 /** These build a file under a temporary name, and finish with `move_durably`. */
 const STAGED = "copy-original mark-closed receive-file unpack";
 /** These change files in place, or rename several at once, and flush them afterwards. */
-const SELF_FLUSHING = "append back-up disable-server enable-server flush overwrite-file restore take-turn";
+const SELF_FLUSHING =
+  "append back-up disable-server enable-server flush install-staged-files overwrite-file restore stage-file take-turn";
 /** A caller or the keeper flushes for them. */
 const FLUSHED_BY_OTHERS = "begin-forwarding copy-attributes numbered-copy";
 

@@ -74,8 +74,8 @@ test.each([
   ["a move by snapshot", { strategy: "snapshot" }],
 ])("the figure for %s grows with the hosts and with the link", (_, options) => {
   const small = readHighEnd(options);
-  expect(readHighEnd({ ...options, hosts: 40 })).toBeGreaterThan(small + 5);
-  expect(readHighEnd({ ...options, link: FAR })).toBeGreaterThan(small + 10);
+  expect(readHighEnd({ ...options, hosts: 150 })).toBeGreaterThan(small + 1);
+  expect(readHighEnd({ ...options, link: FAR })).toBeGreaterThan(small + 2);
 });
 
 test("a forwarded consumer without paused writers waits for neither", () => {

@@ -5,7 +5,7 @@ import { checkInitLimit, checkLargeSessions } from "../../../core/migration/pref
 import { checkExistsStaysAllowed } from "../../../core/migration/preflight/data/unreadable-znodes";
 import type { ObservedMigration } from "../../../core/migration/preflight/facts";
 import { compareSettings } from "../../../core/migration/preflight/settings/compare-settings";
-import { checkLoweredLimits } from "../../../core/migration/preflight/settings/lowered-limits";
+import { checkLoweredLimits } from "../../../core/migration/preflight/settings/needed-limits";
 import type { ExistingTargetArgs, TargetArgs } from "../../../core/zookeeper/config/target";
 import { fakeAclFiles, type AclFiles } from "../zookeeper/acl-files";
 import { createFakeServerSocket } from "../zookeeper/fake-client-port";

@@ -41,7 +41,7 @@ import { concurrently, runChecks, type Check } from "../run-checks";
 import { compareSecurity } from "../settings/compare-security";
 import { checkAddedAccessSettings, checkExistingTarget } from "../settings/existing-target";
 import { checkMetricsHideNames } from "../settings/hidden-names";
-import { checkLoweredLimits } from "../settings/lowered-limits";
+import { checkLoweredLimits } from "../settings/needed-limits";
 import { checkSourceOpened } from "../split-brain/closed-source";
 
 export async function checkRequestedRoute(move: ObservedMigration): Promise<Problem[]> {

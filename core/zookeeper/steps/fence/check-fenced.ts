@@ -33,7 +33,7 @@ export const checkFenced = defineEnsembleStep({
     action: `the ${ensemble.side === "source" ? "old" : "new"} ensemble does not serve`,
   }),
   async observe({ runtime, ensemble }) {
-    if (runtime.state.hasJustCommitted) return { done: true, found: "pinned by this move" };
+    if (runtime.state.hasJustCommitted) return { done: true, found: "stopped by this move" };
     const zxids = await Promise.all(ensemble.servers.map((server) => findServedZxid(runtime, server)));
     const zxid = zxids.find((served) => served !== undefined);
     const found = zxid === undefined ? "does not serve" : `serves, at zxid ${formatZxid(zxid)}`;
