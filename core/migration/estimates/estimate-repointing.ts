@@ -51,7 +51,7 @@ const COSTS_IN_OWN_RESOURCE: Costs = {
 /** The move has planned the repointing and staged its files, so that a step is one request or query. */
 const COSTS_IN_MOVE: Costs = {
   roundTripsPerStage: { low: 3, high: 6 },
-  secondsPerStep: { low: 0.003, high: 0.008 },
+  secondsPerStep: { low: 0.01, high: 0.02 },
   bytesPerStep: { low: 1_000, high: 4_000 },
   handOverSeconds: { low: 0, high: 0 },
 };
