@@ -19,6 +19,9 @@ export interface EngineLog {
   flushed(): Promise<void>;
 }
 
+/** A fleet's steps end faster than Pulumi can show them. A status line that so many others would replace at once is left out. */
+const MAX_BACKLOG = 20;
+
 /** Without an engine, lines go to standard error. */
 export function createEngineLog(address: string | undefined): EngineLog {
   if (address === undefined)
@@ -32,11 +35,17 @@ export function createEngineLog(address: string | undefined): EngineLog {
   const client = new EngineClient(address, grpc.credentials.createInsecure());
   // One call at a time, because the engine handles parallel calls in any order.
   let lastCall = Promise.resolve();
+  let waiting = 0;
+  const send = async (line: ProgressLine) => {
+    waiting--;
+    if (line.isTransient && waiting >= MAX_BACKLOG) return;
+    // Errors are ignored: the engine may be gone, and the run does not need its display.
+    await new Promise((resolve) => client.log(toLogRequest(line), resolve));
+  };
   return {
     write(line) {
-      const request = toLogRequest(line);
-      // Errors are ignored: the engine may be gone, and the run does not need its display.
-      lastCall = lastCall.then(() => new Promise((resolve) => client.log(request, () => resolve())));
+      waiting++;
+      lastCall = lastCall.then(() => send(line));
     },
     flushed: () => lastCall,
   };

@@ -15,7 +15,7 @@ import { batchEnsembleReads } from "../batch-reads";
 import { namesEitherSide } from "../connections";
 import type { HostContext } from "../driver";
 import type { ClickHouseArgs } from "./args";
-import { createNodeClassifier } from "./config-file";
+import { createNodeClassifier, toServerAddresses } from "./config-file";
 import { readLoadedConfig, readZooKeeperSessions } from "./loaded-config";
 import { query, type ClickHouseServer } from "./query";
 import { toClickHouseServer } from "./server";
@@ -37,11 +37,11 @@ export async function listClickHouseSessions(
   const server = toClickHouseServer(context);
   const sessions = await readZooKeeperSessions(server, QUERY_TIMEOUT_MS);
   if (!sessions) return findSessionsByEphemeralZnodes(server, context);
-  const classifyNodes = await createNodeClassifier(
-    context.host,
-    context,
-    sessions.map(({ node }) => node),
-  );
+  const nodes = sessions.map(({ node }) => node);
+  // Paused writers may be waiting, so the host resolves names only if they differ from the ensemble's own.
+  if (toServerAddresses(nodes).every((address) => context.from.addresses.includes(address)))
+    return sessions.map(({ id }) => id);
+  const classifyNodes = await createNodeClassifier(context.host, context, nodes);
   // Either side counts: a server that is still forwarded from an earlier move reaches `from` through the addresses of `to`.
   return sessions.filter(({ node }) => namesEitherSide(classifyNodes([node]))).map(({ id }) => id);
 }
