@@ -13,14 +13,18 @@ const NFT_TABLE_START = /^table \w+ \S+/;
 const IPTABLES_LINE = /^-[PNA] /;
 /** Captures the chain in `chain input {`, `-P INPUT DROP` and `-A INPUT …`. */
 const CHAIN_NAME = /^(?:chain|-[PA]) (\S+)/;
-/** This package's own tables, chains and comments all have `pulumi_z` or `pulumi-z` in their names. */
-const OUR_NAME = /pulumi[_-]z/;
+/** The names of this package's own tables and chains begin with `pulumi_z`. */
+const OUR_NAME = /\bpulumi_z/;
+/** Marks this package's rules in the host's own chains. Some versions of iptables print every comment in quotes. */
+const OUR_COMMENT = /comment (?:pulumi-zookeeper|"pulumi-zookeeper")(?: |$)/;
+/** A comment or a log prefix, in which the host's owner may well mention this package. */
+const FREE_TEXT = /"(?:\\.|[^"\\])*"|--comment \S+/g;
 /** The chains for traffic that the host sends or routes. */
 const CHAIN_FOR_OTHER_TRAFFIC = /output|forward|docker/i;
 
 /** Whether this line, or the table or chain with this name, is one of this package's own. */
 export function isOurs(text: string): boolean {
-  return OUR_NAME.test(text);
+  return OUR_COMMENT.test(text) || OUR_NAME.test(text.replace(FREE_TEXT, ""));
 }
 
 /**

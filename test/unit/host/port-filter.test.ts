@@ -38,6 +38,13 @@ test.each([
   ["an ipset", `${IPSET} 192.0.2.0/24`],
   ["a condition that is not understood", "-A INPUT -m geoip ! --source-country NL -j DROP"],
   ["a program that decides", formatInput("tcp dport 2181 queue to 1")],
+  ["a rule whose comment mentions us", '-A INPUT -m comment --comment "see pulumi-zookeeper" -j DROP'],
+  ["a rule with a comment like our names", "-A INPUT -m comment --comment pulumi_zk_prod -j DROP"],
+  [
+    "a rule of nft whose comment mentions us",
+    formatInput('tcp dport 2181 drop comment "pulumi-zookeeper stack"'),
+  ],
+  ["a set that is named after the stack", `${IPSET} 192.0.2.0/24`.replaceAll("clients", "pulumi-zk-clients")],
 ])("%s restricts the port", async (_, listing) => expect(await isFiltered(listing)).toBe(true));
 
 test.each([
@@ -53,6 +60,12 @@ test.each([
   ],
   ["Docker", "-P INPUT ACCEPT\n-P FORWARD DROP\n-A INPUT -i docker0 -j DROP"],
   ["our own rule", formatInput("tcp dport 2181 reject", "pulumi_zookeeper_2181")],
+  ["our own rule in iptables", "-A INPUT -m comment --comment pulumi-zookeeper -j DROP"],
+  ["our own rule in an old iptables", '-A INPUT -m comment --comment "pulumi-zookeeper" -j DROP'],
+  [
+    "our own chain",
+    "-N pulumi_zk_guard_2181\n-A INPUT -j pulumi_zk_guard_2181\n-A pulumi_zk_guard_2181 -j DROP",
+  ],
 ])("%s does not restrict the port", async (_, listing) => expect(await isFiltered(listing)).toBe(false));
 
 test("sets of addresses are computed and printed in both families", () => {
