@@ -17,7 +17,7 @@ const URL_PASSWORD = /:\/\/[^\s/:]*:([^\s/]+)@/g;
 const SHELL_SUBSTITUTION = /^["']*(?:\$[A-Za-z_{(]|`)/;
 /** Matches a URL with a login, or with a parameter such as `X-Amz-Signature`, `sig` or `private_token`. */
 const URL_WITH_CREDENTIALS =
-  /^\s*https?:\/\/(?:\S*@|\S*[?&][\w.-]*(?:sig|token|key|secret|credential|auth|pass|hmac)[\w.-]*=)/i;
+  /^\s*https?:\/\/(?:\S*@|\S*[?&][\w.-]*(?:sig|token|key|secret|credential|auth|pass|pwd|jwt|hmac)[\w.-]*=)/i;
 
 /** Whether Pulumi must encrypt the value. */
 export function isSecret(schema: unknown, value: unknown): boolean {

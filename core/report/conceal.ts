@@ -7,7 +7,7 @@ import { getChildSchema, getFieldMetadata } from "../arguments/schema-lookup";
 import { listUrlPasswords } from "../arguments/secrets";
 import { mapValues } from "../engine/json";
 
-const REDACTED = "•••";
+export const REDACTED = "•••";
 
 /** A shorter secret also occurs by chance within names and numbers, where masking it would garble them and give it away. */
 const MIN_DISTINCTIVE_CHARS = 4;

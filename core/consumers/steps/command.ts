@@ -28,6 +28,7 @@ import {
 import { LOCAL_HOST, type Role, type Step } from "../../engine/step";
 import { findWritersResumedTime } from "../../engine/timeline";
 import type { CommandEnvironment, UserCommand, UserCommandOptions } from "../../host/contract";
+import { REDACTED } from "../../report/conceal";
 import {
   createAlwaysApplyObserver,
   createStepDefiner,
@@ -189,8 +190,16 @@ interface ResumeCommand {
 }
 
 /** Returns the resume commands in the order in which they run, each with what the pause commands have printed. */
-async function prepareResumeCommands({ runtime, consumer }: CommandContext): Promise<ResumeCommand[]> {
-  const outputs = readPauseOutputs(await runtime.state.readRuns(), consumer.name);
+async function prepareResumeCommands({ runtime, consumer, warn }: CommandContext): Promise<ResumeCommand[]> {
+  const outputs = new Map(readPauseOutputs(await runtime.state.readRuns(), consumer.name));
+  for (const [index, { text }] of outputs) {
+    if (!text.includes(REDACTED)) continue;
+    // A damaged path is worse than none, for which a resume command has to be prepared anyway.
+    outputs.delete(index);
+    warn(
+      `the output of pause command ${index + 1} of ${consumer.name} had a secret, so the resume commands do not get it: ${text}`,
+    );
+  }
   return (consumer.writers?.resume ?? [])
     .map((command, position) => ({ command, env: toResumeEnvironment(outputs, position) }))
     .toReversed();

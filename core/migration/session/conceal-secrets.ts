@@ -5,6 +5,7 @@
 import type { Entry, JournalStore } from "../../engine/journal";
 import { logVerdict } from "../../engine/progress";
 import { concealSecrets } from "../../report/conceal";
+import { getProcessState } from "./process-state";
 import type { Caller } from "./progress";
 
 /**
@@ -36,15 +37,34 @@ const ERROR_FIELDS = [
   "advice",
 ];
 
-/** Wraps a journal store so that the entries are masked before they are written. */
+/**
+ * Wraps a journal store so that the entries are masked before they are written. A resume command needs what its pause command has
+ * printed, even if a password happens to be a word of it, so this process reads that text back unmasked.
+ */
 export function concealJournal(store: JournalStore, secrets: readonly string[]): JournalStore {
+  const { unmaskedOutputs } = getProcessState();
+  const unmask = (entry: Entry): Entry => {
+    const printed = unmaskedOutputs.get(getPrinted(entry));
+    return printed !== undefined && "result" in entry
+      ? { ...entry, result: { ...entry.result, printed } }
+      : entry;
+  };
   return {
-    read: () => store.read(),
+    read: async () => (await store.read()).map(unmask),
     append(entries, options) {
+      for (const printed of entries.map(getPrinted)) {
+        const masked = concealSecrets(printed, secrets);
+        if (masked !== printed) unmaskedOutputs.set(masked, printed);
+      }
       const concealed = entries.map((entry) => concealDisplayFields(entry, secrets) as Entry);
       return store.append(concealed, options);
     },
   };
+}
+
+function getPrinted(entry: Entry): string {
+  const printed = "result" in entry ? entry.result?.["printed"] : undefined;
+  return typeof printed === "string" ? printed : "";
 }
 
 export function concealProgress(caller: Caller, secrets: readonly string[]): Caller {

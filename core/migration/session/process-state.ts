@@ -44,6 +44,8 @@ export class ProcessState {
   readonly armedRecoveries = new Map<string, ChildProcess>();
   /** What a move hands to each consumer's resource, by {@link toHandOverKey} (`release-consumers.ts`). */
   readonly handOvers = new Map<string, HandOver>();
+  /** What pause commands have printed, by its masked form in the journal (`conceal-secrets.ts`). */
+  readonly unmaskedOutputs = new Map<string, string>();
   /** The consumers that cannot write at present, by migration id (`waiting-consumers.ts`). */
   readonly waitingConsumers = new Map<string, WaitingConsumers>();
 

@@ -298,6 +298,14 @@ test("jobs that were never paused are checked too, and their failed check report
   expect(await runPulumiUp(cluster, buildCommand("target"))).toContain("[consumer-not-restarted]");
 });
 
+test("an output in which the journal has masked a secret is not passed on as if it were whole", async () => {
+  const { cluster, buildCommand, lines } = await prepareSite(GENERIC);
+  Object.assign(job, { isRunning: false, outputIfStopped: "/user/•••/savepoint" });
+  expect(await runPulumiUp(cluster, buildCommand("target"))).toBeUndefined();
+  expect(job.starts).toEqual([undefined]);
+  expect(lines.join("\n")).toContain("had a secret, so the resume commands do not get it");
+});
+
 test("the undo after a failed pause command resumes the job from what that command has printed", async () => {
   const { cluster, buildCommand } = await prepareSite(GENERIC);
   job.failures.pause = 1;
