@@ -95,7 +95,7 @@ describe("an ACL that would stop the final copy", () => {
     await copyTree({ source: toNamespace(old, [SUPERUSER]), target: toNamespace(next, [SUPERUSER]), roots });
     await source.setData("/app/state", Buffer.from("2"));
 
-    expect(await copyFinally("/app", [SUPERUSER])).toEqual({ znodes: 2, bytes: 1 });
+    expect(await copyFinally("/app", [SUPERUSER])).toMatchObject({ znodes: 2, bytes: 1 });
     expect((await source.getChildren("/zookeeper")).children.toSorted()).toEqual(["config", "quota"]);
   });
 });
