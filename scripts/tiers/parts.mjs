@@ -88,6 +88,7 @@ const ALL_E2E = [];
 
 /** Contract tests that only `--all` runs. Each takes about a minute, and its subject has other tests in every tier. */
 const SLOW_CONTRACT_FILES = [
+  "acl-repair",
   "backup",
   "data-tree",
   "installation",

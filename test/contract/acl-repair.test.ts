@@ -54,7 +54,12 @@ test.each(["CHECKED", "gz", "snappy"])(
     expect(reporter.log.mock.calls).toEqual([[expect.stringContaining("repaired the ACLs of")]]);
     await ensemble.start();
     expect(await withClient(member, (client) => countWrongAcls(client, tenants))).toBe(0);
-    expect(readFileSync(`${member.folder}/log`, "utf8")).not.toContain("problem reading snap file");
+    // A server that was killed while it wrote a snapshot skips that one, with and without the repair.
+    const [unrepaired, repaired] = readFileSync(`${member.folder}/log`, "utf8")
+      .split("Starting server")
+      .slice(-2)
+      .map((log) => log.match(/problem reading snap file \S+/g));
+    expect(repaired).toEqual(unrepaired);
   },
   TIMEOUT_MS,
 );

@@ -14,6 +14,7 @@ import { createShellHost } from "../../unit/shell";
 const SCRIPTS = [
   "check-pid-file.sh",
   "enable-server.sh",
+  "list-files.sh",
   "read-server-log.sh",
   "read-sockets.sh",
   "start.sh",
