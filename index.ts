@@ -21,10 +21,6 @@ export const onDestroy =
 export const writePauseSeconds = output(
   mapValues(resources.repoints ?? {}, (repoint) => repoint.writePauseSeconds),
 );
-/** For how long the jobs of each consumer with `writers` were stopped. */
-export const jobsStoppedSeconds = output(
-  mapValues(resources.repoints ?? {}, (repoint) => repoint.jobsStoppedSeconds),
-);
 /** The path of the report, on the machine that ran `up`. */
 export const report = orNull(resources.report);
 
