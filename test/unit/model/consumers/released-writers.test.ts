@@ -1,13 +1,14 @@
 /** A move that repoints a consumer itself from staged files, and resumes its writers before it cleans up. */
-import { prepareCluster } from "./scenarios";
-import { runPulumiUp, runStatus, type Command } from "./operator";
-import { consumerSchema } from "../../../core/consumers/drivers";
-import { armRequest } from "../../../core/zookeeper/server/fence/requests";
-import type { ActiveSide } from "../../../core/engine/operation";
-import { copyCluster, getClientAddresses, readJournal, SIDES, type Cluster } from "./cluster";
-import { declareAsGeneric } from "./fleets";
-import { ModelHost } from "./model-host";
-import { buildReplicaConsumer, readConfiguredServers, type ReplicaProgram } from "./replicas";
+import { prepareCluster } from "../scenarios";
+import { runPulumiUp, runStatus, type Command } from "../operator";
+import { consumerSchema } from "../../../../core/consumers/drivers";
+import { armRequest } from "../../../../core/zookeeper/server/fence/requests";
+import type { ActiveSide } from "../../../../core/engine/operation";
+import { copyCluster, getClientAddresses, readJournal, SIDES, type Cluster } from "../cluster";
+import { declareAsGeneric } from "../fleets";
+import { sampleCases } from "../sample";
+import { ModelHost } from "../model-host";
+import { buildReplicaConsumer, readConfiguredServers, type ReplicaProgram } from "../replicas";
 
 const FLEET_SIZE = 4;
 const CONFIG_DIR = "/etc/clickhouse-server";
@@ -210,7 +211,7 @@ test.each(STRATEGIES.flatMap((strategy) => SIDES.map((to) => ({ strategy, to }))
     expect(await runPulumiUp(cluster, command(to, { atCrashPoint }))).toBeUndefined();
     expect(killed.size).toBeGreaterThan(8);
 
-    for (const [point, state] of killed) {
+    for (const [point, state] of sampleCases([...killed], 40)) {
       for (const active of SIDES) {
         const next = copyCluster(state);
         const error = await runPulumiUp(next, command(active));

@@ -13,7 +13,7 @@ import {
   UNCLEAN_BY_DEFAULT,
   WRITERS,
   type Fleet,
-} from "./fleets";
+} from "../fleets";
 import {
   acceptPrintedLosses,
   buildCommandArgs,
@@ -21,17 +21,17 @@ import {
   runPulumiUp,
   runStatus,
   type Command,
-} from "./operator";
-import { awaitHealthyPeers } from "../../../core/consumers/steps/stand-ins";
-import { rollBack } from "../../../core/operations/migration/destroy";
-import { previewMigration } from "../../../core/operations/migration/preview";
-import { inspectRootProgramsScript } from "../../../core/zookeeper/discovery/root-programs";
-import { SessionState } from "../../../core/zookeeper/steps/definition/runtime";
-import { getClientAddresses, type Cluster } from "./cluster";
-import { createSshOutageFault, endAllFaults } from "./faults";
-import { runInVirtualTime } from "./operator-process";
-import { readConfiguredServers } from "./replicas";
-import { getScriptModel, modelScript } from "./script-models";
+} from "../operator";
+import { awaitHealthyPeers } from "../../../../core/consumers/steps/stand-ins";
+import { rollBack } from "../../../../core/operations/migration/destroy";
+import { previewMigration } from "../../../../core/operations/migration/preview";
+import { inspectRootProgramsScript } from "../../../../core/zookeeper/discovery/root-programs";
+import { SessionState } from "../../../../core/zookeeper/steps/definition/runtime";
+import { getClientAddresses, type Cluster } from "../cluster";
+import { createSshOutageFault, endAllFaults } from "../faults";
+import { runInVirtualTime } from "../operator-process";
+import { readConfiguredServers } from "../replicas";
+import { getScriptModel, modelScript } from "../script-models";
 
 test.each(FLEETS)(
   "$title: a host that is down and one that dies are deferred, and repointed once they are back, forward and back",

@@ -1,13 +1,13 @@
 /** Removes a consumer from the arguments after a killed `pulumi up` has paused its writers. */
-import { buildCommandArgs, runPulumiUp, runStatus } from "./operator";
-import { holdConsumers, rebuildConsumers } from "../../../core/operations/ensemble/hold-consumers";
-import { observeEnsembleOperation } from "../../../core/operations/ensemble/running-change";
-import { toPlainRoster } from "../../../core/zookeeper/steps/install/roster";
-import { runInVirtualTime } from "./operator-process";
-import { prepareCluster, SCENARIOS } from "./scenarios";
-import { CONSUMER } from "./clients";
-import { copyCluster, readJournal, type Cluster } from "./cluster";
-import { listViolationsAfterSuccess } from "./invariants";
+import { buildCommandArgs, runPulumiUp, runStatus } from "../operator";
+import { holdConsumers, rebuildConsumers } from "../../../../core/operations/ensemble/hold-consumers";
+import { observeEnsembleOperation } from "../../../../core/operations/ensemble/running-change";
+import { toPlainRoster } from "../../../../core/zookeeper/steps/install/roster";
+import { runInVirtualTime } from "../operator-process";
+import { prepareCluster, SCENARIOS } from "../scenarios";
+import { CONSUMER } from "../clients";
+import { copyCluster, readJournal, type Cluster } from "../cluster";
+import { listViolationsAfterSuccess } from "../invariants";
 
 const SCENARIO = SCENARIOS.find(
   ({ title }) => title === "migration (live, with a consumer and no forwarding)",

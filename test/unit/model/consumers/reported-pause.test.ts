@@ -1,16 +1,16 @@
 /** Compares what the log and the report say of a move with what has happened on the fake hosts. */
-import { prepareCluster, SCENARIOS, type Scenario } from "./scenarios";
-import { buildCommandArgs, runPulumiUp, runStatus } from "./operator";
-import { getProcessState } from "../../../core/migration/session/process-state";
-import { ask } from "../../../core/engine/ask";
-import { describeSourceState } from "../../../core/migration/report/report-facts";
-import { withMigrationRuntime } from "../../../core/migration/session/open";
-import { createTimedProgress } from "../../../core/migration/session/progress";
-import { readMigrationHistory } from "../../../core/migration/session/read-journal";
-import { moveData } from "../../../core/operations/migration/move";
-import { listPauses } from "../../../core/report/pauses";
-import { INTERNAL_TERMS } from "../../documents";
-import { runInVirtualTime } from "./operator-process";
+import { prepareCluster, SCENARIOS, type Scenario } from "../scenarios";
+import { buildCommandArgs, runPulumiUp, runStatus } from "../operator";
+import { getProcessState } from "../../../../core/migration/session/process-state";
+import { ask } from "../../../../core/engine/ask";
+import { describeSourceState } from "../../../../core/migration/report/report-facts";
+import { withMigrationRuntime } from "../../../../core/migration/session/open";
+import { createTimedProgress } from "../../../../core/migration/session/progress";
+import { readMigrationHistory } from "../../../../core/migration/session/read-journal";
+import { moveData } from "../../../../core/operations/migration/move";
+import { listPauses } from "../../../../core/report/pauses";
+import { INTERNAL_TERMS } from "../../../documents";
+import { runInVirtualTime } from "../operator-process";
 
 async function migrate(title: string, cancelsAt?: RegExp) {
   const scenario = SCENARIOS.find((candidate) => candidate.title === `migration (${title})`)!;

@@ -9,10 +9,10 @@ import {
   powerOff,
   prepareFleet,
   type Fleet,
-} from "./fleets";
-import { runPulumiPreview, runPulumiUp, type Command } from "./operator";
-import { getClientAddresses, type Cluster } from "./cluster";
-import { endAllFaults, freeze } from "./faults";
+} from "../fleets";
+import { runPulumiPreview, runPulumiUp, type Command } from "../operator";
+import { getClientAddresses, type Cluster } from "../cluster";
+import { endAllFaults, freeze } from "../faults";
 
 const OLD_CLICKHOUSE: Fleet = { title: "ClickHouse 18.16", program: "ClickHouse 18.16", strategy: "live" };
 const BY_SNAPSHOT: Fleet = { ...CLICKHOUSE, title: "ClickHouse 25.8 by snapshot", strategy: "snapshot" };

@@ -1,12 +1,12 @@
 /** Counts the requests that paused writers wait for, with a small and a large fleet of consumers' hosts. */
-import { prepareCluster, type Scenario } from "./scenarios";
-import { runPulumiUp } from "./operator";
-import { consumerSchema } from "../../../core/consumers/drivers";
-import type { ActiveSide } from "../../../core/engine/operation";
-import { CONSUMER, startConsumer } from "./clients";
-import { getClientAddresses, getMembers, SERVER_CONFIG, type Cluster } from "./cluster";
-import { ModelHost } from "./model-host";
-import { buildReplicaConsumer, KAFKA_CONFIG, readConfiguredServers, type ReplicaProgram } from "./replicas";
+import { prepareCluster, type Scenario } from "../scenarios";
+import { runPulumiUp } from "../operator";
+import { consumerSchema } from "../../../../core/consumers/drivers";
+import type { ActiveSide } from "../../../../core/engine/operation";
+import { CONSUMER, startConsumer } from "../clients";
+import { getClientAddresses, getMembers, SERVER_CONFIG, type Cluster } from "../cluster";
+import { ModelHost } from "../model-host";
+import { buildReplicaConsumer, KAFKA_CONFIG, readConfiguredServers, type ReplicaProgram } from "../replicas";
 
 const SMALL_FLEET = 10;
 const LARGE_FLEET = 150;

@@ -1,9 +1,9 @@
 /** Tests the warnings about what a move has done to ClickHouse servers whose tables all work. */
-import type { ActiveSide } from "../../../core/engine/operation";
-import type { ReplicaMachine } from "./cluster";
-import { runPulumiUp } from "./operator";
-import type { ReplicaProgram } from "./replicas";
-import { prepareCluster, type Scenario } from "./scenarios";
+import type { ActiveSide } from "../../../../core/engine/operation";
+import type { ReplicaMachine } from "../cluster";
+import { runPulumiUp } from "../operator";
+import type { ReplicaProgram } from "../replicas";
+import { prepareCluster, type Scenario } from "../scenarios";
 
 interface Move {
   readonly replicas?: ReplicaProgram;

@@ -2,16 +2,16 @@
  * With forwarding, kills `pulumi up` before and after every write to its journal that follows the cutover. The consumer
  * must keep serving while the operator stays away, and a later `up` must finish the move or reverse it.
  */
-import { prepareCluster, runUpWithClients, type Scenario } from "./scenarios";
-import { runPulumiUp, runStatus } from "./operator";
-import type { ActiveSide } from "../../../core/engine/operation";
-import { DialFailed } from "../../../core/host/contract";
-import { ModelHost } from "./model-host";
-import { writeAsConsumer } from "./clients";
-import { copyCluster, getClientAddresses, SIDES, type Cluster, type ReplicaMachine } from "./cluster";
-import { listViolationsAfterFinish, settleCluster } from "./invariants";
-import { readConfiguredServers, REPLICA_PROGRAMS } from "./replicas";
-import { sampleCases } from "./sample";
+import { prepareCluster, runUpWithClients, type Scenario } from "../scenarios";
+import { runPulumiUp, runStatus } from "../operator";
+import type { ActiveSide } from "../../../../core/engine/operation";
+import { DialFailed } from "../../../../core/host/contract";
+import { ModelHost } from "../model-host";
+import { writeAsConsumer } from "../clients";
+import { copyCluster, getClientAddresses, SIDES, type Cluster, type ReplicaMachine } from "../cluster";
+import { listViolationsAfterFinish, settleCluster } from "../invariants";
+import { readConfiguredServers, REPLICA_PROGRAMS } from "../replicas";
+import { sampleCases } from "../sample";
 
 const META_LEVEL = "lively";
 

@@ -1,22 +1,22 @@
 /** The jobs that write through a consumer: their savepoints, their checks, and for how long they are said to be stopped. */
-import { prepareCluster } from "./scenarios";
-import { buildCommandArgs, runPulumiUp, runRecover, runStatus, type Command } from "./operator";
-import { tryCanary } from "../../../core/consumers/clickhouse/steps/try-canary";
-import { MigrationError } from "../../../core/engine/errors";
-import { consumerSchema } from "../../../core/consumers/drivers";
-import type { ActiveSide } from "../../../core/engine/operation";
-import { getProcessState } from "../../../core/migration/session/process-state";
-import { createTimedProgress } from "../../../core/migration/session/progress";
-import type { PausedParties } from "../../../core/migration/session/waiting-consumers";
-import { moveData } from "../../../core/operations/migration/move";
-import { repointOrRollBack } from "../../../core/operations/migration/repoint-or-roll-back";
-import { formatStatusRows } from "../../../core/operations/migration/status/rows";
-import { previewMigration } from "../../../core/operations/migration/preview";
-import { CONSUMER } from "./clients";
-import { copyCluster, readJournal, type Cluster } from "./cluster";
-import { ModelHost } from "./model-host";
-import { runInVirtualTime } from "./operator-process";
-import { buildReplicaConsumer, type ReplicaProgram } from "./replicas";
+import { prepareCluster } from "../scenarios";
+import { buildCommandArgs, runPulumiUp, runRecover, runStatus, type Command } from "../operator";
+import { tryCanary } from "../../../../core/consumers/clickhouse/steps/try-canary";
+import { MigrationError } from "../../../../core/engine/errors";
+import { consumerSchema } from "../../../../core/consumers/drivers";
+import type { ActiveSide } from "../../../../core/engine/operation";
+import { getProcessState } from "../../../../core/migration/session/process-state";
+import { createTimedProgress } from "../../../../core/migration/session/progress";
+import type { PausedParties } from "../../../../core/migration/session/waiting-consumers";
+import { moveData } from "../../../../core/operations/migration/move";
+import { repointOrRollBack } from "../../../../core/operations/migration/repoint-or-roll-back";
+import { formatStatusRows } from "../../../../core/operations/migration/status/rows";
+import { previewMigration } from "../../../../core/operations/migration/preview";
+import { CONSUMER } from "../clients";
+import { copyCluster, readJournal, type Cluster } from "../cluster";
+import { ModelHost } from "../model-host";
+import { runInVirtualTime } from "../operator-process";
+import { buildReplicaConsumer, type ReplicaProgram } from "../replicas";
 
 /** A fake of a streaming job, which stops with a new savepoint each time, and must be started from the latest. */
 interface FakeJob {
