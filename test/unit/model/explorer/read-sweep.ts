@@ -7,6 +7,7 @@
 import { CommandFailed, HostUnreachable } from "../../../../core/engine/errors";
 import { groupBy } from "../../../../core/engine/group-by";
 import type { Script } from "../../../../core/host/contract";
+import { listLossOffers } from "../../../loss-tokens";
 import { ModelHost } from "../model-host";
 import { sampleCases } from "../sample";
 import { applyEdits } from "./configuration";
@@ -39,7 +40,9 @@ export async function sweepReads(options: SweepOptions, log?: (line: string) => 
     for (const event of hazard.later ? parseSequence(`default; ${hazard.later}`).commands : [])
       await start.driver.inject(event as Event);
     const restore = hazard.override?.();
-    const { runs, silent } = await sweepHazard(hazard, start, options).finally(restore);
+    const { runs, silent } = await sweepHazard(await withShownToken(hazard, start), start, options).finally(
+      restore,
+    );
     log?.([`${hazard.name}: ${runs} runs`, ...silent].join("\n  "));
     findings.push(...silent);
     total += runs;
@@ -55,6 +58,15 @@ const INJECTED_REASON = "injected failure";
 const ADMITS_FAILURE = new RegExp(
   `${INJECTED_REASON}|could not (be checked|check|look)|whoever else uses|: unreachable|does not answer in time`,
 );
+
+/** Replaces `acceptLoss=shown` with the first token that a preview without faults prints. */
+async function withShownToken(hazard: Hazard, start: Simulation): Promise<Hazard> {
+  const shown = " acceptLoss=shown";
+  if (!hazard.command.includes(shown)) return hazard;
+  const command = hazard.command.replace(shown, "");
+  const [offer] = listLossOffers((await runCommand(start, command, () => undefined)).text);
+  return { ...hazard, command: `${command} ${offer!.setting}=${offer!.token}` };
+}
 
 async function sweepHazard(
   hazard: Hazard,
