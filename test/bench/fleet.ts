@@ -41,7 +41,7 @@ interface Measurement {
   readonly wholeSeconds: number;
 }
 
-/** A release that repoints one replica after the other needs more than an hour for 50 hosts on a distant link. */
+/** A baseline may repoint one replica after the other, which takes more than an hour for 50 hosts on a distant link. */
 const COMMAND_TIMEOUT_MS = 7_200_000;
 /** With this many hosts, the pause may be at most this part of that of 0.9.0. */
 const AIMS = [

@@ -19,6 +19,7 @@ import { CommandFailed, MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import { observeToleratingErrors, waitFor } from "../../engine/wait";
 import type { ConsumerSession } from "../../zookeeper/steps/cutover/connected-sessions";
+import { listAnswersOfRun } from "../../zookeeper/steps/cutover/session-answers";
 import { isAboutToApply, nameParam, NOT_APPLIED_YET } from "../../zookeeper/steps/definition/define-step";
 import { createConsumerStepDefiner, type ConsumerStepContext } from "../define-step";
 import type { ConsumerSchema } from "../driver";
@@ -194,12 +195,18 @@ async function runAndAwaitReconnect(
   return waitFor(observeNewConnection, { timeoutMs });
 }
 
-function closeSessions(
-  { runtime, host, params, to, log }: RestartContext,
+async function closeSessions(
+  { runtime, consumer, host, params, to, log }: RestartContext,
   { exitTimeoutMs }: { readonly exitTimeoutMs: number },
 ): Promise<void> {
   const ensemble = runtime.ensemble(to.side);
-  return closeOldSessions(params.oldSessions ?? [], { host, ensemble, exitTimeoutMs, log });
+  // A repointing that the move has begun was planned before the move listed the sessions.
+  const move = (await runtime.state.readRuns()).findLast(({ plan }) => plan.operation.kind === "move");
+  const listed = (move ? listAnswersOfRun(move) : [])
+    .flatMap(({ closedOnRestart = [] }) => closedOnRestart)
+    .filter((old) => old.host === host.name && old.consumer === consumer.name);
+  const sessions = new Map([...(params.oldSessions ?? []), ...listed].map((old) => [old.session, old]));
+  return closeOldSessions([...sessions.values()], { host, ensemble, exitTimeoutMs, log });
 }
 
 function notReconnectedError({ consumer, to }: RestartContext, found: string): MigrationError {

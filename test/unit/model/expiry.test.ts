@@ -31,7 +31,11 @@ const SCENARIO = {
   ...SCENARIOS.find(({ forwards, hasConsumer }) => forwards && hasConsumer)!,
   allowsTtls: true,
 };
-const CONTAINERS: Command = { ...SCENARIO, active: "target" };
+const CONTAINERS: Command = {
+  ...SCENARIO,
+  active: "target",
+  configure: (args) => ({ ...args, target: { ...args.target, notInherited: ["extendedTypesEnabled"] } }),
+};
 const RESTART = /(\S+) {2}restart, so that/;
 
 afterEach(() => jest.restoreAllMocks());

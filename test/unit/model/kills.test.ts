@@ -52,8 +52,8 @@ describe.each(SCENARIOS.filter(({ to, hasConsumer }) => to === "source" && !hasC
       const journal = readJournal(cluster.servers[0]!);
       expect(journal).not.toContain("zkServer.sh");
       expect(journal).toContain(EXISTING_ENSEMBLE.dataDir);
-      // A launch is only looked at, and never run: see old-hosts.test.ts.
-      const allowedPaths = /"places":\{.*?\}|"launches":\{.*?\}\}/g;
+      // A launch is only looked at, and never run: see old-hosts.test.ts. The landmarks' paths are those of znodes.
+      const allowedPaths = /"places":\{.*?\}|"znodes":\[.*?\]|"launches":\{.*?\}\}/g;
       expect(journal.replace(allowedPaths, "").match(/.{0,40}\/.{0,40}/g)).toBeNull();
     });
   },

@@ -283,7 +283,7 @@ describe("between the move and the repointing of its paused consumer", () => {
   test("a run whose logins to the old hosts have moved names the address, and recovers once it is back", async () => {
     const { stack, error } = await fail(
       "up active=target @ intent commit#2 @ move-addresses",
-      "consumer=true addresses=cloned; up",
+      "consumer=true addresses=cloned forwarding=false; up",
     );
     expect(error).toContain("remove 10.0.0.11 from zk-new1, and move it back to zk-old1");
     await run(stack, "restore-addresses");
