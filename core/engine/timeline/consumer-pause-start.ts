@@ -9,7 +9,7 @@ import type { Run } from "../journal";
 import { findLostServiceTime, findPauseSummary } from "./step-results";
 import { findConsumerPausedTime } from "./write-times";
 
-/** A consumer's name, the move, and the run that has repointed the consumer, both without the steps of its jobs. */
+/** The two runs from which one consumer's pause is measured. Neither has the steps that pause or resume its writers. */
 export interface ConsumerRuns {
   readonly move: Run;
   readonly consumer: string;

@@ -14,7 +14,7 @@ import { buildGcLogFlags, listUnmergedFlags } from "./jvm-flags";
 import { mergeSettings, parseJvmProperties } from "./jvm-properties";
 import { renderLoggingConfig } from "./logging-config";
 import { buildServerEntries } from "./membership";
-import { buildMetricsEntries, OUR_PROVIDER, usesOurProvider } from "./metrics-provider";
+import { buildMetricsEntries, filtersMetrics, OUR_PROVIDER } from "./metrics-provider";
 import { METRICS_PROVIDER } from "./metrics-provider-class";
 import { isAddressKey, OWN_ADDRESS } from "./open-ports";
 import { hasReleaseTrait } from "./releases";
@@ -69,7 +69,7 @@ export function renderConfigFiles(args: EnsembleArgs, name: string, java: HostJa
     { path: `${conf}/${logging.name}`, content: joinLines(logging.lines), mode: "0644", owner },
     { path: `${args.dataDir}/myid`, content: `${assignServerIds(args).get(name)}\n`, mode: "0640", owner },
   ];
-  if (usesOurProvider(args))
+  if (filtersMetrics(args))
     files.push({
       path: `${conf}/${OUR_PROVIDER}.class`,
       content: METRICS_PROVIDER.base64,

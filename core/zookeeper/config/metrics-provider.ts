@@ -25,7 +25,7 @@ interface MetricsArgs {
 
 export function buildMetricsEntries(args: MetricsArgs): Record<string, string> {
   const { metrics } = args;
-  const wrapper = usesOurProvider(args) ? { [CLASS_KEY]: OUR_PROVIDER } : undefined;
+  const wrapper = filtersMetrics(args) ? { [CLASS_KEY]: OUR_PROVIDER } : undefined;
   if (metrics === false) return { ...wrapper };
   return {
     ...wrapper,
@@ -35,7 +35,7 @@ export function buildMetricsEntries(args: MetricsArgs): Record<string, string> {
   };
 }
 
-export function usesOurProvider({ namespaceMetrics, version }: MetricsArgs): boolean {
+export function filtersMetrics({ namespaceMetrics, version }: MetricsArgs): boolean {
   return !namespaceMetrics && hasReleaseTrait(version, "metricsProviders");
 }
 

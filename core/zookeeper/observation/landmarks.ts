@@ -53,7 +53,7 @@ export function hasLostLandmarks(
 ): Promise<Answer<boolean | undefined>> {
   return askAnyServer(servers, async (client) => {
     for (const { path, createdMs } of znodes) {
-      // A new tree repeats the paths and zxids of the old one, but not their times.
+      // Clients may recreate a znode after a wipe, even with the same zxid. Only its creation time tells it from the original.
       if ((await client.exists(path))?.ctime === createdMs) return false;
     }
     const root = await client.exists("/");

@@ -7,7 +7,10 @@ import { parseCons } from "../../../zookeeper/protocol/four-letter-words";
 import { readLeaderSessions } from "../../../zookeeper/relay/replication-status";
 import { findQuorumAddress } from "../../../zookeeper/relay/served-tree";
 import type { Ensemble } from "../../../zookeeper/server/ensemble";
-import { computePauseLimitMs, TIMEOUT_PER_PAUSE } from "../../../zookeeper/steps/cutover/pause-limit";
+import {
+  computePauseLimitMs,
+  SESSION_TIMEOUT_TO_PAUSE_RATIO,
+} from "../../../zookeeper/steps/cutover/pause-limit";
 import type { MigrationArgs } from "../../inputs/args";
 import { findLeaderFacts, type MigrationFacts } from "../facts";
 
@@ -16,7 +19,7 @@ export async function warnOfShortSessions(
   { maxPauseSeconds }: MigrationArgs,
   facts: MigrationFacts,
 ): Promise<ComparedWarning[]> {
-  const neededMs = TIMEOUT_PER_PAUSE * computePauseLimitMs(maxPauseSeconds, 0);
+  const neededMs = SESSION_TIMEOUT_TO_PAUSE_RATIO * computePauseLimitMs(maxPauseSeconds, 0);
   const timeouts = await readSessionTimeouts(facts);
   const consequence = `an aborted cutover may expire sessions whose timeout is under ${formatMs(neededMs)}`;
   if (!timeouts) return [`the clients' session timeouts could not be read: ${consequence}`];

@@ -6,7 +6,7 @@ import { DEFAULT_MAX_PAUSE_SECONDS } from "../../../arguments/move-options";
  * and gives up on its server after two thirds (`ClientCnxn.SendThread`). If the servers are frozen just before a ping,
  * only the third in between is left.
  */
-export const TIMEOUT_PER_PAUSE = 3;
+export const SESSION_TIMEOUT_TO_PAUSE_RATIO = 3;
 
 /** Few cutovers could finish in less. Only a `tickTime` below ZooKeeper's usual one allows a session that would need less. */
 const MIN_LIMIT_MS = 1_000;
@@ -18,5 +18,8 @@ const MIN_LIMIT_MS = 1_000;
 export function computePauseLimitMs(maxPauseSeconds: number, shortestTimeoutMs: number): number {
   const configuredMs = maxPauseSeconds * 1000;
   if (maxPauseSeconds > DEFAULT_MAX_PAUSE_SECONDS) return configuredMs;
-  return Math.min(configuredMs, Math.max(MIN_LIMIT_MS, Math.floor(shortestTimeoutMs / TIMEOUT_PER_PAUSE)));
+  return Math.min(
+    configuredMs,
+    Math.max(MIN_LIMIT_MS, Math.floor(shortestTimeoutMs / SESSION_TIMEOUT_TO_PAUSE_RATIO)),
+  );
 }
