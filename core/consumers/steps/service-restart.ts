@@ -19,7 +19,7 @@ import { CommandFailed, MigrationError } from "../../engine/errors";
 import type { Observation } from "../../engine/step";
 import { observeToleratingErrors, waitFor } from "../../engine/wait";
 import type { ConsumerSession } from "../../zookeeper/steps/cutover/connected-sessions";
-import { listAnswersOfRun } from "../../zookeeper/steps/cutover/session-answers";
+import { findSessionsClosedOnRestart } from "../../zookeeper/steps/cutover/session-answers";
 import { isAboutToApply, nameParam, NOT_APPLIED_YET } from "../../zookeeper/steps/definition/define-step";
 import { createConsumerStepDefiner, type ConsumerStepContext } from "../define-step";
 import type { ConsumerSchema } from "../driver";
@@ -202,9 +202,10 @@ async function closeSessions(
   const ensemble = runtime.ensemble(to.side);
   // A repointing that the move has begun was planned before the move listed the sessions.
   const move = (await runtime.state.readRuns()).findLast(({ plan }) => plan.operation.kind === "move");
-  const listed = (move ? listAnswersOfRun(move) : [])
-    .flatMap(({ closedOnRestart = [] }) => closedOnRestart)
-    .filter((old) => old.host === host.name && old.consumer === consumer.name);
+  const listed = findSessionsClosedOnRestart((stepId) => {
+    const result = move?.results.get(stepId);
+    return result && { result };
+  }).filter((old) => old.host === host.name && old.consumer === consumer.name);
   const sessions = new Map([...(params.oldSessions ?? []), ...listed].map((old) => [old.session, old]));
   return closeOldSessions([...sessions.values()], { host, ensemble, exitTimeoutMs, log });
 }
