@@ -2,8 +2,8 @@
  * Shows what a `pulumi-zookeeper` command is doing whenever it has printed nothing for a while, so that it does not
  * seem to hang.
  */
+import { describeActivity, formatHeartbeat, MAX_QUIET_MS } from "../core/engine/activity";
 import { toPrintableLine } from "../core/engine/printable";
-import { STATUS_INTERVAL_MS } from "../core/engine/progress";
 import { formatStatusLine } from "../providers/process/status-line";
 
 const TICK_MS = 500;
@@ -13,15 +13,18 @@ const ERASE_REST_OF_LINE = "\x1b[K";
 type Stream = Pick<NodeJS.WriteStream, "write" | "isTTY" | "columns">;
 
 let activity = "checking the stack and the hosts";
+let isIdle = false;
 
-export function setActivity(current: string): void {
+/** @param options.isIdle whether the command merely stays alive, which a terminal shows, but which would flood a log */
+export function setActivity(current: string, options = { isIdle: false }): void {
   activity = current;
+  isIdle = options.isIdle;
 }
 
 /**
  * Shows the activity on standard error, until the process ends. A terminal gets one line that is redrawn, and erased before
  * any other output.
- * @param options.isLogged whether a pipe or a file gets lines too. They would confuse a program that parses the output
+ * @param options.isLogged whether a pipe or a file gets lines too
  */
 export function showActivity(
   { stdout, stderr }: { readonly stdout: Stream; readonly stderr: Stream },
@@ -62,13 +65,14 @@ class ActivityDisplay {
   showIfQuiet(): void {
     const { stderr } = this;
     const now = performance.now();
-    const minQuietMs = stderr.isTTY ? TICK_MS : STATUS_INTERVAL_MS - TICK_MS;
+    if (isIdle && !stderr.isTTY) this.lastOutputAt = now;
+    const minQuietMs = stderr.isTTY ? TICK_MS : MAX_QUIET_MS;
     if (this.isAsking || now - this.lastOutputAt < minQuietMs) return;
     if (!stderr.isTTY) {
-      stderr.write(`… ${toPrintableLine(activity)}\n`);
+      stderr.write(`${toPrintableLine(formatHeartbeat(activity, now - this.startedAt))}\n`);
       return;
     }
-    const state = { seconds: (now - this.startedAt) / 1000, activity };
+    const state = { seconds: (now - this.startedAt) / 1000, activity: describeActivity(activity) };
     this.draw(`\r${formatStatusLine(state, stderr.columns || DEFAULT_COLUMNS)}${ERASE_REST_OF_LINE}`);
     this.isDrawn = true;
   }

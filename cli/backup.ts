@@ -12,6 +12,7 @@ import { formatFacts } from "../core/report/plan-text";
 import { writeBackup } from "../core/zookeeper/backup/backup-file";
 import type { Until } from "../core/zookeeper/backup/export-server";
 import { formatZxid } from "../core/zookeeper/protocol/files/file-name";
+import { setActivity } from "./activity";
 import { loadStackSubject, type StackSelection } from "./stack-state";
 
 export interface BackupCommandOptions extends StackSelection {
@@ -31,6 +32,7 @@ export async function runBackupCommand(
   try {
     const subject = await loadStackSubject(selection);
     const rows = await withEnsembleToBackUp(subject, side, async (ensemble) => {
+      setActivity(`backing up the ${ensemble.side}`);
       const backup = await writeBackup(ensemble, file, { until, log });
       return describeBackup(file, ensemble.side, backup);
     });

@@ -19,19 +19,24 @@ export async function printStackHostKeys(
   stack: string | undefined,
   hosts: readonly string[],
 ): Promise<number> {
-  const areAllOk = await printHostKeys(selectConnections(stack, hosts), console.log);
+  const areAllOk = await printHostKeys(await selectConnections(stack, hosts), console.log);
   return areAllOk ? 0 : 1;
 }
 
-function selectConnections(stack: string | undefined, hosts: readonly string[]): readonly NamedConnection[] {
+async function selectConnections(
+  stack: string | undefined,
+  hosts: readonly string[],
+): Promise<readonly NamedConnection[]> {
   if (hosts.length > 0) {
     const resolver = new ConnectionResolver(createSshConfigLookup(), {});
     return hosts.map((host) => ({ where: host, connection: resolver.complete(host, { host }).connection }));
   }
-  if (runsPackagedProgram()) return readConfiguration(queryConfiguration(stack)).connections;
+  if (runsPackagedProgram()) return readConfiguration(await queryConfiguration(stack)).connections;
   // A user's own program names its hosts in code, so only the state has them.
   const addLogins = createLoginCompleter();
-  const stored = loadStackInputs(stack).flatMap((inputs) => listConnections(addLogins(inputs, {}), []));
+  const stored = (await loadStackInputs(stack)).flatMap((inputs) =>
+    listConnections(addLogins(inputs, {}), []),
+  );
   if (stored.length > 0) return stored;
   throw new MigrationError(
     "stack-without-hosts",

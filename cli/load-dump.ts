@@ -6,6 +6,7 @@ import { MigrationError } from "../core/engine/errors";
 import { createDirectDialler } from "../core/host/direct";
 import { createConnector } from "../core/zookeeper/protocol/client/connect";
 import { createNamespace, loadTree } from "../core/zookeeper/tree";
+import { setActivity } from "./activity";
 
 /** Matches `zk1:2181` and `[2001:db8::1]:2181`. */
 const ADDRESS_AND_PORT = /^\[?(.+?)\]?:(\d+)$/;
@@ -32,6 +33,7 @@ export async function loadDump(dump: string, server: string): Promise<string> {
     name: server,
     servers: [createConnector({ host: createDirectDialler(address), port: Number(port) })],
   });
+  setActivity(`loading ${dump}`);
   const { znodes, roots } = await loadTree(dump, () => createReadStream(dump), target);
   return `${server}: loaded ${znodes} znodes at ${roots.join(", ")}`;
 }

@@ -18,9 +18,6 @@ Pulumi itself moves the data:
   roll back  pulumi config set active source && pulumi up
   finalize   pulumi config set finalized true && pulumi up`;
 
-/** Monitoring and scripts read the output of these. */
-const PARSED_COMMANDS = ["status", "plan", "host-keys"];
-
 escapeConsoleOutput(console);
 // Node's own report of a bug would bypass the console.
 process.on("uncaughtException", (error) => {
@@ -39,10 +36,8 @@ const program = new Command("pulumi-zookeeper")
 program.hook("preAction", (_, command) => {
   // systemd sets this for a service, whose journal nobody watches.
   const isService = process.env["SYSTEMD_EXEC_PID"] === String(process.pid);
-  const isQuietStandby = command.name() === "standby" && command.opts()["verbose"] !== true;
-  showActivity(process, {
-    isLogged: !isService && !isQuietStandby && !PARSED_COMMANDS.includes(command.name()),
-  });
+  // JSON must stay valid for a program that reads both streams together.
+  showActivity(process, { isLogged: !isService && command.opts()["json"] !== true });
 });
 
 program

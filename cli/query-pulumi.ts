@@ -1,8 +1,8 @@
 /** Reads a stack's state or configuration through the Pulumi CLI. */
-import { runPulumi } from "../core/configuration/run-pulumi";
+import { runPulumiAsync } from "../core/configuration/run-pulumi";
+import { runActivity } from "../core/engine/activity";
 import { MigrationError } from "../core/engine/errors";
 
-const MAX_OUTPUT_BYTES = 2 ** 30;
 const NO_SUCH_STACK = /no stack named/;
 
 /** The way out of each of Pulumi's common failures, by the text that its CLI prints. */
@@ -31,9 +31,9 @@ const FIXES: readonly { readonly cause: RegExp; readonly fix: string }[] = [
  * @returns the command's standard output
  * @throws MigrationError if the CLI is missing or fails
  */
-export function queryPulumi(command: readonly string[], stack: string | undefined): string {
+export async function queryPulumi(command: readonly string[], stack: string | undefined): Promise<string> {
   const args = stack === undefined ? command : [...command, "--stack", stack];
-  const { status, stdout, stderr } = runInstalledPulumi(args);
+  const { status, stdout, stderr } = await runInstalledPulumi(args);
   if (status === 0) return stdout;
   // Outside a project, Pulumi advises to create one, or to qualify the stack's name. Neither helps here, so its message
   // is replaced.
@@ -66,9 +66,9 @@ class StackUnreadable extends MigrationError {
  * @returns undefined if the backend has no such stack
  * @throws MigrationError as {@link queryPulumi}
  */
-export function exportStackIfExists(stack: string): string | undefined {
+export async function exportStackIfExists(stack: string): Promise<string | undefined> {
   try {
-    return queryPulumi(["stack", "export", "--non-interactive"], stack);
+    return await queryPulumi(["stack", "export", "--non-interactive"], stack);
   } catch (error) {
     if (error instanceof StackUnreadable && error.isMissing) return undefined;
     throw error;
@@ -79,15 +79,15 @@ export function exportStackIfExists(stack: string): string | undefined {
  * Returns the stack's decrypted configuration, by key without the project's name. Maps and lists are JSON.
  * @throws MigrationError as {@link queryPulumi}
  */
-export function queryConfiguration(stack: string | undefined): Record<string, string> {
-  const json = queryPulumi(["config", "--json", "--show-secrets"], stack);
+export async function queryConfiguration(stack: string | undefined): Promise<Record<string, string>> {
+  const json = await queryPulumi(["config", "--json", "--show-secrets"], stack);
   const entries = Object.entries(JSON.parse(json) as Record<string, { readonly value: string }>);
   return Object.fromEntries(entries.map(([key, { value }]) => [key.replace(/^.*:/, ""), value]));
 }
 
 /** @throws MigrationError if the CLI is missing, or would have to ask for a login */
-export function requirePulumiLogin(): void {
-  const { status, stderr } = runInstalledPulumi(["whoami", "--non-interactive"]);
+export async function requirePulumiLogin(): Promise<void> {
+  const { status, stderr } = await runInstalledPulumi(["whoami", "--non-interactive"]);
   if (status === 0) return;
   const reason = /PULUMI_ACCESS_TOKEN must be set/.test(stderr)
     ? ""
@@ -99,8 +99,8 @@ export function requirePulumiLogin(): void {
   );
 }
 
-function runInstalledPulumi(args: readonly string[]) {
-  const result = runPulumi(args, { maxBuffer: MAX_OUTPUT_BYTES });
+async function runInstalledPulumi(args: readonly string[]) {
+  const result = await runActivity("asking Pulumi's backend", () => runPulumiAsync(args));
   if (!result.error) return result;
   throw new MigrationError(
     "pulumi-cli-missing",

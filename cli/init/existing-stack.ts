@@ -13,8 +13,8 @@ import type { StackFile } from "./stack-file";
  * be left over from an earlier try, or may belong to another folder.
  * @throws MigrationError if the stack has resources or settings, or if its state cannot be read
  */
-export function requireUnusedStack(stack: string, file: StackFile): string[] {
-  const state = exportStackIfExists(stack);
+export async function requireUnusedStack(stack: string, file: StackFile): Promise<string[]> {
+  const state = await exportStackIfExists(stack);
   const isInBackend = state !== undefined;
   const resources = isInBackend ? listResources(state) : [];
   if (resources.length > 0) throw new Refusal([stackInUseProblem(stack, listHosts(resources))]);

@@ -63,8 +63,8 @@ async function discoverAndWriteStackFile(
   const file = openStackFile(project, options.stack);
 
   // Comparing host keys is tedious, so every check that needs no host comes before the first login.
-  requirePulumiLogin();
-  const stackWarnings = requireUnusedStack(options.stack, file);
+  await requirePulumiLogin();
+  const stackWarnings = await requireUnusedStack(options.stack, file);
   const isReleaseNamed = options.release !== undefined || options.distribution !== undefined;
   const namedRelease = isReleaseNamed ? await chooseRelease(options, operator) : undefined;
 

@@ -1,4 +1,5 @@
 /** Progress reporting for a run: events for programs and lines for people. */
+import { appendProgress, reportProgress } from "./activity";
 import { formatHostList, MAX_LISTED_HOSTS } from "./errors";
 import type { Operation } from "./operation";
 import { LOCAL_HOST, type JsonObject, type Phase, type Plan, type Step } from "./step";
@@ -61,8 +62,11 @@ export interface Progress {
   writes?(event: WritesEvent): void;
   /** Called before the steps of a stage begin. */
   stage?(event: StageEvent): void;
-  /** Names the steps that are about to run or to be undone, for a display that is redrawn. No log needs this line. */
-  announce?(line: string): void;
+  /**
+   * Names what the operation is about to do, such as the steps of a stage. A log gets this only as a heartbeat (`activity.ts`).
+   * @param options.isIdle whether the work is done, and the operation merely stays alive, which may last for days. @default false
+   */
+  announce?(line: string, options?: { readonly isIdle: boolean }): void;
   /** Called after the step's line is shown, and before its "done" entry is journaled. */
   step?(event: StepEvent): void;
 }
@@ -91,12 +95,15 @@ export const STATUS_INTERVAL_MS = 4_000;
  * Shows `host  action  running for 20 s` at intervals, because servers load and sync millions of znodes in silence.
  * @returns a function that stops the status lines
  */
-export function showWhileRunning(progress: Progress, { host, description }: Step): () => void {
+export function showWhileRunning(
+  progress: Progress,
+  { host, description }: Pick<Step, "host" | "description">,
+): () => void {
   if (progress.statusIntervalMs === undefined) return () => undefined;
   const startedAt = performance.now();
   const showStatus = () => {
     const seconds = Math.round((performance.now() - startedAt) / 1000);
-    showProgress(progress, prefixHosts([host], `${description}  running for ${seconds} s`));
+    showProgress(progress, prefixHosts([host], appendProgress(`${description}  running for ${seconds} s`)));
   };
   const timer = setInterval(showStatus, progress.statusIntervalMs).unref();
   return () => clearInterval(timer);
@@ -163,13 +170,14 @@ function formatStepOutcome({ step, state, seconds }: StepEvent): string {
 const PROGRESS_INTERVAL_MS = 1_000;
 
 /**
- * Passes the bytes through and logs progress once a second: `snapshot.1a: 120 of 480 MB, 40 MB/s, about 9 s left`.
+ * Passes the bytes through and reports progress once a second: `snapshot.1a: 120 of 480 MB, 40 MB/s, about 9 s left`.
  * @param total the expected number of bytes, if known
+ * @param log also gets each report. @default only the heartbeat shows the progress
  */
 export async function* reportThroughput(
   bytes: AsyncIterable<Buffer>,
   { name, total }: { readonly name: string; readonly total?: number },
-  log: (line: string) => void,
+  log?: (line: string) => void,
 ): AsyncGenerator<Buffer, void, void> {
   const startedAt = performance.now();
   let loggedAt = startedAt;
@@ -181,7 +189,9 @@ export async function* reportThroughput(
     if (now < loggedAt + PROGRESS_INTERVAL_MS) continue;
     loggedAt = now;
     const bytesPerSecond = (1000 * passedBytes) / (now - startedAt);
-    log(`${name}: ${formatThroughput(passedBytes, total, bytesPerSecond)}`);
+    const line = `${name}: ${formatThroughput(passedBytes, total, bytesPerSecond)}`;
+    reportProgress(line);
+    log?.(line);
   }
 }
 

@@ -8,7 +8,7 @@ import { getFailureReason, HostUnreachable, MigrationError } from "./errors";
 import { createHandlerContext, getHandler, getSecondsSince, toError, type Execution } from "./execution";
 import { groupBy } from "./group-by";
 import { findContinuation, type JournalEvent, type Run } from "./journal";
-import { announceSteps, emitStepEvent, formatHostCount } from "./progress";
+import { announceSteps, emitStepEvent, formatHostCount, showWhileRunning } from "./progress";
 import { advise, OR, repair, SAME_COMMAND } from "./remedy";
 import { listSteps, type Step } from "./step";
 
@@ -94,6 +94,7 @@ async function undoStage<Runtime>(
   const intentsWritten = journal.write(steps.map(({ id }) => ({ event: "undoing", step: id })));
   const undoStep = async (step: Step) => {
     const startedAt = performance.now();
+    const stopShowing = showWhileRunning(progress, { host: step.host, description: step.undo ?? "" });
     try {
       await intentsWritten;
       await getHandler(execution, step).undo?.(createUndoContext(run, execution, step));
@@ -107,6 +108,8 @@ async function undoStage<Runtime>(
       );
     } catch (error) {
       failures.push({ step, error: toError(error) });
+    } finally {
+      stopShowing();
     }
   };
   await Promise.all(steps.map(undoStep));

@@ -2,7 +2,7 @@
  * The provider process's one connection to the operator's screen. It has three parts:
  *
  * - `LinePipeline` orders the lines of progress, and holds some back so that they do not scroll off the screen.
- * - `StatusLine` shows what is happening now, if Pulumi draws its table of resources.
+ * - `StatusLine` shows what is happening now, if Pulumi draws its table of resources. Otherwise `Heartbeat` does.
  * - `ErrorFormatter` words the errors and the failed checks.
  *
  * {@link Display.attachTo} wraps each method that Pulumi calls, so that the three parts know when it begins, ends or fails.
@@ -17,6 +17,7 @@ import {
 } from "../lifecycle/lifecycle";
 import { createEngineLog, type EngineLog } from "./engine-log";
 import { ErrorFormatter } from "./error-formatter";
+import { Heartbeat } from "./heartbeat";
 import { LinePipeline } from "./line-pipeline";
 import { layOutError, openOutput, wrapToTerminal, type OutputMode } from "./output-mode";
 
@@ -24,13 +25,20 @@ export class Display {
   readonly log: EngineLog;
   private readonly output: OutputMode;
   private readonly lines: LinePipeline;
+  private readonly heartbeat = new Heartbeat((line) => this.log.write(line));
+  private readonly status: Pick<Heartbeat, "showDuring" | "update">;
   private readonly errors = new ErrorFormatter((text) => layOutError(text, this.output));
 
   /** @param engineAddress undefined if Pulumi has not started this process */
   constructor(engineAddress: string | undefined) {
     this.log = createEngineLog(engineAddress);
     this.output = openOutput(engineAddress);
-    this.lines = new LinePipeline(this.log, this.output);
+    this.status = this.output.kind === "table" ? this.output.statusLine : this.heartbeat;
+    const write = (line: ProgressLine) => {
+      this.heartbeat.noteOutput();
+      this.log.write(line);
+    };
+    this.lines = new LinePipeline({ ...this.log, write }, this.output);
   }
 
   showProgress(line: ProgressLine): void {
@@ -39,7 +47,7 @@ export class Display {
 
   /** Shows in the status line what a resource is doing now. */
   showActivity(urn: string | undefined, activity: string): void {
-    if (this.output.kind === "table") this.output.statusLine.update(urn, { activity });
+    this.status.update(urn, { activity });
   }
 
   /** Shows a message that belongs to no resource, at once. */
@@ -66,9 +74,9 @@ export class Display {
 
   private runWithStatusLine<Answer>(properties: Properties, method: () => Promise<Answer>): Promise<Answer> {
     const urn = getSelfUrn(properties);
-    if (this.output.kind !== "table") return this.runAndReportErrors(urn, method);
+    if (this.output.kind === "no engine") return this.runAndReportErrors(urn, method);
     const activity = urn ? `checking the hosts of ${getResourceName(urn)}` : "checking the hosts";
-    return this.output.statusLine.showDuring(urn, activity, () => this.runAndReportErrors(urn, method));
+    return this.status.showDuring(urn, activity, () => this.runAndReportErrors(urn, method));
   }
 
   private async runAndReportErrors<Answer>(

@@ -8,6 +8,7 @@
  */
 import { spawn } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
+import { describeActivity } from "../../core/engine/activity";
 import { toPrintableLine } from "../../core/engine/printable";
 import { getProcessState } from "../../core/migration/session/process-state";
 import { findEngineProcess } from "./engine-process";
@@ -97,7 +98,8 @@ export class StatusLine {
       pauses.push({ who: `jobs of ${jobs.join(", ")}`, seconds: (now - pausedAt.jobs) / 1000 });
     if (pausedAt.services !== undefined)
       pauses.push({ who: services.join(", "), seconds: (now - pausedAt.services) / 1000 });
-    const state = { seconds: (now - this.startedAt) / 1000, activity: tasks.at(-1)?.activity ?? "", pauses };
+    const activity = describeActivity(tasks.at(-1)?.activity ?? "");
+    const state = { seconds: (now - this.startedAt) / 1000, activity, pauses };
     this.writer ??= openLineWriter(this.terminal);
     this.writer.write(formatStatusLine(state, this.columns));
   }

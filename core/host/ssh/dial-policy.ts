@@ -13,6 +13,7 @@
  *
  * The second scope is `dialUnlessSilent`. It is needed because a preview opens the same host many times.
  */
+import { runActivity } from "../../engine/activity";
 import { HostUnreachable } from "../../engine/errors";
 import { dialUnlessSilent } from "../../engine/observation";
 import type { SshTransport } from "./transport";
@@ -54,7 +55,9 @@ export class DialPolicy {
     const { address, closed } = this.options;
     const attempts = this.chooseAttempts();
     try {
-      const transport = await dialUnlessSilent(loginKey, () => logIn(attempts));
+      const transport = await dialUnlessSilent(loginKey, () =>
+        runActivity("logging in", () => logIn(attempts), address),
+      );
       this.lastFailure = undefined;
       lastOutcomesByAddress.set(address, "succeeded");
       return transport;

@@ -4,11 +4,12 @@
  *
  * The plan is the only list of these checks, and the preview calls the same handlers as `up`, so the two cannot drift apart.
  */
+import { runActivity } from "../../engine/activity";
 import { requestEach } from "../../engine/concurrently";
 import { defineProblem, HostUnreachable, MigrationError, type Problem } from "../../engine/errors";
 import { runTrial } from "../../engine/observation";
 import type { Advice } from "../../engine/remedy";
-import type { HandlerContext, Plan, Stage, Step } from "../../engine/step";
+import { LOCAL_HOST, type HandlerContext, type Plan, type Stage, type Step } from "../../engine/step";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { handlers } from "../session/handlers";
 import { selectChecks, type EarlierRun, type SelectedCheck } from "./select-checks";
@@ -45,7 +46,10 @@ export async function runPreviewChecks(
     const outcomes = await requestEach(checks, async (check) => {
       if (!(await canRunNow(check, isInstallPendingOnce))) return "left to up";
       // A check may change a host for a moment, as with a temporary listener. `runTrial` keeps that out of the cached facts.
-      return runTrial(() => runCheck({ runtime, step: check.step, sourceTraits: plan.sourceTraits }, stage));
+      const { step, name } = check;
+      const tryOut = () =>
+        runTrial(() => runCheck({ runtime, step, sourceTraits: plan.sourceTraits }, stage));
+      return runActivity(`checking ${name}`, tryOut, step.host === LOCAL_HOST ? undefined : step.host);
     });
     for (const [{ name }, outcome] of outcomes) {
       if (outcome === "left to up") leftToUp.add(name);

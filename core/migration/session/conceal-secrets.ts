@@ -73,7 +73,7 @@ export function concealProgress(caller: Caller, secrets: readonly string[]): Cal
     log: (line) => caller.log(concealSecrets(line, secrets)),
     conclude: (verdict) => logVerdict(caller, concealSecrets(verdict, secrets)),
     show: (line) => (caller.show ?? caller.log)(concealSecrets(line, secrets)),
-    announce: (line) => caller.announce?.(concealSecrets(line, secrets)),
+    announce: (line, options) => caller.announce?.(concealSecrets(line, secrets), options),
   };
 }
 

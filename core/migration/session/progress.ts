@@ -69,7 +69,7 @@ export function createTimedProgress(write: (line: string) => void): LineProgress
   });
 }
 
-function addPausedPrefix(text: string): string {
+export function addPausedPrefix(text: string): string {
   return `WRITES PAUSED  ${text}`;
 }
 

@@ -1,5 +1,4 @@
 /** The inputs to every decision about a migration, and the questions about its consumers that need no host. */
-import type { Progress } from "../../engine/progress";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { MigrationArgs } from "../inputs/args";
 import type { History } from "./history";
@@ -12,8 +11,6 @@ export interface MigrationContext {
   readonly args: MigrationArgs;
   /** What the journal says has happened so far. */
   readonly history: History;
-  /** Shows how far a slow check has got. @default nothing is shown */
-  readonly progress?: Progress;
 }
 
 type ArgsAndHistory = Pick<MigrationContext, "args" | "history">;

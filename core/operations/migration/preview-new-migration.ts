@@ -60,7 +60,7 @@ export async function previewNewMigration(context: PreviewContext, caller: Calle
   const deferred = args.consumers.flatMap((consumer) => listHostsDeferredInLastMove(history, consumer));
   const hostNames = runtime.hostNames.filter((name) => !deferred.includes(name));
   await tryHostPrerequisites({ host: (name) => runtime.host(name), hostNames });
-  const prepared = await prepareMigration({ ...context, progress: caller }, "preview", context.reviewed);
+  const prepared = await prepareMigration(context, "preview", context.reviewed);
   const install = isManaged(args.target) ? await reviewEnsemble(args.target, { isTarget: true }) : undefined;
   if (!prepared.plan) {
     const moveProblems = await listPreflightProblems(context, prepared);

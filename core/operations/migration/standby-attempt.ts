@@ -103,7 +103,7 @@ async function watchRelayUntilNextLog(
   relayEnded: Promise<unknown>,
 ): Promise<void> {
   for (let waitedMs = 0; waitedMs < LOG_INTERVAL_MS; waitedMs += VERIFY_INTERVAL_MS) {
-    progress.announce?.(`replicating, ${relay.progress().behind} transactions behind`);
+    progress.announce?.(`replicating, ${relay.progress().behind} transactions behind`, { isIdle: true });
     await Promise.race([relayEnded, pauseUnlessAborted(VERIFY_INTERVAL_MS, runtime.ending)]);
     lost.throwIfAborted();
     await relay.verifyIfDue();

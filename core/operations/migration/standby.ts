@@ -173,7 +173,7 @@ class StandbyLoop {
   }
 
   private async waitForNextAttempt(): Promise<void> {
-    this.caller.announce?.("waiting to replicate again");
+    this.caller.announce?.("waiting to replicate again", { isIdle: true });
     this.state.markRetry();
     // Another run may change the values that were discovered on the hosts.
     dropCachedDiscovery(getMigrationId(this.args));

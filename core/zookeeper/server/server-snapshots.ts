@@ -54,7 +54,7 @@ export async function isSnapshotUnfinished(
 export function streamSnapshot(
   { host, ensemble }: Server,
   { name, bytes: total }: NamedFile,
-  log: (line: string) => void,
+  log?: (line: string) => void,
 ): Bytes {
   const streamListedBytes = async function* () {
     let received = 0;

@@ -8,6 +8,7 @@
  * the tree. A breadth-first walk would hold a whole level of the tree.
  */
 import { joinChildPath } from "./namespace";
+import { createHeartbeatMeter } from "./progress";
 
 export interface Directory {
   /** The path without a chroot, which is the same on both sides. `""` is the parent of the root. */
@@ -56,6 +57,7 @@ export class Frontier<D extends Directory> {
   private queuedZnodes = 0;
   private failure: { readonly error: unknown } | undefined;
   private busyWorkers = 0;
+  private readonly meter = createHeartbeatMeter();
   /** For each worker that waits for a task, the function that wakes it. */
   private readonly idleWorkers: (() => void)[] = [];
 
@@ -137,6 +139,8 @@ export class Frontier<D extends Directory> {
       for (const name of names) taken.push({ directory, path: joinChildPath(directory.path, name) });
       this.queuedZnodes -= names.length;
     }
+    this.meter.znodes += taken.length;
+    this.meter.tick();
     return taken;
   }
 

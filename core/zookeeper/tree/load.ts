@@ -13,6 +13,7 @@ import { parseDumpLine, type DumpLine, type DumpZnode } from "./dump-format";
 import { readDumpLines, verifyDumpIntegrity, type DumpContents, type OpenDump } from "./dump-reader";
 import { toServerPath, type Identity, type Namespace } from "./namespace";
 import { createEmptyParents } from "./parents";
+import { createHeartbeatMeter } from "./progress";
 import { countChildrenEverCreated } from "./read";
 import { CounterAdvancer } from "./sequence-counters";
 import { BATCH_LIMITS, withTreeWriter, type TreeWriter } from "./write";
@@ -32,7 +33,10 @@ export async function loadTree(name: string, open: OpenDump, target: Namespace):
     const identities = (await target.identities?.()) ?? [];
     const loader = new DumpLoader(writer, identities, existingRoots);
     for (const root of contents.roots) await createEmptyParents(writer, root);
+    const meter = createHeartbeatMeter();
     for await (const text of readDumpLines(await open())) {
+      meter.znodes++;
+      meter.tick();
       const line = parseDumpLine(text);
       if (line) await loader.loadLine(line);
     }

@@ -1,4 +1,5 @@
-/** Counts the znodes that a tree copy has handled, and reports its progress to the operator. */
+/** Counts the znodes that a walk of a tree has handled, and reports its progress to the operator. */
+import { reportProgress } from "../../engine/activity";
 
 /** How far a walk has come. The total is unknown, because counting it would double the reading. */
 export interface TreeProgress {
@@ -7,6 +8,11 @@ export interface TreeProgress {
   readonly bytes: number;
   /** The average since the start of the walk. */
   readonly znodesPerSecond: number;
+}
+
+/** Returns a meter for work that has no log of its own, so that only the heartbeat shows its progress. */
+export function createHeartbeatMeter(): ProgressMeter {
+  return new ProgressMeter((progress) => reportProgress(formatTreeProgress(progress)));
 }
 
 export type OnProgress = (progress: TreeProgress) => void;

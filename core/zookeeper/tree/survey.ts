@@ -2,6 +2,7 @@
  * Finds what a tree holds and what prevents copying it, without reading any data. Used for a preview, and to refuse a
  * copy before anything is written.
  */
+import { runActivity } from "../../engine/activity";
 import type { Acl } from "../protocol/client";
 import { hasMaskedDigest, isRestricted } from "./acl";
 import { Frontier, type Child, type Directory, type TreeVisitor } from "./frontier";
@@ -65,7 +66,7 @@ export async function surveyTree(
   return withTreeReader(namespace, options.readers ?? READER_SESSIONS, async (reader) => {
     const survey = new Survey(reader, (await namespace.identities?.()) ?? [], options);
     addRootsToFrontier(survey.frontier, roots, (path) => ({ path, size: 1 }));
-    await survey.frontier.walk(survey);
+    await runActivity(`surveying ${roots.join(", ")}`, () => survey.frontier.walk(survey));
     return survey.result();
   });
 }

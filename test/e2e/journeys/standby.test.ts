@@ -218,7 +218,7 @@ test("it keeps the rollback ready, which is then only the cutover", async () => 
   await standby.waitUntilReady();
 
   expect(standby.output).toMatch(/copy the data as one snapshot[^]*trying the cutover[^]*ready: /);
-  expect(standby.output).not.toMatch(/ {2}\d+\.\d s$|^…/m);
+  expect(standby.output).not.toMatch(/ {2}\d+\.\d s$|^… replicating/m);
 
   // As if the standby had yielded the lock in the middle of a restart.
   await stage.lab.host("zk-old2").exec(["sh", "-c", "kill -9 $(pidof java)"]);

@@ -17,10 +17,19 @@ function startCommand(isTTY: boolean, isLogged = true) {
   return { written, stdout };
 }
 
-test("a log gets a line within five seconds of silence, unless a program reads it", () => {
+test("a log gets a line after five seconds of silence, unless a program reads it", () => {
   const commands = [startCommand(false), startCommand(false, false)];
-  jest.advanceTimersByTime(4_900);
-  expect(commands.map(({ written }) => written)).toEqual([["… copying\n"], []]);
+  jest.advanceTimersByTime(5_000);
+  expect(commands.map(({ written }) => written)).toEqual([["… copying (5 s so far)\n"], []]);
+});
+
+test("a command that merely stays alive logs nothing, until it has worked for five seconds again", () => {
+  const { written } = startCommand(false);
+  setActivity("replicating", { isIdle: true });
+  jest.advanceTimersByTime(60_000);
+  setActivity("copying");
+  jest.advanceTimersByTime(5_000);
+  expect(written).toEqual(["… copying (65 s so far)\n"]);
 });
 
 test("a terminal's line is erased before other output, and never overwrites a question", () => {

@@ -1,6 +1,6 @@
 /** Tests the advice for the failures of Pulumi's CLI. The CLI is a fake that prints the messages of version 3.206. */
 import { queryPulumi } from "../../../cli/query-pulumi";
-import { runPulumi } from "../../../core/configuration/run-pulumi";
+import { runPulumiAsync } from "../../../core/configuration/run-pulumi";
 
 jest.mock("../../../core/configuration/run-pulumi");
 
@@ -14,9 +14,8 @@ test.each([
   ["no stack selected; please use `pulumi stack select` to choose one", "Name the stack with --stack"],
   ["no stack named 'prod' found", "Name one that pulumi stack ls lists"],
   ["dial tcp 192.0.2.1:443: i/o timeout", "Correct that, and run the same command again"],
-])("%s", (cause, advice) => {
-  jest
-    .mocked(runPulumi)
-    .mockReturnValue({ status: 255, stderr: `error: ${cause}\n` } as ReturnType<typeof runPulumi>);
-  for (const text of [cause, advice]) expect(() => queryPulumi(["stack", "export"], undefined)).toThrow(text);
+])("%s", async (cause, advice) => {
+  jest.mocked(runPulumiAsync).mockResolvedValue({ status: 255, stdout: "", stderr: `error: ${cause}\n` });
+  for (const text of [cause, advice])
+    await expect(queryPulumi(["stack", "export"], undefined)).rejects.toThrow(text);
 });

@@ -93,6 +93,7 @@ test("every line begins with the pause, from the first stage that blocks writes 
     "start",
     "zk1  pin",
     "retire",
+    "checking the outcome",
   ]);
 });
 

@@ -70,8 +70,8 @@ export const SUBSTITUTES: Readonly<Record<string, (loadActual: () => never) => o
   }),
   "core/configuration/openssh.ts": () => ({ createSshConfigLookup: () => () => undefined }),
   "cli/query-pulumi.ts": () => ({
-    queryPulumi: () => getCurrent().exportStack!(),
-    queryConfiguration: () => getCurrent().readStackFile?.() ?? {},
+    queryPulumi: async () => getCurrent().exportStack!(),
+    queryConfiguration: async () => getCurrent().readStackFile?.() ?? {},
   }),
 
   "core/migration/session/process-state.ts"(loadActual: () => typeof ProcessStates) {

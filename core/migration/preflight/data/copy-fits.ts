@@ -209,8 +209,7 @@ async function measureDataBytes(server: Server): Promise<number> {
   });
   let bytes = changedSizes.values().reduce((sum, size) => sum + size, 0);
   if (!snapshot) return bytes;
-  const ignoreProgress = () => undefined;
-  await readSnapshot(snapshot.name, streamSnapshot(server, snapshot, ignoreProgress), {
+  await readSnapshot(snapshot.name, streamSnapshot(server, snapshot), {
     onNode({ path, data }) {
       if (!changedSizes.has(path)) bytes += path.length + (data?.length ?? 0);
     },

@@ -2,6 +2,7 @@
  * Reads the source's data, which is the slow part of a preview: the leader's snapshot for a move of the whole ensemble, and the
  * subtrees for a move by `tree`. Each read happens once for each observation, however many checks and estimates need it.
  */
+import { runActivity } from "../../../engine/activity";
 import { reportThroughput } from "../../../engine/progress";
 import type { Host } from "../../../host/contract";
 import { countZnodes, type ObservedServer } from "../../../zookeeper/observation/observe";
@@ -30,7 +31,9 @@ interface SnapshotScan {
 }
 
 /** Scans the newest complete snapshot on the leader's disk, which may be days old. With a standby, no snapshot is read. */
-export const scanLeaderSnapshot = memoizePerObservation(readNewestSnapshot);
+export const scanLeaderSnapshot = memoizePerObservation((facts: ObservedMigration) =>
+  runActivity("checking the source's data", () => readNewestSnapshot(facts)),
+);
 
 /**
  * Tells the checks of ACL schemes whether they need {@link scanLeaderSnapshot}. That scan takes nearly as long as the
@@ -74,7 +77,7 @@ export async function measureSourceTree(
 
 /** Summarises the snapshot, and searches it for the old servers' addresses in the same pass. */
 async function readNewestSnapshot(facts: ObservedMigration): Promise<SnapshotScan | undefined> {
-  const { runtime, sourceFacts, source, progress } = facts;
+  const { runtime, sourceFacts, source } = facts;
   const leader = findLeaderFacts(sourceFacts);
   if (facts.standby || !leader?.seen) return undefined;
   const host = runtime.host(leader.server.name);
@@ -83,9 +86,7 @@ async function readNewestSnapshot(facts: ObservedMigration): Promise<SnapshotSca
     const search = await createAddressSearch(host, facts);
     const stream = await host.readStream(getDataFilePath(source.dataDir, name));
     try {
-      const bytes = reportThroughput(stream as AsyncIterable<Buffer>, { name, total }, (line) =>
-        progress?.show?.(`${host.name}  check ${line}`),
-      );
+      const bytes = reportThroughput(stream as AsyncIterable<Buffer>, { name, total });
       const plain = decompressSnapshot(name, bytes);
       const { summary } = await summarizeSnapshot(name, plain, search);
       return { host, search, snapshotZxid: parseFileZxid(name), tree: summary };

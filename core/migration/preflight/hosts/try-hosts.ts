@@ -2,6 +2,7 @@
  * Tries on every host, with temporary files, the operations that a move runs while writes are paused. The preview can
  * then report a login without root privileges, outdated tools, or an sshd that allows too few sessions.
  */
+import { runActivity } from "../../../engine/activity";
 import {
   CommandFailed,
   defineProblem,
@@ -32,9 +33,9 @@ export const awaitBarrierScript = defineScript<{ directory: string; index: numbe
 export async function tryHostPrerequisites(
   runtime: Pick<RuntimeContext, "host" | "hostNames">,
 ): Promise<void> {
-  const problemsByHost = await runTrial(() =>
-    Promise.all(runtime.hostNames.map((name) => tryPrerequisitesOnHost(runtime.host(name)))),
-  );
+  const tryHost = (name: string) =>
+    runActivity("trying the tools that a move needs", () => tryPrerequisitesOnHost(runtime.host(name)), name);
+  const problemsByHost = await runTrial(() => Promise.all(runtime.hostNames.map(tryHost)));
   if (problemsByHost.flat().length > 0) throw new Refusal(problemsByHost.flat());
 }
 

@@ -3,6 +3,7 @@
  * hosts. They belong to the preview, which also precedes every `pulumi up` and standby, and the move does not repeat
  * them.
  */
+import { runActivity } from "../../../engine/activity";
 import type { Problem } from "../../../engine/errors";
 import { checkAclsValid } from "../data/skip-acl";
 import {
@@ -24,7 +25,9 @@ export function runSlowChecks(move: ObservedMigration): Promise<Problem[]> {
     tree: SLOW_TREE_CHECKS,
     none: [],
   };
-  return runChecks(byStrategy[move.route.strategy], move);
+  return runActivity("checking that the target suits the data", () =>
+    runChecks(byStrategy[move.route.strategy], move),
+  );
 }
 
 const SLOW_WHOLE_ENSEMBLE_CHECKS: readonly Check[] = [

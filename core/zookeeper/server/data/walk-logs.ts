@@ -1,4 +1,5 @@
 /** Reads the transactions after a given zxid from a server's logs. The server need not run. */
+import { reportThroughput } from "../../../engine/progress";
 import type { Host } from "../../../host/contract";
 import type { LogFacts } from "../../protocol/files/chain-logs";
 import { drainGenerator } from "../../protocol/files/drain";
@@ -74,13 +75,12 @@ export async function* streamLogs(
       name === start?.log
         ? { ...createEmptyVerdict(name, start.bytes), firstZxid: parseFileZxid(name) }
         : createEmptyVerdict(name);
-    const bytes = await host.readStream(getDataFilePath(dataLogDir, name), {
+    const stream = await host.readStream(getDataFilePath(dataLogDir, name), {
       start: initialVerdict.usedBytes,
       withoutPadding: true,
     });
-    const verdict = yield* walkLog(initialVerdict, bytes as AsyncIterable<Buffer>, (payload) =>
-      visit(payload, name),
-    );
+    const bytes = reportThroughput(stream as AsyncIterable<Buffer>, { name });
+    const verdict = yield* walkLog(initialVerdict, bytes, (payload) => visit(payload, name));
     logs.push({ name, verdict });
   }
   return logs;

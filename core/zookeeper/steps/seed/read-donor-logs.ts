@@ -107,8 +107,7 @@ async function readLogsWithRetries(source: LogSource): Promise<ReadLogs> {
 
 async function readBaseSessions(donor: Server, base: BaseSnapshot): Promise<Iterable<bigint>> {
   if (base === NO_SNAPSHOT) return [];
-  const ignoreProgress = () => {};
-  return readSessionIds(base.name, streamSnapshot(donor, base, ignoreProgress));
+  return readSessionIds(base.name, streamSnapshot(donor, base));
 }
 
 async function readLogsOnce(source: LogSource, { seeks }: { readonly seeks: boolean }): Promise<ReadLogs> {

@@ -88,8 +88,7 @@ async function findExpiringZnodes(
   const isRepeatedCheck = checkedZxid !== undefined;
   const wasSnapshotCoveredByFirstCheck = isRepeatedCheck && checkedZxid >= snapshotZxid;
   if (!wasSnapshotCoveredByFirstCheck) {
-    const ignoreProgress = () => undefined;
-    const bytes = streamSnapshot(server, snapshot, ignoreProgress);
+    const bytes = streamSnapshot(server, snapshot);
     await readSnapshot(snapshot.name, bytes, {
       onNode(node) {
         if (isExpiring(node.kind)) addIfCopied(node.path);
