@@ -4,13 +4,13 @@
  */
 import { Refusal } from "../../engine/errors";
 import { describeData, type DataReview } from "../estimates/describe-data";
-import { estimateRollbackSeconds } from "../estimates/estimate-rollback";
+import { estimateDurations, type Durations } from "../estimates/estimate-duration";
 import { runSlowChecks } from "../preflight/migration-checks";
 import { collectWarningsAndNotes, type PlannedMigration } from "../preflight/warnings";
 
 export interface Inspection {
   readonly data: DataReview;
-  readonly rollbackSeconds: number;
+  readonly durations: Durations;
   readonly warnings: readonly string[];
   /** Warnings about the content of znodes, which may vary between previews. */
   readonly dataWarnings: readonly string[];
@@ -23,7 +23,7 @@ export async function inspectMigration(migration: PlannedMigration): Promise<Ins
   if (problems.length > 0) throw new Refusal(problems);
   return {
     data: await describeData(migration),
-    rollbackSeconds: await estimateRollbackSeconds(migration),
+    durations: await estimateDurations(migration),
     ...(await collectWarningsAndNotes(migration)),
   };
 }

@@ -25,6 +25,8 @@ export interface ReviewBrief extends ClientsBrief {
   readonly pauseEstimate: ExpectedPause;
   /** The estimated time until writes pause. Absent if it is only seconds. */
   readonly preparation?: string;
+  /** The estimated duration of the migration's steps. */
+  readonly migrationSeconds?: number;
   readonly rollbackTime?: RollbackTime;
   /** Which follower the rehearsal would restart now, and whose connections that breaks. Absent if no rehearsal is expected. */
   readonly rehearsal?: string;
@@ -42,7 +44,8 @@ export function buildBrief(planned: PlannedMigration, inspection: Inspection): R
     shortHeadline: formatHeadline(planned, formatServerRange(source), formatServerRange(target)),
     pauseEstimate: dataReview.expectedPause ?? { text: dataReview.pause },
     preparation: dataReview.preparation,
-    rollbackTime: { seconds: inspection.rollbackSeconds, strategy: route.strategy },
+    migrationSeconds: inspection.durations.migrationSeconds,
+    rollbackTime: { seconds: inspection.durations.rollbackSeconds, strategy: route.strategy },
     dataWarnings: inspection.dataWarnings,
     notes: inspection.notes,
     rehearsal: describeRehearsal(planned),

@@ -13,7 +13,7 @@ import type { MigrationArgs } from "../inputs/args";
 import { findForwardingSide } from "../state/forwarding";
 import type { History } from "../state/history";
 import {
-  formatRollbackTime,
+  formatCommandDuration,
   formatSlowRollbackRows,
   measureRollbackTime,
   type RollbackTime,
@@ -101,7 +101,7 @@ export function formatOutlookRows(history: History, hasFailed: boolean): Row[] {
 export function formatRollbackRows(active: ActiveSide, time?: RollbackTime): Row[] {
   const command = formatActivateCommand(getOppositeSide(active));
   if (active === "source") return [["Move again", command]];
-  const duration = time ? `\ntakes ${formatRollbackTime(time)}` : "";
+  const duration = time ? `\ntakes ${formatCommandDuration(time.seconds)}` : "";
   return [...formatSlowRollbackRows(time), ["Rollback", command + duration]];
 }
 

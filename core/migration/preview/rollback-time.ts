@@ -49,13 +49,13 @@ function listWorkingSeconds({ entries }: Run): number[] {
   return seconds;
 }
 
-/** Formats the time as `about 2 min`. */
-export function formatRollbackTime(time: RollbackTime): string {
-  return `about ${toMinutes(time)} min`;
+/** Formats the duration of a command whose steps take this long, as `about 2 min`. */
+export function formatCommandDuration(stepSeconds: number): string {
+  return `about ${toMinutes(stepSeconds)} min`;
 }
 
 export function formatSlowRollbackRows(time: RollbackTime | undefined): Row[] {
-  if (!time || toMinutes(time) <= LIMIT_MINUTES) return [];
+  if (!time || toMinutes(time.seconds) <= LIMIT_MINUTES) return [];
   const remedy =
     time.strategy === "live"
       ? "To copy the data in advance, keep pulumi-zookeeper standby running after the migration"
@@ -63,6 +63,6 @@ export function formatSlowRollbackRows(time: RollbackTime | undefined): Row[] {
   return [["Warning", `a rollback would take more than ${LIMIT_MINUTES} minutes. ${remedy}`]];
 }
 
-function toMinutes({ seconds }: RollbackTime): number {
-  return Math.ceil((STARTUP_SECONDS + seconds) / 60);
+function toMinutes(stepSeconds: number): number {
+  return Math.ceil((STARTUP_SECONDS + stepSeconds) / 60);
 }

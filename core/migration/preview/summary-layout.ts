@@ -47,8 +47,7 @@ export function splitSummary(
 /** Some rows become a line of another row in the overview. This gives them that row's label. */
 function relabelForPage([label, text]: Row, consumerNames: readonly string[]): Row {
   if (label === "Disconnects") return ["Clients", `the move disconnects ${text}`];
-  // The row `Duration` says how long a rollback would take.
-  if (label === "Duration") return ["Rollback", text];
+  if (label === "Duration") return ["Move", text];
   if (consumerNames.includes(label)) return ["Consumers", `${label}: ${text}`];
   return [label, text];
 }

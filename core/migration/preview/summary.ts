@@ -21,7 +21,7 @@ import { formatExpectedPauses } from "./expected-pause";
 import { describeForwarding, formatRollbackRows } from "./next-steps";
 import type { Review } from "./review";
 import type { ClientsBrief } from "./review-clients";
-import { formatRollbackTime, formatSlowRollbackRows } from "./rollback-time";
+import { formatCommandDuration, formatSlowRollbackRows } from "./rollback-time";
 import { formatDisconnectionRow } from "./sessions";
 import { summarizeConsumers, type ConsumerSummary } from "./summary-consumers";
 
@@ -47,7 +47,7 @@ export interface SummaryInput {
 
   /** The full description of the source and the move: the servers, the data, and what becomes of the settings. */
   readonly review?: Review;
-  /** Short texts for the terminal: the headline, the preparation, the rehearsal, and how long a rollback would take. */
+  /** Short texts for the terminal: the headline, the preparation, the rehearsal, and how long the move and its rollback take. */
   readonly brief?: ReviewBrief;
 }
 
@@ -60,6 +60,7 @@ export function buildSummary(input: SummaryInput): Row[] {
     ...formatHowItRuns(input, consumers),
     ...formatNotesAndWarnings(input, consumers),
     ...formatWayBack(input),
+    formatDurationRow(input),
   ];
   return rows.filter(([, text]) => text !== "");
 }
@@ -123,10 +124,15 @@ function formatNotesAndWarnings(
 }
 
 function formatWayBack({ args, brief }: SummaryInput): Row[] {
-  const rollbackTime = brief?.rollbackTime;
-  const rows = [...formatSlowRollbackRows(rollbackTime), ...formatRollbackRows(args.active)];
-  if (rollbackTime) rows.push(["Duration", `a rollback takes ${formatRollbackTime(rollbackTime)}`]);
-  return rows;
+  return [...formatSlowRollbackRows(brief?.rollbackTime), ...formatRollbackRows(args.active)];
+}
+
+function formatDurationRow({ brief }: SummaryInput): Row {
+  if (brief?.migrationSeconds === undefined || !brief.rollbackTime) return ["Duration", ""];
+  const [migration, rollback] = [brief.migrationSeconds, brief.rollbackTime.seconds].map(
+    formatCommandDuration,
+  );
+  return ["Duration", `the migration takes ${migration}, a rollback ${rollback}`];
 }
 
 function formatTitleRow({ brief, route, plan }: SummaryInput): Row {

@@ -13,7 +13,7 @@ import {
 } from "../../migration/estimates/estimate-pause";
 import { measureLinkForPause } from "../../migration/estimates/estimate-repointing";
 import { reviewRollbackClients } from "../../migration/preview/review-clients";
-import { formatRollbackTime, measureRollbackTime } from "../../migration/preview/rollback-time";
+import { formatCommandDuration, measureRollbackTime } from "../../migration/preview/rollback-time";
 import { formatDisconnectionRow } from "../../migration/preview/sessions";
 import { writePlanPage, type WrittenPlanPage } from "../../migration/report/plan-page";
 import type { Caller } from "../../migration/session/progress";
@@ -112,5 +112,5 @@ async function estimatePause(
 function formatDurationRows({ runs, standby }: History): Row[] {
   if (standby) return [];
   const time = measureRollbackTime(runs);
-  return time ? [["Duration", `${formatRollbackTime(time)}, judging by the migration`]] : [];
+  return time ? [["Duration", `${formatCommandDuration(time.seconds)}, judging by the migration`]] : [];
 }

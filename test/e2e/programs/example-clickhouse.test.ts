@@ -87,9 +87,9 @@ test("the README's program passes its preview with the archive that it names", a
   }
 });
 
-test("the preview passes, says how long a rollback takes, and the target inherits the source's settings", async () => {
+test("the preview passes, says how long the moves take, and the target inherits the source's settings", async () => {
   const preview = await example.preview();
-  expect(preview).toMatch(/Duration +a rollback takes about \d+ min/);
+  expect(preview).toMatch(/Duration +the migration takes about \d+ min, a rollback about \d+ min/);
   expect(preview).toMatch(/Page +reports\/plan-\S+\.html/);
   expect(await example.shell.runOrThrow("pulumi-zookeeper plan --all")).toMatch(
     /Inherited .*maxClientCnxns=1000/s,

@@ -44,13 +44,15 @@ test.each([
   expect(failures.map(({ reason }) => /\[([\w-]+)\]$/.exec(reason)?.[1])).toEqual(codes);
 });
 
-test("the preview says how long a rollback takes, and stores the warning for destroy", async () => {
+test("the preview says how long the migration and a rollback take, and stores the warning for destroy", async () => {
   const lines: string[] = [];
   setProgressSink(({ text }) => lines.push(text));
   const target = buildEnsembleInput({ zooCfg: INHERITED_FROM_3_4 });
   const news = { source: EXISTING_ENSEMBLE, target, reports: fake.folder, reviewing: true };
   const { inputs } = await migrationLifecycle.check({}, news);
-  expect(lines.join("\n")).toMatch(/^Duration +a rollback takes about 2 min$/m);
+  expect(lines.join("\n")).toMatch(/^Duration +the migration takes about 2 min, a rollback about 2 min$/m);
+  // An estimate varies between previews, so it must not be a part of what `up` compares.
+  expect(JSON.stringify(inputs)).not.toContain("the migration takes");
   expect(lines.join("\n")).toMatch(
     /\nMove .*\nWRITES PAUSE .*gives up after.*\nClients .*\nDisconnects [^]*\nRollback .*$/,
   );

@@ -7,6 +7,7 @@ import type { Problem } from "../../../engine/errors";
 import { runTrial } from "../../../engine/observation";
 import { getOppositeSide, type ActiveSide } from "../../../engine/operation";
 import { formatMegabytes } from "../../../engine/progress";
+import { movesWholeEnsemble } from "../../../engine/route";
 import { countZnodes, observeEnsemble } from "../../../zookeeper/observation/observe";
 import {
   checkRelayCanCatchUp,
@@ -96,6 +97,16 @@ async function compareWritesWithLink(from: Ensemble, to: Ensemble): Promise<Prob
 export async function estimatePreparationTime(facts: ObservedMigration): Promise<string | undefined> {
   const load = await measureLoad(facts);
   if (!load) return undefined;
+  const { link, writes } = load;
+  const seconds = await estimatePreparationSeconds(facts);
+  const rateClause = writes ? `; the source takes ${Math.round(writes.transactions)} writes a second` : "";
+  return `about ${Math.ceil(seconds / 10) * 10} s, at ${formatMegabytes(link.bytesPerSecond)} MB/s${rateClause}`;
+}
+
+/** Estimates the time until writes pause. @returns 0 if that is only seconds, or if the move does not copy the whole ensemble */
+export async function estimatePreparationSeconds(facts: ObservedMigration): Promise<number> {
+  const load = movesWholeEnsemble(facts.route) ? await measureLoad(facts) : undefined;
+  if (!load) return 0;
   const { snapshotBytes, link, writes } = load;
   // The snapshot is read once, and written to every target server.
   const copySeconds = (snapshotBytes * (1 + facts.target.servers.length)) / link.bytesPerSecond;
@@ -103,9 +114,7 @@ export async function estimatePreparationTime(facts: ObservedMigration): Promise
     FIXED_PREPARATION_SECONDS + copySeconds + countZnodes(facts.sourceFacts) / ZNODES_PER_SECOND;
   // A live move then replays what was written meanwhile, with the part of the link that new writes leave free.
   const writeShare = writes && facts.route.strategy === "live" ? computeLinkShare(writes, link) : 0;
-  const seconds = seedSeconds / (1 - writeShare);
-  const rateClause = writes ? `; the source takes ${Math.round(writes.transactions)} writes a second` : "";
-  return `about ${Math.ceil(seconds / 10) * 10} s, at ${formatMegabytes(link.bytesPerSecond)} MB/s${rateClause}`;
+  return seedSeconds / (1 - writeShare);
 }
 
 /**
