@@ -4,6 +4,7 @@ import { MigrationError } from "../../core/engine/errors";
 import { createReplicationCommand } from "./replication";
 import { createFleetCommand } from "./fleet";
 import { createForwardingCommand } from "./forwarding";
+import { createInterfacesCommand } from "./interfaces";
 import { createLiveCommand } from "./live";
 import { createPegasusCommand } from "./pegasus";
 import { createPauseCommand } from "./pause";
@@ -21,6 +22,7 @@ const program = new Command("bench")
   .addCommand(createSwitchoverCommand())
   .addCommand(createLiveCommand())
   .addCommand(createPauseCommand())
+  .addCommand(createInterfacesCommand())
   .addCommand(createFleetCommand())
   .addCommand(createReconfigCommand())
   .addCommand(createForwardingCommand())

@@ -49,7 +49,8 @@ async function createEnsemble(version: string, voters = 1): Promise<Ensemble> {
 
 async function startOldServer(version: string, voters = 1): Promise<Ensemble> {
   const ensemble = await createEnsemble(version, voters);
-  for (const { dataLogDir } of ensemble.servers) writeSeedSnapshot(`${dataLogDir}/version-2`, 1, COUNTERS);
+  for (const { dataLogDir } of ensemble.servers)
+    writeSeedSnapshot(`${dataLogDir}/version-2`, 1, { counters: COUNTERS });
   return ensemble.start();
 }
 

@@ -45,7 +45,7 @@ import { SHELL_SEED } from "./pegasus-hosts";
 import { LoopDisks, requireLoopDevices } from "./power";
 import { ROLE_SETUPS } from "./roles";
 import { installRustTools } from "./rust-tools";
-import { seedZnodes, writeSeedSnapshotInChild } from "./seed";
+import { seedZnodes, writeSeedSnapshotInChild, type TreeShape } from "./seed";
 import { runOrThrow } from "./shell";
 import { requireSystemd } from "./cgroup";
 import { createLabSecurity, installSecurityFiles, type SecurityKind } from "./security";
@@ -72,10 +72,10 @@ export interface LabOptions extends Versions, ClickHouseOptions {
   readonly znodes?: number;
   /**
    * Whether the old servers start from a generated snapshot of these znodes. That is much faster than creating them, but
-   * leaves no history in the logs.
+   * leaves no history in the logs. `true` stands for the shape `wide`.
    * @default false
    */
-  readonly startsFromSnapshot?: boolean;
+  readonly startsFromSnapshot?: boolean | TreeShape;
   /** Whether the hosts run the real systemd. Without it, the new servers are run by zkServer.sh. @default false */
   readonly systemd?: boolean;
   /** How the old ensemble is installed. Every layout but `script` implies `systemd`. @default "script" */
@@ -218,7 +218,7 @@ export class Lab {
     readonly specs: readonly HostSpec[],
     readonly inventory: Inventory,
     private readonly znodes: number,
-    private readonly startsFromSnapshot = false,
+    private readonly startsFromSnapshot: boolean | TreeShape = false,
   ) {
     const createHost = (spec: HostSpec) =>
       spec.name === inventory.machine
@@ -274,7 +274,8 @@ export class Lab {
     ROLE_SETUPS[host.spec.role].put(disk, host.spec, context);
     if (this.startsFromSnapshot && host.spec.role === "old-zookeeper") {
       const seedDir = getSavedDisksDir("seed-snapshot");
-      await (this.seedWritten ??= writeSeedSnapshotInChild(seedDir, this.znodes));
+      const shape = this.startsFromSnapshot === true ? "wide" : this.startsFromSnapshot;
+      await (this.seedWritten ??= writeSeedSnapshotInChild(seedDir, this.znodes, shape));
       await cp(seedDir, disk.resolvePath(`${ZK_DATA_DIR}/version-2`), { recursive: true });
     }
     if (security) installSecurityFiles(disk, host.spec, security);

@@ -49,16 +49,22 @@ export async function seedZnodes(connectString: string, znodes: number): Promise
 /** The zxid that every znode of {@link writeSeedSnapshot} was created at, and that names the snapshot. */
 const SEED_ZXID = 0x1_0000_0001n;
 
+/** `wide` is the tree of {@link seedZnodes}. In `deep`, each znode has two children, and the values range from nothing to 16 kB. */
+export type TreeShape = "wide" | "deep";
+
 /**
- * Writes the tree of {@link seedZnodes} as a snapshot for a server that has not started yet.
+ * Writes a tree below `/seed` as a snapshot for a server that has not started yet.
  *
  * @param directory the server's `version-2`
- * @param counters further znodes by path, each with the value of its three versions, which stands for a long history
+ * @param options.counters further znodes by path, each with the value of its three versions, which stands for a long history
  */
 export function writeSeedSnapshot(
   directory: string,
   znodes: number,
-  counters: Readonly<Record<string, number>> = {},
+  {
+    counters = {},
+    shape = "wide",
+  }: { readonly counters?: Readonly<Record<string, number>>; readonly shape?: TreeShape } = {},
 ): void {
   mkdirSync(directory, { recursive: true });
   const file = openSync(join(directory, `snapshot.${SEED_ZXID.toString(16)}`), "w");
@@ -70,32 +76,62 @@ export function writeSeedSnapshot(
   };
   const header = new JuteWriter().writeRawBytes(Buffer.from("ZKSN")).int(2).long(-1n);
   const tables = header.int(0).int(2).long(1n).writeRawBytes(OPEN_ACL).long(2n).writeRawBytes(CLOSED_ACL);
-  const parents = countParents(znodes);
-  const leaves = Math.max(0, znodes - 1 - parents);
   write(
     toUnframedBytes(tables),
     encodeZnode({ path: "", data: "" }, 1),
     ...["/zookeeper", "/zookeeper/quota"].map((path) => encodeZnode({ path, data: "" })),
-    encodeZnode({ path: SEED_ROOT, data: "" }, parents),
     ...Object.entries(counters).map(([path, counter]) => encodeZnode({ path, data: "" }, counter, counter)),
   );
-  for (let parent = 0; parent < parents; parent++) {
-    const first = parent * CHILDREN_PER_PARENT;
-    const length = Math.max(0, Math.min(CHILDREN_PER_PARENT, leaves - first));
-    write(
-      encodeZnode({ path: getParentPath(parent), data: "" }, length),
-      ...Array.from({ length }, (_, index) => encodeZnode(buildLeaf(first + index))),
-    );
+  const batch: Buffer[] = [];
+  for (const record of shape === "wide" ? encodeWideTree(znodes) : encodeDeepTree(znodes)) {
+    batch.push(record);
+    if (batch.length === BATCH_SIZE) write(...batch.splice(0));
   }
+  write(...batch);
   write(toUnframedBytes(new JuteWriter().string("/")));
   write(toUnframedBytes(new JuteWriter().long(BigInt(checksum)).string("/")));
   closeSync(file);
 }
 
 /** Like {@link writeSeedSnapshot}, but its garbage does not count towards the peak memory that a benchmark reports. */
-export async function writeSeedSnapshotInChild(directory: string, znodes: number): Promise<void> {
-  await runOrThrow([process.execPath, "--import", "tsx", __filename, directory, String(znodes)]);
+export async function writeSeedSnapshotInChild(
+  directory: string,
+  znodes: number,
+  shape: TreeShape,
+): Promise<void> {
+  await runOrThrow([process.execPath, "--import", "tsx", __filename, directory, String(znodes), shape]);
 }
+
+function* encodeWideTree(znodes: number): Generator<Buffer, void> {
+  const parents = countParents(znodes);
+  const leaves = Math.max(0, znodes - 1 - parents);
+  yield encodeZnode({ path: SEED_ROOT, data: "" }, parents);
+  for (let parent = 0; parent < parents; parent++) {
+    const first = parent * CHILDREN_PER_PARENT;
+    const count = Math.max(0, Math.min(CHILDREN_PER_PARENT, leaves - first));
+    yield encodeZnode({ path: getParentPath(parent), data: "" }, count);
+    for (let index = first; index < first + count; index++) yield encodeZnode(buildLeaf(index));
+  }
+}
+
+/** Numbers the znodes as in a binary heap, and lists them depth first, as a server does. A million znodes make 20 levels. */
+function* encodeDeepTree(znodes: number): Generator<Buffer, void> {
+  const pending = [{ path: SEED_ROOT, number: 1 }];
+  for (let znode = pending.pop(); znode; znode = pending.pop()) {
+    const { path, number } = znode;
+    const children = [2 * number, 2 * number + 1].filter((child) => child <= znodes);
+    const bytes = DEEP_VALUE_SIZES.find(({ every }) => number % every === 0)?.bytes ?? 0;
+    yield encodeZnode({ path, data: "".padEnd(bytes, `${number} `) }, children.length);
+    pending.push(...children.map((child) => ({ path: `${path}/${child % 2}`, number: child })));
+  }
+}
+
+/** The other znodes are empty. The average is about that of the wide tree, so both fit into the same heap. */
+const DEEP_VALUE_SIZES = [
+  { every: 1_000, bytes: 16_000 },
+  { every: 50, bytes: 1_000 },
+  { every: 2, bytes: 40 },
+];
 
 /** czxid, mzxid, ctime, mtime · version, cversion, aversion · ephemeralOwner, pzxid */
 const STAT_START = toUnframedBytes(new JuteWriter().long(SEED_ZXID).long(SEED_ZXID).long(0n).long(0n));
@@ -144,4 +180,5 @@ const getLeafPath = (index: number) =>
   `${getParentPath(Math.floor(index / CHILDREN_PER_PARENT))}/n${String(index).padStart(7, "0")}`;
 const buildLeafData = (index: number) => `znode ${index} `.repeat(1 + (index % 8));
 
-if (require.main === module) writeSeedSnapshot(process.argv[2] ?? "", Number(process.argv[3]));
+if (require.main === module)
+  writeSeedSnapshot(process.argv[2] ?? "", Number(process.argv[3]), { shape: process.argv[4] as TreeShape });
