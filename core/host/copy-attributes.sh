@@ -21,8 +21,10 @@ copy_attributes() {
 
 # verify_copied_attributes FROM TO
 verify_copied_attributes() {
-  original_attributes=$(print_attributes "$1")
-  copied_attributes=$(print_attributes "$2")
+  read_attributes "$1"
+  original_attributes=$attributes
+  read_attributes "$2"
+  copied_attributes=$attributes
   if [ "$original_attributes" != "$copied_attributes" ]; then
     echo "the copy has $copied_attributes instead of $original_attributes" >&2
     return 1
@@ -30,11 +32,12 @@ verify_copied_attributes() {
   if shows_acl "$copied_attributes" && is_uutils_cp; then check_uutils_acl "$1" "$2" || return 1; fi
 }
 
-# print_attributes FILE
-# Prints the mode, the owner and the SELinux label, such as `-rw-r-----+ 0:992 system_u:object_r:etc_t:s0`.
-# shellcheck disable=SC2012 # the name is not parsed
-print_attributes() {
-  echo "$(ls -ld "$1" | cut -d ' ' -f 1) $(stat -c '%u:%g %C' "$1" 2>/dev/null)"
+# read_attributes FILE
+# Sets $attributes to the mode, the owner and the SELinux label, such as `-rw-r-----+ 0:992 system_u:object_r:etc_t:s0`.
+read_attributes() {
+  attributes=$(ls -ld "$1") || :
+  # stat fails on a host without SELinux, after it has printed the rest.
+  attributes="${attributes%% *} $(stat -c '%u:%g %C' "$1" 2>/dev/null)" || :
 }
 
 # shows_acl ATTRIBUTES
@@ -66,7 +69,8 @@ check_uutils_acl() (
 # directory_has_default_acl PROBE
 # The probe is new, so any ACL that it has comes from its directory.
 directory_has_default_acl() {
-  shows_acl "$(print_attributes "$1")"
+  read_attributes "$1"
+  shows_acl "$attributes"
 }
 
 # has_own_acl FILE PROBE

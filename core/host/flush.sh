@@ -6,6 +6,7 @@
 # - `move_durably FROM TO` flushes a finished file, renames it, and flushes the directory of TO.
 # - `write_durably PATH` replaces a file with standard input. Afterwards it has the old content or all of the new. No other
 #   user may be able to write to its directory: there, build the file after `enter_scratch`, and use `move_durably`.
+# - `write_line_durably PATH LINE` does the same with one line.
 
 # Use `flush_paths` instead of `sync PATH`, which before coreutils 8.24 ignores its arguments and flushes every disk of the host.
 flush_paths() {
@@ -29,4 +30,8 @@ move_durably() {
 # The content of DIRECTORY/NAME is first written to DIRECTORY/.NAME.part.
 write_durably() {
   cat >"${1%/*}/.${1##*/}.part" && move_durably "${1%/*}/.${1##*/}.part" "$1"
+}
+
+write_line_durably() {
+  printf '%s\n' "$2" >"${1%/*}/.${1##*/}.part" && move_durably "${1%/*}/.${1##*/}.part" "$1"
 }

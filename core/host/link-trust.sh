@@ -3,6 +3,7 @@
 #
 # A link is trusted only if it belongs to root, to the login, or to the owner of its target, as with systemd's `CHASE_SAFE`. A user
 # therefore cannot lead us to anything that is not theirs.
+. ./builtins.sh
 
 # The script's exit code if it refuses a link. safe-paths.ts turns it into an error for the operator.
 UNSAFE_LINK_EXIT_CODE=23
@@ -39,7 +40,8 @@ read_link() {
 # link is not acceptable.
 check_link() {
   followed_link=$1 followed_link_uid=$2 reached_name=${3-}
-  if [ "$followed_link_uid" = 0 ] || [ "$followed_link_uid" = "$(id -u)" ]; then return 0; fi
+  if [ "$followed_link_uid" = 0 ]; then return 0; fi
+  if read_own_uid && [ "$followed_link_uid" = "$own_uid" ]; then return 0; fi
   if [ "$followed_link_uid" = "$(print_owner_uid "./$reached_name")" ]; then return 0; fi
 
   reached_path=${PWD%/}${reached_name:+/$reached_name}

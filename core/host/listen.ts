@@ -6,11 +6,13 @@ import { join } from "node:path";
 import { ask, RETHROW_FAILED } from "../engine/ask";
 import type { Host } from "./contract";
 import { defineScript, readShellText } from "./script";
+import { vettedPythons } from "./vetted-programs";
 
-export const listenOnPortsScript = defineScript<{ program: string; args: readonly number[] }>(
-  __dirname,
-  "scripts/listen.sh",
-);
+export const listenOnPortsScript = defineScript<{
+  program: string;
+  vettedPython?: string;
+  args: readonly number[];
+}>(__dirname, "scripts/listen.sh");
 
 export interface TemporaryListeners {
   /** The ports that were free and are now bound. Undefined if the host has no Python, or cannot be reached. */
@@ -24,7 +26,8 @@ export async function openTemporaryListeners(
   ports: readonly number[],
 ): Promise<TemporaryListeners> {
   const program = readShellText(join(__dirname, "scripts/listen.py"));
-  const listener = await ask(host.spawn(listenOnPortsScript, { program, args: ports }), RETHROW_FAILED);
+  const params = { program, vettedPython: vettedPythons.get(host), args: ports };
+  const listener = await ask(host.spawn(listenOnPortsScript, params), RETHROW_FAILED);
   if (listener.state === "unknown") return { ports: undefined, release: async () => {} };
   // The script prints `listening PORT…`, or `cannot` without Python.
   const [outcome, ...boundPorts] = listener.value.firstLine.trim().split(" ");

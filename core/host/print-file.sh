@@ -18,7 +18,7 @@ print_file() {
   path=$1 max_bytes=$2
   # runuser and chroot are in these directories.
   PATH=$PATH:/usr/sbin:/sbin
-  # ls says why the path cannot be reached.
+  # `test` cannot tell a missing file from a failing disk, so ls says why the path cannot be reached.
   if [ ! -e "$path" ]; then ls -dL -- "$path" >/dev/null || exit 1; fi
   # /proc/net leads through /proc/self, which differs for each program that reads it, so this shell's pid is used instead.
   case $path in /proc/net/*) path=/proc/$$/${path#/proc/} ;; esac

@@ -5,6 +5,7 @@
 #
 # The including script may set $expected_uid to the real uid that the process had when it was found. If the pid has another
 # uid by now, it has been reused, and nothing is read.
+. ./builtins.sh
 
 # is_process_file PATH
 is_process_file() {
@@ -51,22 +52,29 @@ split_process_path() {
 # Sets $process_uid and $process_gid to the real ids, which a setuid program does not change, and $process_groups to a list
 # of all groups, separated by commas.
 read_process_credentials() {
-  process_status=$(cat "/proc/$1/status") || exit 1
-  # The lines look like `Uid: 992 992 992 992`, with the real id first, and `Groups: 4 27`.
-  credentials=$(printf '%s\n' "$process_status" | awk '
-    /^Uid:/ { uid = $2 }
-    /^Gid:/ { gid = $2 }
-    /^Groups:/ { for (i = 2; i <= NF; i++) further_groups = further_groups "," $i }
-    END { print uid, gid, gid further_groups }')
-  # shellcheck disable=SC2086 # splits the output into its three words
-  set -- $credentials
-  process_uid=$1 process_gid=$2 process_groups=$3
+  process_uid='' process_gid=''
+  # The lines look like `Uid: 992 992 992 992`, with the real id first, and `Groups: 4 27`. The kernel renders the whole file at
+  # the first read, so they describe one moment.
+  while read -r status_key first_id further_ids; do
+    case $status_key in
+      Uid:) process_uid=$first_id ;;
+      Gid:) process_gid=$first_id ;;
+      Groups:)
+        process_groups=$process_gid
+        for group_id in $first_id $further_ids; do process_groups=$process_groups,$group_id; done
+        return 0
+        ;;
+    esac
+  done <"/proc/$1/status"
+  # cat says why the file cannot be read.
+  cat "/proc/$1/status" >/dev/null
+  exit 1
 }
 
 # is_contained PID
 # Succeeds if the process is in a container, which means that it has both another root directory and another mount namespace.
 is_contained() {
-  [ ! "/proc/$1/root" -ef / ] && [ "$(readlink "/proc/$1/ns/mnt")" != "$(readlink /proc/self/ns/mnt)" ]
+  [ ! "/proc/$1/root" -ef / ] && [ ! "/proc/$1/ns/mnt" -ef /proc/self/ns/mnt ]
 }
 
 # print_contained_file PID FILE MAX_BYTES
@@ -89,7 +97,7 @@ print_contained_file() {
 # Replaces this shell with the command, which gets the ids that `read_process_credentials` has found.
 exec_as_process_user() {
   # A process of root needs no switch, and a login other than root cannot switch.
-  if [ "$process_uid" = 0 ] || [ "$(id -u)" != 0 ]; then exec "$@"; fi
+  if [ "$process_uid" = 0 ] || ! is_root; then exec "$@"; fi
   # chroot only switches the user here. It takes numeric ids, which the user of a container needs.
   exec chroot --userspec="+$process_uid:+$process_gid" --groups="$process_groups" / "$@"
 }

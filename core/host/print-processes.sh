@@ -5,8 +5,7 @@
 # print_process KEY
 # The current directory must be the process's /proc/PID. For the key `2181/4711`, this prints:
 #
-#   arg.2181/4711=java          one line for each word of the command line
-#   arg.2181/4711=-Xmx1g
+#   args.2181/4711=java -Xmx1g  the command line, with the byte 31 instead of a space after each word
 #   uid.2181/4711=995           the real uid
 #   owner.2181/4711=zookeeper   the user as whom we may run a program that these arguments name
 #
@@ -14,28 +13,20 @@
 # A process can change its user at any moment, so nothing is printed unless its user is the same before and after its arguments
 # are read.
 print_process() {
-  process_key=$1
-  uids=$(read_uids)
-  argument_lines=$(print_argument_lines "$process_key")
-  if [ "$uids" != "$(read_uids)" ]; then return 0; fi
-
-  # `read_uids` prints `REAL_UID OWNER_UID`.
-  process_real_uid=${uids% *}
-  process_owner_name=$(get_user_name "${uids#* }")
-  printf '%s\n' "$argument_lines" "uid.$process_key=$process_real_uid" "owner.$process_key=$process_owner_name"
+  read_uids
+  uids_before="$real_uid $owner_uid"
+  # In `cmdline`, a NUL ends each argument. A line break or a byte 31 within an argument becomes a space.
+  { process_args=$(tr '\0\n\037' '\037  ' <cmdline) || :; } 2>/dev/null
+  read_process_owner
+  if [ "$uids_before" != "$real_uid $owner_uid" ]; then return 0; fi
+  printf '%s\n' "args.$1=$process_args" "uid.$1=$real_uid" "owner.$1=$process_owner"
 }
 
-# print_argument_lines KEY
-# In `cmdline`, a NUL ends each argument, and becomes a line break. A line break within an argument becomes a space.
-print_argument_lines() {
-  tr '\0\n' '\n ' 2>/dev/null <cmdline | awk -v key="$1" '{ print "arg." key "=" $0 }'
-}
-
-# print_listeners PORT PIDS
-# Prints `listener=PORT/PID` for each pid, followed by that process with the key `PORT/PID` if it still runs.
+# print_listeners KEYS
+# Prints `listener=PORT/PID` for each key `PORT/PID`, followed by that process if it still runs. Changes the directory.
 print_listeners() {
-  for listener in $2; do
-    echo "listener=$1/$listener"
-    (if cd "/proc/$listener" 2>/dev/null; then print_process "$1/$listener"; fi)
+  for listener in $1; do
+    echo "listener=$listener"
+    if cd "/proc/${listener#*/}" 2>/dev/null; then print_process "$listener"; fi
   done
 }

@@ -8,36 +8,40 @@
 # These functions work in the current directory, which must be /proc/PID. Unlike that path, the directory stays tied to one
 # process: once the process has ended, nothing can be read there, even if another has taken its pid.
 
-# Prints the real uid, a space, and the uid of the owner if there is one.
-read_uids() (
-  can_have_owner=
+# Sets $real_uid and $effective_uid, and $owner_uid if the process has an owner. All are empty once the process has ended.
+read_uids() {
+  real_uid='' effective_uid='' owner_uid='' can_have_owner=''
   # `exe` links to the process's program, and `root` to its root directory.
   if [ ! -u exe ] && [ root -ef / ]; then can_have_owner=yes; fi
-  while read -r key real_uid effective_uid _; do
-    if [ "$key" != Uid: ]; then continue; fi
-    if [ -n "$can_have_owner" ] && [ "$real_uid" = "$effective_uid" ]; then
-      echo "$real_uid $real_uid"
-    else
-      echo "$real_uid "
-    fi
+  while read -r status_key first_uid second_uid _; do
+    if [ "$status_key" != Uid: ]; then continue; fi
+    real_uid=$first_uid effective_uid=$second_uid
+    if [ -n "$can_have_owner" ] && [ "$real_uid" = "$effective_uid" ]; then owner_uid=$real_uid; fi
     break
-  done <status
-) 2>/dev/null
+  done <status || :
+} 2>/dev/null
 
-# get_user_name UID
-# Prints nothing if UID is empty or has no account.
-get_user_name() {
-  if [ -n "$1" ]; then getent passwd "$1" | cut -d : -f 1; fi
+# look_up_user UID
+# Sets $user_name, which is empty if UID is empty or has no account. The last answer is kept, because most processes that a
+# script looks at have the same user.
+looked_up_uid='' user_name=''
+look_up_user() {
+  if [ "$1" = "$looked_up_uid" ]; then return 0; fi
+  looked_up_uid=$1 user_name=''
+  if [ -n "$1" ]; then user_name=$(getent passwd "$1") || :; fi
+  user_name=${user_name%%:*}
 }
 
-# Prints the name of the owner, or nothing.
+# Sets $process_owner to the name of the owner, or to nothing.
 read_process_owner() {
-  get_user_name "$(read_uids | cut -d ' ' -f 2)"
+  read_uids
+  look_up_user "$owner_uid"
+  process_owner=$user_name
 }
 
 # enter_process PID OWNER
 # Changes to the directory of a process that was found earlier. Fails unless the pid still leads to a process of that owner, so
 # whatever is read there may run as that user.
 enter_process() {
-  [ -n "$2" ] && cd "/proc/$1" 2>/dev/null && [ "$(read_process_owner)" = "$2" ]
+  [ -n "$2" ] && cd "/proc/$1" 2>/dev/null && read_process_owner && [ "$process_owner" = "$2" ]
 }

@@ -3,7 +3,7 @@
 #
 # - `find_python` sets $python to the recorded interpreter. It checks only that interpreter's path, and does not start it, so the
 #   call is cheap enough for a cutover. If there is no usable record, it searches for an interpreter, and fails with a message
-#   if none works.
+#   if none works. A script spares it that search by setting $vetted_python (vetted-programs.ts).
 # - `record_python` also records the choice, so a preview must not call it.
 #
 # When an interpreter fails its test, two more variables say why. The preview's check-python.sh reports them to the operator:
@@ -20,19 +20,29 @@ python_record=/var/lib/pulumi-zookeeper/python
 python_modules='base64, collections, contextlib, errno, fcntl, json, os, pwd, re, select, shutil, signal, socket, stat, struct, subprocess, sys, threading, time, types'
 
 find_python() {
-  read_recorded_python || choose_python
+  read_recorded_python || use_vetted_python || choose_python
 }
 
 record_python() {
   if read_recorded_python; then return 0; fi
-  choose_python && echo "$python" | write_durably "$python_record"
+  choose_python && write_line_durably "$python_record" "$python"
 }
 
 # Sets `python` from the record. Fails if there is none, if the program is gone, or if a user other than root can replace it.
 read_recorded_python() {
   [ -r "$python_record" ] || return 1
   read -r python <"$python_record" || return 1
-  [ -x "$python" ] && [ -z "$(print_path_risks root "$python")" ]
+  [ -x "$python" ] && is_python_path_trusted
+}
+
+# Like a record, an interpreter that this command has vetted needs no second test.
+use_vetted_python() {
+  python=${vetted_python-}
+  [ -x "$python" ] && is_python_path_trusted
+}
+
+is_python_path_trusted() {
+  [ -z "$(begin_inspection root; inspect_paths "$python")" ]
 }
 
 # Sets $python to the first interpreter that works. If none does, it fails, and $python is the last that was tested, or empty.
@@ -87,16 +97,17 @@ try_python() {
 # import_python_modules PATH
 # Uses the bare environment of a systemd unit. It changes the directory, so call it in a subshell.
 import_python_modules() {
-  cd / && /usr/bin/env -i PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin "$1" -E -S -c "import $python_modules"
+  cd / && exec /usr/bin/env -i PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin "$1" -E -S -c "import $python_modules"
 }
 
 # print_python_risks PATH
 # Applies trusted-path.sh to the interpreter and its standard library. With `-S`, Python loads nothing from site-packages.
-print_python_risks() (
-  print_program_risks root "$1"
-  interpreter=$(readlink -f "$1")
+# Call it in a subshell.
+print_python_risks() {
+  begin_inspection root site-packages
+  inspect_program "$1"
   # For /usr/bin/python3, this matches directories such as /usr/lib64/python3.9.
-  for library in "${interpreter%/*/*}"/lib*/python[23].[0-9]*; do
-    if [ -d "$library" ]; then print_tree_risks root "$library" site-packages; fi
+  for library in "${reached%/*/*}"/lib*/python[23].[0-9]*; do
+    if [ -d "$library" ]; then inspect_tree "$library"; fi
   done
-)
+}

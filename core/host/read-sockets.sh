@@ -2,16 +2,17 @@
 # Lists TCP sockets, and optionally the processes that hold them, for `readSockets` in sockets.ts.
 #
 # Parameters:
-#   states, own_ports, peer_ports   which sockets to list, as for `list_sockets` in sockets.sh
-#   network                         whose network namespace: a pid, `all`, or empty for the host's own
+#   states, own_ports, peer_ports   which sockets to list, as for `socket_filter` in sockets.sh
+#   network                         whose network namespace: a pid, or empty for the host's own; with $owners also `all`
 #   owners                          pids or `all`, to list only the sockets that these processes hold; or empty
 #
 # Output without $owners:
 #   socket=OWN_END PEER_END INODE UID STATE
 # Output with $owners:
 #   socket=OWN_END PEER_END INODE UID STATE PID   one line for each descriptor
-#   process=PID USER                              for each process that holds an established connection, followed by:
-#   arg.PID=  uid.PID=  owner.PID=                its command line and its user (print-processes.sh)
+#   holders=PID…                                  the processes that hold an established connection, and for each:
+#   process=PID USER                              its effective user
+#   args.PID=  uid.PID=  owner.PID=               its command line and its user (print-processes.sh)
 #   cgroup.PID=PATH                               its systemd cgroup
 #
 # Errors about processes that end during the scan are ignored throughout.
@@ -20,93 +21,76 @@
 : "${states?}" "${own_ports?}" "${peer_ports?}" "${network?}" "${owners?}"
 
 main() {
-  if [ "$network" = all ]; then
-    # The table of the host's own namespace must be readable, whereas errors in the other namespaces are ignored.
-    table=$(list_matching_sockets) || exit 1
-    table=$(echo "$table"; list_sockets_of_all_namespaces)
-  else
-    table=$(list_matching_sockets "$network") || exit 1
-  fi
-
+  if [ "$network" = all ]; then select_socket_tables; else select_socket_tables "$network"; fi
   if [ -z "$owners" ]; then
-    print_sockets "$table"
-  else
-    print_held_sockets_and_holders "$table"
+    filter_tables 'function report(line, inode) { print "socket=" line } { filter_socket() }' || exit 1
+    return
   fi
+
+  held_sockets=$(list_descriptors | filter_tables "$join_program" -) || exit 1
+  printf '%s\n' "$held_sockets"
+  for pid in ${held_sockets##*holders=}; do print_holder "$pid"; done
 }
 
-# list_matching_sockets [PID]
-list_matching_sockets() {
-  list_sockets "$states" "$own_ports" "$peer_ports" "${1-}"
+# filter_tables AWK_PROGRAM [FIRST_FILE]
+filter_tables() {
+  awk -v states="$states" -v own_ports="$own_ports" -v peer_ports="$peer_ports" "$socket_filter
+    $1" ${2:+"$2"} "$ipv4_table" ${ipv6_table:+"$ipv6_table"}
 }
 
-list_sockets_of_all_namespaces() {
-  for pid in $(list_namespace_pids); do list_matching_sockets "$pid"; done
-} 2>/dev/null
-
-# Prints one pid for each network namespace. find prints lines such as `net:[4026531840] /proc/12/ns`.
-list_namespace_pids() {
-  find /proc/[0-9]*/ns/net -printf '%l %h\n' | awk '
-    { network_id = $1; pid = $2; gsub(/[^0-9]/, "", pid) }
-    !(network_id in seen) { seen[network_id] = 1; print pid }'
-}
-
-# print_sockets TABLE
-# Puts `socket=` before each line that is not empty.
-print_sockets() {
-  echo "$1" | sed '/./s/^/socket=/'
-}
-
-# print_held_sockets_and_holders TABLE
-print_held_sockets_and_holders() {
-  held_sockets=$(list_held_sockets "$1") || exit 1
-  echo "$held_sockets"
-  for pid in $(list_connected_pids "$held_sockets"); do print_holder "$pid"; done
-}
-
-# list_held_sockets TABLE
-# Joins the table's sockets with the descriptors of $owners by their inode, and prints the `socket=` lines with a pid.
-list_held_sockets() {
-  { echo "$1"; list_descriptors; } | awk '
-    function keep_digits(text) { gsub(/[^0-9]/, "", text); return text }
-    # The table comes first: `OWN_END PEER_END INODE UID STATE`.
-    !/^socket:/ { socket_by_inode[$3] = $0 }
-    # The descriptors follow: `socket:[INODE] /proc/PID/fd`.
-    /^socket:/ {
-      inode = keep_digits($1)
-      pid = keep_digits($2)
-      if (inode in socket_by_inode) print "socket=" socket_by_inode[inode], pid
-    }'
-}
-
-# Prints `socket:[INODE] /proc/PID/fd` for each socket that one of $owners has open.
+# Prints `socket:[INODE] /proc/PID/fd` for each socket that one of $owners has open. If all namespaces are wanted, it also prints
+# `net:[INODE] /proc/PID/ns` for each process, beginning with this one.
 list_descriptors() {
-  # "$@" collects the directories to search.
+  # "$@" collects the places to search.
   if [ "$owners" = all ]; then
     set -- /proc/[0-9]*/fd
   else
     for pid in $owners; do set -- "$@" "/proc/$pid/fd"; done
   fi
-  find "$@" -lname 'socket:*' -printf '%l %h\n' 2>/dev/null
+  if [ "$network" = all ]; then set -- "$@" /proc/self/ns/net /proc/[0-9]*/ns/net; fi
+  find "$@" \( -lname 'socket:*' -o -name net \) -printf '%l %h\n' 2>/dev/null
 }
 
-# list_connected_pids HELD_SOCKETS
-list_connected_pids() {
-  echo "$1" | awk '
-    BEGIN { ESTABLISHED = "01" }
-    { state = $5; pid = $6 }
-    state == ESTABLISHED { print pid }' | sort -u
-}
+# Reads the descriptors, and joins the tables with them by inode. awk fails if it cannot read the tables in its arguments, whereas
+# those of the other namespaces vanish with their processes, and are read with `getline`.
+join_program='
+  function keep_digits(text) { gsub(/[^0-9]/, "", text); return text }
+  function report(line, inode, pids, count, i) {
+    if (!(inode in pids_by_inode)) return
+    count = split(pids_by_inode[inode], pids, " ")
+    for (i = 1; i <= count; i++) {
+      print "socket=" line, pids[i]
+      if ($4 == "01" && !(pids[i] in is_holder)) { is_holder[pids[i]] = 1; holders = holders " " pids[i] }
+    }
+  }
+  function filter_table(file) { while ((getline < file) > 0) filter_socket(); close(file) }
+
+  /^socket:/ { inode = keep_digits($1); pids_by_inode[inode] = pids_by_inode[inode] " " keep_digits($2); next }
+  /^net:/ { if (!($1 in pid_by_network)) pid_by_network[$1] = keep_digits($2); next }
+  NF > 9 { filter_socket() }
+  END {
+    for (network in pid_by_network) {
+      # /proc/self has no digits, and its tables have been read.
+      if (pid_by_network[network] == "") continue
+      filter_table("/proc/" pid_by_network[network] "/net/tcp")
+      filter_table("/proc/" pid_by_network[network] "/net/tcp6")
+    }
+    print "holders=" holders
+  }'
 
 # print_holder PID
 # Prints `process=` and the lines that follow it, unless the process has ended.
 print_holder() {
   cd "/proc/$1" 2>/dev/null || return 0
-  user=$(stat -c %U . 2>/dev/null) || return 0
-  echo "process=$1 $user"
+  read_uids
+  if [ -z "$effective_uid" ]; then return 0; fi
+  look_up_user "$effective_uid"
+  echo "process=$1 ${user_name:-UNKNOWN}"
   print_process "$1"
   # The line is `0::PATH` with cgroup v2, and `1:name=systemd:PATH` with v1.
-  sed -n "s/^0::/cgroup.$1=/p; s/^[0-9]*:name=systemd:/cgroup.$1=/p" cgroup 2>/dev/null || :
-}
+  while IFS=: read -r hierarchy controllers cgroup_path; do
+    case $hierarchy:$controllers in 0: | *:name=systemd) printf 'cgroup.%s=%s\n' "$1" "$cgroup_path" ;; esac
+  done <cgroup || :
+} 2>/dev/null
 
 main

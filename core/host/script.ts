@@ -160,9 +160,10 @@ function formatValue(value: ScriptValue): string {
 }
 
 function toScriptOutput(result: RunResult): ScriptOutput {
-  const lines = result.stdout.split("\n");
+  // A busy host prints tens of thousands of lines, in which a parser looks up keys for each process.
+  const linesByKey = Map.groupBy(result.stdout.split("\n"), (line) => line.slice(0, line.indexOf("=") + 1));
   const listValues = (key: string) =>
-    lines.filter((line) => line.startsWith(`${key}=`)).map((line) => line.slice(key.length + 1));
+    (linesByKey.get(`${key}=`) ?? []).map((line) => line.slice(key.length + 1));
   return {
     ...result,
     all: listValues,

@@ -65,7 +65,7 @@ interface SocketFilter {
   readonly ownPorts?: readonly number[];
   /** The peer port of a listening socket is 0. @default any */
   readonly peerPorts?: readonly number[];
-  /** The network namespace, given as the pid of a process in it. @default the host's */
+  /** The network namespace, given as the pid of a process in it. `all` needs {@link owners}. @default the host's */
   readonly network?: number | "all";
   /**
    * Keeps only the sockets that these processes hold, and identifies the holders. `all` reads every file descriptor on
@@ -159,7 +159,10 @@ export function parseListeners(output: ScriptOutput): (Listener & { readonly por
 export function parseProcess(output: ScriptOutput, key: string): Pick<Listener, "args" | "owner" | "uid"> {
   const owner = output.all(`owner.${key}`).find((name) => USER_NAME.test(name));
   const uid = output.first(`uid.${key}`);
-  return { args: output.all(`arg.${key}`), owner, uid: uid ? Number(uid) : undefined };
+  const args = output.first(`args.${key}`)?.split("\x1f") ?? [];
+  // The separator also follows the last word, unless the process has overwritten its arguments with a title.
+  if (args.at(-1) === "") args.pop();
+  return { args, owner, uid: uid ? Number(uid) : undefined };
 }
 
 /** Parses the output of read-sockets.sh. */

@@ -6,13 +6,13 @@
 # print_java_risks USER PROGRAM
 # Covers a program such as `java` or `keytool`, and the JDK around it.
 print_java_risks() (
-  executable=$(command -v -- "$2") || exit 0
-  print_program_risks "$1" "$executable"
-  executable=$(readlink -f -- "$executable")
-  jdk=${executable%/bin/*}
+  begin_inspection "$1"
+  case $2 in */*) command -v -- "$2" >/dev/null || exit 0 ;; esac
+  inspect_program "$2"
+  jdk=${reached%/bin/*}
   # A wrapper script among the system's programs has no JDK around it.
   case $jdk in '' | /usr | /usr/local) exit 0 ;; esac
-  if [ -d "$jdk/lib" ]; then print_tree_risks "$1" "$jdk"; fi
+  if [ -d "$jdk/lib" ]; then inspect_tree "$jdk"; fi
 )
 
 # print_class_path_risks USER CLASS_PATH
@@ -26,6 +26,7 @@ print_java_risks() (
 #   /opt/zk/zookeeper.jar     that file
 print_class_path_risks() (
   account=$1
+  begin_inspection "$account"
   # Each round takes the first entry off a list such as `a.jar:b.jar:`.
   entries=$2:
   checked_lib_directory=''
@@ -39,18 +40,18 @@ print_class_path_risks() (
     if [ -z "$entry" ] || [ "$entry" = . ]; then
       print_working_directory_risks "$account"
     elif [ -d "$entry" ]; then
-      print_tree_risks "$account" "$entry"
+      inspect_tree "$entry"
     elif is_lib_directory "$directory"; then
       if [ "$directory" = "$checked_lib_directory" ]; then continue; fi
       checked_lib_directory=$directory
-      print_tree_risks "$account" "$checked_lib_directory"
+      inspect_tree "$checked_lib_directory"
     elif [ "$entry_name" = '*' ]; then
       set -- "$@" "$directory"/*.jar
     else
       set -- "$@" "$entry"
     fi
   done
-  print_path_risks "$account" "$@"
+  inspect_paths "$@"
 )
 
 # is_lib_directory PATH

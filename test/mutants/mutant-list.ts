@@ -320,7 +320,7 @@ const TRUST_MUTANTS: readonly Mutant[] = [
   {
     name: "a process that has taken over a pid is inspected in place of the server",
     file: "core/host/process-owner.sh",
-    text: ' && [ "$(read_process_owner)" = "$2" ]',
+    text: ' && [ "$process_owner" = "$2" ]',
     instead: "",
     caughtBy: "test/contract/impostor.test.ts",
   },

@@ -2,7 +2,7 @@
 # Opens temporary listeners on the ports in "$@", for listen.ts. $program is the text of listen.py, which prints
 # `listening PORT…` and runs until standard input ends. Prints `cannot` if the host has no working Python.
 . ../python.sh
-: "${program?}"
+: "${program?}" "${vetted_python?}"
 
 run_listeners() {
   find_python && "$python" -E -S -c "$program" "$@"

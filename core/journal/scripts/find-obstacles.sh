@@ -1,6 +1,7 @@
 #!/bin/sh
 # Checks whether the file $path could be replaced, without changing it. Prints `KIND=DETAIL` for the first obstacle, or nothing.
 # `replaceable.ts` has a message for each kind.
+. ../../host/builtins.sh
 . ../../host/copy-attributes.sh
 . ../../host/safe-paths.sh
 . ./mounts.sh
@@ -15,23 +16,28 @@ report_obstacle() {
 # check_immutable_flags PATH
 # The flags are `i` (immutable) and `a` (append only).
 check_immutable_flags() {
-  flags=$(lsattr -d "$1" 2>/dev/null | cut -d ' ' -f 1 | tr -cd ia)
+  all_flags=$(lsattr -d "$1" 2>/dev/null) flags=''
+  for flag in i a; do
+    case ${all_flags%% *} in *"$flag"*) flags=$flags$flag ;; esac
+  done
   if [ -n "$flags" ]; then report_obstacle attributes "$flags"; fi
 }
 
 # The trial runs beside the file, because the result depends on the file system and on the directory's default ACL.
-try_copying_attributes() (
+# Call it in a subshell.
+try_copying_attributes() {
   enter_parent "$path"
   scratch=.$file_name.pulumi-zookeeper-$$
   enter_scratch "$scratch"
   trap 'rm -f empty; cd -P .. && rmdir "./$scratch"' EXIT
   true >empty && copy_attributes "../$file_name" empty
-)
+}
 
 export LC_ALL=C
 path=$(readlink -f -- "$path")
 if [ ! -f "$path" ]; then exit 0; fi
-folder=$(dirname "$path")
+folder=${path%/*}
+folder=${folder:-/}
 
 check_immutable_flags "$path"
 # Opening the file without truncating it changes nothing, and gives the kernel's reason if it cannot be written.
@@ -46,7 +52,7 @@ check_immutable_flags "$folder"
 # `env test` asks the kernel, whereas the built-in `test` of some shells assumes that root may do everything.
 if ! env test -w "$folder"; then report_obstacle folder "$folder"; fi
 
-if [ "$(id -u)" != 0 ] && [ "$(id -u)" != "$(stat -c %u -- "$path")" ]; then
+if ! is_root && [ "$own_uid" != "$(stat -c %u -- "$path")" ]; then
   report_obstacle owner "$(stat -c %U -- "$path")"
 fi
 

@@ -20,7 +20,7 @@ YIELDED_EXIT_CODE=75
 IFS= read -r directory || exit 1
 IFS= read -r owner || exit 1
 IFS= read -r rank || exit 1
-mkdir -p -m 0700 "$directory" || exit 1
+[ -d "$directory" ] || mkdir -p -m 0700 "$directory" || exit 1
 exec 9>>"$directory/lock"
 
 # Asks the last owner to yield if its rank is lower than ours, and fails otherwise. The `<` in the patterns is only a
@@ -30,7 +30,8 @@ ask_owner_to_yield() {
     : > "$directory/lock.wanted"
     return
   fi
-  owner_rank=$(cat "$directory/lock.rank" 2>/dev/null)
+  owner_rank=''
+  { read -r owner_rank <"$directory/lock.rank"; } 2>/dev/null
   case "$owner_rank<$rank" in
     'standby<recovery' | 'standby<command' | 'recovery<command') : > "$directory/lock.wanted-from-$owner_rank" ;;
     *) return 1 ;;

@@ -3,7 +3,8 @@
 
 is_mounted() {
   # mountinfo has the mount point in its fifth field, and writes a space as \040.
-  escaped_path=$(printf '%s' "$1" | sed 's/ /\\040/g')
+  escaped_path=$1
+  case $1 in *' '*) escaped_path=$(printf '%s' "$1" | sed 's/ /\\040/g') ;; esac
   while read -r _ _ _ _ mount_point _; do
     if [ "$mount_point" = "$escaped_path" ]; then return 0; fi
   done < /proc/self/mountinfo

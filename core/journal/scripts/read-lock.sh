@@ -5,7 +5,8 @@
 
 if [ ! -e "$directory/lock.owner" ]; then exit 0; fi
 # hold-lock.sh explains `lock.yields`.
-if [ -e "$directory/lock.yields" ]; then rank=standby; else rank=$(head -n 1 "$directory/lock.rank" 2>/dev/null); fi
+rank=''
+if [ -e "$directory/lock.yields" ]; then rank=standby; else { IFS= read -r rank <"$directory/lock.rank"; } 2>/dev/null; fi
 # The lock is held if a shared flock on its file fails.
 exec 9< "$directory/lock"
 case $rank in
@@ -15,4 +16,5 @@ case $rank in
 esac
 exec 9<&-
 echo "rank=$rank"
-sed -n '1s/^/owner=/p' "$directory/lock.owner"
+exec <"$directory/lock.owner"
+if IFS= read -r owner || [ -n "$owner" ]; then printf 'owner=%s\n' "$owner"; fi

@@ -7,8 +7,9 @@
 #   container   the container's id
 find_container() {
   engine='' container=''
+  if is_in_host_pid_namespace "$1"; then return 0; fi
   runtime_and_id=$(read_container_cgroup "$1")
-  if [ -z "$runtime_and_id" ] || is_in_host_pid_namespace "$1"; then return 0; fi
+  if [ -z "$runtime_and_id" ]; then return 0; fi
   if [ "${runtime_and_id% *}" = docker ]; then engine=docker; else engine=podman; fi
   container=${runtime_and_id#* }
 }
@@ -22,4 +23,4 @@ read_container_cgroup() {
 
 # is_in_host_pid_namespace PID
 # Such a process does not count as contained, whatever its cgroup is.
-is_in_host_pid_namespace() { [ "$(readlink "/proc/$1/ns/pid")" = "$(readlink /proc/self/ns/pid)" ]; }
+is_in_host_pid_namespace() { [ "/proc/$1/ns/pid" -ef /proc/self/ns/pid ]; }

@@ -8,14 +8,19 @@
 # Prints `risk=KIND PATH` for each path that a user other than root can change. Prints nothing if BIN_DIR is not part of a release.
 print_release_risks() (
   bin_dir=$1
-  find_zkenv "$bin_dir" > /dev/null || exit 0
+  find_zkenv "$bin_dir" || exit 0
   print_zkenv_risks root "$bin_dir" "${ZOOCFGDIR-}"
-  fields=$(print_zkserver_env "$bin_dir")
-  print_java_risks root "$(select_field java "$fields")"
-  print_class_path_risks root "$(select_field classPath "$fields")"
-  select_field agent "$fields" | while IFS= read -r agent; do print_path_risks root "$agent"; done
+  split_lines "$(print_zkserver_env "$bin_dir")" print_field_risks
 )
 
-# select_field KEY LINES
-# Prints the value of each line `KEY=VALUE`.
-select_field() { printf '%s\n' "$2" | sed -n "s/^$1=//p"; }
+# print_field_risks FIELD…
+# Takes the lines of `print_zkserver_env`.
+print_field_risks() {
+  for field; do
+    case $field in
+      java=*) print_java_risks root "${field#*=}" ;;
+      classPath=*) print_class_path_risks root "${field#*=}" ;;
+      agent=*) print_path_risks root "${field#*=}" ;;
+    esac
+  done
+}

@@ -3,30 +3,46 @@
 
 . ../../host/sockets.sh
 
-# servers PORT DATA_DIR
-# Prints the pids that listen on the port on the host. If DATA_DIR is not empty, it also prints the servers that listen on the
-# port in a network of their own, and have that directory of the host mounted.
-servers() {
-  list_listener_pids "$1" || return 1
+# find_servers PORT DATA_DIR
+# Sets $listeners as `find_listeners` does. If DATA_DIR is not empty, it adds the servers that listen on the port in a network of
+# their own, and have that directory of the host mounted.
+find_servers() {
+  find_listeners "$1" || return 1
   [ -n "$2" ] || return 0
-  for server in $(list_zookeeper_pids); do
-    if has_own_network "$server" && [ -n "$(list_listening_sockets "$1" "$server" 2>/dev/null)" ] && has_mounted "$server" "$2"; then
-      echo "$server"
+  find_zookeeper_pids
+  for server in $zookeeper_pids; do
+    if has_own_network "$server" && is_port_listening "$1" "$server" 2>/dev/null && has_mounted "$server" "$2"; then
+      listeners="$listeners $1/$server"
     fi
   done
 }
 
-# Prints the pids of the JVMs that have a server's main class among their arguments.
-list_zookeeper_pids() {
-  grep -lszxE 'org\.apache\.zookeeper\.server\.(quorum\.QuorumPeerMain|ZooKeeperServerMain)' /proc/[0-9]*/cmdline |
-    cut -d / -f 3 | while read -r pid; do
-      # After an update of the JDK, the link ends in `java (deleted)`.
-      case $(readlink "/proc/$pid/exe") in */java | */java\ *) echo "$pid" ;; esac
-    done
+# servers PORT DATA_DIR
+# Prints the pids of `find_servers`.
+servers() {
+  find_servers "$1" "$2" || return 1
+  for listener in $listeners; do echo "${listener#*/}"; done
+}
+
+# Sets $zookeeper_pids to the JVMs that have a server's main class among their arguments.
+find_zookeeper_pids() {
+  zookeeper_pids=''
+  # "$@" collects the links to their programs.
+  set --
+  # shellcheck disable=SC2013 # the paths are single words
+  for cmdline in $(grep -lszxE 'org\.apache\.zookeeper\.server\.(quorum\.QuorumPeerMain|ZooKeeperServerMain)' /proc/[0-9]*/cmdline); do
+    set -- "$@" "${cmdline%/*}/exe"
+  done
+  if [ $# = 0 ]; then return 0; fi
+  # After an update of the JDK, the link ends in `java (deleted)`.
+  # shellcheck disable=SC2044 # the paths are single words
+  for java_process in $(find "$@" \( -lname '*/java' -o -lname '*/java *' \) -printf '%h\n' 2>/dev/null); do
+    zookeeper_pids="$zookeeper_pids ${java_process##*/}"
+  done
 }
 
 # has_own_network PID
-has_own_network() { [ "$(readlink "/proc/$1/ns/net")" != "$(readlink /proc/self/ns/net)" ]; }
+has_own_network() { [ ! "/proc/$1/ns/net" -ef /proc/self/ns/net ]; }
 
 # has_mounted PID DIRECTORY
 # Succeeds if the process sees the host's directory under the same path, or has it or one of its ancestors mounted anywhere.
@@ -36,7 +52,8 @@ has_mounted() {
   while [ -n "$directory" ]; do
     # The fifth field of mountinfo is the mount point, with octal escapes.
     while read -r _ _ _ _ mount_point _; do
-      if [ "/proc/$1/root$(printf %b "$mount_point")" -ef "$directory" ]; then return 0; fi
+      case $mount_point in *\\*) mount_point=$(printf %b "$mount_point") ;; esac
+      if [ "/proc/$1/root$mount_point" -ef "$directory" ]; then return 0; fi
     done < "/proc/$1/mountinfo"
     directory=${directory%/*}
   done 2>/dev/null

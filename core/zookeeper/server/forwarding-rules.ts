@@ -38,6 +38,7 @@ import {
 import { formatLimits, type ConnectionLimits } from "../../host/firewall/forwarding/limits";
 import type { ProxyClients } from "../../host/firewall/forwarding/proxy-clients";
 import { findPortListeners, readSockets } from "../../host/sockets";
+import { vettedPythons } from "../../host/vetted-programs";
 import { STATE_DIRECTORY } from "../../journal/state-directory";
 import { canBeZooKeeper } from "../discovery/process";
 import { RESERVED_ADDRESS } from "../protocol/reserved-address";
@@ -124,6 +125,7 @@ export async function removeForwarding({ host, port }: Endpoint<Host>): Promise<
  */
 export function forwardTemporarily(forwarding: Forwarding): Promise<HeldProcess> {
   return forwarding.host.spawn(tryForwardingScript, {
+    vettedPython: vettedPythons.get(forwarding.host),
     ...toDestinationParams(forwarding),
     // The trial's files are in /run, so that not even a crash of the host leaves any behind.
     stateFolder: "/run/pulumi-zookeeper",

@@ -116,7 +116,7 @@ function fakePreflightScripts(host: FakeHost): void {
   host
     .on(inspectHostScript, () => inspectHostScript.parse(noOutput))
     .on(inspectJavaScript, () => ({}))
-    .on(checkPythonScript, () => "works" as const)
+    .on(checkPythonScript, () => ({ state: "works", path: "/usr/bin/python3" }) as const)
     .on(inspectOldHostScript, () => ({
       hasJava: false,
       freeBytes: { dataDir: 1e12, dataLogDir: 1e12 },

@@ -60,7 +60,7 @@ finish() {
   exit 0
 }
 
-is_listening() { [ -n "$(list_listening_sockets "$meta_port")" ]; }
+is_listening() { is_port_listening "$meta_port"; }
 
 # Returns as soon as the server's process has exited. With `detach`, the user's command may still be running then.
 stop_meta() {

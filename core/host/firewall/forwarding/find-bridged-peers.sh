@@ -15,7 +15,8 @@ table inet pulumi_zookeeper_forward_probe {
 RULES
 }
 
-if [ -z "$(list_filtered_bridges iptables ip6tables)" ] || can_divert_with_nft; then exit 0; fi
+find_filtered_bridges iptables ip6tables
+if [ -z "$filtered_bridges" ] || can_divert_with_nft; then exit 0; fi
 
 for peer; do
   address=$(getent ahosts "$peer" | awk 'NR == 1 { print $1 }')
@@ -28,5 +29,6 @@ for peer; do
     *:*) tool=ip6tables ;;
     *) tool=iptables ;;
   esac
-  if list_filtered_bridges "$tool" | grep -qxF "$device"; then echo "bridged=$peer $device"; fi
+  find_filtered_bridges "$tool"
+  case "$filtered_bridges " in *" $device "*) echo "bridged=$peer $device" ;; esac
 done

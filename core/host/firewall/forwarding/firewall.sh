@@ -7,6 +7,7 @@
 #
 #   load_rules          Replaces the rules with ones that lead to the running proxy. Does not begin to divert.
 #   is_intact           Succeeds if the rules are complete, and lead to the running proxy.
+#   is_intact_and_idle  The same for rules that do not divert.
 #   print_status        Prints `none`, `idle` or `diverting`. Fails if the tool does.
 #   divert              Makes the rules divert, unless they already do.
 #   divert_quickly      The same for rules that are known to be idle, which the tool need not look at first.
@@ -32,7 +33,7 @@ has_chosen_tool() {
 
 # is_chosen_tool nft|iptables
 is_chosen_tool() {
-  grep -qs "$1" "$run/tool"
+  has_chosen_tool && read -r chosen_tool <"$run/tool" && [ "$chosen_tool" = "$1" ]
 }
 
 load_rules_with_any_tool() {
@@ -43,7 +44,8 @@ load_rules_with_any_tool() {
 # first line of each failure is reported.
 choose_tool_by_loading_rules() {
   failures=''
-  for tool in $(list_installed_tools); do
+  for tool in nft iptables; do
+    is_installed "$tool" || continue
     if failure=$("${tool}_load_rules" 2>&1); then
       echo "$tool" >"$run/tool"
       return
@@ -62,7 +64,8 @@ choose_tool_by_loading_rules() {
 # still have rules.
 for_each_tool() {
   tools_status=0
-  for tool in $(list_installed_tools); do
+  for tool in nft iptables; do
+    is_installed "$tool" || continue
     if [ "$tool" = iptables ] && is_iptables_unneeded_and_broken; then continue; fi
     "${tool}_$1" || tools_status=1
     "${tool}_nat_$1" || tools_status=1
@@ -73,11 +76,6 @@ for_each_tool() {
 # A host that uses nft may also have an iptables that does not work, which must not make every operation fail.
 is_iptables_unneeded_and_broken() {
   is_installed nft && ! is_chosen_tool iptables && ! iptables_print_status >/dev/null 2>&1
-}
-
-list_installed_tools() {
-  if is_installed nft; then echo nft; fi
-  if is_installed iptables; then echo iptables; fi
 }
 
 # is_installed PROGRAM

@@ -43,6 +43,7 @@ ensure_diverting_rules() {
 }
 
 ensure_idle_rules() {
+  if firewall is_intact_and_idle; then return 0; fi
   if ! firewall is_intact; then load_rules_with_any_tool || return 1; fi
   firewall stop_diverting
 }

@@ -56,7 +56,10 @@ export type DestinationParams = ForwardingParams & {
 // --- Setting up and taking down
 
 /** Before a move, forwards a port on trial, and removes everything again. */
-export const tryForwardingScript = defineScript<DestinationParams>(__dirname, "try-forwarding.sh");
+export const tryForwardingScript = defineScript<DestinationParams & { vettedPython?: string }>(
+  __dirname,
+  "try-forwarding.sh",
+);
 
 /** Before the write pause, records the destination. Nothing is forwarded yet. */
 export const prepareForwardingScript = defineScript<

@@ -16,6 +16,7 @@
 #   $mark               the firewall mark
 #   $proxy_port         the proxy's IPv4 port
 #   $proxy_port6        the proxy's IPv6 port, or empty if the host has no IPv6
+. ../../builtins.sh
 : "${port?}" "${reserved_address?}"
 
 # A chain's name has at most 28 characters.
@@ -24,6 +25,7 @@ mark_chain=pulumi_zk_${port}_mark
 
 iptables_load_rules() { for_each_family load_family; }
 iptables_is_intact() { for_each_family is_family_intact; }
+iptables_is_intact_and_idle() { for_each_family is_family_intact_and_idle; }
 iptables_print_status() { for_each_family print_family_status; }
 iptables_divert() { for_each_family divert_family; }
 iptables_stop_diverting() { for_each_family stop_diverting_family; }
@@ -33,6 +35,8 @@ iptables_delete_rules() { for_each_family delete_family; }
 iptables_divert_quickly() { iptables_divert; }
 
 iptables_repair_and_divert() {
+  # This runs every second while the port is forwarded, and usually one listing of each family is enough.
+  if for_each_family is_family_intact_and_diverting; then return 0; fi
   if ! iptables_is_intact; then iptables_load_rules || return 1; fi
   iptables_divert
 }
@@ -45,13 +49,13 @@ iptables_repair_and_divert() {
 for_each_family() {
   for program in iptables ip6tables; do
     if [ "$program" = ip6tables ] && ! can_use_ip6tables; then continue; fi
-    rules_before=$(mangle -S) || return 1
+    rules_before=$("$program" -w -t mangle -S) || return 1
     "$1" || return 1
   done
 }
 
 can_use_ip6tables() {
-  grep -qs . /proc/net/if_inet6 && command -v ip6tables >/dev/null
+  has_content /proc/net/if_inet6 && command -v ip6tables >/dev/null
 }
 
 mangle() {
@@ -72,7 +76,8 @@ is_listed() {
 load_family() {
   create_or_flush_chain "$proxy_chain" || return 1
   create_or_flush_chain "$mark_chain" || return 1
-  for endpoint in $(list_family_endpoints); do add_diversion_rule "$endpoint" || return 1; done
+  select_family_settings
+  for endpoint in $family_endpoints; do add_diversion_rule "$endpoint" || return 1; done
   for pair in $pairs; do add_mark_rule "$pair" || return 1; done
   if ! is_listed "-A INPUT -j $mark_chain"; then mangle -A INPUT -j "$mark_chain"; fi
 }
@@ -82,14 +87,22 @@ create_or_flush_chain() {
   if is_listed "-N $1"; then mangle -F "$1"; else mangle -N "$1"; fi
 }
 
-# Prints the entries of $endpoints that belong to this family. IPv6 entries are diverted only if the proxy listens on IPv6.
-list_family_endpoints() {
+# Sets $family_endpoints to the entries of $endpoints that belong to this family, and $proxy_options to where the proxy listens.
+# IPv6 entries are diverted only if the proxy listens on IPv6. The IPv4 address is LISTEN_ADDRESS in forwarding-proxy.py.
+select_family_settings() {
+  family_endpoints=''
   for endpoint in $endpoints; do
-    case $endpoint in
-      *:*) if [ "$program" = ip6tables ] && [ -n "$proxy_port6" ]; then echo "$endpoint"; fi ;;
-      *) if [ "$program" = iptables ]; then echo "$endpoint"; fi ;;
+    case $program:$endpoint in
+      ip6tables:*:*) if [ -n "$proxy_port6" ]; then family_endpoints="$family_endpoints $endpoint"; fi ;;
+      iptables:*:* | ip6tables:*) ;;
+      *) family_endpoints="$family_endpoints $endpoint" ;;
     esac
   done
+  if [ "$program" = iptables ]; then
+    proxy_options="--on-port $proxy_port --on-ip 127.80.90.76"
+  else
+    proxy_options="--on-port $proxy_port6 --on-ip ::1"
+  fi
 }
 
 # add_diversion_rule ADDRESS/PORT
@@ -102,18 +115,9 @@ add_diversion_rule() {
     ::) address_options='' ;;
     *) address_options="-d $dialled_address" ;;
   esac
-  # shellcheck disable=SC2046,SC2086 # the options are lists of words
+  # shellcheck disable=SC2086 # the options are lists of words
   mangle -A "$proxy_chain" -p tcp $address_options --dport "$dialled_port" -m addrtype --dst-type LOCAL \
-    -j TPROXY $(print_proxy_options)
-}
-
-# Prints where the proxy listens. The IPv4 address is LISTEN_ADDRESS in forwarding-proxy.py.
-print_proxy_options() {
-  if [ "$program" = iptables ]; then
-    echo "--on-port $proxy_port --on-ip 127.80.90.76"
-  else
-    echo "--on-port $proxy_port6 --on-ip ::1"
-  fi
+    -j TPROXY $proxy_options
 }
 
 # add_mark_rule DIALLED_PORT:DESTINATION_PORT
@@ -130,7 +134,16 @@ is_family_intact() {
   is_listed "-A INPUT -j $mark_chain" || return 1
   is_listed "-A $mark_chain" || return 1
   # If this family has anything to divert, a TPROXY rule must lead to the port of the running proxy.
-  if [ -n "$(list_family_endpoints)" ]; then is_listed "$(print_proxy_options)"; fi
+  select_family_settings
+  if [ -n "$family_endpoints" ]; then is_listed "$proxy_options"; fi
+}
+
+is_family_intact_and_idle() {
+  is_family_intact && ! is_listed "-A PREROUTING -j $proxy_chain"
+}
+
+is_family_intact_and_diverting() {
+  is_family_intact && is_jump_after_host_rules
 }
 
 print_family_status() {
@@ -155,13 +168,20 @@ divert_family() {
 
 # Succeeds if PREROUTING has the rule `-A PREROUTING -j PROXY_CHAIN`, and only jumps of other forwardings after it.
 is_jump_after_host_rules() {
-  echo "$rules_before" | awk -v chain="$proxy_chain" '
-    $1 == "-A" && $2 == "PREROUTING" {
-      target = $4
-      if (target == chain) is_last = 1
-      else if (target !~ /^pulumi_zk_/) is_last = 0
-    }
-    END { exit !is_last }'
+  split_lines "$rules_before" ends_with_jump
+}
+
+# ends_with_jump RULE…
+ends_with_jump() {
+  is_last=''
+  for rule; do
+    case $rule in
+      "-A PREROUTING -j $proxy_chain") is_last=yes ;;
+      "-A PREROUTING -j pulumi_zk_"*) ;;
+      "-A PREROUTING" | "-A PREROUTING "*) is_last='' ;;
+    esac
+  done
+  [ -n "$is_last" ]
 }
 
 stop_diverting_family() {
@@ -182,6 +202,7 @@ delete_family() {
 # delete_old_jumps BUILT_IN_CHAIN OUR_CHAIN
 # Deletes as many jumps as $rules_before has. `-D` deletes the first match, so a jump that was appended since then stays.
 delete_old_jumps() {
+  is_listed "-A $1 -j $2" || return 0
   old_jump_count=$(echo "$rules_before" | grep -c -x -e "-A $1 -j $2")
   while [ "$old_jump_count" -gt 0 ]; do
     mangle -D "$1" -j "$2" || return 1

@@ -1,6 +1,7 @@
 #!/bin/sh
 # The keeper of a forwarded port, which start-keeper.sh installs. It stays on the host, and restores the proxy and the rules
 # within a second after a crash, a firewall reload or a reboot. It also replaces a proxy that hangs.
+# A round that finds nothing to repair starts only flock, the firewall's listing and sleep.
 # Exits with 3 once the forwarding is being removed, or if another keeper runs. systemd does not restart it then.
 . ./forwarding.sh
 

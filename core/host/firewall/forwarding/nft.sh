@@ -25,6 +25,7 @@
 #   $mark               the firewall mark
 #   $proxy_port         the proxy's IPv4 port
 #   $proxy_port6        the proxy's IPv6 port, or empty if the host has no IPv6
+. ../../builtins.sh
 . ./bridges.sh
 : "${port?}" "${reserved_address?}"
 
@@ -40,6 +41,7 @@ add_bridge_jump="add rule inet $table earliest jump from_bridges"
 #
 # No chain may be named like a keyword of any version of nft, such as `count` in 0.9.8.
 nft_load_rules() {
+  find_filtered_bridges iptables ip6tables
   nft -f - <<RULES
 table inet $table
 delete table inet $table
@@ -81,7 +83,7 @@ print_diversion_rule() {
 }
 
 print_bridge_rules() {
-  for bridge in $(list_filtered_bridges iptables ip6tables); do echo "iifname \"$bridge\" goto to_proxy"; done
+  for bridge in $filtered_bridges; do echo "iifname \"$bridge\" goto to_proxy"; done
 }
 
 # Only a packet that has no mark yet, and is about to reach the proxy's transparent socket, gets our mark.
@@ -92,14 +94,14 @@ print_mark_rules() {
   done
 }
 
-# --- Inspecting the table. A LISTING is the output of `list_table`.
+# --- Inspecting the table. A LISTING is what `read_table` has found.
 
 # Prints `none`, `idle` or `diverting`. Fails if nft does.
 nft_print_status() {
-  listing=$(list_table) || return 1
+  read_table || return 1
   if [ -z "$listing" ]; then
     echo none
-  elif contains "$listing" "jump to_proxy" || contains "$listing" "jump from_bridges"; then
+  elif has_jump "$listing"; then
     echo diverting
   else
     echo idle
@@ -108,8 +110,17 @@ nft_print_status() {
 
 # Succeeds if the rules are complete, and lead to the running proxy. The jumps do not matter.
 nft_is_intact() {
-  listing=$(list_table) || return 1
+  read_table || return 1
   is_listing_intact "$listing"
+}
+
+nft_is_intact_and_idle() {
+  nft_is_intact && ! has_jump "$listing"
+}
+
+# has_jump LISTING
+has_jump() {
+  contains "$1" "jump to_proxy" || contains "$1" "jump from_bridges"
 }
 
 # is_listing_intact LISTING
@@ -144,17 +155,19 @@ has_mark_rule() {
 # covers_all_bridges LISTING
 # A bridge may have appeared since the table was loaded.
 covers_all_bridges() {
-  for bridge in $(list_filtered_bridges iptables ip6tables); do
+  find_filtered_bridges iptables ip6tables
+  for bridge in $filtered_bridges; do
     contains "$1" "iifname \"$bridge\"" || return 1
   done
 }
 
-# Prints our table, or nothing if there is none. Fails if nft does not work.
-list_table() {
-  if nft -n list table inet "$table" 2>/dev/null; then return 0; fi
+# Sets $listing to our table, or to nothing if there is none. Fails if nft does not work.
+read_table() {
+  if listing=$(nft -n list table inet "$table" 2>/dev/null); then return 0; fi
   # The exit code does not tell a missing table from a failure of nft. It was a failure if the list of all tables has our table.
+  listing=''
   tables=$(nft list tables) || return 1
-  if echo "$tables" | grep -qx "table inet $table"; then return 1; fi
+  ! contains "$newline$tables$newline" "${newline}table inet $table$newline"
 }
 
 # contains TEXT PART
@@ -170,13 +183,13 @@ nft_divert_quickly() {
 }
 
 nft_divert() {
-  listing=$(list_table) || return 1
+  read_table || return 1
   add_missing_jumps "$listing"
 }
 
 # This runs every second while the port is forwarded, so one listing serves for both the check and the jumps.
 nft_repair_and_divert() {
-  if listing=$(list_table) && is_listing_intact "$listing"; then
+  if read_table && is_listing_intact "$listing"; then
     add_missing_jumps "$listing"
   else
     nft_load_rules || return 1
@@ -193,11 +206,11 @@ add_missing_jumps() {
 }
 
 nft_stop_diverting() {
-  status=$(nft_print_status) || return 1
-  if [ "$status" = diverting ]; then nft "flush chain inet $table prerouting; flush chain inet $table earliest"; fi
+  read_table || return 1
+  if has_jump "$listing"; then nft "flush chain inet $table prerouting; flush chain inet $table earliest"; fi
 }
 
 nft_delete_rules() {
-  status=$(nft_print_status) || return
-  if [ "$status" != none ]; then nft delete table inet "$table"; fi
+  read_table || return
+  if [ -n "$listing" ]; then nft delete table inet "$table"; fi
 }

@@ -41,5 +41,5 @@ has_keeper() {
 
 # is_locked FILE
 is_locked() {
-  [ -e "$1" ] && ! flock -n -s "$1" true
+  [ -e "$1" ] && ! flock -n -s 0 <"$1"
 }

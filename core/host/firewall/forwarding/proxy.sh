@@ -16,7 +16,10 @@
 # Succeeds if the proxy runs, and then sets $proxy_pid, $proxy_port and $proxy_port6, which is empty without IPv6.
 # shellcheck disable=SC2034 # nft.sh and iptables.sh use the ports
 has_proxy() {
-  is_locked "$run/proxy.lock" && [ -s "$run/proxy" ] && read -r proxy_pid proxy_port proxy_port6 <"$run/proxy"
+  [ -s "$run/proxy" ] || return 1
+  read -r proxy_pid proxy_port proxy_port6 <"$run/proxy" || return 1
+  # The proxy holds its lock on descriptor 9, which the keeper can see every second without starting a program.
+  [ "/proc/$proxy_pid/fd/9" -ef "$run/proxy.lock" ] || is_locked "$run/proxy.lock"
 }
 
 is_proxy_answering() {
@@ -27,7 +30,7 @@ is_proxy_answering() {
 start_proxy() {
   if has_proxy; then return 0; fi
   printf '%s\n' "$proxy_program" >"$run/forwarding-proxy.py" || return 1
-  rm -f "$run/control" "$run/proxy" || return 1
+  if [ -e "$run/control" ] || [ -e "$run/proxy" ]; then rm -f "$run/control" "$run/proxy" || return 1; fi
   # The proxy continues in the background. It inherits descriptor 9, and with it the lock. `has_proxy` then shows whether the
   # start has worked, so the exit code is not needed.
   # shellcheck disable=SC2086 # the pairs are a list of words
@@ -46,7 +49,7 @@ explain_start_failure() {
 stop_proxy() {
   if has_proxy; then
     kill -s KILL "$proxy_pid"
-    flock -w 5 "$run/proxy.lock" true
+    flock -w 5 0 <"$run/proxy.lock"
   fi
 }
 

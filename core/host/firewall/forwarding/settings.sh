@@ -33,7 +33,8 @@ read_mark() {
 # Records where to forward to, and leaves the variables as `read_settings` does. OWN_HOST is this host's declared address.
 write_destination() {
   destination_host=$1 new_pairs=$2 own_host=$3
-  new_address=$(resolve_address "$destination_host") || return 1
+  resolve_address "$destination_host" || return 1
+  new_address=$resolved_address
   if is_local_address "$new_address"; then
     echo "cannot forward, because $new_address is an address of this host. Move it back to its own host" >&2
     return 1
@@ -51,11 +52,11 @@ write_destination() {
 # If nothing records where the server has listened, only the host's declared address and loopback are diverted, because any
 # other address might admit clients that were locked out.
 write_default_endpoints() {
-  own_ip=$(resolve_address "$2") || return 1
+  resolve_address "$2" || return 1
   endpoints=''
   for pair in $1; do
     dialled_port=${pair%:*}
-    endpoints="$endpoints $own_ip/$dialled_port 127.0.0.1/$dialled_port"
+    endpoints="$endpoints $resolved_address/$dialled_port 127.0.0.1/$dialled_port"
   done
   write_state endpoints "$endpoints"
 }
@@ -74,7 +75,9 @@ write_mark() {
 
 # write_limits LIMITS
 write_limits() {
-  if ! grep -qsx "$1" "$state/limits"; then write_state limits "$1"; fi
+  recorded_limits=''
+  if [ -r "$state/limits" ]; then read -r recorded_limits <"$state/limits"; fi
+  if [ "$recorded_limits" != "$1" ]; then write_state limits "$1"; fi
 }
 
 # write_state FILE_NAME LINE
@@ -83,7 +86,7 @@ write_state() {
     mkdir -p "$state" || return 1
     flush_paths "$state_folder" || return 1
   fi
-  echo "$2" | write_durably "$state/$1"
+  write_line_durably "$state/$1" "$2"
 }
 
 # is_local_address IP_ADDRESS
@@ -92,21 +95,18 @@ is_local_address() {
 }
 
 # resolve_address NAME_OR_ADDRESS
-# Prints an IP address, and prefers IPv4. Fails if there is none.
+# Sets $resolved_address to an IP address, and prefers IPv4. Fails if there is none.
 resolve_address() {
-  if ! look_up_address "$1" | grep .; then
+  resolved_address=$1
+  case $1 in
+    # An IPv6 address.
+    *:*) ;;
+    # A name, because it has more than digits and dots. getent prints lines such as `10.0.0.7 STREAM zk1`.
+    *[!0-9.]*) resolved_address=$(getent ahostsv4 "$1") || resolved_address=$(getent ahosts "$1") || : ;;
+  esac
+  resolved_address=${resolved_address%%[[:space:]]*}
+  if [ -z "$resolved_address" ]; then
     echo "$1 has no address" >&2
     return 1
   fi
-}
-
-look_up_address() {
-  case $1 in
-    # An IPv6 address.
-    *:*) echo "$1" ;;
-    # A name, because it has more than digits and dots. getent prints lines such as `10.0.0.7 STREAM zk1`.
-    *[!0-9.]*) { getent ahostsv4 "$1" || getent ahosts "$1"; } | awk 'NR == 1 { print $1 }' ;;
-    # An IPv4 address.
-    *) echo "$1" ;;
-  esac
 }

@@ -50,7 +50,7 @@ with_lock stop_hung_proxy
 if [ -d /run/systemd/system ]; then start_with_systemd; else start_in_background; fi
 
 for _ in $(seq 200); do
-  if has_keeper && has_proxy; then break; fi
+  if has_proxy && has_keeper; then break; fi
   sleep 0.05
 done
 if ! has_keeper; then

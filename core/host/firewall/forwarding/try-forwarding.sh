@@ -5,7 +5,7 @@
 # The first line of output is `ready`, `blocked REASON` if the rules are in place but the proxy cannot connect to the
 # destination, or another failure.
 . ./forwarding.sh
-: "${to_address?}" "${port_pairs?}" "${own_address?}" "${limits?}" "${chosen_mark?}"
+: "${to_address?}" "${port_pairs?}" "${own_address?}" "${limits?}" "${chosen_mark?}" "${vetted_python?}"
 
 # The removal must also run if the connection is lost.
 trap '' HUP PIPE TERM

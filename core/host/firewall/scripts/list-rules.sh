@@ -10,14 +10,28 @@
 
 main() {
   read_nft_rules
-  iptables_rules=$(print_both_families) || exit
-  routing_rules=$(if has ip; then ip rule; fi) || exit
-  addresses=$(if has ip; then ip -o address; fi) || exit
+  iptables_rules='' routing_rules='' addresses=''
+  if has iptables || has ip6tables; then iptables_rules=$(print_both_families) || exit; fi
+  if has ip; then
+    routing_rules=$(ip rule) || exit
+    addresses=$(ip -o address) || exit
+  fi
 
   print_mark_rules "$nft_rules" "$iptables_rules" "$routing_rules"
   printf '%s\n' "$nft_rules" "$iptables_rules"
   case $iptables_rules in *--match-set*) print_ipsets || exit ;; esac
-  printf '%s\n' "$addresses" | awk 'NF { sub("/.*", "", $4); print "# address:", $2, $4 }'
+  split_lines "$addresses" print_addresses
+}
+
+# print_addresses LINE…
+# Takes lines such as `2: eth0    inet 192.0.2.1/24 brd …`.
+print_addresses() {
+  set -f
+  for address_line; do
+    # shellcheck disable=SC2086 # splits the line into its words
+    set -- $address_line
+    printf '# address: %s %s\n' "$2" "${4%%/*}"
+  done
 }
 
 # Sets $nft_rules to the ruleset, and $uses_nftables to `yes`. Both stay empty if the host lacks nft or its kernel lacks nftables.
@@ -74,7 +88,7 @@ may_hide_rules() {
 }
 
 has_legacy_tables() {
-  grep -qs . "/proc/net/${family}_tables_names"
+  has_content "/proc/net/${family}_tables_names"
 }
 
 print_ipsets() {
@@ -86,15 +100,11 @@ print_ipsets() {
 # print_mark_rules NFT_RULES IPTABLES_TABLES ROUTING_RULES
 # This package's own tables, chains and rules are left out. Their names or comments contain `pulumi_z` or `pulumi-z`.
 print_mark_rules() {
-  {
-    printf '%s\n' "$1" | drop_our_nft_tables
-    printf '%s\n' "$2" "$3"
-  } | grep -i mark | grep -v 'pulumi[_-]z' | sed 's/^[[:space:]]*/# mark: /'
-}
-
-# A table lasts from a line such as `table inet NAME {` to the next such line.
-drop_our_nft_tables() {
-  awk '$1 == "table" { is_ours = $3 ~ /^pulumi_z/ } !is_ours { print }'
+  case $1$2$3 in *[Mm][Aa][Rr][Kk]*) ;; *) return 0 ;; esac
+  # An nftables table lasts from a line such as `table inet NAME {` to the next such line, or to the separator `table`.
+  printf '%s\n' "$1" table "$2" "$3" | awk '
+    $1 == "table" { is_ours = $3 ~ /^pulumi_z/ }
+    !is_ours && tolower($0) ~ /mark/ && !/pulumi[_-]z/ { sub(/^[ \t]*/, ""); print "# mark: " $0 }'
 }
 
 main

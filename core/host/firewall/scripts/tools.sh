@@ -1,6 +1,7 @@
 # shellcheck shell=sh
 # Shell functions for the firewall scripts. They choose between nftables and iptables, and run the commands that ../iptables.ts
 # renders.
+. ../../builtins.sh
 
 PATH=$PATH:/usr/sbin:/sbin
 
@@ -57,4 +58,4 @@ run_iptables() {
 
 # The conditions of `run_iptables`.
 always() { :; }
-has_ipv6() { grep -qs . /proc/net/if_inet6; }
+has_ipv6() { has_content /proc/net/if_inet6; }

@@ -44,18 +44,27 @@ append_until_end_of_input() {
   export LC_ALL=C
   size=$(stat -L -c %s "$1") || exit
   while :; do
-    # dd appends whatever one read returns. The order of the redirections sends its report to $dd_report, and the data to
-    # the file. Without notrunc, the dd of uutils empties the file when its input ends.
-    if ! dd_report=$(dd bs=64k count=1 conv=fsync,notrunc 2>&1 >> "$1"); then
-      echo "$dd_report" >&2
-      exit 1
-    fi
+    previous_size=$size
+    # shellcheck disable=SC2094 # the function does not read the file
+    append_one_read "$1" 7>>"$1" || exit 1
     # `0+0 records in` means that the input has ended.
     case $dd_report in 0+0*) return 0 ;; esac
-    previous_size=$size
-    size=$(stat -L -c %s "$1") || exit
     printf '%s\nsize=%s %s\n' "$dd_report" "$previous_size" "$size"
   done
+}
+
+# append_one_read FILE
+# Appends whatever one read returns to descriptor 7, which is FILE. Sets $dd_report and $size.
+append_one_read() {
+  # The order of the redirections sends dd's report to $dd_report, and the data to the file. Without notrunc, the dd of uutils
+  # empties the file when its input ends.
+  if ! dd_report=$(dd bs=64k count=1 conv=fsync,notrunc 2>&1 >&7); then
+    echo "$dd_report" >&2
+    return 1
+  fi
+  # After an append, the descriptor's position is the file's size, unless the file has been emptied or replaced since.
+  if [ -s "$1" ] && [ "$1" -ef /proc/self/fd/7 ] && read -r _ size </proc/self/fdinfo/7; then return 0; fi
+  size=$(stat -L -c %s "$1")
 }
 
 IFS= read -r file || exit 1

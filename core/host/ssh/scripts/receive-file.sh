@@ -43,7 +43,7 @@ enter_temporary_directory() {
   trap '' PIPE
   trap 'exit 1' HUP INT TERM
   enter_scratch "$scratch"
-  trap 'rm -f content; cd -P .. && rmdir "./$scratch"' EXIT
+  trap 'if [ -e content ] || [ -L content ]; then rm -f content; fi; cd -P .. && rmdir "./$scratch"' EXIT
 }
 
 set_attributes() {

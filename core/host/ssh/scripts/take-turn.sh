@@ -32,8 +32,10 @@ claim_host() {
 # are gone. The loop repeats, because such a process may start a child meanwhile.
 end_appenders() {
   if [ ! -e "$file.appenders" ]; then return 0; fi
-  for _ in $(seq 50); do
-    if flock -n "$file.appenders" true; then return 0; fi
+  attempts_left=50
+  while [ "$attempts_left" -gt 0 ]; do
+    attempts_left=$((attempts_left - 1))
+    if flock -n 0 <"$file.appenders"; then return 0; fi
     # The kernel names an open file by its real path.
     for pid in $(list_holders "$(readlink -m "$file.appenders")"); do kill -s KILL "$pid" 2>/dev/null; done
     if flock -w 0.2 "$file.appenders" true; then return 0; fi
@@ -57,7 +59,7 @@ list_holders() {
   find /proc/[0-9]*/fd -lname "$1" 2>/dev/null | cut -d / -f 3 | sort -u
 }
 
-mkdir -p -m 0700 "${file%/*}" || exit 1
+[ -d "${file%/*}" ] || mkdir -p -m 0700 "${file%/*}" || exit 1
 # Anyone who can open the file can hold the lock.
 umask 077
 exec 9>>"$file" || exit 1

@@ -4,6 +4,6 @@
 
 for journal in "$state_dir"/migration-*/journal.jsonl; do
   [ -e "$journal" ] || continue
-  printf '\001%s\n' "$(dirname "$journal")"
+  printf '\001%s\n' "${journal%/*}"
   cat "$journal"
 done

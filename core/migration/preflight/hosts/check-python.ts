@@ -8,10 +8,16 @@ import { checkEach } from "../../../engine/unknown-answers";
 import { findReachable } from "../../../host/reachable";
 import { defineScript } from "../../../host/script";
 import { parseRisks, untrustedProgramProblem, type Risk } from "../../../host/trusted-path";
+import { vettedPythons } from "../../../host/vetted-programs";
 import type { EnsembleFacts } from "../../../zookeeper/observation/observe";
 import type { Ensemble, Server } from "../../../zookeeper/server/ensemble";
 import type { MigrationContext } from "../../state/context";
 import { listSeenNames, type ObservedMigration } from "../facts";
+
+interface WorkingPython {
+  readonly state: "works";
+  readonly path: string;
+}
 
 type UnusablePython = MissingPython | BrokenPython | UntrustedPython;
 
@@ -44,8 +50,9 @@ interface RepairHints {
 
 export const checkPythonScript = defineScript(__dirname, "scripts/check-python.sh", {
   isShared: true,
-}).returning((output): UnusablePython | "works" => {
-  if (output.has("works")) return "works";
+}).returning((output): UnusablePython | WorkingPython => {
+  const workingPath = output.first("works");
+  if (workingPath !== undefined) return { state: "works", path: workingPath };
   const path = output.first("python");
   const hints = { record: output.first("record"), packageManager: output.first("manager") };
   if (path === undefined) return { state: "missing", ...hints };
@@ -88,7 +95,10 @@ export function checkRollbackPython(
 export async function checkPython(servers: readonly Pick<Server, "name" | "host">[]): Promise<Problem[]> {
   return checkEach(servers, "whether it has Python", async ({ name, host }) => {
     const python = await host.query(checkPythonScript, {});
-    if (python === "works") return [];
+    if (python.state === "works") {
+      vettedPythons.add(host, python.path);
+      return [];
+    }
     if (python.state !== "untrusted") return [pythonMissingProblem(name, python)];
     const alternative = "Or install the distribution's own Python 3, which is then used instead.";
     return [untrustedProgramProblem(name, { subject: python.path, risks: python.risks, alternative })];

@@ -6,7 +6,7 @@ import { askEach } from "../../../engine/ask";
 import type { ComparedWarning } from "../../../engine/compared-warning";
 import { pairByPosition } from "../../../engine/concurrently";
 import { groupBy } from "../../../engine/group-by";
-import { defineScript } from "../../../host/script";
+import { defineScript, type ScriptOutput } from "../../../host/script";
 import { getVersionDir } from "../../../zookeeper/server/data/data-directory";
 import type { Ensemble, Server } from "../../../zookeeper/server/ensemble";
 
@@ -19,11 +19,7 @@ interface JobLine {
 export const listScheduledJobsScript = defineScript<{ dataDir: string; dataLogDir: string }>(
   __dirname,
   "scripts/list-scheduled-jobs.sh",
-).returning((output) => ({
-  realPaths: output.all("real"),
-  commands: output.all("command").map(parseJobLine),
-  tmpfilesRules: output.all("tmpfiles").map(parseJobLine),
-}));
+).returning(parseJobs);
 
 /** One warning for each distinct finding. Only file names are quoted, because a job's command may contain secrets. */
 export async function warnOfScheduledJobs({ servers }: Ensemble): Promise<ComparedWarning[]> {
@@ -55,9 +51,21 @@ async function findJobsTouchingData({ host, ensemble }: Server): Promise<string[
   return [...new Set(suspects.map(({ file }) => file))].sort();
 }
 
-function parseJobLine(entry: string): JobLine {
-  const [file = "", ...words] = entry.split("\t");
-  return { file, line: words.join(" ") };
+/** Joins the jobs with the lines of their files, and of the scripts that those name. The script's paths begin with `./`. */
+function parseJobs(output: ScriptOutput) {
+  const readPairs = (key: string) => output.all(key).map((pair) => pair.split("\t"));
+  const scriptsByFile = Map.groupBy(readPairs("script"), ([file]) => file);
+  const linesByFile = Map.groupBy(output.stdout.matchAll(/^(\.\/.*?):\d+:([^\n]*)/gm), ([, file]) => file);
+  const listLines = (job: string, path: string | undefined): JobLine[] =>
+    (linesByFile.get(path) ?? []).map(([, , line = ""]) => ({ file: job, line: line.replaceAll("\t", " ") }));
+  return {
+    realPaths: output.all("real"),
+    commands: readPairs("job").flatMap(([job = "", file]) => {
+      const scripts = new Set(scriptsByFile.get(file)?.map(([, script]) => script));
+      return [file, ...scripts].flatMap((path) => listLines(job, path));
+    }),
+    tmpfilesRules: output.all("tmpfiles").flatMap((path) => listLines(path.slice(1), path)),
+  };
 }
 
 const NAMES_ZOOKEEPER_FILES = /\b(zkCleanup|PurgeTxnLog|version-2)\b/;

@@ -4,5 +4,5 @@
 . ../../../host/print-processes.sh
 : "${port?}" "${data_dir?}"
 
-pids=$(servers "$port" "$data_dir") || exit 1
-print_listeners "$port" "$pids"
+find_servers "$port" "$data_dir" || exit 1
+print_listeners "$listeners"

@@ -17,7 +17,8 @@
 : "${pid?}" "${owner?}"
 
 main() {
-  lineage=$(list_ancestors "$pid")
+  find_ancestors "$pid"
+  lineage=$ancestors
   if ! enter_server_process; then
     echo "pid $pid has ended" >&2
     exit 1
@@ -39,14 +40,15 @@ enter_server_process() {
 }
 
 # exit_if_ancestor_supervises LINEAGE
-# Looks for runit and supervisord. LINEAGE has one pid on each line: that of the server, of its parent, and so on up to init.
+# Looks for runit and supervisord. LINEAGE has the pids of the server's parent, of its parent, and so on up to init.
 #
 # Each ancestor is inspected from within its directory in /proc. Unlike the path /proc/PID, the current directory stays tied to
 # one process, even if that process ends and another one takes its pid.
 exit_if_ancestor_supervises() {
   child=$pid
-  for ancestor in $(echo "$1" | sed 1d); do
+  for ancestor in $1; do
     cd "/proc/$ancestor" 2>/dev/null || break
+    read_executable_name "$ancestor"
     exit_if_runit "$ancestor" "$child"
     exit_if_supervisord "$ancestor" "$child"
     child=$ancestor

@@ -12,22 +12,25 @@
 #   run          `shared`, if it sees the host's /run or /run/pulumi-zookeeper
 #
 # data-directory.sh provides $VERSION_DIR, the subdirectory that holds the logs.
+. ../../../host/builtins.sh
 . ../../server/data/data-directory.sh
 : "${pid?}" "${data_dir?}" "${data_log_dir?}"
 
 main() {
   [ -d "/proc/$pid/fd" ] || { echo "pid $pid has ended" >&2; exit 1; }
-  host_data_dir=$(resolve_host_path "$data_dir")
-  host_log_dir=$(resolve_host_path "$data_log_dir")
+  resolve_host_path "$data_dir"
+  host_data_dir=$host_path
+  resolve_host_path "$data_log_dir"
+  host_log_dir=$host_path
   print_directories "$host_data_dir" "$host_log_dir"
-  print_stray_logs "$host_log_dir"
-  print_jvm_options
+  split_lines "$(find "/proc/$pid/fd" -lname "*/$VERSION_DIR/log.*" -printf '%l\n' 2>/dev/null)" print_stray_logs "$host_log_dir"
+  split_lines "$(tr '\0' '\n' <"/proc/$pid/environ")" read_environment
   print_java
-  if [ "$(readlink "/proc/$pid/ns/net")" != "$(readlink /proc/self/ns/net)" ]; then print_own_network; fi
+  if [ ! "/proc/$pid/ns/net" -ef /proc/self/ns/net ]; then print_own_network; fi
 }
 
 # resolve_host_path DIRECTORY
-# Prints the host's path for a directory of the process, or nothing if the host has none. The process's own view is below
+# Sets $host_path to the host's path for a directory of the process, or to nothing if the host has none. The process's own view is below
 # /proc/$pid/root, so `-ef` confirms that a path of the host leads to the same directory.
 resolve_host_path() {
   case $1 in
@@ -35,12 +38,17 @@ resolve_host_path() {
     *) inside=$(readlink "/proc/$pid/cwd")/$1 ;;
   esac
   if [ "/proc/$pid/root$inside" -ef "$inside" ]; then
-    printf '%s\n' "$inside"
-    return
+    host_path=$inside
+  else
+    host_path=$(find_volume_path "$inside")
   fi
-  list_volume_paths "$inside" | while read -r escaped; do
+}
+
+# find_volume_path DIRECTORY
+find_volume_path() {
+  list_volume_paths "$1" | while read -r escaped; do
     outside=$(printf %b "$escaped")
-    if [ "/proc/$pid/root$inside" -ef "$outside" ]; then
+    if [ "/proc/$pid/root$1" -ef "$outside" ]; then
       printf '%s\n' "$outside"
       break
     fi
@@ -99,32 +107,49 @@ exists_for_process() {
   esac
 }
 
-# print_stray_logs HOST_LOG_DIR
+# print_stray_logs HOST_LOG_DIR OPEN_LOG…
 # Prints each log that the process has open in another directory. If HOST_LOG_DIR is empty, every log is printed, and the caller
 # ignores them.
 print_stray_logs() {
-  find "/proc/$pid/fd" -lname "*/$VERSION_DIR/log.*" -printf '%l\n' 2>/dev/null | while read -r open_log; do
-    if [ ! "/proc/$pid/root${open_log%/*}" -ef "$1/$VERSION_DIR" ]; then printf 'stray=%s\n' "$open_log"; fi
+  version_dir=$1/$VERSION_DIR
+  shift
+  for open_log; do
+    if [ ! "/proc/$pid/root${open_log%/*}" -ef "$version_dir" ]; then printf 'stray=%s\n' "$open_log"; fi
   done
 }
 
-print_jvm_options() {
-  tr '\0' '\n' < "/proc/$pid/environ" |
-    sed -n 's/^JAVA_TOOL_OPTIONS=/before=/p; s/^JDK_JAVA_OPTIONS=/before=/p; s/^_JAVA_OPTIONS=/after=/p'
+# read_environment VARIABLE…
+# Prints the JVM's options, and sets $search_path to its PATH.
+read_environment() {
+  search_path=''
+  for variable; do
+    case $variable in
+      JAVA_TOOL_OPTIONS=* | JDK_JAVA_OPTIONS=*) printf 'before=%s\n' "${variable#*=}" ;;
+      _JAVA_OPTIONS=*) printf 'after=%s\n' "${variable#*=}" ;;
+      PATH=*) search_path=${variable#*=} ;;
+    esac
+  done
 }
 
 # Prints the path by which the program was called, such as /usr/bin/java. That path outlasts an upgrade of the JDK, unlike the
 # versioned path that it leads to, which is only the fallback.
 print_java() {
-  called_as=$(tr '\0' '\n' < "/proc/$pid/cmdline" | head -n 1)
-  search_path=$(tr '\0' '\n' < "/proc/$pid/environ" | sed -n 's/^PATH=//p')
-  java=$(PATH=${search_path:-$PATH}; command -v -- "$called_as")
+  split_lines "$(tr '\0' '\n' <"/proc/$pid/cmdline")" look_up_program
   case $java in
     /*) ;;
     *) java=$(readlink "/proc/$pid/exe") ;;
   esac
   # The path is of use only if the host sees the same root directory as the process, and the same file at that path.
   if [ "/proc/$pid/root" -ef / ] && [ "/proc/$pid/root$java" -ef "$java" ]; then printf 'java=%s\n' "$java"; fi
+}
+
+# look_up_program CALLED_AS ARGUMENT…
+look_up_program() {
+  java=${1-}
+  case $java in
+    /*) if [ ! -e "$java" ]; then java=''; fi ;;
+    *) java=$(PATH=${search_path:-$PATH}; command -v -- "$java") ;;
+  esac
 }
 
 print_own_network() {

@@ -6,7 +6,8 @@
 # Prints nothing if the login is not root, because the commands then run nothing as root.
 . ../release-risks.sh
 
-inspect() (
+# Changes the directory and the environment, so call it in a subshell.
+inspect() {
   input_kind=$1 input_path=$2 input_directory=$3 input_conf_dir=$4 input_java_home=$5
   if [ -n "$input_directory" ] && ! cd -- "$input_directory" 2>/dev/null; then
     print_path_risks root "$input_directory"
@@ -16,21 +17,25 @@ inspect() (
   if [ -n "$input_conf_dir" ]; then export ZOOCFGDIR="$input_conf_dir"; fi
   if [ -n "$input_java_home" ]; then export JAVA_HOME="$input_java_home"; fi
   case $input_kind in
-    program) print_program_risks root "$input_path" ;;
-    file) print_path_risks root "$input_path" ;;
-    tree) print_tree_risks root "$input_path" ;;
+    program) begin_inspection root && inspect_program "$input_path" ;;
+    file) begin_inspection root && inspect_paths "$input_path" ;;
+    tree) begin_inspection root && inspect_tree "$input_path" ;;
     java) print_java_risks root "$input_path" ;;
     classPath) print_class_path_risks root "$input_path" ;;
     release)
       if script=$(command -v -- "$input_path"); then print_release_risks "$(cd "${script%/*}" && pwd)"; fi
       ;;
   esac
-)
+}
 
-[ "$(id -u)" = 0 ] || exit 0
+print_group() {
+  for risk_line; do printf 'risk.%s=%s\n' "$group" "${risk_line#risk=}"; done
+}
+
+is_root || exit 0
 group=0
 while [ $# -ge 5 ]; do
-  inspect "$@" | sed "s/^risk=/risk.$group=/"
+  split_lines "$(inspect "$@")" print_group
   group=$((group + 1))
   shift 5
 done

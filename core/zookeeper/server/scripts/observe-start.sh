@@ -5,23 +5,24 @@
 # - `exited=PID` if the pid file of zkServer.sh names a process that has ended.
 # - `failed=yes` if systemd has given up on the unit.
 # - `restarting=PID` if systemd waits to restart the unit, whose main process had that pid.
+. ../../discovery/process-tree.sh
 . ../../discovery/servers.sh
+. ../../../host/builtins.sh
 . ../../../host/process-owner.sh
 : "${data_dir?}" "${systemd_unit?}"
 
-# Succeeds if the process exists, and is not a zombie.
-is_alive() { grep -qs '^State:[[:space:]]*[^Z[:space:]]' "/proc/$1/status"; }
-
-# Must run in /proc/PID. Prints the real path of the JVM's -Dzookeeper.log.dir, which may be relative to its working directory.
-read_log_dir() (
-  log_dir=$(tr '\0' '\n' < cmdline | sed -n 's/^-Dzookeeper\.log\.dir=//p' | tail -n 1)
-  cd -P ./cwd && cd -P "$log_dir" && pwd -P | head -n 1
-)
+# Must run in /proc/PID. Sets $log_dir to the real path of the JVM's -Dzookeeper.log.dir, which may be relative to its working
+# directory, and leaves the current directory.
+read_log_dir() {
+  log_dir=$(tr '\0' '\n' <cmdline | sed -n 's/^-Dzookeeper\.log\.dir=//p')
+  if cd -P ./cwd && cd -P -- "${log_dir##*"$newline"}" >/dev/null; then log_dir=${PWD%%"$newline"*}; else log_dir=''; fi
+}
 
 # The pid file is read first, because its process is a shell for a moment before it becomes the JVM.
-pid=$(head -c 20 "$data_dir/zookeeper_server.pid" 2>/dev/null | tr -cd 0-9)
+pid=$(head -c 20 "$data_dir/zookeeper_server.pid" 2>/dev/null)
+case $pid in *[!0-9]*) pid=$(printf %s "$pid" | tr -cd 0-9) ;; esac
 if [ -n "$pid" ]; then
-  if is_alive "$pid"; then echo "running=$pid"; else echo "exited=$pid"; fi
+  if has_process_ended "$pid"; then echo "exited=$pid"; else echo "running=$pid"; fi
 fi
 
 if [ -n "$systemd_unit" ]; then
@@ -34,8 +35,10 @@ fi
 
 # Every server on the host counts, because one that is starting may hold no port yet. Another user's process can only delay
 # the notice of an exit.
-for pid in $(list_zookeeper_pids); do
+find_zookeeper_pids
+for pid in $zookeeper_pids; do
   cd "/proc/$pid" || continue
-  log_dir=$(read_log_dir)
-  echo "running=$pid $(read_process_owner) $log_dir"
+  read_process_owner
+  read_log_dir
+  printf '%s\n' "running=$pid $process_owner $log_dir"
 done 2>/dev/null

@@ -6,8 +6,9 @@
 . ../../discovery/servers.sh
 : "${port?}" "${contained_with?}" "${expiry_flag?}" "${disabled_flag?}"
 
-pids=$(servers "$port" "$contained_with") || exit 1
-for pid in $pids; do
+find_servers "$port" "$contained_with" || exit 1
+for listener in $listeners; do
+  pid=${listener#*/}
   if grep -qzx -e "_JAVA_OPTIONS=.*$expiry_flag" "/proc/$pid/environ"; then
     echo expiry=suspended
   elif grep -qzx -e "_JAVA_OPTIONS=.*$disabled_flag" "/proc/$pid/environ"; then

@@ -35,7 +35,7 @@ is_port_held_by_dying_process() {
   [ -z "$live_pids" ]
 }
 
-is_port_open() { [ -n "$(list_listening_sockets "$port")" ]; }
+is_port_open() { is_port_listening "$port"; }
 
 start_server() (
   if [ -n "$systemd_unit" ]; then

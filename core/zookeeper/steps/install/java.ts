@@ -4,9 +4,11 @@
  * tested.
  */
 import { posix } from "node:path";
+import { readOnce } from "../../../engine/observation";
 import type { Host } from "../../../host/contract";
 import { defineScript } from "../../../host/script";
 import { parseRisks, type Risk } from "../../../host/trusted-path";
+import { VettedPrograms } from "../../../host/vetted-programs";
 import type { EnsembleArgs } from "../../config/args";
 import { listJvmLogFiles, listUnmergedFlags } from "../../config/jvm-flags";
 
@@ -31,8 +33,9 @@ export const inspectJavaScript = defineScript<{
   user: string;
   installDir: string;
   logDirectories: string;
+  triedVersion?: string;
   args: readonly string[];
-}>(__dirname, "scripts/inspect-java.sh", { isShared: true }).returning((output): JavaFacts => {
+}>(__dirname, "scripts/inspect-java.sh").returning((output): JavaFacts => {
   if (output.has("risk")) return { rootRisks: parseRisks(output.all("risk")) };
   const java = readJavaVersion(output.stdout);
   if (!java) return { javaError: output.first("failed") };
@@ -58,8 +61,17 @@ export async function inspectJava(host: Host, args: EnsembleArgs): Promise<JavaF
       .map((flag) => (flag.startsWith("-Xlog:") ? "-Xlog:disable" : flag))
       .filter((flag) => !FLAGS_WITH_SIDE_EFFECTS.test(flag)),
   };
-  return host.query(inspectJavaScript, params, { ownChannel: true, timeoutMs: 60_000 });
+  // The script's option `isShared` would not do, because `triedVersion` changes with the first answer.
+  return readOnce(JSON.stringify(["java", host.name, host.address, params]), host, async () => {
+    const triedVersion = triedVersions.get(host, params);
+    const options = { ownChannel: true, timeoutMs: 60_000 };
+    const facts = await host.query(inspectJavaScript, { ...params, triedVersion }, options);
+    if (facts.java && facts.refusedFlags === undefined) triedVersions.add(host, facts.java.version, params);
+    return facts;
+  });
 }
+
+const triedVersions = new VettedPrograms();
 
 /**
  * The flags that are left out of the test: system properties, the heap size and its pre-allocation, class data sharing,

@@ -50,7 +50,9 @@ modelScript(beginTrialScript, ({ disk, machine }) => {
 });
 modelScript(checkToolsScript, () => undefined);
 modelScript(checkPythonScript, ({ server }) =>
-  server.lacksPython ? ({ state: "missing", packageManager: "apt-get" } as const) : "works",
+  server.lacksPython
+    ? ({ state: "missing", packageManager: "apt-get" } as const)
+    : ({ state: "works", path: "/usr/bin/python3" } as const),
 );
 modelScript(awaitBarrierScript, () => true);
 

@@ -5,7 +5,9 @@
 : "${directory?}" "${index?}" "${count?}"
 
 : >"$directory/met.$index"
-for _ in $(seq 200); do
+polls_left=200
+while [ "$polls_left" -gt 0 ]; do
+  polls_left=$((polls_left - 1))
   if [ -e "$directory/late" ]; then exit 0; fi
   set -- "$directory"/met.*
   if [ $# -ge "$count" ]; then

@@ -11,6 +11,7 @@
 # For example: command 0 program systemctl unit zookeeper command 1 program pkill
 #
 # Prints `failed=INDEX REASON` for each command that cannot run, and `complete=yes` at the end.
+. ../../../../host/builtins.sh
 
 main() {
   while [ $# -gt 0 ]; do
@@ -85,11 +86,13 @@ check_succeeds() {
 # A unit may still exist after its ZooKeeper release was deleted, so this checks the programs that the unit starts.
 check_unit_programs() {
   # A login other than root may be unable to see the programs.
-  if [ "$(id -u)" != 0 ]; then return 0; fi
-  properties=$(systemctl show "$1" 2>/dev/null)
+  if ! is_root; then return 0; fi
+  properties=$newline$(systemctl show "$1" 2>/dev/null)$newline
   # A unit with one of these properties sees another file system than the host.
-  if echo "$properties" | grep -qE '^(Root(Directory|Image)|Bind(ReadOnly)?Paths)=.'; then return 0; fi
-  for program in $(echo "$properties" | list_unit_programs); do
+  for name in RootDirectory RootImage BindPaths BindReadOnlyPaths; do
+    case $properties in *"$newline$name="[!"$newline"]*) return 0 ;; esac
+  done
+  for program in $(printf %s "$properties" | list_unit_programs); do
     check_program "$program" || return
   done
 }

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Looks for a Python that works. Prints `works=yes` if there is one. Otherwise prints what is known of the cause:
+# Looks for a Python that works. Prints `works=PATH` if there is one. Otherwise prints what is known of the cause:
 #   record=FILE      the file that names the interpreter, if an earlier run has chosen one
 #   python=PATH      the interpreter that was tried last, if there was any
 #   failure=TEXT     its error
@@ -17,10 +17,10 @@
 main() {
   if read_recorded_python; then
     # Later scripts will use the recorded interpreter, so it does not help if another one works.
-    if try_python "$python"; then echo works=yes; return; fi
+    if try_python "$python"; then printf 'works=%s\n' "$python"; return; fi
     echo "record=$python_record"
   elif choose_python 2>/dev/null; then
-    echo works=yes
+    printf 'works=%s\n' "$python"
     return
   fi
   if [ -n "$python" ]; then printf 'python=%s\nfailure=%s\n' "$python" "$python_failure"; fi

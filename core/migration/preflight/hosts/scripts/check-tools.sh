@@ -1,7 +1,10 @@
 #!/bin/sh
 # Fails if a tool that other scripts need is missing or incompatible.
+. ../../../../host/builtins.sh
 . ../../../../host/try-tools.sh
 
-# try-tools.sh provides `list_broken_tools`, which prints one tool on each line. They are joined with semicolons.
-broken=$(list_broken_tools | while read -r tool; do printf '%s; ' "$tool"; done)
-[ -z "$broken" ] || { echo "missing, or not working as expected: ${broken%; }" >&2; exit 1; }
+broken=$(list_broken_tools)
+if [ -z "$broken" ]; then exit 0; fi
+broken=$(split_lines "$broken" printf '%s; ')
+echo "missing, or not working as expected: ${broken%; }" >&2
+exit 1

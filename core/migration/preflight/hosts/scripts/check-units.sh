@@ -6,7 +6,7 @@
 
 if [ ! -d /run/systemd/system ]; then exit 0; fi
 # A process in another pid namespace runs in a container.
-if [ "$(readlink "/proc/$pid/ns/pid")" != "$(readlink /proc/self/ns/pid)" ]; then exit 0; fi
+if [ ! "/proc/$pid/ns/pid" -ef /proc/self/ns/pid ]; then exit 0; fi
 for unit in "$@"; do
   # The unit's full name, such as `Id=zookeeper.service`.
   id=$(systemctl show -p Id "$unit") || exit 1

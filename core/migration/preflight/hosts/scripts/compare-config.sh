@@ -26,7 +26,9 @@ read_data_dir() { sed -n 's/^[[:space:]]*dataDir[[:space:]]*=[[:space:]]*//p' "$
 print_java_mismatch() { print_zkserver_env "$@" | sed -n 's/^java=$/mismatch=java/p'; }
 
 if [ -e "$config" ]; then
-  if [ "$(read_data_dir "$config")" != "$(read_data_dir "$running_config")" ]; then echo mismatch=different; fi
+  if [ ! "$config" -ef "$running_config" ] && [ "$(read_data_dir "$config")" != "$(read_data_dir "$running_config")" ]; then
+    echo mismatch=different
+  fi
 elif [ -e "$config_seen_by_server" ]; then
   # The file exists only in the server's container, where the command presumably runs too. Nothing is compared then.
   :
@@ -36,6 +38,6 @@ fi
 
 # The search for Java runs commands through the arguments. A login that is not root may have sudo rights for the real
 # command alone, so it skips the search.
-if [ -n "$bin" ] && [ "$(id -u)" = 0 ]; then
+if [ -n "$bin" ] && is_root; then
   print_java_mismatch "$bin" "$@"
 fi

@@ -3,6 +3,7 @@
 #   comment=LINE    for the lines at the top of the file that are not settings
 #   agent=NAME      for each agent of configuration management in processes, cron jobs and timers
 #   watchdog=NAME   only with $is_server, for what would start ZooKeeper without being its supervisor: `cron` or `Monit`
+. ../../../../host/builtins.sh
 : "${path?}" "${is_server?}"
 
 # An XML element, or `key=`.
@@ -12,13 +13,18 @@ agent_pattern='(puppe[t] agent|puppe[t][a-z-]*\.timer|(che[f]|cin[c])-client|ans
 # A line that starts or restarts ZooKeeper through its script, systemctl or an init script, outside a comment.
 start_pattern='^[^#]*(zkServer(\.sh)? +(re)?start|(re)?start +zookeeper|zookeeper[a-z-]* +(re)?start)'
 
-# Prints the command lines of all other processes, the system's and root's cron jobs, and the enabled timers.
-print_processes_and_jobs() {
+# Prints the agents in the command lines of all other processes, in the system's and root's cron jobs, and in the enabled timers.
+list_agents() {
+  cmdlines=''
   for cmdline in /proc/[0-9]*/cmdline; do
-    if [ "$cmdline" != "/proc/$$/cmdline" ]; then echo "$cmdline"; fi
-  done | xargs cat | tr '\0' ' '
-  cat /etc/crontab /etc/cron.d/* /var/spool/cron/root /var/spool/cron/crontabs/root | grep -v '^[[:space:]]*#'
-  ls /etc/systemd/system/timers.target.wants
+    if [ "$cmdline" != "/proc/$$/cmdline" ]; then cmdlines="$cmdlines $cmdline"; fi
+  done
+  {
+    # shellcheck disable=SC2086 # one word for each process
+    cat $cmdlines
+    grep -hv '^[[:space:]]*#' /etc/crontab /etc/cron.d/* /var/spool/cron/root /var/spool/cron/crontabs/root
+    printf '%s\n' /etc/systemd/system/timers.target.wants/*
+  } 2>/dev/null | tr '\0' ' ' | grep -aoE "$agent_pattern"
 }
 
 is_script() {
@@ -28,28 +34,39 @@ is_script() {
   esac
 }
 
-# Prints cron's own files and directories, and the scripts that a job names by an absolute path.
-list_cron_files() {
-  printf '%s\n' /etc/crontab /etc/cron.d /var/spool/cron
-  grep -rhsv '^[[:space:]]*#' /etc/crontab /etc/cron.d /var/spool/cron | grep -oE '/[[:alnum:]_./+-]+' | sort -u |
-    while read -r script; do
-      case $script in
-        # The usage text of ZooKeeper's own scripts would match, for example in a job that only asks for the status.
-        */zkServer.sh | /etc/init.d/*) ;;
-        *) if is_script "$script"; then echo "$script"; fi ;;
-      esac
-    done
+# has_cron_watchdog PATH…
+# Searches cron's own files and directories, and the scripts among the paths that the jobs name.
+has_cron_watchdog() {
+  for script; do
+    shift
+    case $script in
+      # The usage text of ZooKeeper's own scripts would match, for example in a job that only asks for the status.
+      */zkServer.sh | /etc/init.d/* | [!/]*) ;;
+      *) if is_script "$script"; then set -- "$@" "$script"; fi ;;
+    esac
+  done
+  grep -rIqsE "$start_pattern" /etc/crontab /etc/cron.d /var/spool/cron "$@"
 }
 
-if [ -f "$path" ]; then
-  head -n 25 "$path" | grep -avE "$setting_pattern" | sed 's/^/comment=/'
-fi
-print_processes_and_jobs 2>/dev/null | grep -aoE "$agent_pattern" | sort -u | sed 's/^/agent=/'
+# print_values KEY VALUE…
+# Prints each value once.
+print_values() {
+  key=$1 printed=$newline
+  shift
+  for value; do
+    case $printed in *"$newline$value$newline"*) continue ;; esac
+    printed=$printed$value$newline
+    printf '%s=%s\n' "$key" "$value"
+  done
+}
+
+if [ -f "$path" ]; then LC_ALL=C sed -nE "\\,$setting_pattern,! s/^/comment=/p; 25q" "$path"; fi
+split_lines "$(list_agents)" print_values agent
 
 if [ -z "$is_server" ]; then exit 0; fi
-list_cron_files | while read -r job; do
-  if grep -rIqsE "$start_pattern" "$job"; then echo watchdog=cron; fi
-done
-if pgrep -x monit > /dev/null && grep -RqsE "$start_pattern" /etc/monit /etc/monit.d /etc/monitrc; then
+# A comment is matched as a whole, so that the paths in it are not matched.
+named_paths=$(grep -rhsoE '^[[:space:]]*#.*|/[[:alnum:]_./+-]+' /etc/crontab /etc/cron.d /var/spool/cron)
+if split_lines "$named_paths" has_cron_watchdog; then echo watchdog=cron; fi
+if grep -RqsE "$start_pattern" /etc/monit /etc/monit.d /etc/monitrc && pgrep -x monit > /dev/null; then
   echo watchdog=Monit
 fi

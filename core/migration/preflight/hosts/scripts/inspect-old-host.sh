@@ -8,17 +8,17 @@
 #   java=yes              for each argument that is an executable file
 #   dataFree, logFree     the KiB that a user other than root can still write to each directory
 #   tickTime, initLimit   from $config, if that is a file
+. ../../../../host/builtins.sh
 : "${data_dir?}" "${data_log_dir?}" "${config?}"
 
 # print_free_space KEY DIRECTORY
 # Ends the script with an error if df reports nothing.
 print_free_space() {
   key=$1
-  directory=$2
   # A missing directory would be created on the file system of its nearest existing parent.
-  while [ ! -d "$directory" ]; do directory=$(dirname "$directory"); done
+  find_existing_directory "$2"
   # After a heading, df prints a line such as `/dev/sda1 1000 400 550 43% /`. The fourth column is the available space.
-  free_kib=$(df -Pk -- "$directory" | awk 'NR == 2 { print $4 }')
+  free_kib=$(df -Pk -- "$existing_directory" | awk 'NR == 2 { print $4 }')
   if [ -z "$free_kib" ]; then exit 1; fi
   echo "$key=$free_kib"
 }

@@ -6,10 +6,10 @@
 # The included files provide these functions:
 #   find_container PID        sets $container, which is empty if there is none, and $engine, such as `docker`
 #   find_unit PID             sets $unit, which is empty if there is none
-#   get_unit_property NAME    prints a property of the unit that find_unit has found
-#   list_unit_pids            prints the processes of that unit
+#   read_unit_property NAME   sets $property from the unit that find_unit has found
+#   find_unit_pids            sets $unit_pids to the processes of that unit
 #   list_descendants PID      prints a process and its descendants
-#   describe_neighbours PID   reads process ids, and names in one line those that are not part of the server
+#   describe_neighbours       sets $neighbours to the processes in a list that are not part of the server
 . ../../../../zookeeper/discovery/find-container.sh
 . ../../../../zookeeper/discovery/neighbours.sh
 . ../../../../zookeeper/discovery/process-tree.sh
@@ -17,25 +17,31 @@
 : "${pid?}"
 
 # The words of the stop command, one on each line, and without directories: `/usr/bin/docker` becomes `docker`.
-command_words=$(printf '%s\n' "$@" | sed 's,.*/,,')
+command_words=$newline
+for word; do command_words=$command_words${word##*/}$newline; done
 
 main() {
   find_container "$pid"
   if [ -n "$container" ] && stops_container "$engine"; then
     main_pid=$("$engine" inspect -f '{{.State.Pid}}' "$container") || exit 1
-    list_descendants "$main_pid" | report_neighbours "in the same container"
+    report_neighbours "$(list_descendants "$main_pid")" "in the same container"
   fi
 
   find_unit "$pid"
   if [ -n "$unit" ] && stops_unit "$unit"; then
-    if kills_all_processes "$unit"; then list_unit_pids | report_neighbours "in the unit $unit"; fi
+    if kills_all_processes "$unit"; then find_unit_pids && report_neighbours "$unit_pids" "in the unit $unit"; fi
     report_dependent_units "$unit"
   fi
 }
 
 # command_has_word WORD
 # A unit may be written with or without `.service`.
-command_has_word() { echo "$command_words" | grep -qxF -e "$1" -e "${1%.service}"; }
+command_has_word() {
+  case $command_words in
+    *"$newline$1$newline"* | *"$newline${1%.service}$newline"*) return 0 ;;
+    *) return 1 ;;
+  esac
+}
 
 # stops_container ENGINE
 # A command such as `docker exec zk zkServer.sh stop` stops only the server inside, and not the container.
@@ -43,24 +49,28 @@ stops_container() { command_has_word "$1" && ! command_has_word exec; }
 
 # stops_unit UNIT
 # A unit stops if the command names it, and also when its main process exits, whichever command has ended that process.
-stops_unit() { command_has_word "$1" || [ "$(get_unit_property MainPID)" = "$pid" ]; }
+stops_unit() {
+  read_unit_property MainPID
+  command_has_word "$1" || [ "$property" = "$pid" ]
+}
 
 # kills_all_processes UNIT
 # With KillMode `process` or `none`, systemd spares the unit's other processes. But a command that names the unit may end them
 # anyway, through the unit's ExecStop or with `systemctl kill`, so for such a command we assume the worst.
 kills_all_processes() {
   if command_has_word "$1"; then return 0; fi
-  case $(get_unit_property KillMode) in
+  read_unit_property KillMode
+  case $property in
     process | none) return 1 ;;
     *) return 0 ;;
   esac
 }
 
-# report_neighbours PLACE
-# Reads process ids, and prints a line such as `affected=nginx (pid 30) PLACE` if any belong to another service.
+# report_neighbours PIDS PLACE
+# Prints a line such as `affected=nginx (pid 30) PLACE` if any belong to another service.
 report_neighbours() {
-  neighbours=$(describe_neighbours "$pid")
-  if [ -n "$neighbours" ]; then echo "affected=$neighbours $1"; fi
+  describe_neighbours "$pid" "$1"
+  if [ -n "$neighbours" ]; then echo "affected=$neighbours $2"; fi
 }
 
 # report_dependent_units UNIT

@@ -1,70 +1,62 @@
 #!/bin/sh
 # Prints the text of a host's scheduled jobs, in which scheduled-jobs.ts looks for $data_dir and $data_log_dir:
 #   real=PATH               for both data directories, with their links resolved
-#   command=JOB<tab>LINE    for each line of a cron job or timer, and of the scripts that it names by an absolute path
-#   tmpfiles=JOB<tab>LINE   for each line of a tmpfiles.d file
-# JOB is the path of the crontab, timer or tmpfiles.d file. Comments and blank lines are left out.
+#   job=JOB<tab>FILE        for each file that belongs to a cron job or timer. JOB is the path of the crontab or timer
+#   script=FILE<tab>SCRIPT  for each script that such a file names by an absolute path
+#   tmpfiles=FILE           for each tmpfiles.d file
+#   ./FILE:NUMBER:LINE      for the first 2000 lines of all these files that are neither comments nor blank. A binary file has none
 #
-# A host has dozens of jobs, so the lines are formatted by one awk process at the end, and not by one for each file. The
-# `dump_` functions print a heading for each file, and then its numbered lines. `format_dump` turns that into the output:
-#   command=/etc/cron.d/zk
-#   2:@daily root /opt/purge.sh     becomes     command=/etc/cron.d/zk<tab>@daily root /opt/purge.sh
+# A host has dozens of jobs, so the shell only collects their files in $files, one on each line, and two greps read them all.
+. ../../../../host/builtins.sh
 : "${data_dir?}" "${data_log_dir?}"
 
 main() {
-  readlink -m "$data_dir" "$data_log_dir" | sed 's/^/real=/'
+  split_lines "$(readlink -m "$data_dir" "$data_log_dir")" printf 'real=%s\n'
   # All files are opened by paths relative to the root directory, so that a test can substitute a directory of its own.
   cd / || exit 1
-  {
-    dump_cron_jobs
-    dump_timers
-    dump_tmpfiles_rules
-  } | format_dump
+  files=$newline
+  add_cron_jobs
+  add_timers
+  split_lines "$files" add_named_scripts
+  add_tmpfiles_rules
+  # grep fails if no line matches, or if a file has vanished.
+  split_lines "$files" grep -IHnvE -m 2000 '^[[:space:]]*(#|$)' /dev/null || :
 }
 
-# Prints at most 2000 lines of each file.
-format_dump() {
-  awk '
-    !/^[0-9]+:/ { heading = $0; count = 0; next }
-    { sub(/^[0-9]+:/, ""); count++ }
-    count <= 2000 && NF > 0 { print heading "\t" $0 }'
+# add_file FILE
+add_file() {
+  case $files in *"$newline$1$newline"*) ;; *) files=$files$1$newline ;; esac
 }
 
-# dump_file KEY JOB FILE
-# Prints the heading `KEY=/JOB`, and the file's numbered lines without comments. A binary file has no lines.
-dump_file() {
-  printf '%s=/%s\n' "$1" "$2"
-  grep -Ivn '^[[:space:]]*#' "$3"
-}
-
-dump_cron_jobs() {
-  for crontab in etc/crontab etc/anacrontab etc/cron.*/* var/spool/cron/* var/spool/cron/*/*; do
-    dump_with_scripts "$crontab" "$crontab"
-  done
-}
-
-# dump_with_scripts JOB FILE
-# Dumps the file, if it exists, and the scripts that it names, all under the heading of JOB.
-dump_with_scripts() {
+# add_job_file JOB FILE
+add_job_file() {
   [ -f "$2" ] || return 0
-  dump_file command "$1" "$2"
-  list_named_scripts "$2" | while IFS= read -r script; do
-    dump_file command "$1" "$script"
+  printf 'job=/%s\t./%s\n' "$1" "$2"
+  add_file "./$2"
+}
+
+add_cron_jobs() {
+  for crontab in etc/crontab etc/anacrontab etc/cron.*/* var/spool/cron/* var/spool/cron/*/*; do
+    add_job_file "$crontab" "$crontab"
   done
 }
 
-# list_named_scripts FILE
-# Prints once each script that the file names by an absolute path. For `@daily sh /opt/purge.sh`, that is `./opt/purge.sh`.
-list_named_scripts() {
-  # A comment is matched as a whole, so that the paths in it are not matched. `is_ordinary_path` then rejects the comment.
-  comment='^[[:space:]]*#.*'
-  absolute_path='/[[:alnum:]_./+-]+'
-  seen=' '
-  grep -IoE "$comment|$absolute_path" "$1" | while IFS= read -r match; do
-    is_ordinary_path "$match" || continue
-    case $seen in *" $match "*) continue ;; esac
-    seen="$seen$match "
-    if is_script ".$match"; then echo ".$match"; fi
+# add_named_scripts FILE…
+# Adds each script that a file names by an absolute path. For `@daily sh /opt/purge.sh`, that is `./opt/purge.sh`.
+add_named_scripts() {
+  # A comment is matched as a whole, so that the paths in it are not matched.
+  split_lines "$(grep -IHnoE '^[[:space:]]*#.*|/[[:alnum:]_./+-]+' /dev/null "$@")" add_matched_scripts
+}
+
+# add_matched_scripts FILE:NUMBER:MATCH…
+add_matched_scripts() {
+  for match; do
+    case $match in *:[0-9]*:*'#'*) continue ;; esac
+    named_path=${match##*:}
+    if is_ordinary_path "$named_path" && is_script ".$named_path"; then
+      printf 'script=%s\t.%s\n' "${match%:*:*}" "$named_path"
+      add_file ".$named_path"
+    fi
   done
 }
 
@@ -86,50 +78,50 @@ is_script() {
   esac
 }
 
-# For each timer, dumps the service that it starts, and that service's template and drop-ins.
-dump_timers() {
+# For each timer, adds the service that it starts, and that service's template and drop-ins.
+add_timers() {
   for timer in etc/systemd/system/*.timer run/systemd/*/*.timer usr/local/lib/systemd/system/*.timer usr/lib/systemd/system/*.timer lib/systemd/system/*.timer; do
     # Skip a timer that is hidden by a file of the same name in a directory with a higher priority.
-    [ "$timer" = "$(find_unit_file "${timer##*/}")" ] || continue
-    service=$(find_timer_service "$timer")
+    find_unit_file "${timer##*/}"
+    [ "$timer" = "$unit_file" ] || continue
+    read_timer_service "$timer"
     # For `job@daily.service`, the template is `job@.service`.
-    template=${service%%@*}@.service
-    dump_with_scripts "$timer" "$(find_unit_file "$service")"
-    dump_with_scripts "$timer" "$(find_unit_file "$template")"
-    for drop_in in "etc/systemd/system/$service.d/"*.conf; do dump_with_scripts "$timer" "$drop_in"; done
+    for unit in "$service" "${service%%@*}@.service"; do
+      find_unit_file "$unit"
+      add_job_file "$timer" "$unit_file"
+    done
+    for drop_in in "etc/systemd/system/$service.d/"*.conf; do add_job_file "$timer" "$drop_in"; done
   done
 }
 
 # find_unit_file NAME
-# Prints the file that systemd uses for the unit, or nothing if there is none.
+# Sets $unit_file to the file that systemd uses for the unit, or to nothing if there is none.
 find_unit_file() {
   for directory in etc/systemd/system run/systemd/transient run/systemd/system usr/local/lib/systemd/system usr/lib/systemd/system lib/systemd/system; do
-    if [ -e "$directory/$1" ]; then
-      printf '%s\n' "$directory/$1"
-      return
-    fi
+    unit_file=$directory/$1
+    if [ -e "$unit_file" ]; then return; fi
   done
+  unit_file=''
 }
 
-# find_timer_service TIMER_FILE
-# Prints the unit in the timer's last `Unit=` line. Without such a line, `job.timer` starts `job.service`.
-find_timer_service() {
-  named_unit=
+# read_timer_service TIMER_FILE
+# Sets $service to the unit in the timer's last `Unit=` line. Without such a line, `job.timer` starts `job.service`.
+read_timer_service() {
+  service=''
   while IFS= read -r line || [ -n "$line" ]; do
-    case $line in Unit=*) named_unit=${line#Unit=} ;; esac
+    case $line in Unit=*) service=${line#Unit=} ;; esac
   done <"$1"
   timer_name=${1##*/}
-  printf '%s\n' "${named_unit:-${timer_name%.timer}.service}"
+  service=${service:-${timer_name%.timer}.service}
 }
 
-dump_tmpfiles_rules() {
-  for rules in etc/tmpfiles.d/*.conf; do
-    if [ -f "$rules" ]; then dump_file tmpfiles "$rules" "$rules"; fi
-  done
-  for rules in run/tmpfiles.d/*.conf usr/lib/tmpfiles.d/*.conf; do
-    # A file in /etc hides one of the same name in these directories.
-    if [ -e "etc/tmpfiles.d/${rules##*/}" ]; then continue; fi
-    if [ -f "$rules" ]; then dump_file tmpfiles "$rules" "$rules"; fi
+add_tmpfiles_rules() {
+  for rules in etc/tmpfiles.d/*.conf run/tmpfiles.d/*.conf usr/lib/tmpfiles.d/*.conf; do
+    # A file in /etc hides one of the same name in the other directories.
+    if [ "${rules%/*}" != etc/tmpfiles.d ] && [ -e "etc/tmpfiles.d/${rules##*/}" ]; then continue; fi
+    [ -f "$rules" ] || continue
+    printf 'tmpfiles=./%s\n' "$rules"
+    add_file "./$rules"
   done
 }
 

@@ -4,7 +4,8 @@
 : "${pid?}" "${data_dir?}" "${data_log_dir?}"
 
 printf 'dataDir=%s\ndataLogDir=%s\n' "$(readlink -m "$data_dir")" "$(readlink -m "$data_log_dir")"
+if [ ! -d /run/systemd/system ]; then exit 0; fi
 # Takes `zookeeper.service` from a line such as `0::/system.slice/zookeeper.service`, which may go on with a sub-group.
-unit=$(sed -n 's|.*/\([^/]*\.service\)\(/.*\)\{0,1\}$|\1|p' "/proc/$pid/cgroup" | head -n 1)
-if [ -z "$unit" ] || [ ! -d /run/systemd/system ]; then exit 0; fi
+unit=$(sed -n 's|.*/\([^/]*\.service\)\(/.*\)\{0,1\}$|\1|; T; p; q' "/proc/$pid/cgroup")
+if [ -z "$unit" ]; then exit 0; fi
 systemctl show -p RuntimeDirectory -p RuntimeDirectoryPreserve -p RemoveIPC -p ExecStartPre -p ExecStop -p ExecStopPost -- "$unit"

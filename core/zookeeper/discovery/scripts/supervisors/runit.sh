@@ -11,13 +11,15 @@
 
 # exit_if_runit ANCESTOR_PID CHILD_PID
 # Returns unless this ancestor of the server is `runsv`. Otherwise it ends the script, with the service or with an obstacle.
-# CHILD_PID is the ancestor's child that leads to the server. The current directory must be /proc/ANCESTOR_PID.
+# CHILD_PID is the ancestor's child that leads to the server. The current directory must be /proc/ANCESTOR_PID, and
+# $executable_name that of the ancestor.
 exit_if_runit() {
   runsv_pid=$1 service_pid=$2
-  if [ "$(get_program_name "$runsv_pid")" != runsv ]; then return 0; fi
+  if [ "$executable_name" != runsv ]; then return 0; fi
 
   # 1. Read runsv's user from the current directory. `sv` will run as that user.
-  user=$(read_process_owner)
+  read_process_owner
+  user=$process_owner
   require_known_user "$runsv_pid" "$user"
   print_field user "$user"
 

@@ -6,7 +6,7 @@
 #
 # Functions named `exit_with_…` end the script. Those named `require_…` end it with an obstacle if their check fails.
 . ../../../../host/print-field.sh
-. ../../../../host/trusted-path.sh
+. ../../../../host/run-as.sh
 . ../../neighbours.sh
 . ../../process-tree.sh
 : "${pid?}"
@@ -32,11 +32,10 @@ exit_with_obstacle() {
 # 2. Other services
 
 # require_no_other_service DESCRIPTION PIDS
-# PIDS are the processes that the supervisor would stop, one on each line. DESCRIPTION is a phrase like `the unit zk.service`.
+# PIDS are the processes that the supervisor would stop. DESCRIPTION is a phrase like `the unit zk.service`.
 require_no_other_service() {
-  description=$1 stopped_pids=$2
-  other_services=$(echo "$stopped_pids" | describe_neighbours "$pid")
-  if [ -n "$other_services" ]; then exit_with_obstacle "$description, which also runs $other_services"; fi
+  describe_neighbours "$pid" "$2"
+  if [ -n "$neighbours" ]; then exit_with_obstacle "$1, which also runs $neighbours"; fi
 }
 
 # require_no_other_service_below DESCRIPTION CHILD_PID
@@ -46,21 +45,24 @@ require_no_other_service() {
 # its purpose is to run other programs, as with cron or sshd.
 require_no_other_service_below() {
   description=$1 child_pid=$2
-  launchers=$(list_server_ancestors_up_to "$child_pid")
-  for launcher in $launchers; do
-    case $(get_program_name "$launcher") in
+  launchers=' '
+  find_ancestors "$pid"
+  for launcher in "$pid" $ancestors; do
+    launchers="$launchers$launcher "
+    read_executable_name "$launcher"
+    case $executable_name in
       sshd* | cron | crond | atd | tmux | screen* | runsvdir | systemd)
-        exit_with_obstacle "$description, which runs $(get_program_name "$launcher")"
+        exit_with_obstacle "$description, which runs $executable_name"
         ;;
     esac
+    if [ "$launcher" = "$child_pid" ]; then break; fi
   done
-  other_descendants=$(list_descendants "$child_pid" | grep -vxF -e "$launchers")
+  other_descendants=''
+  for descendant in $(list_descendants "$child_pid"); do
+    case $launchers in *" $descendant "*) ;; *) other_descendants="$other_descendants $descendant" ;; esac
+  done
   require_no_other_service "$description" "$other_descendants"
 }
-
-# list_server_ancestors_up_to PID
-# Prints the pid of the server, that of its parent, and so on up to and including PID.
-list_server_ancestors_up_to() { list_ancestors "$pid" | sed "/^$1\$/q"; }
 
 # 3. The control program
 #

@@ -1,16 +1,10 @@
 # shellcheck shell=sh
 # Reads from a process whether it is supervisord, and where its configuration file may be. supervisord.sh uses these functions.
 # The current directory must be that of the process in /proc, where ./cmdline has its arguments and ./cwd links to its directory.
-. ../../process-tree.sh
 
-# find_supervisord_script PID
-# Prints the path of the supervisord script if the process is a Python that runs it, and fails otherwise. The name of the
+# Prints the path of the supervisord script if the process, which is a Python, runs it, and fails otherwise. The name of the
 # process does not tell, because it is often `python3`.
 find_supervisord_script() (
-  case $(get_program_name "$1") in
-    python* | pypy* | platform-python*) ;;
-    *) exit 1 ;;
-  esac
   # The script is Python's first argument that is not an option.
   script=$(print_command_line | sed '1d; /^-/d' | head -n 1)
   case $script in

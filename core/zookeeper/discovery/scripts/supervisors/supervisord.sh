@@ -23,12 +23,14 @@
 
 # exit_if_supervisord ANCESTOR_PID CHILD_PID
 # Returns unless this ancestor of the server is supervisord. Otherwise it ends the script, with the program or with an obstacle.
-# The current directory must be /proc/ANCESTOR_PID.
+# The current directory must be /proc/ANCESTOR_PID, and $executable_name that of the ancestor.
 exit_if_supervisord() {
   supervisord_pid=$1 program_pid=$2
-  script=$(find_supervisord_script "$supervisord_pid") || return 0
+  case $executable_name in python* | pypy* | platform-python*) ;; *) return 0 ;; esac
+  script=$(find_supervisord_script) || return 0
 
-  user=$(read_process_owner)
+  read_process_owner
+  user=$process_owner
   require_known_user "$supervisord_pid" "$user"
   print_field user "$user"
   # Sets $control_program to the supervisorctl beside supervisord, and prints the field `program`, or else to that on the PATH.

@@ -25,22 +25,29 @@ is_unpacked() { [ -x "$home/bin/zkServer.sh" ]; }
 
 print_basics() {
   # Milliseconds are printed as nanoseconds without their last six digits, because the `date` of uutils ignores `%3N`.
-  date +%s%N | sed 's/\(.*\)....../clock=\1/'
-  id -u | sed 's/^/uid=/'
-  sed -n 's/^MemTotal: *\([0-9]*\).*/memory=\1/p' /proc/meminfo
+  clock=$(date +%s%N)
+  echo "clock=${clock%??????}"
+  read_own_uid
+  echo "uid=$own_uid"
+  while read -r key kib _; do
+    if [ "$key" = MemTotal: ]; then echo "memory=$kib"; break; fi
+  done </proc/meminfo
 }
 
 print_missing_tools() {
   for tool in sha512sum tar gzip runuser sync; do
     command -v $tool >/dev/null || echo "missing=$tool"
   done
-  if ! is_unpacked; then list_broken_tools | sed 's/^/missing=working /'; fi
+  if is_unpacked; then return 0; fi
+  broken_tools=$(list_broken_tools)
+  if [ -n "$broken_tools" ]; then split_lines "$broken_tools" printf 'missing=working %s\n'; fi
 }
 
 print_myid() {
   [ -r "$data_dir/myid" ] || return 0
   # print_file changes the directory and may exit, hence the subshell. It prints at most 100 bytes.
-  (print_file "$data_dir/myid" 100) | awk 'NR == 1 { print "myid=" $0 }'
+  myid=$(print_file "$data_dir/myid" 100)
+  if [ -n "$myid" ]; then printf 'myid=%s\n' "${myid%%"$newline"*}"; fi
 }
 
 # Only the first unit or init script that exists matters. It is ours if it starts a release in $install_dir.
@@ -57,26 +64,25 @@ print_foreign_unit() {
 print_existing_data() {
   [ -d "$1" ] || return 0
   echo data=yes
-  foreign_path=$(find_foreign_path "$1")
+  find_foreign_path "$1"
   if [ -n "$foreign_path" ]; then print_field foreign "$(stat -L -c %U "$foreign_path") $foreign_path"; fi
 }
 
 # find_foreign_path VERSION_DIRECTORY
-# Prints the first path that does not belong to $user. If that user does not exist yet, this is the directory itself.
+# Sets $foreign_path to the first path that does not belong to $user. If that user does not exist yet, this is the directory itself.
 find_foreign_path() {
-  if user_exists "$user"; then
-    # The files that disable a server are skipped: this tool wrote them as root, and removes them before the server starts.
-    find -H "$1" -name "$disabling_files_pattern" -prune -o ! -user "$user" -print | head -n 1
-  else
-    printf '%s\n' "$1"
-  fi
+  foreign_path=$1
+  if [ -z "$user_exists" ]; then return 0; fi
+  # The files that disable a server are skipped: this tool wrote them as root, and removes them before the server starts.
+  foreign_path=$(find -H "$1" -name "$disabling_files_pattern" -prune -o ! -user "$user" -print -quit)
 }
 
-# print_free_space DIRECTORY
-print_free_space() {
-  df -Pk "$(find_nearest_existing "$1")" | awk -v dir="$1" 'NR==2 {print "free=" $4 " " dir}'
-}
+# print_free_space DIRECTORY TOTAL FREE
+print_free_space() { printf 'free=%s %s\n' "$3" "$1"; }
 
+user_exists=''
+if id -u "$user" >/dev/null 2>&1; then user_exists=yes; fi
+find_existing_directories
 print_basics
 print_missing_tools
 print_myid
@@ -85,7 +91,7 @@ if [ -d /run/systemd/system ]; then echo systemd=yes; fi
 print_foreign_unit
 print_existing_data "$data_dir/$VERSION_DIR"
 print_existing_data "$data_log_dir/$VERSION_DIR"
-for dir in "$install_dir" "$data_dir" "$data_log_dir" "$log_dir"; do print_free_space "$dir"; done
+for_each_file_system -k print_free_space
 # Obstacles are checked only before the first installation of the release.
 if ! is_unpacked; then print_obstacles; fi
 true

@@ -9,9 +9,11 @@
 
 if [ -d /run/systemd/system ]; then echo systemd=yes; fi
 if [ -d "$state_dir" ]; then echo managed=yes; fi
-if grep -qsF "$install_dir/apache-zookeeper-" "$unit_path"; then echo unit=yes; fi
+if [ -e "$unit_path" ] && grep -qsF "$install_dir/apache-zookeeper-" "$unit_path"; then echo unit=yes; fi
 
 cd "$install_dir" 2>/dev/null || exit 0
+set -- apache-zookeeper-*-bin
+if [ ! -e "$1" ] && [ ! -L "$1" ]; then exit 0; fi
 newest=
 # shellcheck disable=SC2010 # the order by time is needed, and grep drops any name that the shell would split
 for config in $(ls -dt apache-zookeeper-*-bin/conf/zoo.cfg apache-zookeeper-*-bin/conf/zoo.cfg.inactive 2>/dev/null |

@@ -8,8 +8,10 @@
 #   risk=KIND PATH         the user is root, and somebody else could modify that Java or $install_dir. Java is then not run
 #   refused=MESSAGE        Java fails with the flags
 #   … version "17.0.2" …   Java's own version line
+#
+# $tried_version is a version that has already started with these flags during this command, or empty.
 . ./server-java.sh
-: "${service?}" "${java_home?}" "${user?}" "${install_dir?}" "${log_directories?}"
+: "${service?}" "${java_home?}" "${user?}" "${install_dir?}" "${log_directories?}" "${tried_version?}"
 
 # The functions use $server_user and $java, which the main part at the end sets.
 test_as_user() { run_as "$server_user" env test "$@"; }
@@ -59,11 +61,31 @@ exit_if_unsafe_for_root() {
 # try_java FLAG…
 # If Java fails with the flags, a second run without them tells rejected flags from a Java that does not start at all.
 try_java() {
+  if print_version_without_jvm "$@"; then return 0; fi
   if ! output=$(run_java "$@" -version); then
     print_error refused "$output"
     output=$(run_java -version) || print_error failed "$output"
   fi
-  echo "$output" | grep ' version "' || true
+  split_lines "$output" print_version_lines
+}
+
+# print_version_without_jvm FLAG…
+# For `-fullversion`, the launcher loads the JVM's library, but starts no JVM. That is enough unless there are options to try.
+# It prints a line such as `openjdk full version "17.0.15+6"` or `java full version "1.8.0_352-b08"`.
+print_version_without_jvm() {
+  if [ -z "$tried_version" ] && [ -n "$*${JAVA_TOOL_OPTIONS-}${JDK_JAVA_OPTIONS-}${_JAVA_OPTIONS-}" ]; then return 1; fi
+  output=$(run_java -fullversion) || return 1
+  case $output in *' full version "'[0-9]*) ;; *) return 1 ;; esac
+  version=${output#*' full version "'}
+  version=${version%%[!0-9._]*}
+  if [ -n "$tried_version" ] && [ "$version" != "${tried_version%%-*}" ]; then return 1; fi
+  echo "java version \"${tried_version:-$version}\""
+}
+
+print_version_lines() {
+  for line; do
+    case $line in *' version "'*) printf '%s\n' "$line" ;; esac
+  done
 }
 
 # print_error KEY JAVA_OUTPUT

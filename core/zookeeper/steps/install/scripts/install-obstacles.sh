@@ -11,80 +11,120 @@
 #   obstacle=sharedLogs DIRECTORY   another ZooKeeper logs to $log_dir
 #
 # The including script sets $user, who will run the server, and $install_dir, $data_dir, $data_log_dir and $log_dir.
-# Neither the user nor the directories need to exist yet.
+# Neither the user nor the directories need to exist yet: the script also sets $user_exists, and calls `find_existing_directories`.
+. ../../../../host/builtins.sh
 
 print_obstacles() {
-  for dir in "$install_dir" "$data_dir" "$data_log_dir" "$log_dir"; do
-    existing_dir=$(find_nearest_existing "$dir")
-    print_mount_obstacle "$dir" "$existing_dir"
-    print_inode_obstacle "$dir" "$existing_dir"
-    print_closed_directories "$dir" "$existing_dir"
-  done
+  print_mount_obstacles
+  for_each_file_system -i print_inode_obstacle
+  print_closed_directories
   grep -q '^Max file size  *unlimited' /proc/self/limits || echo obstacle=fileSize
   if java_options_set_heap; then echo obstacle=heap; fi
   print_shared_logs
 }
 
-# find_nearest_existing DIRECTORY
-# Prints the directory, or its nearest ancestor that exists. The functions below take that as EXISTING_DIRECTORY.
-find_nearest_existing() (
-  candidate=$1
-  while [ ! -d "$candidate" ]; do candidate=$(dirname "$candidate"); done
-  printf '%s\n' "$candidate"
-)
+# Sets $existing_dirs to a line for each of the four directories: itself, or its nearest ancestor that exists. One program can
+# then inspect them all.
+find_existing_directories() {
+  existing_dirs=''
+  for dir in "$install_dir" "$data_dir" "$data_log_dir" "$log_dir"; do
+    find_existing_directory "$dir"
+    existing_dirs=$existing_dirs$existing_directory$newline
+  done
+}
 
-# print_mount_obstacle DIRECTORY EXISTING_DIRECTORY
+# for_each_directory LINES FUNCTION
+# LINES has a line for each of the four directories. Calls `FUNCTION DIRECTORY LINE` for each.
+for_each_directory() {
+  remaining_lines=$1$newline
+  for dir in "$install_dir" "$data_dir" "$data_log_dir" "$log_dir"; do
+    "$2" "$dir" "${remaining_lines%%"$newline"*}"
+    remaining_lines=${remaining_lines#*"$newline"}
+  done
+}
+
+# for_each_file_system DF_OPTION FUNCTION
+# Calls `FUNCTION DIRECTORY TOTAL FREE` for each of the four directories, with the numbers of df. If df fails, its lines cannot be
+# matched with the directories, and the script ends.
+for_each_file_system() {
+  file_system_function=$2
+  df_lines=$(split_lines "$existing_dirs" df -P "$1" --) || exit 1
+  for_each_directory "${df_lines#*"$newline"}" split_df_line
+}
+
+# split_df_line DIRECTORY LINE
+split_df_line() {
+  set -f
+  # shellcheck disable=SC2086 # splits `DEVICE TOTAL USED FREE …` into its words
+  set -- "$1" $2
+  set +f
+  "$file_system_function" "$1" "$3" "$5"
+}
+
+# A line of /proc/mounts is `DEVICE MOUNT_POINT TYPE OPTIONS …`, and if a mount point has several lines, the last one is in effect.
+print_mount_obstacles() {
+  mount_points=$(split_lines "$existing_dirs" stat -L -c %m --)
+  mount_options=$(mount_points=$mount_points awk '
+    { options[$2] = $4 }
+    END {
+      count = split(ENVIRON["mount_points"], points, "\n")
+      for (i = 1; i <= count; i++) print "," options[points[i]] ","
+    }' /proc/mounts)
+  for_each_directory "$mount_options" print_mount_obstacle
+}
+
+# print_mount_obstacle DIRECTORY OPTIONS
 print_mount_obstacle() {
-  case ,$(get_mount_options "$2"), in
+  case $2 in
     *,ro,*) echo "obstacle=readOnly $1" ;;
     *,noexec,*) if [ "$1" = "$install_dir" ]; then echo "obstacle=noexec $1"; fi ;;
   esac
 }
 
-# get_mount_options EXISTING_DIRECTORY
-# Prints options such as `rw,noexec`. A line of /proc/mounts is `DEVICE MOUNT_POINT TYPE OPTIONS …`, and if a mount point
-# has several lines, the last one is in effect.
-get_mount_options() {
-  mount_point=$(stat -L -c %m "$1")
-  awk -v point="$mount_point" '$2 == point { options = $4 } END { print options }' /proc/mounts
-}
-
-# print_inode_obstacle DIRECTORY EXISTING_DIRECTORY
+# print_inode_obstacle DIRECTORY TOTAL FREE
+# A file system without a limit has a total of 0, or of `-`.
 print_inode_obstacle() {
-  # In the output of df, $2 is the number of inodes, which is 0 if there is no limit, and $4 is the number of free ones.
-  df -Pi "$2" | awk -v dir="$1" 'NR == 2 && $2 + 0 > 0 && $4 < 1000 { print "obstacle=inodes " dir }'
+  case $2:$3 in [1-9]*:[0-9] | [1-9]*:[0-9][0-9] | [1-9]*:[0-9][0-9][0-9]) echo "obstacle=inodes $1" ;; esac
 }
 
-# print_closed_directories DIRECTORY EXISTING_DIRECTORY
-# Walks up to /, and prints each directory on the way that $user may not enter.
+# Prints each directory on the way to the four that $user may not enter. A user that is yet to be created has the rights of everybody.
 print_closed_directories() {
-  ancestor=$2
+  ancestors=$newline
+  for_each_directory "$existing_dirs" add_ancestors
+  if [ "$ancestors" = "$newline" ]; then return 0; fi
+  if [ -z "$user_exists" ]; then
+    split_lines "$ancestors" print_closed_to_everybody
+    return
+  fi
+  # shellcheck disable=SC2016 # the new shell expands it
+  split_lines "$ancestors" runuser -u "$user" -- sh -c 'for dir; do [ -x "$dir" ] || echo "obstacle=closed $dir"; done' sh ||
+    split_lines "$ancestors" printf 'obstacle=closed %s\n'
+}
+
+print_closed_to_everybody() { find -H "$@" -maxdepth 0 ! -perm -001 -printf 'obstacle=closed %p\n'; }
+
+# add_ancestors DIRECTORY EXISTING_DIRECTORY
+add_ancestors() {
+  ancestor=${2%/}
   # Every directory but $install_dir will be given to the user, so its own permissions do not matter.
-  if [ "$1" != "$install_dir" ] && [ "$ancestor" = "$1" ]; then ancestor=$(dirname "$ancestor"); fi
-  while [ "$ancestor" != / ]; do
-    may_enter "$ancestor" || echo "obstacle=closed $ancestor"
-    ancestor=$(dirname "$ancestor")
+  if [ "$1" != "$install_dir" ] && [ "$2" = "$1" ]; then ancestor=${ancestor%/*}; fi
+  while [ "${ancestor%/*}" != "$ancestor" ]; do
+    case $ancestors in *"$newline$ancestor$newline"*) ;; *) ancestors=$ancestors$ancestor$newline ;; esac
+    ancestor=${ancestor%/*}
   done
 }
 
-# may_enter DIRECTORY
-# A user that is yet to be created has the rights of everybody.
-may_enter() {
-  if user_exists "$user"; then
-    runuser -u "$user" -- test -x "$1"
-  else
-    [ -n "$(find -H "$1" -maxdepth 0 -perm -001)" ]
-  fi
-}
-
-user_exists() { id -u "$1" >/dev/null 2>&1; }
-
 # A server inherits its environment either from this login or from systemd.
 java_options_set_heap() {
-  {
-    echo "_JAVA_OPTIONS=$_JAVA_OPTIONS"
-    systemctl show-environment
-  } 2>/dev/null | grep -q '^_JAVA_OPTIONS=.*-Xmx'
+  split_lines "_JAVA_OPTIONS=$_JAVA_OPTIONS$newline$(systemctl show-environment 2>/dev/null)" has_heap_option
+}
+
+# has_heap_option VARIABLE…
+has_heap_option() {
+  for variable; do
+    case $variable in _JAVA_OPTIONS=*-Xmx*) return 0 ;; esac
+  done
+  return 1
 }
 
 # Packages of ZooKeeper use the same default log directory as we do. If the installation gave a source's log directory to
@@ -92,7 +132,8 @@ java_options_set_heap() {
 print_shared_logs() {
   if has_logs_of_other_user; then echo "obstacle=sharedLogs $log_dir"; fi
   # grep lists the command line of each process that has this option as an argument.
-  grep -lsxzF -e "-Dzookeeper.log.dir=$log_dir" /proc/[0-9]*/cmdline | while read -r cmdline; do
+  # shellcheck disable=SC2013 # the paths are single words
+  for cmdline in $(grep -lsxzF -e "-Dzookeeper.log.dir=$log_dir" /proc/[0-9]*/cmdline); do
     process=${cmdline%/cmdline}
     if sees_same_log_dir "$process" && is_zookeeper_process "$process" && ! runs_our_release "$process"; then
       echo "obstacle=sharedLogs $log_dir"
@@ -101,6 +142,7 @@ print_shared_logs() {
 }
 
 has_logs_of_other_user() {
+  [ -d "$log_dir" ] || return 1
   zookeeper_logs=$(find -H "$log_dir" -mindepth 1 -maxdepth 1 -name 'zookeeper*' 2>/dev/null)
   [ -n "$zookeeper_logs" ] && [ "$(stat -L -c %U "$log_dir")" != "$user" ]
 }

@@ -6,6 +6,7 @@
 # 2. JAVA_HOME in the server's environment.
 # 3. `java` on the PATH of the server's environment.
 # 4. The Java that a login shell finds after it has read /etc/profile and the login's own profiles.
+. ../../../../host/run-as.sh
 . ../../../../host/trusted-java.sh
 
 # select_java SERVICE CONFIGURED_HOME

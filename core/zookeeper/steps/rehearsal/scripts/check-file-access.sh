@@ -24,9 +24,7 @@ try_directory() (
   trap 'cd -P .. && rm -rf "./$TRIAL_DIR"' EXIT
   create_trial_files "$2" || exit 1
   for server_pid in $3; do
-    uid=$(read_file_system_id "$server_pid" Uid)
-    gid=$(read_file_system_id "$server_pid" Gid)
-    groups=$(read_status_list "$server_pid" Groups)
+    read_file_system_ids "$server_pid"
     if ! can_use_trial_files "$uid" "$gid" "${groups:-$gid}" 2>/dev/null; then
       printf 'denied=%s\nowner=%s\nuser=%s:%s\n' "$1" "$2" "$uid" "$gid"
     fi
@@ -42,18 +40,18 @@ create_trial_files() {
     chmod 0711 .
 }
 
-# read_file_system_id PID Uid|Gid
-# A process has four uids and four gids. The last of each is the one that applies to files.
-read_file_system_id() {
-  ids=$(read_status_list "$1" "$2")
-  echo "${ids##*,}"
-}
-
-# read_status_list PID FIELD
-# Prints a field of /proc/PID/status with commas: the line `Groups: 4 27 ` becomes `4,27`.
-read_status_list() {
-  sed -n "s/^$2:[[:space:]]*//p" "/proc/$1/status" 2>/dev/null | tr -s ' \t' ',' | sed 's/,$//'
-}
+# read_file_system_ids PID
+# Sets $uid, $gid and $groups, which has commas. A process has four uids and four gids, and the last of each applies to files.
+read_file_system_ids() {
+  uid='' gid='' groups=''
+  while read -r key ids; do
+    case $key in
+      Uid:) uid=${ids##*[[:space:]]} ;;
+      Gid:) gid=${ids##*[[:space:]]} ;;
+      Groups:) for group in $ids; do groups=${groups:+$groups,}$group; done ;;
+    esac
+  done <"/proc/$1/status"
+} 2>/dev/null
 
 # can_use_trial_files UID GID GROUPS
 # Reads the snapshot and creates a log. The working directory is passed as descriptor 3, because run_with_ids changes to /.
