@@ -78,9 +78,8 @@ export async function findSource(
     (tried) => setActivity(`logging in to the clients of the old servers: ${tried}`),
   );
   setActivity("looking at the clients of the old servers");
-  const { discovered, facts, settings, clients, unlistedConnections } = await observeSource(members, {
-    clientMachines,
-  });
+  const { discovered, facts, settings, clients, unlistedConnections } =
+    clientMachines.length > 0 ? await observeSource(members, { clientMachines }) : seenFromServers;
 
   const loginProblems = [...failures.values()].flatMap(({ error }) => error.problems);
   return {
