@@ -2,7 +2,12 @@
  * Shows what a `pulumi-zookeeper` command is doing whenever it has printed nothing for a while, so that it does not
  * seem to hang.
  */
-import { describeActivity, formatHeartbeat, MAX_QUIET_MS } from "../core/engine/activity";
+import {
+  describeActivity,
+  formatHeartbeat,
+  MAX_QUIET_MS,
+  setProgressListener,
+} from "../core/engine/activity";
 import { toPrintableLine } from "../core/engine/printable";
 import { formatStatusLine } from "../providers/process/status-line";
 
@@ -36,6 +41,7 @@ export function showActivity(
   display.watch(stderr);
   process.once("exit", () => display.erase());
   setInterval(() => display.showIfQuiet(), TICK_MS).unref();
+  setProgressListener(() => display.showIfQuiet());
 }
 
 class ActivityDisplay {

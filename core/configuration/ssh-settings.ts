@@ -3,6 +3,7 @@ import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { reportProgress } from "../engine/activity";
 import { MigrationError } from "../engine/errors";
 
 export interface SshQuery {
@@ -23,6 +24,8 @@ export interface SshSettings {
  * @returns undefined if `ssh` is not installed
  */
 export function readSshSettings({ host, user, port }: SshQuery, config: string): SshSettings | undefined {
+  // The call is synchronous, and those for a fleet add up to seconds.
+  reportProgress(`the SSH settings of ${host}`);
   const directory = mkdtempSync(join(tmpdir(), "ssh-config-"));
   try {
     const file = join(directory, "config");

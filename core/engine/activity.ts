@@ -24,6 +24,7 @@ interface Activity {
 /** In the order in which they have begun, so the innermost comes last. */
 const runningActivities = new Set<Activity>();
 let lastProgress: { readonly text: string; readonly at: number } | undefined;
+let progressListener: (() => void) | undefined;
 
 /**
  * Names `work` for as long as it runs.
@@ -42,6 +43,12 @@ export async function runActivity<T>(text: string, work: () => Promise<T>, host?
 /** Says how far the present activity has come, such as `41 200 znodes, 12 900/s`. Call it at least once a second. */
 export function reportProgress(text: string): void {
   lastProgress = { text, at: performance.now() };
+  progressListener?.();
+}
+
+/** Lets a display show each report at once. Its timer cannot fire during a series of synchronous calls. */
+export function setProgressListener(listener: () => void): void {
+  progressListener = listener;
 }
 
 /**

@@ -43,7 +43,9 @@ async function planLiveMigration(context: MigrationContext, progress: Progress):
 
   // A standby may run for days before its cutover, so it should refuse now what `pulumi up` would refuse then. A preview makes all
   // those checks, but returns only a description. So the migration is planned again afterwards.
+  progress.announce?.("running the checks of a preview");
   const preview = await requirePreviewPasses(args, progress);
+  progress.announce?.("planning the copy");
   const { plan, problems } = await prepareMigration(context, "standby", LIVE_ONLY);
   if (!plan) throw new Refusal(problems);
 

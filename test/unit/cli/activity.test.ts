@@ -1,5 +1,6 @@
 /** Tests what a command shows while it has nothing to print. The streams are fakes. */
 import { setActivity, showActivity } from "../../../cli/activity";
+import { reportProgress } from "../../../core/engine/activity";
 
 beforeEach(() => jest.useFakeTimers());
 afterEach(() => jest.useRealTimers());
@@ -38,4 +39,11 @@ test("a terminal's line is erased before other output, and never overwrites a qu
   stdout.write("Accept it? ");
   jest.advanceTimersByTime(60_000);
   expect(written).toEqual([expect.stringContaining("copying"), "\r\x1b[K", "Accept it? "]);
+});
+
+test("synchronous work, during which no timer fires, is shown when it reports its progress", () => {
+  const { written } = startCommand(false);
+  jest.spyOn(performance, "now").mockReturnValue(5_000);
+  reportProgress("3 of 5 MB");
+  expect(written).toEqual(["… copying: 3 of 5 MB (5 s so far)\n"]);
 });
