@@ -21,14 +21,17 @@ import type { Impact } from "./impact";
 import { listServerFacts, type ServerFacts } from "./server-facts";
 import { chooseSwitchOrder, willBeRepointed, type SwitchOrder } from "./switch-order";
 import { chooseTreatment, isRepointedByReload } from "./treatment";
-import { canRetryInserts } from "./version";
+import { canRetryInserts, mayReconnectOnUnchangedReload } from "./version";
 import { listLastReplicas } from "./waves";
 
 export function describeImpact(move: Move): Description {
   const treatment = chooseTreatment(move);
-  if (treatment === "stopped")
-    return { brief: ["inserts and SELECTs fail while writes are paused"], details: [] };
   const servers = listServerFacts(move);
+  if (treatment === "stopped")
+    return {
+      brief: ["inserts and SELECTs fail while writes are paused", ...describeTrialReloads(servers)],
+      details: [],
+    };
   const restarted = servers.filter((server) => !isRepointedByReload(move, server));
   const order = describeOrder(move, servers);
   const statements = describeStatements(collectImpacts(servers), {
@@ -38,6 +41,7 @@ export function describeImpact(move: Move): Description {
     brief: [
       ...order.brief,
       ...describeVersionsWithoutRetries(servers),
+      ...describeTrialReloads(servers),
       ...attributeLine(RESTART_OUTAGES[treatment], restarted, servers),
       ...statements.brief,
     ],
@@ -89,6 +93,13 @@ function describeVersionsWithoutRetries(servers: readonly ServerFacts[]): string
   return attributeLine(line, affected, servers);
 }
 
+function describeTrialReloads(servers: readonly ServerFacts[]): string[] {
+  const affected = servers.filter(({ version }) => mayReconnectOnUnchangedReload(version));
+  const line =
+    "before the pause, a trial reload can make one replica of each shard at a time briefly read-only";
+  return attributeLine(line, affected, servers);
+}
+
 /** Drops a line that affects no server, and puts the names before a line that affects only some. */
 function attributeLine(
   line: string,
@@ -106,7 +117,7 @@ function attributeLine(
  * {@link describeImpact} already announces their outage.
  */
 export function warnOfRestartOutages(move: Move): string[] {
-  if (chooseTreatment(move) !== "serving") return [];
+  if (!move.deferral?.downHosts.length || chooseTreatment(move) !== "serving") return [];
   const names = listLastReplicas(listServerFacts(move))
     .filter((server) => willBeRepointed(move, server) && !isRepointedByReload(move, server))
     .map(({ name }) => name);

@@ -115,7 +115,7 @@ function unreadableConfigError(
 /** @throws EditError if the text does not parse */
 function parseEnsembles(text: string): Pick<LoadedConfig, "ensembles" | "roots"> {
   const ensembles = new Map<string, readonly Node[]>();
-  for (const [element, nodes] of listEnsembles(text)) {
+  for (const [element, nodes] of listEnsembles(text, { isMerged: true })) {
     const name = toEnsembleName(element);
     if (name !== undefined) ensembles.set(name, nodes);
   }

@@ -37,6 +37,27 @@ export function canReattachDuplicates(version: string | undefined): boolean {
   return isAtLeast(version, 24, 8);
 }
 
+/**
+ * Up to 25.8, `insert_deduplicate = 0` lets ATTACH PART add a part that is identical to another. In 26, only the table's
+ * `replicated_deduplication_window` decides (`ReplicatedMergeTreeSink.cpp`). The first such release is unknown.
+ */
+export function mayDeduplicateEveryAttach(version: string | undefined): boolean {
+  return isAtLeast(version, 25, 9);
+}
+
+/** The first patch release of each series with ClickHouse PR 107096. */
+const RECONNECT_FIXED_IN: Readonly<Record<string, number>> = { "26.3": 14, "26.4": 5, "26.5": 3 };
+
+/**
+ * Whether a reload of unchanged files opens a new session, if the server has ever replaced an expired one. That began with
+ * PR 90016 of November 2025.
+ */
+export function mayReconnectOnUnchangedReload(version: string | undefined): boolean {
+  if (!isAtLeast(version, 25, 11) || isAtLeast(version, 26, 6)) return false;
+  const [year, month, patch = 0] = (version ?? "").split(".").map(Number);
+  return patch < (RECONNECT_FIXED_IN[`${year}.${month}`] ?? Infinity);
+}
+
 function isAtLeast(version: string | undefined, year: number, month: number): boolean {
   const [major = 0, minor = 0] = (version ?? "").split(".").map(Number);
   return major > year || (major === year && minor >= month);

@@ -68,7 +68,10 @@ export function isNodeWithHost(element: Element): boolean {
 }
 
 function findElement(text: string, root: Element, path: string): Element {
-  const matches = listElementsAtPath(root, path.split("/"));
+  const namesakes = listElementsAtPath(root, path.split("/"));
+  // The packaged `<zookeeper incl="…" optional="true"/>` often stays beside the real one, and ClickHouse drops it.
+  const withNodes = namesakes.filter((namesake) => listChildren(namesake).some(isZooKeeperNode));
+  const matches = withNodes.length > 0 ? withNodes : namesakes;
   const [element] = matches;
   if (!element) throw elementNotFoundError(path, listEnsemblePaths(root));
   if (matches.length > 1) {

@@ -12,13 +12,14 @@ interface ServerAddress {
 /**
  * Returns the servers of each ensemble, keyed by the element's path below the root. Malformed nodes are skipped here
  * and reported by `findEnsemble`.
+ * @param options.isMerged whether the text is ClickHouse's merged configuration, in which only the first element with a path counts
  * @throws `xml-malformed`
  */
-export function listEnsembles(text: string): Map<string, ServerAddress[]> {
+export function listEnsembles(text: string, { isMerged = false } = {}): Map<string, ServerAddress[]> {
   const serversByPath = new Map<string, ServerAddress[]>();
   for (const element of iterateDescendants(parseXml(text))) {
     const nodes = listChildren(element).filter(isNodeWithHost);
-    if (nodes.length === 0) continue;
+    if (nodes.length === 0 || (isMerged && serversByPath.has(getElementPath(element)))) continue;
     const servers = nodes.map((node) => tryReadServer(text, node)).filter((server) => server !== undefined);
     serversByPath.getOrInsert(getElementPath(element), []).push(...servers);
   }
@@ -26,7 +27,7 @@ export function listEnsembles(text: string): Map<string, ServerAddress[]> {
 }
 
 /**
- * Returns the `<root>` (ZooKeeper's chroot) of each element that has one, by the element's path, without a trailing slash.
+ * Returns the `<root>` (ZooKeeper's chroot) of the first ensemble with each path, without a trailing slash. It is empty if there is none.
  * @throws `xml-malformed`
  */
 export function listChroots(text: string): Map<string, string> {
@@ -35,7 +36,10 @@ export function listChroots(text: string): Map<string, string> {
     const children = listChildren(element);
     if (!children.some(isZooKeeperNode)) continue;
     const root = children.find(({ name }) => name === "root");
-    if (root) chrootsByPath.set(getElementPath(element), readElementText(text, root).replace(/\/$/, ""));
+    chrootsByPath.getOrInsert(
+      getElementPath(element),
+      root ? readElementText(text, root).replace(/\/$/, "") : "",
+    );
   }
   return chrootsByPath;
 }

@@ -43,3 +43,14 @@ test("a session over TLS names its server without the scheme", async () => {
     { id: -5n, ensemble: MAIN_ENSEMBLE, node: { host: "192.0.2.11", port: 2281 } },
   ]);
 });
+
+test("only the first of two <zookeeper> elements counts", async () => {
+  const host = new FakeRuntime(["ck1"]).host("ck1");
+  const unused = "<zookeeper><node><host>example1</host></node><root>/unused</root></zookeeper>";
+  fakeClickHouse(host, { loaded: buildEnsembleXml("zookeeper", "10.0.0.11") + unused });
+  const { ensembles, roots } = await readLoadedConfig({ host, port: 8123, user: "default" });
+  expect([ensembles.get(MAIN_ENSEMBLE), roots.get(MAIN_ENSEMBLE)]).toEqual([
+    [{ host: "10.0.0.11", port: 2181 }],
+    "/",
+  ]);
+});

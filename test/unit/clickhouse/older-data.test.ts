@@ -74,3 +74,24 @@ test.each([
 
   expect(await olderDataProcedure.isHeld({ runtime, consumer: buildClickHouseArgs() })).toBe(expected);
 });
+
+test.each([
+  ["25.8.2.1", "", "automatic"],
+  ["26.3.1.1", "", "manual"],
+  ["26.3.1.1", "1\n", "automatic"],
+])(
+  "identical parts on ClickHouse %s, where %j says that deduplication is off, are %s",
+  async (version, isOff, kind) => {
+    const answer = (sql: string) => {
+      if (sql === "SELECT version()") return `${version}\n`;
+      if (sql.includes("replicated_deduplication_window")) return isOff;
+      const asksForActiveParts = sql.startsWith("SELECT name, partition_id") && !sql.includes("NOT active");
+      return asksForActiveParts ? "all_1_1_0\tall\t1\t1\t1\tsame\nall_2_2_0\tall\t2\t2\t1\tsame\n" : "";
+    };
+    const host = { name: "ck1", address: "10.0.0.31", dial: async () => createSqlHttpStream(answer) };
+    const server = { host: host as unknown as Host, port: 8123, user: "default" };
+    const replica = { server, database: "db", table: "events", root: "", path: "/events", replica: "ck1" };
+
+    expect((await planShares([replica])).kind).toBe(kind);
+  },
+);

@@ -1,6 +1,7 @@
 /** Tests which ClickHouse servers are repointed together, and which others they wait for. */
 import type { Move } from "../../../core/consumers/clickhouse/facts";
-import { planRepoint } from "../../../core/consumers/clickhouse/plan";
+import { describeImpact } from "../../../core/consumers/clickhouse/describe-impact";
+import { planPreflight, planRepoint } from "../../../core/consumers/clickhouse/plan";
 import { awaitWritable, awaitWritableStep } from "../../../core/consumers/clickhouse/steps/await-writable";
 import { listSteps } from "../../../core/engine/step";
 import { fakeConsumerMove, fakeConsumerRuntime, NEVER_MOVED } from "../consumers/fake-move";
@@ -94,4 +95,27 @@ describe("with writers.pause", () => {
       "ac bd e",
     );
   });
+});
+
+test.each([
+  ["25.8.2.1", "abcde"],
+  ["26.2.9.1", "ac bd e"],
+  ["26.3.13.5", "ac bd e"],
+  ["26.3.14.22", "abcde"],
+  ["26.6.1.1", "abcde"],
+])("ClickHouse %s has its files rewritten and reloaded for a trial on %s", (version, groups) => {
+  const move = buildMove(TWO_SHARDS, {}, version);
+  const listGroups = (kind: string) =>
+    planPreflight(move)
+      .filter(({ steps }) => steps[0]?.kind === kind)
+      .map(({ steps }) => steps.map(({ host }) => host).join(""));
+  expect([listGroups("ck.tryEdit").join(" "), listGroups("ck.tryReload").join(" ")]).toEqual([
+    groups,
+    groups,
+  ]);
+
+  const mayReconnect = groups !== "abcde";
+  const reload = listSteps({ stages: planPreflight(move) }).find(({ kind }) => kind === "ck.tryReload");
+  expect(reload?.params["mayReconnect"] === true).toBe(mayReconnect);
+  expect(describeImpact(move).brief.join().includes("trial reload")).toBe(mayReconnect);
 });

@@ -177,3 +177,14 @@ test("refuses a document type with ]> in a comment, which the library ends too e
   const text = `<!DOCTYPE clickhouse [<!-- ]> -->]>${wrapInEnsemble("<node><host>a</host></node>")}`;
   expect(() => findEnsemble(text, "zookeeper")).toThrow("[xml-malformed]");
 });
+
+const PACKAGED = '<zookeeper incl="zookeeper-servers" optional="true"/>';
+const formatEnsemble = (host: string) => `<zookeeper><node><host>${host}</host></node></zookeeper>`;
+
+test.each([
+  ["above", (real: string) => PACKAGED + real],
+  ["below", (real: string) => real + PACKAGED],
+])("the packaged <zookeeper> without nodes is left alone %s the real one", (_, arrange) => {
+  const format = (host: string) => `<clickhouse>${arrange(formatEnsemble(host))}</clickhouse>`;
+  expect(setNodes(format("old"), "zookeeper", [{ host: "new", port: 2181 }])).toBe(format("new"));
+});

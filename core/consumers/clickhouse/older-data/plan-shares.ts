@@ -14,7 +14,7 @@
 import { pairByPosition } from "../../../engine/concurrently";
 import { groupBy } from "../../../engine/group-by";
 import { query, quoteSqlString } from "../query";
-import { canReattachDuplicates, readVersion } from "../version";
+import { canReattachDuplicates, mayDeduplicateEveryAttach, readVersion } from "../version";
 import { chooseParts, countRows } from "./choose-parts";
 import { findSupersedingPart, type OrderedPart } from "./part-order";
 import { listDetachedParts, readActiveParts, readOutdatedParts, type HashedPart } from "./read-parts";
@@ -83,6 +83,9 @@ async function findAttachObstacle(contributions: readonly Contribution[]): Promi
 
   // In engines such as ReplacingMergeTree, the part that is attached last wins, even if its rows are the older ones.
   const attachOrder = [...originals, ...duplicates, ...otherReplicaParts];
+  if (await hasPartThatAttachSkips(attachOrder))
+    return "some parts are identical, and this ClickHouse attaches those only if every replica of the table has the setting replicated_deduplication_window = 0";
+
   const supersedingPart = await findSupersedingPart(attachOrder);
   if (supersedingPart === undefined) return undefined;
   return `the part ${supersedingPart} would be attached after newer ones, and might supersede their rows`;
@@ -104,6 +107,21 @@ async function canAttachDuplicates(duplicates: readonly OrderedPart[]): Promise<
   const [duplicate] = duplicates;
   if (!duplicate) return true;
   return canReattachDuplicates(await readVersion(duplicate.replica.server));
+}
+
+/** A part is also skipped if an identical one was attached on another replica, because the hashes are in ZooKeeper. */
+async function hasPartThatAttachSkips(attachOrder: readonly OrderedPart[]): Promise<boolean> {
+  const { duplicates } = separateDuplicates(attachOrder);
+  for (const { server, database, table } of new Set(duplicates.map(({ replica }) => replica))) {
+    if (!mayDeduplicateEveryAttach(await readVersion(server))) continue;
+    const withoutDeduplication = await query(
+      server,
+      "SELECT 1 FROM system.tables WHERE match(engine_full, 'replicated_deduplication_window = 0(,|$)') " +
+        `AND database = ${quoteSqlString(database)} AND name = ${quoteSqlString(table)}`,
+    );
+    if (withoutDeduplication.length === 0) return true;
+  }
+  return false;
 }
 
 /**

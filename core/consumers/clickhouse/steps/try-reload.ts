@@ -1,29 +1,38 @@
 /**
  * The step `ck.tryReload` makes a ClickHouse server reload its unchanged configuration, as a trial of the reload that will repoint
- * it. The trial is harmless, because the server keeps its ZooKeeper session. It shows that our user has the grant, and that no
- * file is broken. A broken file can otherwise go unnoticed, because a running server keeps its previous configuration.
+ * it. It shows that our user has the grant, and that no file is broken. A broken file can otherwise go unnoticed, because a running
+ * server keeps its previous configuration. Most releases keep their ZooKeeper session; for the others, the step waits for the tables.
  */
-import { getErrorText, Refusal, type MigrationError, type Problem } from "../../../engine/errors";
+import { z } from "zod";
+import { getErrorText, MigrationError, Refusal, type Problem } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import { isAboutToApply } from "../../../zookeeper/steps/definition/define-step";
 import { isRollback } from "../../driver";
 import { formatIdentifier, QueryFailed, reloadConfig } from "../query";
 import { toClickHouseServer } from "../server";
 import type { ServerFacts } from "../server-facts";
+import { mayReconnectOnUnchangedReload } from "../version";
 import { defineClickHouseStep, type Context, type Subject } from "./define";
+import { ignoredEnsemblesParams, waitForTables, type HealthContext } from "./table-health";
 import { TRIAL_ID_SUFFIXES, type TrialTime } from "./try-edit";
 
-export function tryReloadStep(subject: Subject, { name }: ServerFacts, when: TrialTime): Step {
+export function tryReloadStep(
+  subject: Subject,
+  { name, version, staying }: ServerFacts,
+  when: TrialTime,
+): Step {
   const id = `try to reload ${subject.consumer.name} ${name} ${TRIAL_ID_SUFFIXES[when]}`;
   // An interrupted move may wait for days between the last trial and the fence. `startsAgain` makes a resumed run call `observe`
   // for this step although it has finished, and go back to the step if it is no longer done.
   const startsAgain = when === "before fence" ? true : undefined;
-  return tryReload.step(subject, { id, host: name, params: {}, startsAgain });
+  const params = mayReconnectOnUnchangedReload(version) ? { mayReconnect: true, staying } : {};
+  return tryReload.step(subject, { id, host: name, params, startsAgain });
 }
 
 export const tryReload = defineClickHouseStep({
   kind: "ck.tryReload",
   role: "check",
+  params: ignoredEnsemblesParams.extend({ mayReconnect: z.boolean().optional() }),
   preview: { name: "SYSTEM RELOAD CONFIG", runs: "never" },
   describe: () => ({ action: "reload the configuration unchanged, to test that it loads" }),
   async observe(context): Promise<Observation> {
@@ -36,8 +45,20 @@ export const tryReload = defineClickHouseStep({
     const reload = await attemptReload(context);
     if (reload.outcome === "no answer") throw reload.error;
     if (reload.outcome === "rejected") throw new Refusal([cannotReloadProblem(context, reload.error)]);
+    if (context.params.mayReconnect) await awaitWritableAgain(context);
   },
 });
+
+/** The next wave has the other replicas of this server's shards. */
+async function awaitWritableAgain(context: HealthContext): Promise<void> {
+  const { state, found } = await waitForTables(context);
+  if (state === "writable") return;
+  throw new MigrationError(
+    "clickhouse-unwritable-after-trial",
+    `the tables on ${context.host.name} have not become writable after a reload of the unchanged configuration: ${found}. ` +
+      "Look at ClickHouse's log, and run the same command again once they are.",
+  );
+}
 
 /** An earlier process has passed the trial. Only another reload can show whether the files are still intact. */
 async function retryAfterResume(context: Context): Promise<Observation> {
