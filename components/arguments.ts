@@ -704,6 +704,14 @@ export interface Kafka {
    */
   readonly unit?: string;
   /**
+   * The arguments, variables and files that the preview has named, and that do not keep the program from following the edit. Example: `[ZK_FOR_SCRIPTS]`.
+   */
+  readonly ignoredOverrides?: (string)[];
+  /**
+   * The topics that may be offline, or refuse writes with acks=all, while a broker restarts; * stands for any characters. Example: `[scratch, logs-*]`.
+   */
+  readonly acceptUnavailableTopics?: (string)[];
+  /**
    * The jobs that write.
    */
   readonly writers?: Writers;
@@ -787,6 +795,10 @@ export interface GenericConsumer {
    * The systemd unit that it runs in. Example: `hbase-regionserver`.
    */
   readonly unit?: string;
+  /**
+   * The arguments, variables and files that the preview has named, and that do not keep the program from following the edit. Example: `[ZK_FOR_SCRIPTS]`.
+   */
+  readonly ignoredOverrides?: (string)[];
   /**
    * The hosts that are restarted first, in this order; the others follow in alphabetical order.
    */

@@ -8,7 +8,7 @@
  */
 import { compareHostNames } from "../../core/arguments/hosts";
 import type { RecognizedConsumer } from "../../core/consumers/driver";
-import { recognizeConsumer } from "../../core/consumers/drivers";
+import { explainOmission, recognizeConsumer } from "../../core/consumers/drivers";
 import type { FailedRequest } from "../../core/engine/ask";
 import type { Problem } from "../../core/engine/errors";
 import { isLoopback } from "../../core/host/addresses";
@@ -183,9 +183,10 @@ function describeUnrecognized(
   for (const { client, recognized } of clients) {
     if (recognized) continue;
     const failure = failedLogins.get(client.peer.address);
-    lines.add(
-      failure ? `${formatClient(client)} (not looked at: ${failure.error.code})` : formatClient(client),
-    );
+    const reason = failure
+      ? `not looked at: ${failure.error.code}`
+      : client.program && explainOmission(client.program);
+    lines.add(reason ? `${formatClient(client)} (${reason})` : formatClient(client));
   }
   return lines;
 }

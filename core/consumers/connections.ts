@@ -29,18 +29,29 @@ export async function createServerClassifier(
   { from, to }: Sides,
   allServers: readonly string[],
 ): Promise<(servers: readonly string[]) => NamedSides> {
-  const ensembleServers = [...from.addresses, ...to.addresses];
+  const selectNamed = await createServerMatcher(host, [...from.addresses, ...to.addresses], allServers);
+  return (servers) => {
+    const named = selectNamed(servers);
+    return {
+      isTo: to.addresses.some((server) => named.includes(server)),
+      isFrom: from.addresses.some((server) => named.includes(server)),
+    };
+  };
+}
+
+/** Like {@link createServerClassifier}, but the function returns those of the `ensembleServers` that a list names. */
+export async function createServerMatcher(
+  host: Host,
+  ensembleServers: readonly string[],
+  allServers: readonly string[],
+): Promise<(servers: readonly string[]) => string[]> {
   const ports = listPorts(ensembleServers);
   const book = await readAddressBook(host, [...addMissingPorts(allServers, ports), ...ensembleServers]);
-  const fromAliases = listAliases(book, from.addresses);
-  const toAliases = listAliases(book, to.addresses);
-
   return (servers) => {
     const aliases = new Set(listAliases(book, addMissingPorts(servers, ports)));
-    return {
-      isTo: toAliases.some((alias) => aliases.has(alias)),
-      isFrom: fromAliases.some((alias) => aliases.has(alias)),
-    };
+    return ensembleServers.filter((server) =>
+      listAliases(book, [server]).some((alias) => aliases.has(alias)),
+    );
   };
 }
 
@@ -49,7 +60,7 @@ export function namesEitherSide({ isFrom, isTo }: NamedSides): boolean {
   return isFrom || isTo;
 }
 
-function listPorts(servers: readonly string[]): string[] {
+export function listPorts(servers: readonly string[]): string[] {
   return [...new Set(servers.map((server) => splitHostAndPort(server)[1]))];
 }
 

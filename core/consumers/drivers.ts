@@ -52,6 +52,11 @@ export async function recognizeConsumer(
   return candidates.find((candidate) => candidate !== undefined);
 }
 
+/** @returns undefined unless a driver knows the process, and has a reason not to recognize it */
+export function explainOmission(program: Program): string | undefined {
+  return UNTYPED_DRIVERS.map((driver) => driver.explainOmission?.(program)).find(Boolean);
+}
+
 /** The secrets of a stack's configuration that fill a consumer's argument, such as `clickhousePassword`. */
 export const consumerSecrets = UNTYPED_DRIVERS.flatMap(({ schema }) =>
   listStackSecrets(schema).map((secret) => ({ ...secret, kind: schema.shape.kind.value })),

@@ -173,6 +173,8 @@ config:
       runAs: kafka # only this user's connections count; default: any user
       process: kafka.Kafka # the main class, or one whole argument
       unit: kafka # only the processes of this systemd unit count; default: any unit
+      acceptUnavailableTopics: [scratch, logs-*] # example; may be offline or refuse acks=all while a broker restarts
+      ignoredOverrides: [] # as for a generic consumer
       after: []
       writers: { pause: [], resume: [], addresses: [] }
 
@@ -193,6 +195,7 @@ config:
       runAs: orders # only this user's connections count; default: all of the host
       process: OrderServer # only this program counts: its name, its Java main class, or one whole argument; default: any
       unit: orders # only the processes of this systemd unit count; default: any unit
+      ignoredOverrides: [ZK_FOR_SCRIPTS] # example; arguments, variables and files of the process that do not override `files`
       after: [kafka] # example; the consumers that are repointed before this one, in both directions
       order: [app1] # the hosts that are restarted first; the others follow by name
       active: curl -s localhost:8080/role | grep -qx leader # example; exits with 0 on the active host, which goes last, and with 1 elsewhere

@@ -22,8 +22,8 @@ export interface DownHostSupport<Args, Facts> {
   omitHosts?(consumer: Args, names: readonly string[]): Args;
 
   /**
-   * Returns warnings for the preview about restarts that will interrupt the service, because the hosts that would serve
-   * meanwhile are down. Called only if hosts were omitted. @default none
+   * Returns warnings for the preview about restarts that will interrupt the service, because no other host can serve
+   * meanwhile. @default none
    */
   warnOfRestartOutages?(move: ConsumerMove<Args, Facts>): string[];
 

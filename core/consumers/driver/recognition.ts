@@ -26,6 +26,9 @@ export interface InitSupport {
    * @default no process is recognized
    */
   recognize?(program: Program, host: Host): Promise<RecognizedConsumer | undefined>;
+
+  /** Says why a process of this driver's kind is not recognized, as a clause that can be printed. @default no reason is given */
+  explainOmission?(program: Program): string | undefined;
 }
 
 export interface RecognizedConsumer {

@@ -6,14 +6,18 @@
  * | ----------------------------------------------------------------------- | ----------------------------- |
  * | `obstacles`: a host cannot be repointed at all                          | everything                    |
  * | `doubts`: a host is unhealthy, or does not use the source               | a migration                   |
+ * | `overrides`: a running program would not follow the edit                | a planned change              |
+ * | `outageRefusal`: a restart causes an outage that was not accepted       | a planned change              |
  * | `restartRisks` with a `refusal`: restarting that host could lose writes | a migration or a repair       |
  * | `fenceRefusal`: stopping all hosts could lose writes                    | a move that stops the program |
+ *
+ * A _planned change_ is a migration, a repair, or the repointing of a consumer that was declared after the migration.
  */
 import { defineProblem, type Problem } from "../../engine/errors";
 import { movesWholeEnsemble } from "../../engine/route";
 import type { Facts, RestartRisk } from "./observe";
 import { choosePlan } from "./plan";
-import { chooseTreatment, type ProgramMove } from "./treatment";
+import { chooseTreatment, isDeclaredAfterMove, type ProgramMove } from "./treatment";
 
 /** @param options.healthMatters true only before a migration */
 export function checkProgramMove(
@@ -28,6 +32,11 @@ export function checkProgramMove(
   const refusesRiskyRestarts = healthMatters || choosePlan(move) === "repair";
   if (refusesRiskyRestarts)
     problems.push(...listRollingRestartRisks(move).flatMap(({ refusal }) => refusal ?? []));
+
+  if (refusesRiskyRestarts || isDeclaredAfterMove(move)) {
+    problems.push(...(facts.overrides ?? []));
+    if (facts.outageRefusal && listRollingRestartRisks(move).length > 0) problems.push(facts.outageRefusal);
+  }
 
   if (facts.fenceRefusal && chooseTreatment(move) === "stopped") problems.push(facts.fenceRefusal);
   if (!movesWholeEnsemble(move.route)) problems.push(needsWholeEnsembleProblem(move.consumer.name));

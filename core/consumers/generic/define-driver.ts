@@ -8,13 +8,7 @@ import { listHostNames } from "../../arguments/hosts";
 import { buildStages, type Step } from "../../engine/step";
 import type { Program } from "../../host/programs";
 import type { ConfigFile } from "../config-files";
-import {
-  omitListedHosts,
-  type ConsumerContext,
-  type ConsumerDriver,
-  type ConsumerMove,
-  type ConsumerSchema,
-} from "../driver";
+import { omitListedHosts, type ConsumerDriver, type ConsumerMove, type ConsumerSchema } from "../driver";
 import { selectServicePrograms } from "../service";
 import { defineServiceSteps } from "../steps/service";
 import type { HealthCheck } from "../steps/service-health";
@@ -22,16 +16,14 @@ import type { ProgramArgs } from "./args";
 import { checkProgramMove } from "./check";
 import { describeImpact, describeRestartOutages } from "./describe";
 import { defineFileSteps } from "./file-steps";
-import { observeConsumer, type Facts, type KindFacts } from "./observe";
+import { observeConsumer, type Facts, type KindObserver } from "./observe";
 import { planRepointStages } from "./plan";
 import { chooseTreatment, type ProgramMove } from "./treatment";
 
 /** What differs between the programs. */
-interface ProgramTraits<Args> {
+interface ProgramTraits<Args> extends KindObserver<Args> {
   listFiles(consumer: Args): ConfigFile[];
   readonly health: HealthCheck<Args>;
-  /** Observes more than the hosts' files and connections, such as the state of Kafka's partitions. @default nothing */
-  observeMore?(context: ConsumerContext<Args>): Promise<KindFacts>;
   /** Whether the program needs ZooKeeper to shut down. @default false */
   readonly needsZooKeeperToStop?: boolean;
 }
@@ -43,7 +35,7 @@ export type ProgramDriver<Args extends ProgramArgs, Schema> = ConsumerDriver<Arg
 
 export function defineGenericDriver<Args extends ProgramArgs, Schema extends ConsumerSchema<Args>>(
   schema: Schema,
-  { listFiles, health, observeMore, needsZooKeeperToStop = false }: ProgramTraits<Args>,
+  { listFiles, health, needsZooKeeperToStop = false, ...observer }: ProgramTraits<Args>,
 ): ProgramDriver<Args, Schema> {
   // Each of these has the `definitions` of some steps, such as `kafka.edit` or `kafka.restart`, and functions that plan them.
   const fileSteps = defineFileSteps<Args>(schema, listFiles);
@@ -56,7 +48,7 @@ export function defineGenericDriver<Args extends ProgramArgs, Schema extends Con
     configFiles: async ({ consumer }) => listFiles(consumer),
     omitHosts: omitListedHosts,
     selectOwn: selectOwnPrograms,
-    observe: (context) => observeConsumer(context, listFiles(context.consumer), observeMore),
+    observe: (context) => observeConsumer(context, listFiles(context.consumer), observer),
     check: (move, healthMatters) => checkProgramMove(toProgramMove(move), move.facts, { healthMatters }),
     describe: (move) => describeImpact(toProgramMove(move)),
     warnOfRestartOutages: (move) => describeRestartOutages(toProgramMove(move)),

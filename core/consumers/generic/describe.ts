@@ -14,7 +14,7 @@ export function describeImpact(move: ProgramMove): ConsumerDescription {
   return { impact: [`${state} until it is restarted, ${describeBatches(move.consumer, { isRolling })}`] };
 }
 
-/** Returns one warning for each kind of outage that the restarts will cause, because other hosts are down. */
+/** Returns one warning for each kind of outage that the restarts will cause. */
 export function describeRestartOutages(move: ProgramMove): string[] {
   return groupBy(listRollingRestartRisks(move), ({ outage }) => outage).map((risks) => {
     const hosts = formatHostList(risks.map(({ host }) => host));

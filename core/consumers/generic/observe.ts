@@ -1,6 +1,6 @@
 /**
  * Observes the hosts of a generic or Kafka consumer before a move or a repointing is planned: their files, their connections
- * to ZooKeeper, and which of them has the active role. Changes nothing.
+ * to ZooKeeper, their processes, and which of them has the active role. Changes nothing.
  */
 import { listHostNames } from "../../arguments/hosts";
 import {
@@ -11,9 +11,19 @@ import {
   type Problem,
 } from "../../engine/errors";
 import { waitFor } from "../../engine/wait";
+import type { Program } from "../../host/programs";
 import { checkConfigFile, loadConfigFiles, type ConfigFile } from "../config-files";
-import type { ConsumerContext, HostContext } from "../driver";
+import { isRollback, type ConsumerContext, type HostContext } from "../driver";
 import { isActiveHost, observeServiceConnections, type ServiceArgs } from "../service";
+import type { ProgramArgs } from "./args";
+import {
+  checkProgramsUseFiles,
+  findOwnPrograms,
+  unlistedServerProblem,
+  type EditedFile,
+  type LaunchRules,
+} from "./running-program";
+import { isDeclaredAfterMove } from "./treatment";
 
 const RECONNECT_TIMEOUT_MS = 2_000;
 
@@ -22,17 +32,21 @@ export interface Facts {
   readonly obstacles: readonly Problem[];
   /** Signs that a host is not using the ensemble `from`, or is unhealthy. */
   readonly doubts: readonly Problem[];
+  /** Signs that a running program would not follow the edit. @default none */
+  readonly overrides?: readonly Problem[];
   /** The hosts that have the active role, and are therefore restarted last. @default none */
   readonly active?: readonly string[];
   /** The hosts on which the program is connected to neither ensemble. @default none */
   readonly disconnected?: readonly string[];
-  /** The hosts that the service cannot do without, because others are down. @default none */
+  /** The hosts that the service cannot do without. @default none */
   readonly restartRisks?: readonly RestartRisk[];
+  /** Set if those risks include an outage that the user must accept, and has not. */
+  readonly outageRefusal?: Problem;
   /** Set if stopping all hosts for a move could lose acknowledged writes, because others are down. */
   readonly fenceRefusal?: Problem;
 }
 
-/** The harm that restarting one host would do, because the hosts that would serve in its place are down. */
+/** The harm that restarting one host would do, because too few others can serve in its place. */
 export interface RestartRisk {
   readonly host: string;
   /** What clients notice while this host restarts, as a clause for the preview. */
@@ -44,33 +58,48 @@ export interface RestartRisk {
 /** What one kind of consumer observes in addition, such as the state of Kafka's partitions. */
 export type KindFacts = Omit<Facts, "obstacles">;
 
-/** @param observeKind runs only if no host has an obstacle */
-export async function observeConsumer<Args extends ServiceArgs>(
+/** The consumer's processes by host, as far as they have been inspected. */
+export type ProgramsByHost = ReadonlyMap<string, readonly Program[]>;
+
+export interface KindObserver<Args> extends LaunchRules {
+  /** Observes more than the hosts' files and connections. It runs only if no host has an obstacle. @default nothing */
+  observeMore?(context: ConsumerContext<Args>, programs: ProgramsByHost): Promise<KindFacts>;
+}
+
+interface HostFacts extends Facts {
+  readonly name: string;
+  readonly programs?: readonly Program[];
+}
+
+export async function observeConsumer<Args extends ProgramArgs>(
   context: ConsumerContext<Args>,
   files: readonly ConfigFile[],
-  observeKind?: (context: ConsumerContext<Args>) => Promise<KindFacts>,
+  kind: KindObserver<Args>,
 ): Promise<Facts> {
   const hostFacts = await Promise.all(
-    listHostNames(context.consumer.hosts).map((name) => observeHost(context, name, files)),
+    listHostNames(context.consumer.hosts).map((name) => observeHost(context, name, { files, rules: kind })),
   );
   const obstacles = hostFacts.flatMap((facts) => facts.obstacles);
-  const kindFacts = obstacles.length === 0 ? await observeKind?.(context) : undefined;
+  const programsByHost = new Map(hostFacts.map(({ name, programs = [] }) => [name, programs]));
+  const kindFacts = obstacles.length === 0 ? await kind.observeMore?.(context, programsByHost) : undefined;
   const allFacts = [...hostFacts, kindFacts].filter((facts) => facts !== undefined);
   return {
     obstacles,
     doubts: allFacts.flatMap(({ doubts }) => doubts),
+    overrides: hostFacts.flatMap(({ overrides = [] }) => overrides),
     active: allFacts.flatMap(({ active = [] }) => active),
     disconnected: hostFacts.flatMap(({ disconnected = [] }) => disconnected),
     restartRisks: kindFacts?.restartRisks,
+    outageRefusal: kindFacts?.outageRefusal,
     fenceRefusal: kindFacts?.fenceRefusal,
   };
 }
 
 async function observeHost(
-  consumerContext: ConsumerContext<ServiceArgs>,
+  consumerContext: ConsumerContext<ProgramArgs>,
   name: string,
-  files: readonly ConfigFile[],
-): Promise<Facts> {
+  { files, rules }: { readonly files: readonly ConfigFile[]; readonly rules: LaunchRules },
+): Promise<HostFacts> {
   const context = { ...consumerContext, host: consumerContext.runtime.host(name) };
   try {
     const [loadedFiles, connection, role] = await Promise.all([
@@ -79,21 +108,46 @@ async function observeHost(
       observeRole(context),
     ]);
     const fileProblems = await Promise.all(loadedFiles.map((file) => checkConfigFile(context, file)));
-    const doubts = fileProblems.flatMap(({ foreign }) => foreign);
+    const obstacles = fileProblems.flatMap(({ unwritable }) => unwritable);
+    const foreign = fileProblems.flatMap((problems) => problems.foreign);
+    const doubts = [...foreign];
     const usesOnlyFrom = connection.isFrom && !connection.isTo;
     if (!usesOnlyFrom) doubts.push(notConnectedProblem(name, connection.found));
     doubts.push(...role.doubts);
-    return {
-      obstacles: fileProblems.flatMap(({ unwritable }) => unwritable),
+    const facts = {
+      name,
+      obstacles,
       doubts,
       active: role.active,
       disconnected: connection.isFrom || connection.isTo ? [] : [name],
     };
+    if (!usesOnlyFrom || obstacles.length > 0 || !needsInspection(consumerContext, name)) return facts;
+    // A repointing may find the files edited already, while the process still has the servers that it was started with.
+    if (consumerContext.operation === "repoint" && foreign.length > 0) return facts;
+
+    const programs = await findOwnPrograms(context);
+    const editedFiles = loadedFiles.filter((file): file is EditedFile => file.content !== undefined);
+    const problems = await checkProgramsUseFiles({ ...context, files: editedFiles, rules }, programs);
+    // A file that names other servers also lacks the connected one, which is the same mistake.
+    const overrides =
+      foreign.length > 0 ? problems.filter((problem) => !unlistedServerProblem.matches(problem)) : problems;
+    return { ...facts, programs, overrides };
   } catch (error) {
     if (error instanceof MigrationError)
-      return { obstacles: [unobservedHostProblem(name, error)], doubts: [] };
+      return { name, obstacles: [unobservedHostProblem(name, error)], doubts: [] };
     throw error;
   }
+}
+
+/**
+ * A program is inspected once, before it first leaves the source, and never while writers wait. That is before the migration,
+ * unless the migration did not know the consumer or could not reach this host.
+ */
+function needsInspection(context: ConsumerContext<ProgramArgs>, host: string): boolean {
+  const { operation, past } = context;
+  if (isRollback(context)) return false;
+  if (operation === "move" || isDeclaredAfterMove(context)) return true;
+  return past.precedingMove.kind === "none" && past.deferredHosts.includes(host);
 }
 
 /** Right after a forwarded cutover, a healthy program may still be reconnecting, which must not change its plan. */

@@ -3,7 +3,7 @@ import { z } from "zod";
 import { absolutePath, serviceCommand, shortName } from "../../arguments/fields";
 import { genericSchema } from "../generic/args";
 
-const { hosts, secure, after, runAs, process, unit, writers } = genericSchema.shape;
+const { hosts, secure, after, runAs, process, unit, ignoredOverrides, writers } = genericSchema.shape;
 
 export const MAIN_CLASS = "kafka.Kafka";
 
@@ -41,6 +41,14 @@ export const kafkaSchema = z
       .describe("the brokers' main class, or one whole argument of their command line")
       .meta({ mark: "correctable" }),
     unit: unit.meta({ examples: ["kafka"] }),
+    ignoredOverrides,
+    acceptUnavailableTopics: z
+      .array(z.string().regex(/^[\w.*-]+$/, "a topic's name, in which * stands for any characters"))
+      .optional()
+      .describe(
+        "the topics that may be offline, or refuse writes with acks=all, while a broker restarts; * stands for any characters",
+      )
+      .meta({ mark: "correctable", examples: ["[scratch, logs-*]"] }),
     writers,
   })
   .meta({ title: "Kafka" });

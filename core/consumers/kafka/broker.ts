@@ -4,6 +4,7 @@
 import { readProperties } from "../../editors/properties/parse-properties";
 import { MigrationError } from "../../engine/errors";
 import type { Host } from "../../host/contract";
+import type { Program } from "../../host/programs";
 
 export interface Broker {
   readonly id: string;
@@ -22,9 +23,23 @@ export interface Durability {
 /** Kafka's default `broker.id`, with which the broker generates an id, and stores it in its data directory. */
 const GENERATED_ID = "-1";
 
-/** @throws MigrationError if no id is found */
-export async function readBroker(host: Host, configPath: string): Promise<Broker> {
-  const config = await readPropertiesFile(host, configPath);
+/** Splits a broker's command line, which is `java … kafka.Kafka server.properties [--override key=value]…`. */
+export function parseCommandLine({ name, args }: Program): { file?: string; overrides: string[] } {
+  const [file, ...options] = args.includes(name) ? args.slice(args.indexOf(name) + 1) : [];
+  const overrides = options.map((option) => option.replace(/^--override=?/, "")).filter(Boolean);
+  return { file, overrides };
+}
+
+/**
+ * @param overrides settings from the command line, as `key=value`
+ * @throws MigrationError if no id is found
+ */
+export async function readBroker(
+  host: Host,
+  configPath: string,
+  overrides: readonly string[] = [],
+): Promise<Broker> {
+  const config = await readPropertiesFile(host, configPath, overrides);
   const logDirectories = config.get("log.dirs") ?? config.get("log.dir") ?? "/tmp/kafka-logs";
   const [directory = ""] = logDirectories.split(",");
   let id: string | undefined = config.get("broker.id")?.trim() ?? GENERATED_ID;
@@ -43,8 +58,8 @@ export async function readBroker(host: Host, configPath: string): Promise<Broker
 }
 
 /** A missing file counts as empty. */
-async function readPropertiesFile(host: Host, path: string) {
-  return readProperties(String((await host.readFile(path)) ?? ""));
+async function readPropertiesFile(host: Host, path: string, overrides: readonly string[] = []) {
+  return readProperties([String((await host.readFile(path)) ?? ""), ...overrides].join("\n"));
 }
 
 export function parseDurability(settings: Readonly<Record<string, string | undefined>>): Durability {
@@ -58,17 +73,13 @@ export function parseDurability(settings: Readonly<Record<string, string | undef
 
 const DEFAULT_BROKER_PORT = "9092";
 
-/**
- * Reads the ports of a broker's `listeners`, or else its older setting `port`.
- * @param overrides the arguments after the file, such as `--override listeners=PLAINTEXT://:9093`
- */
+/** Reads the ports of a broker's `listeners`, or else its older setting `port`. */
 export async function readBrokerPorts(
   host: Host,
   configPath: string,
   overrides: readonly string[],
 ): Promise<number[]> {
-  const overridden = overrides.map((arg) => arg.replace(/^--override=?/, ""));
-  const config = readProperties([String((await host.readFile(configPath)) ?? ""), ...overridden].join("\n"));
+  const config = await readPropertiesFile(host, configPath, overrides);
   const listeners = config.get("listeners") ?? config.get("port") ?? DEFAULT_BROKER_PORT;
   return listeners.split(",").map((listener) => Number(listener.split(":").at(-1)));
 }

@@ -16,10 +16,11 @@ export interface Cluster {
   /** Ids of the brokers that are registered. */
   readonly brokers: readonly string[];
   readonly controller?: string;
-  readonly underReplicated: readonly Partition[];
+  readonly partitions: readonly Partition[];
 }
 
 export interface Partition {
+  readonly topic: string;
   /** Such as `orders-3`. */
   readonly name: string;
   /** Ids of the brokers whose replicas are not in sync. All replicas, if the partition has no leader. */
@@ -55,12 +56,12 @@ async function readClusterZnodes(ensemble: Ensemble, chroot: string): Promise<Cl
     );
   return withClient(serving.server.connect({ chroot }), async (client) => {
     await client.sync();
-    const [{ children: brokers }, [controller], underReplicated] = await Promise.all([
+    const [{ children: brokers }, [controller], partitions] = await Promise.all([
       client.getChildren("/brokers/ids"),
       readJsonZnodes(client, ["/controller"], controllerSchema),
-      findUnderReplicated(client),
+      readPartitions(client),
     ]);
-    return { brokers, controller: controller && String(controller.brokerid), underReplicated };
+    return { brokers, controller: controller && String(controller.brokerid), partitions };
   });
 }
 
@@ -72,30 +73,25 @@ const configSchema = z.object({ config: z.record(z.string(), z.string()) });
 /** The `leader` of a partition that is offline. */
 const NO_LEADER = -1;
 
-async function findUnderReplicated(client: ZooKeeperClient): Promise<Partition[]> {
+async function readPartitions(client: ZooKeeperClient): Promise<Partition[]> {
   const assignments = await readAssignments(client);
   const paths = assignments.map(
     ({ topic, partition }) => `/brokers/topics/${topic}/partitions/${partition}/state`,
   );
-  const states = await readJsonZnodes(client, paths, stateSchema);
-  const underReplicated = pairByPosition(assignments, states)
-    .map(([{ topic, partition, replicas }, state]) => {
-      const inSync = state && state.leader !== NO_LEADER ? state.isr : [];
-      const lagging = replicas.filter((id) => !inSync.includes(id));
-      return {
-        topic,
-        name: `${topic}-${partition}`,
-        lagging: lagging.map(String),
-        inSync: inSync.map(String),
-      };
-    })
-    .filter(({ lagging }) => lagging.length > 0);
-  if (underReplicated.length === 0) return [];
-  const settings = await readTopicDurability(client, [...new Set(underReplicated.map(({ topic }) => topic))]);
-  return underReplicated.map(({ topic, ...partition }) => ({
-    ...partition,
-    durability: settings.get(topic) ?? {},
-  }));
+  const [states, settings] = await Promise.all([
+    readJsonZnodes(client, paths, stateSchema),
+    readTopicDurability(client, [...new Set(assignments.map(({ topic }) => topic))]),
+  ]);
+  return pairByPosition(assignments, states).map(([{ topic, partition, replicas }, state]) => {
+    const inSync = state && state.leader !== NO_LEADER ? state.isr : [];
+    return {
+      topic,
+      name: `${topic}-${partition}`,
+      lagging: replicas.filter((id) => !inSync.includes(id)).map(String),
+      inSync: inSync.map(String),
+      durability: settings.get(topic) ?? {},
+    };
+  });
 }
 
 /** Lists every partition of every topic, with the ids of the brokers that should have its replicas. */

@@ -13,11 +13,11 @@ import { defineGenericDriver, type ProgramDriver } from "../generic/define-drive
 import { listDeclaredFiles } from "../generic/files";
 import type { MissingStandIns } from "../steps/service-health";
 import { kafkaSchema, type KafkaArgs } from "./args";
-import { readBroker } from "./broker";
+import { parseCommandLine, readBroker } from "./broker";
 import { readCluster } from "./cluster";
 import { explainUnhealthy, listAbsentBrokers, predictRestartEffect } from "./health";
 import { observeCluster } from "./observe";
-import { recognizeBroker } from "./recognize";
+import { explainOmittedBroker, recognizeBroker } from "./recognize";
 
 export const kafka: ProgramDriver<KafkaArgs, typeof kafkaSchema> = {
   ...defineGenericDriver<KafkaArgs, typeof kafkaSchema>(kafkaSchema, {
@@ -28,10 +28,14 @@ export const kafka: ProgramDriver<KafkaArgs, typeof kafkaSchema> = {
       findMissingStandIns,
     },
     observeMore: observeCluster,
+    findConfigPath: (program) => parseCommandLine(program).file,
+    // Kafka takes `--override zookeeper.connect`, and its images write the file from a variable such as KAFKA_ZOOKEEPER_CONNECT.
+    readsOnlyKey: true,
     // A controlled shutdown needs ZooKeeper. Without forwarding, the brokers are therefore stopped before the move.
     needsZooKeeperToStop: true,
   }),
   recognize: recognizeBroker,
+  explainOmission: explainOmittedBroker,
 };
 
 function listBrokerFiles({ configPath }: KafkaArgs): ConfigFile[] {

@@ -5,7 +5,7 @@
  * | fact           | question                                                                         |
  * | -------------- | -------------------------------------------------------------------------------- |
  * | `doubts`       | Is the cluster unhealthy?                                                        |
- * | `restartRisks` | If some hosts are down, what harm would the restart of each remaining broker do? |
+ * | `restartRisks` | Which topics would the restart of each broker interrupt?                         |
  * | `fenceRefusal` | If some hosts are down, could stopping all remaining brokers lose writes?        |
  * | `active`       | Which broker is the controller, and should therefore be restarted last?          |
  */
@@ -13,19 +13,23 @@ import { listHostNames } from "../../arguments/hosts";
 import {
   defineProblem,
   formatHostList,
+  formatTruncatedList,
   getFailureReason,
   MigrationError,
   type Problem,
 } from "../../engine/errors";
+import { groupBy } from "../../engine/group-by";
 import { advise, repair, SAME_COMMAND } from "../../engine/remedy";
 import type { Ensemble } from "../../zookeeper/server/ensemble";
 import type { ConsumerContext } from "../driver";
-import type { KindFacts, RestartRisk } from "../generic/observe";
+import type { KindFacts, ProgramsByHost, RestartRisk } from "../generic/observe";
 import { checkSingleRoot } from "../single-root";
 import type { KafkaArgs } from "./args";
-import { readBroker, type Broker } from "./broker";
+import { parseCommandLine, readBroker, type Broker } from "./broker";
 import { readCluster, type Cluster } from "./cluster";
-import { explainUnhealthy, mayElectStaleReplica, predictRestartEffect, type RestartEffect } from "./health";
+import { explainUnhealthy, listAffectedTopics, mayElectStaleReplica, type RestartEffect } from "./health";
+
+const MAX_LISTED_TOPICS = 10;
 
 type Context = ConsumerContext<KafkaArgs>;
 
@@ -41,9 +45,9 @@ interface ClusterState {
 }
 
 /** A cluster whose state cannot be read is reported as unhealthy. */
-export async function observeCluster(context: Context): Promise<KindFacts> {
+export async function observeCluster(context: Context, programs: ProgramsByHost): Promise<KindFacts> {
   try {
-    return await readClusterFacts(context);
+    return await readClusterFacts(context, programs);
   } catch (error) {
     if (!(error instanceof MigrationError)) throw error;
     const reason = `its state cannot be read: ${getFailureReason(error)}`;
@@ -54,10 +58,10 @@ export async function observeCluster(context: Context): Promise<KindFacts> {
   }
 }
 
-async function readClusterFacts(context: Context): Promise<KindFacts> {
+async function readClusterFacts(context: Context, programs: ProgramsByHost): Promise<KindFacts> {
   const { consumer, downHosts = [] } = context;
   const brokers = await Promise.all(
-    listHostNames(consumer.hosts).map((host) => readBrokerOnHost(context, host)),
+    listHostNames(consumer.hosts).map((host) => readBrokerOnHost(context, host, programs)),
   );
 
   // Brokers with different chroots are not one cluster.
@@ -68,16 +72,26 @@ async function readClusterFacts(context: Context): Promise<KindFacts> {
 
   const cluster = await readCluster(getServingEnsemble(context), brokers[0]?.chroot ?? "");
   const state = { brokers, downHosts, cluster };
+  const outages = listOutages(assumeCaughtUp(state));
   return {
     doubts: listUnhealthyReasons(state).map((reason) => unhealthyClusterProblem(consumer.name, reason)),
-    restartRisks: listRestartRisks(state),
+    restartRisks: outages.flatMap((outage) => toRestartRisks(outage, downHosts)),
+    outageRefusal: checkOutagesAccepted(context, outages),
     fenceRefusal: checkAllBrokersMayStop(context, state),
     active: brokers.filter(({ id }) => id === cluster.controller).map(({ host }) => host),
   };
 }
 
-async function readBrokerOnHost({ runtime, consumer }: Context, host: string): Promise<BrokerOnHost> {
-  return { host, ...(await readBroker(runtime.host(host), consumer.configPath)) };
+async function readBrokerOnHost(
+  { runtime, consumer }: Context,
+  host: string,
+  programs: ProgramsByHost,
+): Promise<BrokerOnHost> {
+  const [program] = programs.get(host) ?? [];
+  const overrides = program ? parseCommandLine(program).overrides : [];
+  // The health checks read only the files, so the id and the chroot that are checked here must come from those too.
+  const durabilityOverrides = overrides.filter((override) => /^(min\.insync|unclean)\./.test(override));
+  return { host, ...(await readBroker(runtime.host(host), consumer.configPath, durabilityOverrides)) };
 }
 
 /** Returns the ensemble that has the cluster's current metadata. */
@@ -95,32 +109,76 @@ function listUnhealthyReasons({ brokers, cluster, downHosts }: ClusterState): st
   return [...new Set(reasons)].filter((reason) => reason !== undefined);
 }
 
-function listRestartRisks({ brokers, cluster, downHosts }: ClusterState): RestartRisk[] {
-  if (downHosts.length === 0) return [];
-  const risks: RestartRisk[] = [];
-  for (const broker of brokers) {
-    const effect = predictRestartEffect(broker, cluster);
-    if (effect) risks.push(toRestartRisk(broker.host, effect, downHosts));
-  }
-  return risks;
+/** The topics on which the restart of any of the `hosts` has one effect. */
+interface Outage {
+  readonly effect: RestartEffect;
+  readonly hosts: readonly string[];
+  readonly topics: readonly string[];
 }
 
-function toRestartRisk(host: string, effect: RestartEffect, downHosts: readonly string[]): RestartRisk {
+function listOutages({ brokers, cluster }: ClusterState): Outage[] {
+  const restarts = brokers.flatMap((broker) =>
+    [...listAffectedTopics(broker, cluster.partitions)].map(([effect, topics]) => ({
+      broker,
+      effect,
+      topics,
+    })),
+  );
+  return groupBy(restarts, ({ effect }) => effect).map((group) => ({
+    effect: group[0].effect,
+    hosts: group.map(({ broker }) => broker.host),
+    topics: [...new Set(group.flatMap(({ topics }) => [...topics]))].sort(),
+  }));
+}
+
+function toRestartRisks(outage: Outage, downHosts: readonly string[]): RestartRisk[] {
+  const isRefused = outage.effect === "unclean election";
+  return outage.hosts.map((host) => ({
+    host,
+    outage: describeOutage(outage),
+    refusal: isRefused ? uncleanElectionProblem(host, downHosts) : undefined,
+  }));
+}
+
+function describeOutage({ effect, topics }: Outage): string {
+  const partitions = `partitions of ${formatTruncatedList(topics, MAX_LISTED_TOPICS)}`;
   switch (effect) {
     case "below minimum":
-      return {
-        host,
-        outage: "some partitions fall below min.insync.replicas, and refuse writes with acks=all",
-      };
+      return `${partitions} fall below min.insync.replicas, and refuse writes with acks=all`;
     case "offline":
-      return { host, outage: "some partitions have no replica left, and are offline" };
+      return `${partitions} have no replica left, and are offline`;
     case "unclean election":
-      return {
-        host,
-        outage: "an unclean leader election could lose writes, so the rolling restart stops before that host",
-        refusal: uncleanElectionProblem(host, downHosts),
-      };
+      return "an unclean leader election could lose writes, so the rolling restart stops before that host";
   }
+}
+
+function checkOutagesAccepted(
+  { consumer, downHosts = [] }: Context,
+  outages: readonly Outage[],
+): Problem | undefined {
+  const patterns = (consumer.acceptUnavailableTopics ?? []).map(
+    (pattern) => new RegExp(`^${pattern.split("*").map(RegExp.escape).join(".*")}$`),
+  );
+  const isUnaccepted = (topic: string) => !patterns.some((pattern) => pattern.test(topic));
+  const unaccepted = outages
+    .filter(({ effect }) => effect !== "unclean election")
+    .map((outage) => ({ ...outage, topics: outage.topics.filter(isUnaccepted) }))
+    .filter(({ topics }) => topics.length > 0);
+  return unaccepted.length > 0 ? unavailableTopicsProblem(consumer.name, unaccepted, downHosts) : undefined;
+}
+
+/**
+ * A restart waits until every broker that is up is in sync. So a replica that is merely behind now, as right after a cutover, will
+ * serve by then.
+ */
+function assumeCaughtUp({ brokers, cluster, downHosts }: ClusterState): ClusterState {
+  const isUp = (id: string) => downHosts.length === 0 || brokers.some((broker) => broker.id === id);
+  const partitions = cluster.partitions.map((partition) => ({
+    ...partition,
+    inSync: [...partition.inSync, ...partition.lagging.filter(isUp)],
+    lagging: partition.lagging.filter((id) => !isUp(id)),
+  }));
+  return { brokers, downHosts, cluster: { ...cluster, partitions } };
 }
 
 /** If a host that is down returned while all other brokers are stopped, its outdated replicas might become the leaders. */
@@ -145,6 +203,23 @@ function checkUnreadClusterMayStop(context: Context): Problem | undefined {
 function isStopStillAhead({ operation, past }: Context): boolean {
   return operation === "move" && past.precedingMove.kind !== "fenced";
 }
+
+const unavailableTopicsProblem = defineProblem(
+  "kafka-topics-unavailable",
+  (name: string, outages: readonly Outage[], downHosts: readonly string[]) => {
+    const topics = [...new Set(outages.flatMap((outage) => outage.topics))];
+    const accepted = topics.length > MAX_LISTED_TOPICS ? '"*"' : topics.join(", ");
+    const remedy =
+      downHosts.length > 0
+        ? advise`Bring ${repair(downHosts, formatHostList(downHosts))} back, and run ${SAME_COMMAND} again.`
+        : "Give them more replicas than their min.insync.replicas, with kafka-reassign-partitions.sh.";
+    return {
+      where: `consumers.${name}`,
+      message: `each broker is restarted. Meanwhile, ${outages.map(describeOutage).join("; ")}.`,
+      ...advise`${remedy} Or accept that, by adding to the consumer's acceptUnavailableTopics: [${accepted}]`,
+    };
+  },
+);
 
 const uncleanElectionProblem = defineProblem(
   "kafka-unclean-election",

@@ -6,16 +6,20 @@ import { ANY_PORT, holdsServerPort, type Program } from "../../host/programs";
 import type { RecognizedConsumer } from "../driver";
 import { discoverServiceCommands } from "../generic/service-commands";
 import { MAIN_CLASS } from "./args";
-import { readBroker, readBrokerPorts } from "./broker";
+import { parseCommandLine, readBroker, readBrokerPorts } from "./broker";
 
-/** A broker's command line is `java … kafka.Kafka server.properties [--override key=value]…`. */
+export function explainOmittedBroker(program: Program): string | undefined {
+  if (program.name !== MAIN_CLASS) return undefined;
+  if (!parseCommandLine(program).overrides.some((override) => override.startsWith("zookeeper.connect=")))
+    return undefined;
+  return "it runs with --override zookeeper.connect, so an edit of its file would not repoint it";
+}
+
 export async function recognizeBroker(program: Program, host: Host): Promise<RecognizedConsumer | undefined> {
-  const { name, args, pid, user } = program;
+  const { name, pid, user } = program;
   if (name !== MAIN_CLASS) return undefined;
-  const [file, ...overrides] = args.slice(args.indexOf(MAIN_CLASS) + 1);
-  if (file === undefined) return undefined;
-  // If the command line has the connect string, editing the file would not repoint the broker.
-  if (overrides.some((arg) => arg.includes("zookeeper.connect="))) return undefined;
+  const { file, overrides } = parseCommandLine(program);
+  if (file === undefined || explainOmittedBroker(program) !== undefined) return undefined;
 
   const { stdout: workingDirectory } = await host.run(["readlink", `/proc/${pid}/cwd`], { onlyReads: true });
   const configPath = posix.resolve(workingDirectory.trim(), file);

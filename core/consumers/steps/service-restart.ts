@@ -22,8 +22,9 @@ import type { ConsumerSession } from "../../zookeeper/steps/cutover/connected-se
 import { findSessionsClosedOnRestart } from "../../zookeeper/steps/cutover/session-answers";
 import { isAboutToApply, nameParam, NOT_APPLIED_YET } from "../../zookeeper/steps/definition/define-step";
 import { createConsumerStepDefiner, type ConsumerStepContext } from "../define-step";
-import type { ConsumerSchema } from "../driver";
+import type { ConsumerSchema, ConsumerState } from "../driver";
 import { isActiveHost, observeServiceConnections, runServiceCommand, type ServiceArgs } from "../service";
+import { findServiceManager, listRestartCommands, serviceManagerSchema } from "../service-manager";
 import { closeOldSessions, oldSessionsParam } from "./old-sessions";
 import type { HealthCheck } from "./service-health";
 import { awaitHealthyPeers, requireStandIns } from "./stand-ins";
@@ -60,18 +61,29 @@ const restartParamsSchema = z.object({
   omittedHosts: z.array(nameParam).readonly().optional(),
   stepsDown: z.literal(true).optional(),
   wasAttempted: z.literal(true).optional(),
+  /** Set if an edited file is the program's definition in this manager, which must load it again. */
+  manager: serviceManagerSchema.optional(),
 });
 
 type RestartParams = z.output<typeof restartParamsSchema>;
 type RestartContext = ConsumerStepContext<ServiceArgs, RestartParams>;
 
-export function toRestartParams(consumer: string, host: string, options: RestartOptions): RestartParams {
+export function toRestartParams(
+  { consumer, files = [] }: Pick<ConsumerState, "consumer" | "files">,
+  host: string,
+  options: RestartOptions,
+): RestartParams {
   const { mayReload = false, oldSessions = [], awaitsPeers, hostsDownAtPlanning = [], stepsDown } = options;
   const hostSessions = oldSessions
-    .filter((old) => old.host === host && old.consumer === consumer)
+    .filter((old) => old.host === host && old.consumer === consumer.name)
     .map(({ session, pid }) => ({ session, pid }));
 
-  const params: RestartParams = { mayReload };
+  const [manager] = files
+    .filter((file) => file.host === host)
+    .flatMap((file) => findServiceManager(file) ?? []);
+
+  // A running process cannot take on a new command line or environment.
+  const params: RestartParams = manager ? { mayReload: false, manager } : { mayReload };
   if (hostSessions.length > 0) params.oldSessions = hostSessions;
   if (awaitsPeers) params.awaitsPeers = true;
   if (hostsDownAtPlanning.length > 0) params.omittedHosts = hostsDownAtPlanning;
@@ -88,7 +100,9 @@ export function defineRestartStep<Args extends ServiceArgs>(
     kind: `${schema.shape.kind.value}.restart`,
     role: "restart",
     params: restartParamsSchema,
-    describe({ consumer: { restart, reload, stepDown }, to, params }) {
+    describe({ consumer, to, params }) {
+      const { reload, stepDown } = consumer;
+      const restart = chooseRestartCommands(consumer, params).join("; ");
       const handover = params.stepsDown ? `step down if it is active (${stepDown}), then ` : "";
       const reloadFirst = params.mayReload && reload ? `reload (${reload}), or else ` : "";
       const exception = params.wasAttempted ? " unless the interrupted run has done so" : "";
@@ -157,11 +171,11 @@ async function handOverActiveRole(context: RestartContext): Promise<void> {
 /** Makes the program connect to `to`, by a reload if that is allowed and works, and closes the sessions that it leaves behind. */
 async function reloadOrRestart(context: RestartContext): Promise<void> {
   const { consumer, params, log } = context;
-  const { reload, restart, healthTimeoutSeconds } = consumer;
+  const { reload, healthTimeoutSeconds } = consumer;
 
   if (params.mayReload && reload !== undefined) {
     const reloaded = await observeToleratingErrors(
-      () => runAndAwaitReconnect(context, reload, RELOAD_TIMEOUT_MS),
+      () => runAndAwaitReconnect(context, [reload], RELOAD_TIMEOUT_MS),
       CommandFailed,
     );
     // A reload need not end the old process, so do not wait for it to exit.
@@ -169,19 +183,25 @@ async function reloadOrRestart(context: RestartContext): Promise<void> {
     log(`after the reload: ${reloaded.found}; it is restarted`);
   }
 
-  const restarted = await runAndAwaitReconnect(context, restart, healthTimeoutSeconds * 1000);
+  const commands = chooseRestartCommands(consumer, params);
+  const restarted = await runAndAwaitReconnect(context, commands, healthTimeoutSeconds * 1000);
   await closeSessions(context, { exitTimeoutMs: EXIT_TIMEOUT_MS });
   if (!restarted.done) throw notReconnectedError(context, restarted.found);
 }
 
-/** Runs the command, and waits for a connection to `to` that was not there before. A new connection has a new local port. */
+/** The preview has refused a command that cannot be completed. A rollback is not refused for that, and tries it as it is. */
+function chooseRestartCommands({ restart }: ServiceArgs, { manager }: RestartParams): string[] {
+  return listRestartCommands(restart, manager) ?? [restart];
+}
+
+/** Runs the commands, and waits for a connection to `to` that was not there before. A new connection has a new local port. */
 async function runAndAwaitReconnect(
   context: RestartContext,
-  command: string,
+  commands: readonly string[],
   timeoutMs: number,
 ): Promise<Observation<never>> {
   const { localPortsToDestination: localPortsBefore } = await observeServiceConnections(context);
-  await runServiceCommand(context.host, command);
+  for (const command of commands) await runServiceCommand(context.host, command);
   const observeNewConnection = async () => {
     const {
       done: isOnDestinationOnly,

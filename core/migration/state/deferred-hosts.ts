@@ -93,10 +93,11 @@ export function omitHosts<Args extends ConsumerArgs>(consumer: Args, names: read
   return omit(consumer, names) as Args;
 }
 
-/** Returns the preview's warnings about the hosts that a plan leaves out, and about the restarts that miss them. */
+/** Returns the preview's warnings about the hosts that a plan leaves out, and about the restarts that interrupt the service. */
 export function warnOfDownHosts(move: ConsumerMove): string[] {
   const { consumer, deferral, route } = move;
-  if (!deferral || deferral.downHosts.length === 0) return [];
+  const outages = getConsumerDriver(consumer).warnOfRestartOutages?.(move) ?? [];
+  if (!deferral) return outages;
   const meanwhile = route.forwards ? "works through the forwarding" : "has no ZooKeeper";
   const { downHosts, obstacles = new Map<string, readonly Problem[]>() } = deferral;
   const warnings = [...obstacles].map(
@@ -108,7 +109,7 @@ export function warnOfDownHosts(move: ConsumerMove): string[] {
     warnings.push(
       `${formatHostList(unreachable)}: unreachable, and deferred. Once a host is back, it ${meanwhile} until the next pulumi up repoints it`,
     );
-  return [...warnings, ...(getConsumerDriver(consumer).warnOfRestartOutages?.(move) ?? [])];
+  return [...warnings, ...outages];
 }
 
 export function describeObstacle(host: string, problems: readonly Problem[]): string {

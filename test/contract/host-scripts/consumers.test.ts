@@ -1,6 +1,6 @@
 /** The consumers' small scripts and their parsers, run by this machine's shell. */
-import { execFileSync } from "node:child_process";
-import { closeSync, mkdirSync, mkdtempSync, openSync, rmSync, writeFileSync } from "node:fs";
+import { execFileSync, spawn } from "node:child_process";
+import { closeSync, mkdirSync, mkdtempSync, openSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { hostname, tmpdir } from "node:os";
 import { join } from "node:path";
 import { findStatusFile } from "../../../core/consumers/clickhouse/identify-cluster";
@@ -8,6 +8,7 @@ import { findMergedConfig } from "../../../core/consumers/clickhouse/loaded-conf
 import { listFiles } from "../../../core/consumers/clickhouse/observe-preflight";
 import { findService } from "../../../core/consumers/clickhouse/recognize";
 import { readInstalledVersion } from "../../../core/consumers/clickhouse/version";
+import { inspectProgramScript } from "../../../core/consumers/generic/running-program";
 import { readHostNames } from "../../../core/consumers/pegasus/server-names";
 import { runShell } from "../../../core/consumers/pegasus/shell";
 import { hasExited } from "../../../core/consumers/steps/old-sessions";
@@ -19,6 +20,7 @@ const SCRIPTS = [
   "find-service.sh",
   "find-status-file.sh",
   "has-exited.sh",
+  "inspect-program.sh",
   "list-files.sh",
   "read-host-names.sh",
   "read-installed-version.sh",
@@ -39,6 +41,20 @@ function writeTempFile(name: string, content = ""): string {
 test("tells a running process from one that has exited", async () => {
   expect(await host.query(hasExited, { pid: process.pid })).toBe(false);
   expect(await host.query(hasExited, { pid: Number(execFileSync("sh", ["-c", "echo $$"])) })).toBe(true);
+});
+
+test("reads a process's environment, and tells its files from the edited ones", async () => {
+  const [edited, copy] = [writeTempFile("app.conf"), writeTempFile("copy.conf")];
+  symlinkSync(edited, join(directory, "link.conf"));
+  const child = spawn("/bin/sleep", ["60"], { cwd: directory, env: { ZK: "a:2181\nb" } });
+  const inspect = (pid = 0) =>
+    host.query(inspectProgramScript, { pid, args: [edited, "link.conf", edited, copy, edited, "missing"] });
+  expect(await inspect(child.pid).finally(() => child.kill())).toEqual({
+    environment: ["ZK=a:2181\nb", ""],
+    sameFiles: [edited],
+    otherFiles: [copy],
+  });
+  expect(await inspect(Number(execFileSync("sh", ["-c", "echo $$"])))).toBeUndefined();
 });
 
 describe("ClickHouse", () => {

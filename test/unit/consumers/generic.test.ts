@@ -4,6 +4,7 @@ import type { ConsumerMove } from "../../../core/consumers/driver";
 import { consumerHandlers, getConsumerDeclaration } from "../../../core/consumers/drivers";
 import { genericSchema } from "../../../core/consumers/generic/args";
 import { generic } from "../../../core/consumers/generic/driver";
+import { inspectProgramScript } from "../../../core/consumers/generic/running-program";
 import { CommandFailed } from "../../../core/engine/errors";
 import type { Route } from "../../../core/engine/route";
 import { listSteps, type Stage } from "../../../core/engine/step";
@@ -42,7 +43,10 @@ function createConsumerFixture(
   /** The side effect of each user command, keyed by the command's text. */
   const effects: Record<string, () => void> = {};
   host.files.set(PATH, Buffer.from(buildSiteXml(quorum)));
-  fakeSockets(host, { peers });
+  fakeSockets(host, () => ({
+    processes: [{ pid: 7, command: "app", sockets: peers.map((peer) => ["10.0.0.9:40000", peer] as const) }],
+  }));
+  host.on(inspectProgramScript, () => ({ environment: [], sameFiles: [], otherFiles: [] }));
   fakeNameResolution(host, { "old.example": "10.0.0.11" });
   host.onUserCommand = (command) => {
     effects[command]?.();

@@ -1,7 +1,11 @@
 /** Tests how a Kafka broker is recognised on a fake host, and when the next broker may be restarted. */
 import { readBroker } from "../../../core/consumers/kafka/broker";
-import { explainUnhealthy, predictRestartEffect } from "../../../core/consumers/kafka/health";
-import { recognizeConsumer } from "../../../core/consumers/drivers";
+import {
+  explainUnhealthy,
+  listAffectedTopics,
+  predictRestartEffect,
+} from "../../../core/consumers/kafka/health";
+import { explainOmission, recognizeConsumer } from "../../../core/consumers/drivers";
 import { FakeRuntime } from "../runtime";
 import { kafka } from "../../../core/consumers/kafka/driver";
 import { fakeConsumerMove, NEVER_MOVED } from "./fake-move";
@@ -30,7 +34,8 @@ test.each([
   [{ controller: undefined }, "no controller"],
   [
     {
-      underReplicated: ["orders-3", "orders-4"].map((name) => ({
+      partitions: ["orders-3", "orders-4"].map((name) => ({
+        topic: "orders",
         name,
         lagging: ["2"],
         inSync: ["1"],
@@ -40,7 +45,7 @@ test.each([
     "2 under-replicated partitions, for example orders-3",
   ],
 ])("explains the health of a cluster with %j", (change, why) => {
-  const cluster = { brokers: ["1", "2"], controller: "2", underReplicated: [], ...change };
+  const cluster = { brokers: ["1", "2"], controller: "2", partitions: [], ...change };
   expect(explainUnhealthy({ id: "1" }, cluster)).toBe(why);
 });
 
@@ -82,9 +87,10 @@ test("init finds the file of a broker, unless its command line overrides the con
     args: { kind: "kafka", configPath: "/opt/kafka/config/server.properties", runAs: "kafka" },
     questions: { restart: expect.any(String), stop: expect.any(String) },
   });
-  expect(
-    await recognizeConsumer({ ...program, args: [...args, "--override", "zookeeper.connect=x"] }, host),
-  ).toBeUndefined();
+  expect(explainOmission(program)).toBeUndefined();
+  const overridden = { ...program, args: [...args, "--override", "zookeeper.connect=x"] };
+  expect(await recognizeConsumer(overridden, host)).toBeUndefined();
+  expect(explainOmission(overridden)).toContain("--override zookeeper.connect");
 });
 
 describe("brokers with different chroots", () => {
@@ -134,7 +140,7 @@ test("an absent broker is excused for each host that is down, and a registered o
     const cluster = {
       brokers: ["1", "2"],
       controller: "2",
-      underReplicated: [{ name: "orders-3", lagging, inSync: ["1"], durability: {} }],
+      partitions: [{ topic: "orders", name: "orders-3", lagging, inSync: ["1"], durability: {} }],
     };
     return explainUnhealthy({ id: "1" }, cluster, downHostCount);
   };
@@ -155,8 +161,22 @@ test.each([
 ])(
   "with %j in sync, %j on the topic and %j in its file, restarting broker 1 means: %s",
   (inSync, ofTopic, ofBroker, effect) => {
-    const underReplicated = [{ name: "orders-3", lagging: ["3"], inSync, durability: ofTopic }];
+    const partitions = [{ topic: "orders", name: "orders-3", lagging: ["3"], inSync, durability: ofTopic }];
     const broker = { id: "1", chroot: "", durability: ofBroker };
-    expect(predictRestartEffect(broker, { brokers: ["1", "2"], underReplicated })).toBe(effect);
+    expect(predictRestartEffect(broker, { brokers: ["1", "2"], partitions })).toBe(effect);
   },
 );
+
+test("a restart affects the topics whose replicas are too few, although all are in sync", () => {
+  const partitions = Object.entries({
+    single: ["1"],
+    elsewhere: ["2"],
+    tight: ["1", "2"],
+    safe: ["1", "2", "3"],
+  }).map(([topic, inSync]) => ({ topic, name: `${topic}-0`, inSync, lagging: [], durability: {} }));
+  const broker = { id: "1", chroot: "", durability: { minInSyncReplicas: 2, allowsUncleanElection: true } };
+  expect(Object.fromEntries(listAffectedTopics(broker, partitions))).toEqual({
+    offline: new Set(["single"]),
+    "below minimum": new Set(["tight"]),
+  });
+});

@@ -1,6 +1,7 @@
 /** Tests that the preview either runs or lists each check that `up` runs before the write pause. The hosts are fakes. */
 import { caller, fake, buildMigrationArgs, OLD, runPreview } from "./fake-migration";
 import { readdirSync, readFileSync } from "node:fs";
+import { inspectProgramScript } from "../../../core/consumers/generic/running-program";
 import { CommandFailed, MigrationError, runAndUndo } from "../../../core/engine/errors";
 import { repair } from "../../../core/engine/remedy";
 import { listSteps, type Plan } from "../../../core/engine/step";
@@ -30,7 +31,10 @@ function setUpAppConsumer({ isHealthy }: { isHealthy: boolean }) {
   const host = fake.runtime.host("ck1");
   host.files.set("/etc/app.properties", Buffer.from("zk=10.0.0.11:2181\n"));
   host.run = async () => ({ code: 0, stdout: "644 0:0\n", stderr: "" });
-  fakeSockets(host, { peers: ["10.0.0.11:2181"] });
+  fakeSockets(host, {
+    processes: [{ pid: 7, command: "app", sockets: [["10.0.0.31:40000", "10.0.0.11:2181"]] }],
+  });
+  host.on(inspectProgramScript, () => ({ environment: [], sameFiles: [], otherFiles: [] }));
   host.writeFile = () => Promise.reject(new Error("a preview must not write"));
   host.onUserCommand = (command) => {
     if (!isHealthy) throw new CommandFailed("ck1", command, { code: 7, output: "connection refused" });

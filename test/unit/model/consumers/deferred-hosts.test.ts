@@ -33,6 +33,8 @@ import { runInVirtualTime } from "../operator-process";
 import { readConfiguredServers } from "../replicas";
 import { getScriptModel, modelScript } from "../script-models";
 
+const acceptEvents = (usual: object) => ({ ...usual, acceptUnavailableTopics: ["ev*"] });
+
 test.each(FLEETS)(
   "$title: a host that is down and one that dies are deferred, and repointed once they are back, forward and back",
   async (fleet) => {
@@ -165,14 +167,16 @@ test.each<Fleet & { readonly outage: string }>([
     ...KAFKA,
     title: "a partition",
     size: 2,
-    outage: "replica1: during each restart, some partitions have no replica left",
+    declare: acceptEvents,
+    outage: "replica1: during each restart, partitions of events have no replica left",
   },
   {
     ...KAFKA,
     title: "min.insync.replicas",
     size: 3,
     kafkaConfigs: MIN_TWO_IN_SYNC,
-    outage: "replica1, replica3: during each restart, some partitions fall below min.insync.replicas",
+    declare: acceptEvents,
+    outage: "replica1, replica3: during each restart, partitions of events fall below min.insync.replicas",
   },
   {
     ...KAFKA,
@@ -188,10 +192,33 @@ test.each<Fleet & { readonly outage: string }>([
   await expectDeferred(cluster, buildCommand("target"), ["replica2"]);
 });
 
+test.each([
+  { size: 1, outage: "partitions of events have no replica left" },
+  { size: 2, kafkaConfigs: MIN_TWO_IN_SYNC, outage: "partitions of events fall below min.insync.replicas" },
+])("with all hosts up, a migration is refused until it is accepted that $outage", async (fleet) => {
+  let accepted = ["event"];
+  const declare = (usual: object) => ({ ...usual, acceptUnavailableTopics: accepted });
+  const { cluster, buildCommand } = await prepareFleet({ ...KAFKA, ...fleet, declare });
+  const refusal = await runPulumiUp(cluster, buildCommand("target"));
+  expect(refusal).toContain(fleet.outage);
+  expect(refusal).toContain("acceptUnavailableTopics: [events]");
+  expect(cluster.replicas[0]).toMatchObject({ restarts: 0 });
+
+  accepted = ["events"];
+  expect(await listPreviewWarnings(cluster, buildCommand("target"))).toContain(fleet.outage);
+  await expectDeferred(cluster, buildCommand("target"), []);
+
+  // A rollback names the outage, but needs no consent.
+  accepted = [];
+  expect(await listPreviewWarnings(cluster, buildCommand("source"))).toContain(fleet.outage);
+  await expectDeferred(cluster, buildCommand("source"), []);
+});
+
 test("the last in-sync replica is never restarted while an unclean election could truncate its writes", async () => {
   const { cluster, buildCommand } = await prepareFleet({
     ...KAFKA,
     size: 2,
+    declare: acceptEvents,
     kafkaConfigs: UNCLEAN_BY_DEFAULT,
   });
   powerOff(cluster, "replica2");

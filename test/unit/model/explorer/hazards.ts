@@ -1,4 +1,5 @@
 /** Situations that a command must refuse or warn of, for `read-sweep.ts`. Put a single host's hazard on the first of its side. */
+import { inspectProgramScript } from "../../../../core/consumers/generic/running-program";
 import type { ActiveSide } from "../../../../core/engine/operation";
 import type { Script } from "../../../../core/host/contract";
 import {
@@ -192,6 +193,26 @@ export const HAZARDS: readonly Hazard[] = [
     command: MIGRATE,
     override: overrideScript("app1", checkCommandsScript, () => [{ index: 0, why: "not found" }]),
     reports: /command-cannot-run/,
+  },
+  {
+    name: "migration: a variable overrides a consumer's file",
+    opening: "consumer=true; up",
+    command: MIGRATE,
+    override: overrideScript(
+      "app1",
+      inspectProgramScript,
+      (usual) => usual && { ...usual, environment: ["ZOOKEEPER_CONNECT=zk"] },
+    ),
+    reports: /config-overridden/,
+  },
+  {
+    name: "migration: a restart takes a topic below min.insync.replicas",
+    opening: "replicas=kafka; up",
+    prepare: (cluster) =>
+      (cluster.kafkaConfigs = { "/config/topics/events": { "min.insync.replicas": "3" } }),
+    command: MIGRATE,
+    reports: /kafka-topics-unavailable/,
+    needsForwarding: true,
   },
   {
     name: "migration: the source is another migration's",

@@ -10,10 +10,14 @@ import { hasExited } from "../../../../core/consumers/steps/old-sessions";
 import { findMergedConfig } from "../../../../core/consumers/clickhouse/loaded-config";
 import { listFiles } from "../../../../core/consumers/clickhouse/observe-preflight";
 import { readInstalledVersion } from "../../../../core/consumers/clickhouse/version";
+import { inspectProgramScript } from "../../../../core/consumers/generic/running-program";
 import { modelScript } from "../script-models";
 import { requireWritableDisk } from "./host";
 
 modelScript(hasExited, ({ cluster }, { pid }) => cluster.consumer.process?.pid !== pid);
+
+// The fake programs have no arguments, no environment and no unit.
+modelScript(inspectProgramScript, () => ({ environment: [], sameFiles: [], otherFiles: [] }));
 
 // The fake ClickHouse has only its main configuration file, which it merges under the default name.
 modelScript(findMergedConfig, () => undefined);
