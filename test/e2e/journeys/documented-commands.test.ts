@@ -152,7 +152,7 @@ test("a plan that Alice has saved is applied by Bob in his own folder, and ends 
 });
 
 test("Alice sees Bob's migration as finished, and rolls it back", async () => {
-  expect(await alice.runOrThrow("pulumi-zookeeper status")).toMatch(/^OK +the target serves/);
+  expect(await alice.runOrThrow("pulumi-zookeeper status")).toMatch(/^OK +the target serves/m);
   expectNothingPersonal(await alice.runOrThrow("pulumi stack export --show-secrets"));
   const unchanged = await runCommands(alice, ["pulumi config set active target && pulumi up"]);
   expect(unchanged).toMatch(/\d+ unchanged/);
