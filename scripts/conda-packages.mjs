@@ -10,6 +10,7 @@ import { runLogged, SetupError } from "./setup/steps.mjs";
 
 const PACKAGES = {
   "java-8": { title: "Java 8", variable: "JAVA8_HOME", program: "bin/java", spec: "openjdk=8" },
+  openssh: { title: "a new OpenSSH", variable: "OPENSSH_HOME", program: "bin/sshd", spec: "openssh>=9.8" },
   seaweedfs: { title: "SeaweedFS", variable: "SEAWEEDFS_HOME", program: "bin/weed", spec: "seaweedfs=4.18" },
 };
 
@@ -22,7 +23,7 @@ await runMain(async () => {
   if (!existsSync(join(home, program))) {
     if (process.env[variable] || !findExecutable("micromamba"))
       throw new SetupError(
-        `There is no ${title}. Set ${variable} to a directory that contains ${program}, or leave it unset and install micromamba, which fetches ${title}.`,
+        `Found no ${program} of ${title}. Set ${variable} to a directory that contains ${program}, or leave it unset and install micromamba, which fetches ${title}.`,
       );
     const args = ["create", "--yes", "--prefix", home, "--channel", "conda-forge", spec];
     await runLogged("micromamba", args, {

@@ -4,6 +4,7 @@
  * ssh2 is preferred, but it cannot run a ProxyCommand, use a certificate, or select one key of an agent. `ssh` can do all that,
  * but we cannot hand it a password or the text of a private key.
  */
+import { userInfo } from "node:os";
 import { isMap } from "../arguments/schema-lookup";
 import type { SystemSsh } from "../host/contract";
 import type { SshConfigLookup, SshEntry } from "./openssh";
@@ -44,7 +45,7 @@ export function chooseClient(askOpenSsh: SshConfigLookup, host: OpenSshHost): Cl
 function needsSshProgram(askOpenSsh: SshConfigLookup, entry: SshEntry, proxyChain: unknown): boolean {
   if (entry.hasProxyCommand || entry.needsOpenSshLogin) return true;
   if (!isMap(proxyChain)) return false;
-  const jumpEntry = lookUpSshEntry(askOpenSsh, proxyChain);
+  const jumpEntry = lookUpSshEntry(askOpenSsh, proxyChain, userInfo().username);
   if (!jumpEntry) return false;
   return isKnownOnlyByCertificate(jumpEntry) || needsSshProgram(askOpenSsh, jumpEntry, proxyChain["proxy"]);
 }
@@ -71,5 +72,5 @@ function findSshProgramSettings({
   if (SSH2_ONLY_KEYS.some((key) => connection[key] !== undefined)) return undefined;
   // `ssh` may paste the user's name into a local shell command.
   if (!isPlainWord(connection["user"] ?? "root")) return undefined;
-  return { destination, configuredHost: entry.host, configText: entry.configText };
+  return { destination, configuredHost: entry.host, configText: entry.configText, routeId: entry.routeId };
 }

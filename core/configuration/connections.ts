@@ -84,7 +84,7 @@ export class ConnectionResolver {
 
   private completeHop(written: PlainObject, scope: Scope): Hop {
     const { settings, jumpHost } = mergeSettings(written, scope.shared);
-    const entry = lookUpSshEntry(this.askOpenSsh, settings);
+    const entry = lookUpSshEntry(this.askOpenSsh, settings, scope.fallbackUser);
     if (!entry) return { connection: settings, problems: [], jumpHost };
 
     // `ssh` knows nothing of a jump host in the arguments, and would dial the address in this machine's network.

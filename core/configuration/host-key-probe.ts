@@ -4,20 +4,26 @@
  * that it has accepted.
  */
 import { spawnSync } from "node:child_process";
-import { mkdtempDisposableSync, readFileSync, writeFileSync } from "node:fs";
+import { closeSync, mkdtempDisposableSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { REFUSAL_LIFETIME_MS } from "../host/ssh/first-login";
 import { formatFingerprint, parseHostKey } from "../host/ssh/host-key";
+import { REFUSED_LOGIN_PATTERN } from "../host/ssh/openssh/login";
 import { buildHostKeyOnlyConfig } from "./host-key-config";
 import type { KnownHost } from "./known-hosts";
 import type { SshQuery } from "./ssh-settings";
 
 /** How `ssh` reaches and checks a host. */
-interface Route extends Required<SshQuery> {
+interface Route extends Required<Omit<SshQuery, "defaultUser">> {
   /** The text of the ssh_config file. */
   readonly config: string;
+  readonly routeId: string | undefined;
   readonly knownHostsFiles: readonly string[];
 }
+
+/** When each route's jump host has last refused a probe. Probing the other hosts behind it would get this machine banned. */
+const refusalTimesByRoute = new Map<string | undefined, number>();
 
 const CONNECT_TIMEOUT_SECONDS = 8;
 /** Also covers the logins to jump hosts. */
@@ -54,14 +60,21 @@ export function probeHostKey(
   route: Route,
   { hostKey, trustedKeys = [], authorityKey }: KnownHost,
 ): string | undefined {
+  // A host that cannot be asked must not block a rollback for lack of a key. No host shows its authority's key, so none is trusted by that.
+  const keyIfUnreachable = hostKey ?? authorityKey;
+  const refusedAt = refusalTimesByRoute.get(route.routeId) ?? -Infinity;
+  if (performance.now() - refusedAt < REFUSAL_LIFETIME_MS) return keyIfUnreachable;
+
   const files = route.knownHostsFiles.map((file) => JSON.stringify(file.replaceAll("%", "%%")));
-  const log = runSsh(route, () => [
+  const { log, proxyOutput } = runSsh(route, () => [
     "StrictHostKeyChecking=yes",
     `UserKnownHostsFile=${files.join(" ") || "none"}`,
-  ]).log;
+  ]);
   const [, type, fingerprint] = SHOWN_KEY.exec(log) ?? [];
-  // A host that is down must not block a rollback for lack of a key. No host shows its authority's key, so none is trusted by that.
-  if (type === undefined) return hostKey ?? authorityKey;
+  if (type === undefined) {
+    if (REFUSED_LOGIN_PATTERN.test(proxyOutput)) refusalTimesByRoute.set(route.routeId, performance.now());
+    return keyIfUnreachable;
+  }
 
   const isShown = (key: string | undefined) => {
     const parsed = parseHostKey(key ?? "");
@@ -88,7 +101,7 @@ function fetchKey(route: Route, type: string): string | undefined {
 function runSsh(
   { host, user, port, config }: Route,
   listOptions: (emptyFile: string) => readonly string[],
-): { readonly log: string; readonly recorded: string } {
+): { readonly log: string; readonly proxyOutput: string; readonly recorded: string } {
   using directory = mkdtempDisposableSync(join(tmpdir(), "ssh-probe-"));
   const createFile = (name: string, content = "") => {
     const path = join(directory.path, name);
@@ -110,6 +123,11 @@ function runSsh(
     String(port),
     ...options,
   ];
-  spawnSync("ssh", [...args, "--", host], { stdio: "ignore", timeout: PROBE_TIMEOUT_MS });
-  return { log: readFileSync(logFile, "utf8"), recorded: readFileSync(emptyFile, "utf8") };
+  // Not a pipe, which a jump host's persisting control master would keep open.
+  const outputFile = createFile("output");
+  const stderr = openSync(outputFile, "w");
+  spawnSync("ssh", [...args, "--", host], { stdio: ["ignore", "ignore", stderr], timeout: PROBE_TIMEOUT_MS });
+  closeSync(stderr);
+  const read = (path: string) => readFileSync(path, "utf8");
+  return { log: read(logFile), proxyOutput: read(outputFile), recorded: read(emptyFile) };
 }

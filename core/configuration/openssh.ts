@@ -4,6 +4,7 @@
  * It runs `ssh -G`, so that Include, Match, patterns and jump hosts work exactly as with `ssh`.
  * If OpenSSH is not installed, nothing is known.
  */
+import { hash } from "node:crypto";
 import { existsSync } from "node:fs";
 import { hostname, userInfo } from "node:os";
 import { MigrationError } from "../engine/errors";
@@ -11,7 +12,7 @@ import { resolveLocalPath } from "../host/local-path";
 import { buildHostKeyOnlyConfig } from "./host-key-config";
 import { isKeyAmbiguous, probeHostKey } from "./host-key-probe";
 import { DEFAULT_SSH_PORT, lookUpKnownHost, type KnownHost } from "./known-hosts";
-import { readSshSettings, type SshQuery, type SshSettings } from "./ssh-settings";
+import { readLoginSettings, type SshQuery, type SshSettings } from "./ssh-settings";
 
 export interface SshEntry extends KnownHost {
   /** The address to connect to: HostName, or the host as it was written. */
@@ -33,7 +34,9 @@ export interface SshEntry extends KnownHost {
   readonly jumps: readonly string[];
   /** Whether a program makes the connection. The command itself is left to `ssh`, and is never copied or shown. */
   readonly hasProxyCommand?: boolean;
-  /** Whether the login uses a certificate, or one particular key of an agent, which our built-in client, ssh2, cannot do. */
+  /** Equal for the hosts that have the same jump hosts or ProxyCommand. */
+  readonly routeId?: string;
+  /** Whether the login has a setting that our built-in client, ssh2, cannot follow, such as a certificate. */
   readonly needsOpenSshLogin?: boolean;
   /**
    * The configuration file to pass to `ssh -F` if that program later makes the connection. It includes the same files as this
@@ -52,7 +55,7 @@ export function createSshConfigLookup(configFile?: string): SshConfigLookup {
     .join("");
   const entries = new Map<string, SshEntry | undefined>();
   return (query) => {
-    const id = JSON.stringify([query.host, query.user, query.port]);
+    const id = JSON.stringify([query.host, query.user, query.port, query.defaultUser]);
     return entries.getOrInsertComputed(id, () => resolveSshEntry(query, includes));
   };
 }
@@ -65,35 +68,42 @@ function listConfigFiles(configFile: string | undefined): string[] {
   throw new MigrationError("ssh-config-missing", `ssh.configFile: found no file ${path}. Correct the path.`);
 }
 
-/**
- * If no file names a user, `ssh -G` prints the current user, as if a file had named that one. To tell the two cases apart, the
- * lookup appends this made-up user to the configuration. `ssh` uses the first value that it finds, so any real setting wins.
- */
-const NO_USER = "nobody-is-named";
-const DEFAULT_USER = "root";
-
 /** @param includes the `Include` lines for the operator's configuration files */
 function resolveSshEntry(query: SshQuery, includes: string): SshEntry | undefined {
-  const settings = readSshSettings(query, `${includes}Host *\n  User ${NO_USER}\n`);
-  if (!settings) return undefined;
+  const found = readLoginSettings(query, includes);
+  if (!found) return undefined;
+  const { settings, user, isUserNamed } = found;
 
   const host = settings.get("hostname") ?? query.host;
   const port = Number(settings.get("port") ?? DEFAULT_SSH_PORT);
-  const user = settings.get("user") ?? NO_USER;
-  const agent = settings.get("identityagent");
-  const login = { writtenHost: query.host, host, port, user: user === NO_USER ? DEFAULT_USER : user };
-  const keyFiles = settings.getAll("identityfile").map((file) => expandSshTokens(file, login, { d: "~" }));
+  const login = { writtenHost: query.host, host, port, user };
+  const tokens = { d: "~", k: settings.get("hostkeyalias") ?? query.host };
+  const keyFiles = settings
+    .getAll("identityfile")
+    .map((file) => expandSshTokens(expandVariables(file), login, tokens));
+  const { jumps, hasProxyCommand } = parseJumpHosts(settings.get("proxyjump"), settings.get("proxycommand"));
+  const route = settings.get("proxyjump") ?? settings.get("proxycommand");
+  const routeId = route === undefined ? undefined : hash("sha256", `${includes}${route}`);
   return {
     host,
     port,
-    user: user === NO_USER ? undefined : user,
+    user: isUserNamed ? user : undefined,
     keyFiles,
     needsOpenSshLogin: needsOpenSshLogin(settings, keyFiles),
     configText: `${buildHostKeyOnlyConfig(query.host)}${includes}`,
-    agent: agent === "SSH_AUTH_SOCK" ? undefined : agent,
-    ...parseJumpHosts(settings.get("proxyjump"), settings.get("proxycommand")),
-    ...lookUpHostKeys(settings, login, includes),
+    agent: findAgent(settings),
+    jumps: jumps.map((jump) => expandSshTokens(jump, login, {})),
+    hasProxyCommand,
+    routeId,
+    ...lookUpHostKeys(settings, login, { config: includes, routeId }),
   };
+}
+
+/** IdentityAgent may name an environment variable, as `$NAME`, which `ssh -G` does not expand. */
+function findAgent(settings: SshSettings): string | undefined {
+  const agent = settings.get("identityagent");
+  if (agent === "SSH_AUTH_SOCK" || agent === "$SSH_AUTH_SOCK") return undefined;
+  return agent?.startsWith("$") ? process.env[agent.slice(1)] : agent;
 }
 
 interface Login {
@@ -106,7 +116,7 @@ interface Login {
 function lookUpHostKeys(
   settings: SshSettings,
   login: Login,
-  config: string,
+  { config, routeId }: { readonly config: string; readonly routeId: string | undefined },
 ): KnownHost & Pick<SshEntry, "hostKeyAlias" | "revokedKeysFiles" | "probeHostKey"> {
   const alias = settings.get("hostkeyalias");
   const command = settings.get("knownhostscommand");
@@ -123,7 +133,7 @@ function lookUpHostKeys(
 
   // A KnownHostsCommand may answer only once it is given the key that the host has shown.
   const needsProbe = isKeyAmbiguous(known) || (command !== undefined && known.hostKey === undefined);
-  const route = { ...login, host: login.writtenHost, config, knownHostsFiles };
+  const route = { ...login, host: login.writtenHost, config, routeId, knownHostsFiles };
   let probed: { readonly key: string | undefined } | undefined;
   return {
     ...known,
@@ -148,9 +158,11 @@ function buildKnownHostsCommand(
       )
       .replace(/\\(["'\\ ])/g, "$1");
   const tokens = { ...names, I: "ORDER", t: "NONE", f: "NONE", K: "NONE" };
-  const expandVariables = (word: string) =>
-    word.replace(/\$\{(\w+)\}/g, (_, name: string) => process.env[name] ?? "");
   return words.map(unquote).map((word) => expandSshTokens(expandVariables(word), login, tokens));
+}
+
+function expandVariables(text: string): string {
+  return text.replace(/\$\{(\w+)\}/g, (_, name: string) => process.env[name] ?? "");
 }
 
 /** `ssh -G` prints some settings with their tokens, as in `~/.ssh/%h.key`. They are listed under TOKENS in ssh_config(5). */
@@ -179,7 +191,13 @@ function needsOpenSshLogin(settings: SshSettings, keyFiles: readonly string[]): 
     keyFiles.some((file) => existsSync(resolveLocalPath(`${file}-cert.pub`)));
   const selectsAgentKey =
     settings.get("identitiesonly") === "yes" && keyFiles.some((file) => file.endsWith(".pub"));
-  return hasCertificate || selectsAgentKey;
+  const hasUnknownToken = keyFiles.some((file) => /%[Cj]/.test(file));
+  const forbidsAgent = settings.getAll("identityagent").includes("none");
+  const choosesSocket = ["bindaddress", "bindinterface"].some((name) => settings.get(name));
+  const hasSmartCard = settings.get("pkcs11provider") !== undefined;
+  return (
+    hasCertificate || selectsAgentKey || hasUnknownToken || forbidsAgent || choosesSocket || hasSmartCard
+  );
 }
 
 /** The old way to name a jump host, before there was ProxyJump: `ssh -W %h:%p bastion` or `ssh bastion -W %h:%p`, each with an optional `-q`. */
@@ -201,7 +219,7 @@ function parseJumpHosts(
  * path before it, unless it begins like an absolute path, or no file has the joined name.
  */
 function listPaths(settings: SshSettings, keyword: string): string[] {
-  const text = settings.get(keyword)?.replaceAll(NO_USER, DEFAULT_USER);
+  const text = settings.get(keyword);
   const paths = text?.split(/ (?=[/~])/) ?? [];
   return paths.flatMap((path) => (existsSync(resolveLocalPath(path)) ? [path] : path.split(" ")));
 }

@@ -10,10 +10,14 @@ import type { SshConfigLookup, SshEntry } from "./openssh";
 
 type Settings = Readonly<Record<string, unknown>>;
 
-/** @returns undefined if OpenSSH is not installed, or if the host is malformed, which the schema reports later */
+/**
+ * @param fallbackUser the user if neither the settings nor OpenSSH name one
+ * @returns undefined if OpenSSH is not installed, or if the host is malformed, which the schema reports later
+ */
 export function lookUpSshEntry(
   askOpenSsh: SshConfigLookup,
   { host, user, port }: Settings,
+  fallbackUser?: unknown,
 ): SshEntry | undefined {
   if (!isPlainWord(host) || includesPortOrUser(host)) return undefined;
   return askOpenSsh(
@@ -21,6 +25,7 @@ export function lookUpSshEntry(
       host,
       user: isPlainWord(user) ? user : undefined,
       port: typeof port === "number" ? port : undefined,
+      defaultUser: isPlainWord(fallbackUser) ? fallbackUser : undefined,
     }),
   );
 }

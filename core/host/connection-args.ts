@@ -54,6 +54,8 @@ export interface SystemSsh {
   readonly configText: string;
   /** Whether the configuration uses a feature that ssh2 lacks, so that ssh2 is not tried first. */
   readonly isRequired: boolean;
+  /** Equal for the hosts that have the same ProxyJump or ProxyCommand. Absent if `ssh` connects directly. */
+  readonly routeId?: string;
 }
 
 /** One host: how we reach it, and how other servers and clients reach it. */

@@ -86,7 +86,7 @@ const CI_E2E = ["round-trip", "up-and-destroy", "pegasus-copy"];
 /** An empty list selects every end-to-end file. */
 const ALL_E2E = [];
 
-/** Contract tests that only `--all` runs. Each takes about a minute, and its subject has other tests in every tier. */
+/** Contract tests that only `--all` runs. Each takes about a minute or needs conda-forge, and its subject has other tests in every tier. */
 const SLOW_CONTRACT_FILES = [
   "acl-repair",
   "backup",
@@ -96,6 +96,7 @@ const SLOW_CONTRACT_FILES = [
   "live-sessions",
   "pegasus-fake-failures",
   "pegasus-meta-service",
+  "ssh-penalties",
   "ssh-with-openssh",
 ];
 

@@ -58,6 +58,50 @@ Host *
   expect(createSshConfigLookup("none")({ host: "zk1" })).toMatchObject({ host: "zk1", port: 22, jumps: [] });
 });
 
+describe("a host is resolved as ssh resolves it", () => {
+  const resolveWith = (lines: readonly string[], defaultUser?: string) => {
+    writeFileSync(config, `${lines.join("\n")}\n`);
+    return createSshConfigLookup(config)({ host: "zk1", defaultUser });
+  };
+  const localUser = os.userInfo().username;
+
+  test.each(["ops", localUser])("with the user %s, whom only the second pass names", (user) => {
+    const byAddress = [
+      "Host 192.0.2.*",
+      `User ${user}`,
+      "IdentityFile /keys/%r",
+      "Host zk1",
+      "HostName 192.0.2.1",
+    ];
+    for (const trigger of ["CanonicalizeHostname yes", "Match final all"])
+      expect(resolveWith([...byAddress, trigger])).toMatchObject({ user, keyFiles: [`/keys/${user}`] });
+  });
+
+  test("without a second pass that ssh would not make", () => {
+    const entry = resolveWith(["Host zk1", "HostName 192.0.2.1", "Host 192.0.2.*", "User ops", "Port 2222"]);
+    expect(entry).toMatchObject({ user: undefined, port: 22 });
+  });
+
+  test.each(["Match user", "Match final user"])("with `%s` for the user who will log in", (match) => {
+    const lines = [`${match} ${localUser}`, "Port 1", `${match} deploy`, "Port 2"];
+    expect(resolveWith(lines, "deploy")).toMatchObject({ user: undefined, port: 2 });
+    expect(resolveWith(lines, localUser)).toMatchObject({ user: undefined, port: 1 });
+  });
+
+  test("with the tokens in a jump host and an agent", () => {
+    expect(resolveWith(["ProxyJump %r@bastion-%h", "IdentityAgent /run/%r.sock"])).toMatchObject({
+      jumps: ["root@bastion-zk1"],
+      agent: "/run/root.sock",
+    });
+    expect(resolveWith(["IdentityAgent $HOME"])?.agent).toBe(process.env["HOME"]);
+  });
+
+  test.each(["BindAddress 192.0.2.9", "IdentityAgent none", "IdentityFile /keys/%C"])(
+    "and left to ssh with %s, which the built-in client cannot follow",
+    (line) => expect(resolveWith([line])?.needsOpenSshLogin).toBe(true),
+  );
+});
+
 test("reads known_hosts from $HOME, even if that is not the account's home", () => {
   const key = generateKey("in-home");
   mkdirSync(join(directory, ".ssh"));

@@ -108,10 +108,10 @@ test("a host that has answered before is dialled again", async () => {
   expect(countConnections()).toBeGreaterThanOrEqual(3);
 });
 
-test("the hosts that wait for a silent jump host fail with the first ones", async () => {
+test("the hosts that wait for a silent jump host fail with the first one", async () => {
   const { port, countConnections } = await listen(staySilent);
   const proxy = { ...scene.sshd.connection, port, perDialTimeout: 1 };
   const errors = await Promise.all(Array.from({ length: 30 }, () => captureRejection(runTrue({ proxy }))));
   for (const { message } of errors) expect(message).toContain("hosts.zk1.connection.proxy");
-  expect(countConnections()).toBe(8);
+  expect(countConnections()).toBe(1);
 });

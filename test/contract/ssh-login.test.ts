@@ -5,7 +5,7 @@
 import { spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { once } from "node:events";
-import type { AddressInfo } from "node:net";
+import { createServer, type AddressInfo } from "node:net";
 import os, { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Server, type AuthContext } from "ssh2";
@@ -156,7 +156,13 @@ test("a wrong password is tried on one host, unless that takes only keys", async
 
   tried = [];
   decideAuth = () => false;
-  const errors = await Promise.all([1, 2, 3].map(() => tryLogin({ password: "mistyped" })));
+  // Logins to one server share a refusal anyway, so each host gets a port of its own.
+  const tryOtherHost = async () => {
+    await using listener = createServer((socket) => server.injectSocket(socket)).listen(0, "127.0.0.1");
+    await once(listener, "listening");
+    return await tryLogin({ password: "mistyped", port: (listener.address() as AddressInfo).port });
+  };
+  const errors = await Promise.all([1, 2, 3].map(tryOtherHost));
   expect(tried).toEqual(["password", "keyboard-interactive"]);
   expect(
     errors.filter((error) => error?.message.includes("not sent, because zk1 has rejected it")),

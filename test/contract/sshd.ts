@@ -21,6 +21,8 @@ export interface Sshd {
   readonly port: number;
   /** A directory for the test's files; removed at the end. */
   readonly directory: string;
+  /** What sshd has logged since it was last started. */
+  readLog(): string;
   /** Signals every process that serves a connection, but not the listener. */
   signalSessions(signal: NodeJS.Signals): void;
   /** Simulates a power cut by killing the listener and all sessions at once. */
@@ -48,11 +50,17 @@ export const PLAIN_USER = "ops";
 /**
  * @param settings lines for sshd_config, for example `AllowTcpForwarding no`
  * @param sudoers the text of a file in /etc/sudoers.d, in addition to what Debian delivers
+ * @param options.program an sshd from conda-forge, to run instead of Debian's
  */
-export async function startSshd(settings: readonly string[] = [], sudoers = ""): Promise<Sshd> {
+export async function startSshd(
+  settings: readonly string[] = [],
+  sudoers = "",
+  { program = "" } = {},
+): Promise<Sshd> {
   if (process.getuid?.() !== 0) throw new Error("This suite needs root: run it again with sudo.");
   // sshd drops its privileges into this directory and does not start without it.
   mkdirSync("/run/sshd", { recursive: true, mode: 0o755 });
+  if (program) mkdirSync("/var/empty", { recursive: true, mode: 0o755 });
   const directory = mkdtempSync(join(tmpdir(), "sshd-"));
   // Make the directory world-readable, because sshd reads the authorized key as the user who logs in.
   chmodSync(directory, 0o755);
@@ -64,7 +72,7 @@ export async function startSshd(settings: readonly string[] = [], sudoers = ""):
   mkdirSync(join(directory, "etc/sudoers.d"), { recursive: true });
   writeFileSync(join(directory, "etc/sudoers.d/test"), sudoers, { mode: 0o440 });
 
-  let listener = await spawnSshd(directory);
+  let { listener, readLog } = await spawnSshd(directory, program);
   const connection: Connection = {
     host: "127.0.0.1",
     port,
@@ -94,10 +102,11 @@ export async function startSshd(settings: readonly string[] = [], sudoers = ""):
     connection,
     port,
     directory,
+    readLog: () => readLog(),
     signalSessions,
     kill,
     restart: async () => {
-      listener = await spawnSshd(directory);
+      ({ listener, readLog } = await spawnSshd(directory, program));
     },
     stop: async () => {
       await kill();
@@ -139,7 +148,10 @@ function renderSshdConfig(directory: string, port: number, settings: readonly st
   ].join("\n");
 }
 
-async function spawnSshd(directory: string): Promise<ChildProcess> {
+async function spawnSshd(
+  directory: string,
+  program: string,
+): Promise<{ listener: ChildProcess; readLog: () => string }> {
   const base = join(findAssets().labPackages, "base");
   const argv = [
     "--mount",
@@ -150,6 +162,7 @@ async function spawnSshd(directory: string): Promise<ChildProcess> {
     base,
     directory,
     join(directory, "config"),
+    program,
   ];
   const child = spawn("unshare", argv, { stdio: ["ignore", "ignore", "pipe"], env: process.env });
   let stderr = "";
@@ -160,12 +173,12 @@ async function spawnSshd(directory: string): Promise<ChildProcess> {
     });
     child.on("exit", () => reject(new Error(`sshd did not start: ${stderr}`)));
   });
-  return child;
+  return { listener: child, readLog: () => stderr };
 }
 
 /**
  * Mounts the unpacked packages ($1) over /usr and /etc, adds the accounts in a temporary directory ($2), and execs sshd
- * with its configuration ($3), so that the spawned process is the listener.
+ * with its configuration ($3), so that the spawned process is the listener. Another sshd ($4) may lie in root's home.
  */
 const MOUNT_AND_START_SSHD = `
 set -e
@@ -176,6 +189,7 @@ echo "${PLAIN_USER}:x:1900:65534::/tmp:/bin/dash" >> "$2/etc/passwd"
 echo '${PLAIN_USER}:${PLAIN_USER_HASH}:19000:0:99999:7:::' >> "$2/etc/shadow"
 mount -t overlay -o "lowerdir=\${PULUMI_ZOOKEEPER_UUTILS:+$PULUMI_ZOOKEEPER_UUTILS/..:}$1/usr:/usr" overlay /usr
 mount -t overlay -o "lowerdir=$2/etc:$1/etc:/etc" overlay /etc
+if [ -n "$4" ]; then exec "$4" -D -e -f "$3"; fi
 mount --bind "$2/home" /root
 exec /usr/sbin/sshd -D -e -f "$3"`;
 

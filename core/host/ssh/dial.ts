@@ -2,7 +2,8 @@
  * Opens an SSH connection: goes through the jump hosts, checks the host key, logs in.
  *
  * A host that does not answer is tried `dialErrorLimit` times, which `dial-policy.ts` chooses unless the user has. A wrong host
- * key or a refused login is never tried again, because that could lock the account.
+ * key or a refused login is never tried again, because that could lock the account, and other logins to that server share the refusal
+ * (`first-login.ts`).
  *
  * There are two SSH clients: the library ssh2, and the system's OpenSSH for logins that ssh2 cannot do (`choose-client.ts`). OpenSSH
  * handles jump hosts by itself. With ssh2, a jump host is dialled like any other host, so {@link dialWithSsh2} calls itself for it, and
@@ -14,6 +15,7 @@ import type { Client } from "ssh2";
 import { HostUnreachable } from "../../engine/errors";
 import { LoginTooSlow, type Connection } from "../contract";
 import { useSuitableClient } from "./choose-client";
+import { getFirstSsh2Login, runAfterFirstOpenSshLogin } from "./first-login";
 import { requireKeyNotRevoked } from "./host-key-errors";
 import { getLoginQueue, openSshLoginQueue } from "./login-queue";
 import { logInWithOpenSsh } from "./openssh/login";
@@ -24,6 +26,7 @@ import {
   formatAddress,
   LoginDropped,
   LoginTimedOut,
+  toJumpHostContext,
   type DialContext,
   type SshTransport,
 } from "./transport";
@@ -40,7 +43,11 @@ export function dialSsh(connection: Connection, context: DialContext): Promise<S
     withSsh2: async () => toSsh2Transport(await dialWithSsh2(connection, context)),
     withOpenSsh: (systemSsh) =>
       retryLogin(connection, context, () =>
-        openSshLoginQueue.run(context, () => logInWithOpenSsh(connection, systemSsh, context)),
+        openSshLoginQueue.run(context, () =>
+          runAfterFirstOpenSshLogin({ connection, systemSsh }, context, () =>
+            logInWithOpenSsh(connection, systemSsh, context),
+          ),
+        ),
       ),
   });
 }
@@ -78,8 +85,18 @@ async function retryLogin<Result>(
 }
 
 /** Logins wait in a queue, because sshd drops connections if too many log in at the same time. */
+function logInInTurn(
+  connection: Connection,
+  context: DialContext,
+  logIn: () => Promise<Client>,
+): Promise<Client> {
+  return getLoginQueue(connection).run(context, () =>
+    getFirstSsh2Login(connection, context).run(context, logIn),
+  );
+}
+
 async function logInDirectly(connection: Connection, context: DialContext): Promise<Ssh2Connection> {
-  const client = await getLoginQueue(connection).run(context, () => logInWithSsh2(connection, context));
+  const client = await logInInTurn(connection, context, () => logInWithSsh2(connection, context));
   return { client, through: [] };
 }
 
@@ -88,10 +105,9 @@ async function logInThroughJumpHost(
   jumpHost: Connection,
   context: DialContext,
 ): Promise<Ssh2Connection> {
-  const queue = getLoginQueue(connection);
   const jump = await dialWithSsh2(
     { ...jumpHost, dialErrorLimit: jumpHost.dialErrorLimit ?? connection.dialErrorLimit },
-    { ...context, where: `${context.where}.proxy` },
+    toJumpHostContext(context),
   );
   // `through` has the jump host's own jump hosts.
   const jumpClients = [jump.client, ...jump.through];
@@ -99,7 +115,7 @@ async function logInThroughJumpHost(
   for (const client of jumpClients) client.on("error", () => {});
   try {
     const logIn = async () => logInWithSsh2(connection, context, await openTunnel(jump.client, connection));
-    return { client: await queue.run(context, logIn), through: [...jump.through, jump.client] };
+    return { client: await logInInTurn(connection, context, logIn), through: [...jump.through, jump.client] };
   } catch (error) {
     for (const client of jumpClients) client.destroy();
     throw error;
@@ -137,10 +153,14 @@ function createUnreachableError(
 ): HostUnreachable {
   const tries = attempts === 1 ? "" : ` after ${attempts} tries`;
   const ErrorClass = failure instanceof LoginTimedOut ? LoginTooSlow : HostUnreachable;
+  const dropCauses =
+    failure instanceof LoginDropped
+      ? " sshd also drops connections while it is busy (MaxStartups), and for up to ten minutes after refused logins (PerSourcePenalties)."
+      : "";
   return new ErrorClass(name, {
     code: "ssh-unreachable",
     failureCause: "unreachable",
     reason: `cannot connect over SSH to ${formatAddress(connection)}${tries}: ${failure.message}`,
-    fix: `Check that the host is up and that its SSH port can be reached from here, or correct ${where}.`,
+    fix: `Check that the host is up and that its SSH port can be reached from here, or correct ${where}.${dropCauses}`,
   });
 }

@@ -7,24 +7,27 @@ import { Client } from "ssh2";
 import type { Connection } from "../contract";
 import { useSuitableClient } from "./choose-client";
 import { dialWithSsh2, openTunnel } from "./dial";
+import { runAfterFirstJump } from "./first-login";
 import { formatHostKey, listHostKeyAlgorithms } from "./host-key";
 import { openSshLoginQueue } from "./login-queue";
 import { fetchHostKeyWithOpenSsh } from "./openssh/login";
-import type { DialContext } from "./transport";
+import { toJumpHostContext, type DialContext } from "./transport";
 
 /** @returns the key in the form of `connection.hostKey`: `ssh-ed25519 AAAA…` */
 export function fetchPresentedHostKey(connection: Connection, context: DialContext): Promise<string> {
   return useSuitableClient(connection, {
     withSsh2: () => fetchHostKeyWithSsh2(connection, context),
     withOpenSsh: (systemSsh) =>
-      openSshLoginQueue.run(context, () => fetchHostKeyWithOpenSsh(connection, systemSsh, context)),
+      openSshLoginQueue.run(context, () =>
+        runAfterFirstJump(systemSsh, context, () => fetchHostKeyWithOpenSsh(connection, systemSsh, context)),
+      ),
   });
 }
 
 async function fetchHostKeyWithSsh2(connection: Connection, context: DialContext): Promise<string> {
   const { proxy } = connection;
   if (!proxy) return readHandshakeKey(connection, undefined);
-  const jump = await dialWithSsh2(proxy, { ...context, where: `${context.where}.proxy` });
+  const jump = await dialWithSsh2(proxy, toJumpHostContext(context));
   try {
     return await readHandshakeKey(connection, await openTunnel(jump.client, connection));
   } finally {

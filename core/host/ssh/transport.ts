@@ -54,6 +54,9 @@ export class LoginDropped extends ConnectFailed {}
 /** The server has presented its host key, but the login has not ended in time. */
 export class LoginTimedOut extends ConnectFailed {}
 
+/** `ssh` was refused on its way to the host. */
+export class JumpHostRefused extends HostUnreachable {}
+
 export interface DialContext {
   /** The host's short name, for messages. */
   readonly name: string;
@@ -66,6 +69,12 @@ export interface DialContext {
   readonly queuePosition?: number;
   /** Stops the attempts, for example when the host was closed in the meantime. */
   readonly signal: AbortSignal;
+  /** Whether the login is to a jump host on the way to `name`. @default false */
+  readonly isJumpHost?: boolean;
+}
+
+export function toJumpHostContext(context: DialContext): DialContext {
+  return { ...context, where: `${context.where}.proxy`, isJumpHost: true };
 }
 
 /** @param detail what was tried, or what the client has printed */
@@ -74,16 +83,34 @@ export function createLoginRefusedError(
   { name, where }: DialContext,
   detail: string,
 ): HostUnreachable {
-  const user = connection.user ?? "root";
-  const destination = connection.systemSsh?.().destination ?? connection.host;
-  return new HostUnreachable(name, {
+  const reason = `${formatAddress(connection)} refuses the login of ${connection.user ?? "root"} (${detail})`;
+  return new HostUnreachable(name, describeRefusal(connection, where, reason));
+}
+
+/** @param detail what `ssh` has printed, which names the jump host */
+export function createJumpHostRefusedError(
+  connection: Connection,
+  { name, where }: DialContext,
+  detail: string,
+): JumpHostRefused {
+  const reason = `the login to its jump host has failed (${detail})`;
+  return new JumpHostRefused(name, describeRefusal(connection, where, reason));
+}
+
+function describeRefusal(
+  { host, port = 22, user = "root", systemSsh }: Connection,
+  where: string,
+  reason: string,
+) {
+  const destination = systemSsh?.().destination ?? host;
+  return {
     code: "ssh-login-refused",
     failureCause: "login",
-    reason: `${formatAddress(connection)} refuses the login of ${user} (${detail})`,
+    reason,
     fix:
-      `Try \`${shell`ssh -o BatchMode=yes -p ${connection.port ?? 22} ${user}@${destination}`}\`, which must work without a prompt. ` +
+      `Try \`${shell`ssh -o BatchMode=yes -p ${port} ${user}@${destination}`}\`, which must work without a prompt. ` +
       `Renew an expired certificate, add a locked key to your agent, or correct the user in ~/.ssh/config or ${where}.`,
-  });
+  } as const;
 }
 
 export function formatAddress(connection: Connection): string {

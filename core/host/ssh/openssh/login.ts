@@ -7,6 +7,7 @@ import { parseHostKey } from "../host-key";
 import { createHostKeyError } from "../host-key-errors";
 import {
   ConnectFailed,
+  createJumpHostRefusedError,
   createLoginRefusedError,
   LoginDropped,
   type DialContext,
@@ -19,8 +20,11 @@ import { HOST_KEY_ALIAS, SshProcess } from "./ssh-process";
 const POLL_INTERVAL_MS = 10;
 
 /** Failures that another attempt would only repeat, possibly until the account is locked. */
-const REFUSED_LOGIN_PATTERN =
+export const REFUSED_LOGIN_PATTERN =
   /Permission denied \(|Too many authentication failures|Host key verification failed|Unable to negotiate/;
+
+/** The connection has ended before the host's first line. Newer releases of `ssh` print only the second form, for a proxy with UNKNOWN. */
+const CLOSED_EARLY_PATTERN = /kex_exchange_identification: |^Connection closed by \S+ port \d+/m;
 
 /** A busy sshd drops a connection at once. A ProxyCommand that gets no answer closes it too, but only after seconds. */
 const MAX_DROP_DELAY_MS = 2_000;
@@ -103,9 +107,8 @@ interface FailedAttempt {
 }
 
 function wasDroppedByBusyServer({ output }: SshProcess, deadline: Deadline): boolean {
-  // `kex_exchange_identification` means that the connection ended before the handshake. `ssh` also prints it if a jump host
-  // cannot connect to the host at all, but then together with `open failed`.
-  const isClosedEarly = output.includes("kex_exchange_identification: ") && !output.includes("open failed");
+  // With `open failed`, a jump host could not connect to the host at all.
+  const isClosedEarly = CLOSED_EARLY_PATTERN.test(output) && !output.includes("open failed");
   const elapsedMs = deadline.ms - deadline.remaining();
   return isClosedEarly && elapsedMs < MAX_DROP_DELAY_MS;
 }
@@ -114,7 +117,11 @@ function explainFailure(ssh: SshProcess, { connection, context, deadline, error 
   if (!(error instanceof ConnectFailed)) return error;
   const isRefused = REFUSED_LOGIN_PATTERN.test(ssh.output);
   const isDropped = wasDroppedByBusyServer(ssh, deadline);
+  const isClosedEarly = CLOSED_EARLY_PATTERN.test(ssh.output);
   const printed = ssh.takeLastLines();
+  // The host has said nothing, so the refusal comes from the `ssh` that was to connect to it.
+  if (isRefused && isClosedEarly)
+    return createJumpHostRefusedError(connection, context, `ssh says: ${printed}`);
   if (isRefused) return createLoginRefusedError(connection, context, `ssh says: ${printed}`);
   if (isDropped) return new LoginDropped(`${error.message}: ${printed}`);
   return printed === "" ? error : new ConnectFailed(`${error.message}: ${printed}`);
