@@ -8,7 +8,8 @@ import type { Host } from "../../../host/contract";
 import { defineScript } from "../../../host/script";
 
 const HEAD_TIMEOUT_MS = 120_000;
-const ARCHIVE_TIMEOUT_MS = 600_000;
+/** Enough for a mirror that throttles to 10 KB/s. The script itself gives up on a transfer that stalls. */
+const ARCHIVE_TIMEOUT_MS = 3_600_000;
 
 export const downloadHeadScript = defineScript<{ bytes: number }>(
   __dirname,

@@ -6,4 +6,4 @@
 
 # The data bypasses the outer pipe through descriptor 3, so that only the messages reach the last sed.
 exec 3>&1
-{ download - | head -c "$bytes" | base64 | sed 's/^/head=/' >&3; } 2>&1 | sed 's/^/error=/'
+{ print_download | head -c "$bytes" | base64 | sed 's/^/head=/' >&3; } 2>&1 | sed 's/^/error=/'
