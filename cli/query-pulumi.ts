@@ -1,7 +1,10 @@
 /** Reads a stack's state or configuration through the Pulumi CLI. */
+import { readProjectName } from "../core/configuration/project";
 import { runPulumiAsync } from "../core/configuration/run-pulumi";
+import { selectProjectKeys } from "../core/configuration/stack-keys";
 import { runActivity } from "../core/engine/activity";
 import { MigrationError } from "../core/engine/errors";
+import { mapValues } from "../core/engine/json";
 
 const NO_SUCH_STACK = /no stack named/;
 
@@ -76,13 +79,16 @@ export async function exportStackIfExists(stack: string): Promise<string | undef
 }
 
 /**
- * Returns the stack's decrypted configuration, by key without the project's name. Maps and lists are JSON.
+ * Returns the project's own keys in the stack's decrypted configuration, without the project's name. Maps and lists are JSON.
  * @throws MigrationError as {@link queryPulumi}
  */
 export async function queryConfiguration(stack: string | undefined): Promise<Record<string, string>> {
   const json = await queryPulumi(["config", "--json", "--show-secrets"], stack);
-  const entries = Object.entries(JSON.parse(json) as Record<string, { readonly value: string }>);
-  return Object.fromEntries(entries.map(([key, { value }]) => [key.replace(/^.*:/, ""), value]));
+  const entries = JSON.parse(json) as Record<string, { readonly value: string }>;
+  return selectProjectKeys(
+    mapValues(entries, ({ value }) => value),
+    readProjectName() ?? "",
+  );
 }
 
 /** @throws MigrationError if the CLI is missing, or would have to ask for a login */

@@ -8,15 +8,14 @@ import {
   type ConfigTexts,
   type ConfiguredArgument,
 } from "../../core/configuration/operating-keys";
+import { selectProjectKeys } from "../../core/configuration/stack-keys";
 import type { Problem } from "../../core/engine/errors";
 import { readOutput } from "./deferred";
 import * as pulumi from "./sdk";
 
 /** Returns the keys of the running project, and not those of providers such as `aws:region`. */
 export function readProjectConfig(): ConfigTexts {
-  const prefix = `${pulumi.getProject()}:`;
-  const entries = Object.entries(pulumi.allConfig()).filter(([key]) => key.startsWith(prefix));
-  return Object.fromEntries(entries.map(([key, text]) => [key.slice(prefix.length), text]));
+  return selectProjectKeys(pulumi.allConfig(), pulumi.getProject());
 }
 
 /** Fills in the arguments that the program has left out. */

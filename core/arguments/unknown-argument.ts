@@ -4,7 +4,7 @@ import { formatConfigSet, shell } from "../engine/commands";
 import { defineProblem } from "../engine/errors";
 import type { ArgumentLocation } from "./argument-location";
 import { moveOptionsSchema } from "./move-options";
-import { getChildSchema, listPublicFields, resolveSchema } from "./schema-lookup";
+import { getChildSchema, isMap, listPublicFields, resolveSchema } from "./schema-lookup";
 import { findClosestName } from "./suggest";
 
 /** `location` is the map that has the key, and `root` is the schema of all arguments. */
@@ -29,6 +29,24 @@ export const unknownArgumentProblem = defineProblem(
   },
 );
 
+/** Lists the fields of a map that its unknown keys probably stand for, or belong into. Each of those keys gets a problem. */
+export function listMeantFields(map: Omit<ArgumentLocation, "where">): string[] {
+  const schema = resolveSchema(map.schema, map.value);
+  const rejectsUnknownKeys = schema instanceof z.ZodObject && schema.def.catchall instanceof z.ZodNever;
+  if (!rejectsUnknownKeys || !isMap(map.value)) return [];
+  const unknownKeys = Object.keys(map.value).filter((key) => !Object.hasOwn(schema.shape, key));
+  return unknownKeys.flatMap((key) => findMeantPath(map, key).slice(0, 1));
+}
+
+/** Returns a field with a similar name, or the path to a nested field of that name, or else an empty list. */
+function findMeantPath({ schema, value }: Omit<ArgumentLocation, "where">, key: string): string[] {
+  const fieldNames = listFieldNames(schema, value);
+  const closest = findClosestName(key, fieldNames);
+  if (closest !== undefined) return [closest];
+  const parent = fieldNames.find((name) => listFieldNames(getChildSchema(schema, value, name)).includes(key));
+  return parent === undefined ? [] : [parent, key];
+}
+
 function listFieldNames(schema: unknown, value?: unknown): string[] {
   const resolved = resolveSchema(schema, value);
   return resolved instanceof z.ZodObject ? listPublicFields(resolved).map(([name]) => name) : [];
@@ -45,14 +63,9 @@ function suggestNesting({ where }: ArgumentLocation, key: string): string {
  * Removing the key is advised only as a last resort, because the setting would silently be lost.
  */
 function suggestArgument({ schema, value, where }: ArgumentLocation, key: string, root: z.ZodType): string {
-  const fieldNames = listFieldNames(schema, value);
-  const closest = findClosestName(key, fieldNames);
-  if (closest !== undefined) return `Did you mean ${closest}?`;
-  const parent = fieldNames.find((name) => listFieldNames(getChildSchema(schema, value, name)).includes(key));
-  if (parent !== undefined) {
-    const hint = where === "" ? " pulumi config set needs --path for that." : "";
-    return `Did you mean ${parent}.${key}?${hint}`;
-  }
+  const meant = findMeantPath({ schema, value }, key);
+  const hint = meant.length > 1 && where === "" ? " pulumi config set needs --path for that." : "";
+  if (meant.length > 0) return `Did you mean ${meant.join(".")}?${hint}`;
   if (!listFieldNames(root).includes(key)) return "Remove it.";
   if (Object.hasOwn(moveOptionsSchema.shape, key))
     return "Move it under options in the stack's configuration.";

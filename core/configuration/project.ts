@@ -15,6 +15,12 @@ export function runsPackagedProgram(): boolean {
   return readField(`${packageDirectory}package.json`, "name") === "pulumi-zookeeper";
 }
 
+/** Returns the name of the Pulumi project around the working directory, which is the namespace of its keys. */
+export function readProjectName(): string | undefined {
+  const names = ["Pulumi.yaml", "Pulumi.yml", "Pulumi.json"].map((file) => readField(file, "name"));
+  return names.find((name) => typeof name === "string");
+}
+
 /** Returns the path at which Pulumi keeps a stack's file, unless it is run with `--config-file`. */
 export function getStackFilePath(stack: string): string {
   const directory = readField("Pulumi.yaml", "stackConfigDir");

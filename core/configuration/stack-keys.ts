@@ -11,6 +11,7 @@ import { loginSchema } from "../arguments/hosts";
 import { moveOptionsSchema } from "../arguments/move-options";
 import { readArguments } from "../arguments/read";
 import { isMap } from "../arguments/schema-lookup";
+import { listMeantFields } from "../arguments/unknown-argument";
 import { consumerSecrets } from "../consumers/drivers";
 import type { Problem } from "../engine/errors";
 import { mapValues, omitUndefined } from "../engine/json";
@@ -49,13 +50,29 @@ export const stackSchema = z.strictObject({
 export function readValidKeys(texts: Readonly<Record<string, string>>): {
   readonly stack: PlainObject;
   readonly problems: readonly Problem[];
+  /** The keys that were left out, and those that a misspelt key stands for. */
+  readonly unreadKeys: ReadonlySet<string>;
 } {
   const values = mapValues(texts, parseConfigValue);
   const result = readArguments(stackSchema, values);
   const problems = "problems" in result ? result.problems : [];
-  const invalidKeys = new Set(problems.map(({ where }) => where.split(".")[0]));
+  const invalidKeys = new Set(problems.map(({ where }) => where.split(".")[0] ?? ""));
   const stack = Object.fromEntries(Object.entries(values).filter(([key]) => !invalidKeys.has(key)));
-  return { stack, problems };
+  const misspeltKeys = listMeantFields({ schema: stackSchema, value: values }).filter(
+    (key) => !(key in stack),
+  );
+  return { stack, problems, unreadKeys: new Set([...invalidKeys, ...misspeltKeys]) };
+}
+
+/** Returns a project's own keys without its name, and leaves out those of other namespaces, such as `aws:region`. */
+export function selectProjectKeys(
+  texts: Readonly<Record<string, string>>,
+  project: string,
+): Record<string, string> {
+  const prefix = `${project}:`;
+  // A stack's file may omit the project's name.
+  const entries = Object.entries(texts).filter(([key]) => key.startsWith(prefix) || !key.includes(":"));
+  return Object.fromEntries(entries.map(([key, text]) => [key.slice(key.indexOf(":") + 1), text]));
 }
 
 /** Pulumi stores `finalized: true` as text, and maps and lists as JSON. */

@@ -6,11 +6,11 @@ import { isMap } from "../../core/arguments/schema-lookup";
 import type { ConfigTexts } from "../../core/configuration/operating-keys";
 import { getStackFilePath, parseStackFile } from "../../core/configuration/project";
 import { runPulumi } from "../../core/configuration/run-pulumi";
-import { parseConfigValue, stackSchema } from "../../core/configuration/stack-keys";
+import { parseConfigValue, selectProjectKeys, stackSchema } from "../../core/configuration/stack-keys";
 import { mapValues } from "../../core/engine/json";
 import type { ActiveSide } from "../../core/engine/operation";
 import { resolveLocalPath } from "../../core/host/local-path";
-import { findConfigFileOption } from "../process/engine-process";
+import { findConfigFileOption, findStackOption } from "../process/engine-process";
 import { getSelfUrn, type Properties } from "./lifecycle";
 
 export interface StackConfig {
@@ -18,6 +18,11 @@ export interface StackConfig {
   readonly texts: ConfigTexts;
   /** Whether values may be missing, because they are encrypted or come from a Pulumi environment. */
   readonly lacksSecrets: boolean;
+}
+
+export interface StackOption {
+  /** As `--stack` takes it, perhaps with an organization. @default the selected stack */
+  readonly stack?: string;
 }
 
 /** Captures the stack and the project in `urn:pulumi:STACK::PROJECT::TYPE::NAME`. */
@@ -42,8 +47,8 @@ export function readStackFileKeys(properties: Properties): ConfigTexts {
 }
 
 /** Returns the project's keys with their secrets, if those can be decrypted without a prompt. */
-export function readDecryptedKeys(properties: Properties): StackConfig {
-  return readProjectKeys(properties, readDecryptedConfig);
+export function readDecryptedKeys(properties: Properties, selection?: StackOption): StackConfig {
+  return readProjectKeys(properties, (stack) => readDecryptedConfig(stack, selection));
 }
 
 /** Returns the keys of the resource's project, without the project's name. */
@@ -53,20 +58,23 @@ function readProjectKeys(
 ): StackConfig {
   const [, stack, project] = STACK_AND_PROJECT_IN_URN.exec(getSelfUrn(properties) ?? "") ?? [];
   const config = stack && project ? read(stack) : undefined;
-  if (!config) return { texts: {}, lacksSecrets: false };
-  const texts: Record<string, string> = {};
-  for (const [key, text] of Object.entries(config.texts)) {
-    const [namespace, name] = key.includes(":") ? key.split(":") : [project, key];
-    if (namespace === project && name) texts[name] = text;
-  }
-  return { texts, lacksSecrets: config.lacksSecrets };
+  if (!config || !project) return { texts: {}, lacksSecrets: false };
+  return { texts: selectProjectKeys(config.texts, project), lacksSecrets: config.lacksSecrets };
 }
 
 /** Asks the CLI only if secrets must be decrypted. If it would have to prompt for the passphrase, the file is used. */
-function readDecryptedConfig(stack: string): StackConfig | undefined {
+function readDecryptedConfig(stack: string, selection: StackOption | undefined): StackConfig | undefined {
   const fromFile = readStackFile(stack);
   if (fromFile && !fromFile.lacksSecrets) return fromFile;
-  return readConfigFromCli(stack) ?? fromFile;
+  return readConfigFromCli(selection ?? { stack: qualifyStackName(stack) }) ?? fromFile;
+}
+
+/** A URN lacks the stack's organization, and without that Pulumi Cloud would look for the stack in the user's default one. */
+function qualifyStackName(stack: string): string {
+  const showName = ["stack", "--show-name", "--fully-qualify-stack-names", "--non-interactive"];
+  const name = findStackOption() ?? runPulumi(showName, { cwd: resolveLocalPath(".") }).stdout?.trim();
+  // Another stack may have been selected since Pulumi has started.
+  return name?.endsWith(`/${stack}`) ? name : stack;
 }
 
 /** Parses the file from which the running Pulumi has read the stack's configuration. Undefined if there is none. */
@@ -94,8 +102,9 @@ export function isEncrypted(value: unknown): boolean {
   return isMap(value) && typeof value["secure"] === "string";
 }
 
-function readConfigFromCli(stack: string): StackConfig | undefined {
-  const args = ["config", "--json", "--show-secrets", "--non-interactive", "--stack", stack];
+function readConfigFromCli({ stack }: StackOption): StackConfig | undefined {
+  const args = ["config", "--json", "--show-secrets", "--non-interactive"];
+  if (stack !== undefined) args.push("--stack", stack);
   const configFile = findConfigFileOption();
   if (configFile !== undefined) args.push("--config-file", configFile);
   const { status, stdout } = runPulumi(args, { cwd: resolveLocalPath(".") });

@@ -37,6 +37,15 @@ export function findConfigFileOption(): string | undefined {
     : resolveLocalPath(file);
 }
 
+/** Returns the CLI's `--stack` or `-s`, if it was run with that option. */
+export function findStackOption(argv = findEngineProcess()?.argv ?? []): string | undefined {
+  // `-s` may follow other short flags, and its value may be attached: `-ys NAME`, `-sNAME`, `-s=NAME`.
+  const option = /^(?:--stack(?:=|$)|-[defrqyQ]*s=?)(.*)/;
+  const position = argv.findLastIndex((word) => option.test(word));
+  if (position === -1) return process.env["PULUMI_OPTION_STACK"];
+  return option.exec(argv[position] ?? "")?.[1] || argv[position + 1];
+}
+
 function findAncestor(pid: number, matches: (argv: readonly string[]) => boolean): EngineProcess | undefined {
   try {
     const { argv, parent } = readProcess(pid);
