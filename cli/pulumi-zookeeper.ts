@@ -43,7 +43,10 @@ program.hook("preAction", (_, command) => {
 program
   .command("init")
   .description("create the Pulumi project and a stack by inspecting the old ensemble; changes no host")
-  .requiredOption("--source <host>", "a host of the old ensemble, as HOST or HOST:CLIENT_PORT")
+  .requiredOption(
+    "--source <host>",
+    "a host of the old ensemble, as HOST or HOST:CLIENT_PORT, or its connect string",
+  )
   .requiredOption("--target <hosts>", "the new hosts, separated by commas; they may run ZooKeeper already")
   .requiredOption("--stack <name>", "the name of the stack; the file is Pulumi.NAME.yaml")
   .option(
@@ -52,7 +55,7 @@ program
   )
   .option(
     "--distribution <archive>",
-    "that release as a file here, or as a URL on a mirror; otherwise each new host fetches it from Apache",
+    "that release as a file here, or as a URL on a mirror; otherwise it is downloaded from Apache into the project",
   )
   .option(
     "--ssh-user <user>",

@@ -139,7 +139,7 @@ export interface EnsembleInheritFrom {
   /**
    * The hosts, each by a short name of your choice. Example: `{ zk1: { connection: { host: 192.0.2.11 } } }`.
    */
-  readonly hosts: Readonly<Record<string, Host>> | readonly string[];
+  readonly hosts: Readonly<Record<string, Host>> | readonly string[] | string;
   /**
    * The client port (discovered from the running servers by default).
    */
@@ -241,7 +241,7 @@ export interface Ensemble {
   /**
    * The hosts, each by a short name of your choice. Example: `{ zk1: { connection: { host: 192.0.2.11 } } }`.
    */
-  readonly hosts: Readonly<Record<string, Host>> | readonly string[];
+  readonly hosts: Readonly<Record<string, Host>> | readonly string[] | string;
   /**
    * The release of ZooKeeper to install (by default, the one in the archive's file name); changing it upgrades the servers one at a time.
    */
@@ -373,7 +373,7 @@ export interface ExistingEnsemble {
   /**
    * The hosts, each by a short name of your choice. Example: `{ zk1: { connection: { host: 192.0.2.11 } } }`.
    */
-  readonly hosts: Readonly<Record<string, Host>> | readonly string[];
+  readonly hosts: Readonly<Record<string, Host>> | readonly string[] | string;
   /**
    * The members whose hosts are dead, as the address of each by a short name; they must be a minority, and are never logged in to. Example: `{ zk-old2: 192.0.2.12 }`.
    */
@@ -404,7 +404,7 @@ export interface ExistingTarget {
   /**
    * The hosts, each by a short name of your choice. Example: `{ zk1: { connection: { host: 192.0.2.11 } } }`.
    */
-  readonly hosts: Readonly<Record<string, Host>> | readonly string[];
+  readonly hosts: Readonly<Record<string, Host>> | readonly string[] | string;
   /**
    * The client port (discovered from the running servers by default).
    */
@@ -509,7 +509,7 @@ export interface ClickHouse {
   /**
    * The hosts, each by a short name of your choice. Example: `{ ck1: { connection: { host: 192.0.2.31 } } }`.
    */
-  readonly hosts: Readonly<Record<string, Host>> | readonly string[];
+  readonly hosts: Readonly<Record<string, Host>> | readonly string[] | string;
   /**
    * Whether it dials the TLS port of the ensembles (it does if the source has no other).
    */
@@ -592,7 +592,7 @@ export interface Pegasus {
   /**
    * The hosts of the meta servers, each by a short name. Example: `{ meta1: { connection: { host: 192.0.2.41 } } }`.
    */
-  readonly metas: Readonly<Record<string, Host>> | readonly string[];
+  readonly metas: Readonly<Record<string, Host>> | readonly string[] | string;
   /**
    * The consumers that are repointed before this one, in a migration and in a rollback. Example: `[hdfs]`.
    */
@@ -664,7 +664,7 @@ export interface Kafka {
   /**
    * The hosts, each by a short name of your choice. Example: `{ kafka1: { connection: { host: 192.0.2.61 } } }`.
    */
-  readonly hosts: Readonly<Record<string, Host>> | readonly string[];
+  readonly hosts: Readonly<Record<string, Host>> | readonly string[] | string;
   /**
    * Whether it dials the TLS port of the ensembles (it does if the source has no other).
    */
@@ -749,7 +749,7 @@ export interface GenericConsumer {
   /**
    * The hosts, each by a short name of your choice. Example: `{ app1: { connection: { host: 192.0.2.51 } } }`.
    */
-  readonly hosts: Readonly<Record<string, Host>> | readonly string[];
+  readonly hosts: Readonly<Record<string, Host>> | readonly string[] | string;
   /**
    * Whether it dials the TLS port of the ensembles (it does if the source has no other).
    */
@@ -1090,7 +1090,7 @@ export interface Monitoring {
   /**
    * The Prometheus host, by a short name (if it is left out, the files are only written here). Example: `{ prometheus: { connection: { host: prometheus.example.com } } }`.
    */
-  readonly host?: Readonly<Record<string, Host>> | readonly string[];
+  readonly host?: Readonly<Record<string, Host>> | readonly string[] | string;
   /**
    * The main configuration on the Prometheus host.
    * @default "/etc/prometheus/prometheus.yml"

@@ -28,7 +28,7 @@ export interface ChosenTarget extends TargetChoice {
 export async function chooseInstalledTarget(
   source: Source,
   machines: readonly Machine[],
-  release: Release,
+  release: Release & { readonly clientPort?: number },
 ): Promise<ChosenTarget> {
   const choice = await chooseTargetSettings(source, machines, release);
   const settings = { ...release, ...choice.settings };

@@ -9,6 +9,7 @@ import { hostSchema } from "../../core/arguments/hosts";
 import { readArguments } from "../../core/arguments/read";
 import { ConnectionResolver, type PlainObject } from "../../core/configuration/connections";
 import { createSshConfigLookup } from "../../core/configuration/openssh";
+import { lookUpSshEntry } from "../../core/configuration/ssh-entry";
 import { defineProblem, gatherOrRefuse, Refusal } from "../../core/engine/errors";
 import { readOwnAddresses, resolveNames } from "../../core/host/addresses";
 import { SudoNeedsPassword, type Hosts } from "../../core/host/contract";
@@ -50,6 +51,7 @@ export class HostLogins {
   sudoPassword: string | undefined;
   private sudoPasswordAnswer: Promise<string> | undefined;
   private clientKeyQuestionCount = 0;
+  private readonly askOpenSsh = createSshConfigLookup();
   private readonly connections: ConnectionResolver;
 
   /** @param sharedLogin the settings for all connections, from the `ssh` section of the stack file */
@@ -57,7 +59,15 @@ export class HostLogins {
     sharedLogin: PlainObject,
     private readonly operator: OperatorPrompt,
   ) {
-    this.connections = new ConnectionResolver(createSshConfigLookup(), sharedLogin);
+    this.connections = new ConnectionResolver(this.askOpenSsh, sharedLogin);
+  }
+
+  isReachedByName(name: string, address: string): boolean {
+    const [byName, byAddress] = [name, address].map((host) => lookUpSshEntry(this.askOpenSsh, { host }));
+    if (!byName) return false;
+    // `ssh` prints a name in lower case.
+    const isAlias = byName.host !== name.toLowerCase();
+    return isAlias || (byName.routeId !== undefined && byAddress?.routeId === undefined);
   }
 
   /**

@@ -14,6 +14,7 @@ import { requirePulumiLogin } from "../query-pulumi";
 import { chooseMove } from "./choose-strategy";
 import { adoptRunningTarget, chooseInstalledTarget } from "./choose-target";
 import { requireUnusedStack } from "./existing-stack";
+import { readHostOptions, type HostOptions } from "./host-options";
 import { MachineRegistry } from "./machine-registry";
 import {
   requireSeparateMachines,
@@ -23,7 +24,7 @@ import {
 } from "./machines";
 import { OperatorPrompt } from "./operator";
 import { ensureProject } from "./project";
-import { chooseRelease } from "./release";
+import { chooseRelease, fetchArchive, type Release } from "./release";
 import { findRunningTarget } from "./running-target";
 import { findSource, type Source } from "./source";
 import { openStackFile, writeStackFile } from "./stack-file";
@@ -58,7 +59,8 @@ async function discoverAndWriteStackFile(
   options: InitOptions,
   operator: OperatorPrompt,
 ): Promise<StackSecrets> {
-  // The project comes first, because local paths are written relative to its directory.
+  const servers = readHostOptions(options);
+  // The project comes next, because local paths are written relative to its directory.
   const project = ensureProject(process.cwd(), (line) => operator.log(line));
   const file = openStackFile(project, options.stack);
 
@@ -70,14 +72,23 @@ async function discoverAndWriteStackFile(
 
   const ssh = buildSshSection(options);
   const registry = new MachineRegistry(ssh, operator);
-  const { source, targetMachines } = await discoverMachines(options, registry, operator);
+  const { source, targetMachines } = await discoverMachines(servers, registry, operator);
 
+  const { clientPort } = servers.target;
+  const install = async (release: Release) => {
+    if (options.distribution === undefined) await fetchArchive(release, operator);
+    return chooseInstalledTarget(
+      source,
+      targetMachines,
+      clientPort === undefined ? release : { ...release, clientPort },
+    );
+  };
   const chooseTarget = async () => {
     // Naming a release asks for an installation, even if ZooKeeper runs on the new hosts already.
-    if (namedRelease) return chooseInstalledTarget(source, targetMachines, namedRelease);
-    const runningTarget = await findRunningTarget(targetMachines);
+    if (namedRelease) return install(namedRelease);
+    const runningTarget = await findRunningTarget(targetMachines, clientPort);
     if (runningTarget) return adoptRunningTarget(runningTarget, targetMachines);
-    return chooseInstalledTarget(source, targetMachines, await chooseRelease(options, operator));
+    return install(await chooseRelease(options, operator));
   };
   const target = await chooseTarget();
   await requireTcpForwarding([
@@ -118,13 +129,13 @@ function buildSshSection({ sshUser, sshKey }: InitOptions): PlainObject {
 
 /** Logs in to the old servers, their clients and the new hosts. */
 async function discoverMachines(
-  options: InitOptions,
+  servers: HostOptions,
   registry: MachineRegistry,
   operator: OperatorPrompt,
 ): Promise<{ source: Source; targetMachines: Machine[] }> {
-  const targetAddresses = options.target.split(",").map((address) => address.trim());
+  const targetAddresses = servers.target.addresses;
   await registry.requireSshServers(targetAddresses);
-  const source = await findSource(options.source, registry, operator);
+  const source = await findSource(servers.source, registry, operator);
 
   const targetsByAddress = new Map<string, Machine>();
   for (const address of targetAddresses)

@@ -47,6 +47,11 @@ export class MachineRegistry {
     return this.logins.requireSshServers(addresses);
   }
 
+  /** Whether OpenSSH's configuration gives a name an address of its own, or a route that the name's IP address lacks. */
+  isReachedByName(name: string, address: string): boolean {
+    return this.logins.isReachedByName(name, address);
+  }
+
   /**
    * Returns the machine at an address that the operator has named, and logs in to it unless it is registered as named.
    * @param address a destination as `ssh` accepts it

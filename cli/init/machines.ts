@@ -27,7 +27,7 @@ export interface Machine {
 
 /**
  * @param newMachines by the address with which the operator has named each
- * @throws Refusal that names every new host that is also an old one, under whichever name or address
+ * @throws Refusal that names every new host that is also an old one, or is named twice, under whichever name or address
  */
 export function requireSeparateMachines(
   oldMachines: readonly Machine[],
@@ -37,6 +37,9 @@ export function requireSeparateMachines(
   for (const [address, { addresses }] of newMachines) {
     const oldMachine = oldMachines.find((machine) => isSameMachine(machine.addresses, addresses));
     if (oldMachine) problems.push(sharedHostProblem(`--target ${address}`, oldMachine.name));
+    const [firstAddress = address] =
+      [...newMachines].find(([, machine]) => isSameMachine(machine.addresses, addresses)) ?? [];
+    if (firstAddress !== address) problems.push(repeatedTargetProblem(address, firstAddress));
   }
   if (problems.length > 0) throw new Refusal(problems);
 }
@@ -110,6 +113,15 @@ async function checkTcpForwarding(host: Host, port: number): Promise<Problem[]> 
 export function toHostsArgument(machines: readonly Pick<Machine, "name" | "host">[]): Hosts {
   return Object.fromEntries(machines.map(({ name, host }) => [name, host]));
 }
+
+const repeatedTargetProblem = defineProblem(
+  "init-target-repeated",
+  (address: string, firstAddress: string) => ({
+    where: `--target ${address}`,
+    message: `this is the same machine as ${firstAddress}.`,
+    fix: "Correct or remove one of the two.",
+  }),
+);
 
 const forwardingForbiddenProblem = defineProblem(
   "init-ssh-forwarding-forbidden",

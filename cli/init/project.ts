@@ -25,7 +25,7 @@ const PROJECT_SETTINGS = {
   runtime: { name: "nodejs", options: { typescript: false } },
 };
 
-const IGNORED_PATHS = ["node_modules/", "/reports/", "/monitoring/", "plan*.json", "host-keys.txt"];
+const IGNORED_PATHS = ["node_modules/", "/reports/", "/monitoring/", "plan*.json", "host-keys.txt", "*.part"];
 
 /**
  * Writes Pulumi.yaml and .gitignore, unless `directory` is a project already. Overwrites nothing.

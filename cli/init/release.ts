@@ -1,16 +1,18 @@
-/** Chooses the ZooKeeper release that `init` writes for the new hosts, and determines its checksum. */
-import { execFile } from "node:child_process";
+/**
+ * Chooses the ZooKeeper release that `init` writes for the new hosts, and determines its checksum. Apache throttles its archive and
+ * bans heavy users, so unless the operator names a mirror, the release is downloaded once, to this machine, and sent to the hosts.
+ */
 import { createHash } from "node:crypto";
-import { createReadStream, existsSync, readFileSync } from "node:fs";
+import { createReadStream, existsSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { pipeline } from "node:stream/promises";
-import { promisify } from "node:util";
 import { z } from "zod";
 import { readArguments } from "../../core/arguments/read";
 import { abbreviateUrls } from "../../core/arguments/secrets";
 import { defineProblem, getErrorText, Refusal } from "../../core/engine/errors";
 import { resolveLocalPath, toPortablePath } from "../../core/host/local-path";
 import { ensembleSchema, findVersionInFileName } from "../../core/zookeeper/config/args";
-import { RECOMMENDED_VERSION } from "../../core/zookeeper/config/releases";
+import { findLatestOfSeries, RECOMMENDED_VERSION } from "../../core/zookeeper/config/releases";
+import { download, downloadToFile } from "./curl";
 import type { OperatorPrompt } from "./operator";
 
 interface ReleaseOptions {
@@ -18,6 +20,11 @@ interface ReleaseOptions {
   /** The path of a release archive on this machine, or its URL on a mirror. */
   readonly distribution?: string;
 }
+
+/** The archive has every release, and the other sites only the current ones. */
+const APACHE_ARCHIVE = "https://archive.apache.org/dist/zookeeper";
+const CHECKSUM_SITES = [APACHE_ARCHIVE, "https://downloads.apache.org/zookeeper"];
+const ARCHIVE_SITES = ["https://dlcdn.apache.org/zookeeper", APACHE_ARCHIVE];
 
 const releaseOptionSchema = z.object({ "--release": ensembleSchema.shape.version });
 const distributionOptionSchema = z.object({ "--distribution": ensembleSchema.shape.distribution.shape.url });
@@ -53,8 +60,40 @@ export async function findRelease(
     const sha512 = await computeChecksum(resolveLocalPath(distribution));
     return { version, distribution: { path: toPortablePath(distribution), sha512 } };
   }
-  const url = `https://archive.apache.org/dist/zookeeper/zookeeper-${version}/apache-zookeeper-${version}-bin.tar.gz`;
-  return { version, distribution: { url, sha512: await fetchChecksum(`${url}.sha512`, get) } };
+  return { version, distribution: { path: nameArchive(version), sha512: await fetchChecksum(version, get) } };
+}
+
+/**
+ * Downloads Apache's release into the project, unless it is there already. An interrupted download is continued by the next `init`.
+ * @throws Refusal if no site delivers a file with the release's checksum
+ */
+export async function fetchArchive(
+  { version, distribution: { sha512 } }: Release,
+  operator: Pick<OperatorPrompt, "log">,
+): Promise<void> {
+  const name = nameArchive(version);
+  const path = resolveLocalPath(name);
+  if (existsSync(path)) {
+    const actual = await computeChecksum(path);
+    if (actual !== sha512) throw new Refusal([otherArchiveProblem(path, actual, sha512)]);
+    return operator.log(`Verified ${name} against Apache's checksum.`);
+  }
+  const partPath = `${path}.part`;
+  const reasons: string[] = [];
+  for (const site of ARCHIVE_SITES) {
+    const url = locateArchive(site, version);
+    const failure = await downloadToFile(url, partPath).then(() => undefined, getErrorText);
+    // An earlier attempt may have completed the file, for which a server reports an error too.
+    if (existsSync(partPath) && (await computeChecksum(partPath)) === sha512) {
+      renameSync(partPath, path);
+      return operator.log(
+        `Downloaded ${name}, and verified it against Apache's checksum. Keep it with the project.`,
+      );
+    }
+    if (failure === undefined) rmSync(partPath, { force: true });
+    reasons.push(`${url}: ${failure ?? "the file does not have the published SHA-512"}`);
+  }
+  throw new Refusal([downloadFailedProblem(name, reasons.join(". "))]);
 }
 
 /**
@@ -70,10 +109,13 @@ export async function chooseVersion(
     distribution === undefined
       ? "The ZooKeeper version to install"
       : `The ZooKeeper version in ${distribution}`;
-  const namedVersion = release ?? findVersionInFileName(distribution ?? "");
+  const archiveVersion = findVersionInFileName(distribution ?? "");
+  const namedVersion = release ?? archiveVersion;
   const version = namedVersion ?? (await operator.askWithSuggestion(question, RECOMMENDED_VERSION));
   if (version === undefined) throw new Refusal([versionMissingProblem()]);
-  return version;
+  // A series, such as 3.9, stands for the archive's release, or else for its latest.
+  const candidate = archive === undefined ? findLatestOfSeries(version) : archiveVersion;
+  return candidate?.startsWith(`${version}.`) ? candidate : version;
 }
 
 /**
@@ -89,7 +131,7 @@ export function verifyLocalArchive(archive: string, sha512: string): string {
 /** A mirror need not have the `.sha512` file, and a signature is valid only for the archive. */
 async function verifyMirroredArchive(url: string, sha512: string): Promise<string> {
   const checksumUrl = url.replace(/(?=[?#]|$)/, ".sha512");
-  const published = await runCurl(checksumUrl, MIRROR_OPTIONS).then(String, () => "");
+  const published = await download(checksumUrl).then(String, () => "");
   return compareWithPublished(abbreviateUrls(url), sha512, findChecksum(published));
 }
 
@@ -111,21 +153,27 @@ function findChecksum(text: string): string | undefined {
   return /\b[0-9a-f]{128}\b/i.exec(text)?.[0];
 }
 
-async function fetchChecksum(url: string, get: typeof download): Promise<string> {
-  const createRefusal = (reason: string) => new Refusal([checksumUnavailableProblem(url, reason)]);
-  let answer: Response;
-  let text: string;
-  try {
-    answer = await get(url);
-    text = await answer.text();
-  } catch (error) {
-    if (error instanceof Refusal) throw error;
-    throw createRefusal(`no answer: ${getErrorText((error as Error).cause ?? error)}`);
+async function fetchChecksum(version: string, get: typeof download): Promise<string> {
+  const reasons: string[] = [];
+  for (const site of CHECKSUM_SITES) {
+    const url = `${locateArchive(site, version)}.sha512`;
+    try {
+      const sha512 = findChecksum(String(await get(url)));
+      if (sha512) return sha512.toLowerCase();
+      reasons.push(`${url}: no checksum in the answer`);
+    } catch (error) {
+      reasons.push(`${url}: ${getErrorText(error)}`);
+    }
   }
-  if (!answer.ok) throw createRefusal(`the status ${answer.status}`);
-  const sha512 = findChecksum(text);
-  if (!sha512) throw createRefusal("no checksum in the answer");
-  return sha512;
+  throw new Refusal([checksumUnavailableProblem(`ZooKeeper ${version}`, reasons.join(". "))]);
+}
+
+function locateArchive(site: string, version: string): string {
+  return `${site}/zookeeper-${version}/${nameArchive(version)}`;
+}
+
+function nameArchive(version: string): string {
+  return `apache-zookeeper-${version}-bin.tar.gz`;
 }
 
 async function computeChecksum(path: string): Promise<string> {
@@ -139,53 +187,10 @@ async function computeChecksum(path: string): Promise<string> {
 async function computeMirroredChecksum(url: string): Promise<string> {
   const read = readArguments(distributionOptionSchema, { "--distribution": url });
   if ("problems" in read) throw new Refusal(read.problems);
-  const archive = await runCurl(url, MIRROR_OPTIONS).catch((error: unknown) => {
+  const archive = await download(url).catch((error: unknown) => {
     throw new Refusal([checksumUnavailableProblem(abbreviateUrls(url), getErrorText(error))]);
   });
   return createHash("sha512").update(archive).digest("hex");
-}
-
-const DOWNLOAD_TIMEOUT_SECONDS = 30;
-const MAX_DOWNLOAD_BYTES = 2 ** 29;
-/** As the hosts will fetch the archive. The time limit applies to a transfer that has stalled. */
-const MIRROR_OPTIONS = [
-  "--fail",
-  "--location",
-  "--connect-timeout",
-  String(DOWNLOAD_TIMEOUT_SECONDS),
-  "--speed-time",
-  String(DOWNLOAD_TIMEOUT_SECONDS),
-];
-
-/**
- * With a proxy, curl is used. Node's `setGlobalProxyFromEnv` rejects values of HTTPS_PROXY that other tools accept, such
- * as `host:3128` and `socks5h://host`. curl also trusts the system's certificates, as a proxy that inspects TLS requires.
- */
-async function download(url: string): Promise<Response> {
-  if (!process.env["HTTPS_PROXY"] && !process.env["https_proxy"])
-    return fetch(url, { redirect: "error", signal: AbortSignal.timeout(DOWNLOAD_TIMEOUT_SECONDS * 1000) });
-  const options = ["--max-time", String(DOWNLOAD_TIMEOUT_SECONDS), "--write-out", "%{http_code}"];
-  const output = await runCurl(url, options).then(String, (error: unknown) => {
-    throw new Error(`${getErrorText(error)} (HTTPS_PROXY is set)`);
-  });
-  // `--write-out` has appended the three digits of the status to the body.
-  return new Response(output.slice(0, -3), { status: Number(output.slice(-3)) });
-}
-
-/** The URL may have a password, and so may a proxy's. So curl reads it from standard input, and its messages are abbreviated. */
-async function runCurl(url: string, options: readonly string[]): Promise<Buffer> {
-  const args = ["-qsS", "--globoff", ...options, "--config", "-"];
-  const running = promisify(execFile)("curl", args, {
-    env: process.env,
-    encoding: "buffer",
-    maxBuffer: MAX_DOWNLOAD_BYTES,
-  });
-  // Writing fails if curl cannot be run, which the result reports.
-  running.child.stdin?.on("error", () => {}).end(`url = ${JSON.stringify(new URL(url).href)}\n`);
-  const { stdout } = await running.catch(({ stderr = "" }: { stderr?: Buffer | string }) => {
-    throw new Error(abbreviateUrls(String(stderr).trim()) || "curl cannot be run");
-  });
-  return stdout;
 }
 
 const versionMissingProblem = defineProblem("init-version-missing", () => ({
@@ -200,6 +205,22 @@ const checksumUnavailableProblem = defineProblem("init-release-unknown", (where:
   message: `the release's SHA-512 cannot be determined: ${reason}.`,
   fix: "Check --release and --distribution, and set HTTPS_PROXY if you need a proxy. Without internet, fetch apache-zookeeper-VERSION-bin.tar.gz yourself, check it, and name it by --distribution.",
 }));
+
+const downloadFailedProblem = defineProblem("init-download-failed", (where: string, reason: string) => ({
+  where,
+  message: `the release cannot be downloaded: ${reason}.`,
+  fix: "Run init again, which continues the download. Or name a file or a mirror's URL by --distribution.",
+}));
+
+const otherArchiveProblem = defineProblem(
+  "init-other-archive",
+  (where: string, actual: string, published: string) => ({
+    where,
+    found: `SHA-512 ${actual}`,
+    expected: `${published}, which Apache publishes for this release`,
+    fix: "Remove the file, and run init again. If it is a build of your own, name it by --distribution.",
+  }),
+);
 
 const checksumDiffersProblem = defineProblem(
   "init-archive-checksum-differs",

@@ -21,15 +21,19 @@ export interface RunningTarget {
 }
 
 /**
+ * @param namedPort the client port in `--target`
  * @returns undefined if no server runs on the machines
  * @throws Refusal if servers run there, but none serves
  */
-export function findRunningTarget(machines: readonly Machine[]): Promise<RunningTarget | undefined> {
+export function findRunningTarget(
+  machines: readonly Machine[],
+  namedPort?: number,
+): Promise<RunningTarget | undefined> {
   const written = existingTargetSchema.parse({ hosts: toHostsArgument(machines) });
   const hostNames = machines.map(({ name }) => name);
   return withHosts(machines, async (getHost) => {
     const hosts = { host: getHost, hostNames };
-    const { clientPort } = await discoverExistingEnsemble(hostNames.map(getHost), {});
+    const { clientPort } = await discoverExistingEnsemble(hostNames.map(getHost), { clientPort: namedPort });
     if (clientPort === undefined) return undefined;
     await requireTcpForwarding([{ machines, port: clientPort }]);
     const discovered = await discoverExistingTarget(hosts, { ...written, clientPort });

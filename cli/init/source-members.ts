@@ -7,9 +7,9 @@ import { isIP } from "node:net";
 import { defineProblem, Refusal } from "../../core/engine/errors";
 import { isLoopback, resolveNames } from "../../core/host/addresses";
 import type { Host } from "../../core/host/contract";
-import { splitHostAndPort } from "../../core/host/host-and-port";
 import { normalizeServerId, parseMembers } from "../../core/zookeeper/config/members";
 import { findServer, type RunningServer } from "../../core/zookeeper/observation/discover";
+import type { NamedServers } from "./host-options";
 import { isSilentHostError, offerLostMembers, type SilentMember } from "./lost-members";
 import type { MachineRegistry } from "./machine-registry";
 import { withHosts, withServiceAddress, type Machine } from "./machines";
@@ -31,19 +31,17 @@ interface ListedMember {
   readonly isFirstServer: boolean;
 }
 
-/** @param sourceOption the `--source` option, as `HOST` or `HOST:CLIENT_PORT` */
 export async function findMembers(
-  sourceOption: string,
+  { addresses: [firstAddress = ""], clientPort }: NamedServers,
   registry: MachineRegistry,
   operator: OperatorPrompt,
 ): Promise<SourceMembers> {
-  const first = parseSourceOption(sourceOption);
-  const firstMachine = await registry.logInToNamedHost(first.address, "an old server");
+  const firstMachine = await registry.logInToNamedHost(firstAddress, "an old server");
   const { server, listedMembers } = await withHosts([firstMachine], async (getHost) => {
     const host = getHost(firstMachine.name);
-    const server = await findServer(host, { clientPort: first.clientPort });
-    if (!server) throw new Refusal([serverNotFoundProblem(sourceOption)]);
-    return { server, listedMembers: await listMembers(host, server) };
+    const server = await findServer(host, { clientPort });
+    if (!server) throw new Refusal([serverNotFoundProblem(firstAddress, clientPort)]);
+    return { server, listedMembers: await listMembers(host, server, registry) };
   });
 
   const machines: Machine[] = [];
@@ -63,15 +61,12 @@ export async function findMembers(
   return { machines, lost, clientPort: server.clientPort };
 }
 
-function parseSourceOption(option: string): { readonly address: string; readonly clientPort?: number } {
-  // A bare IPv6 address has colons, but no port.
-  if (isIpAddress(option)) return { address: option };
-  const [address, port] = splitHostAndPort(option);
-  return port === "" ? { address } : { address, clientPort: Number(port) };
-}
-
 /** Lists the members in a server's configuration, in the order of their ids. */
-async function listMembers(host: Host, { config, myid }: RunningServer): Promise<ListedMember[]> {
+async function listMembers(
+  host: Host,
+  { config, myid }: RunningServer,
+  registry: MachineRegistry,
+): Promise<ListedMember[]> {
   const members = parseMembers(config.entries)
     .sort((a, b) => Number(a.id) - Number(b.id))
     .map(({ id, hosts }) => ({ id, hostname: hosts[0] ?? "" }));
@@ -80,7 +75,7 @@ async function listMembers(host: Host, { config, myid }: RunningServer): Promise
   return Promise.all(
     members.map(async ({ id, hostname }) => ({
       name: findFirstLabel(hostname) ?? `server-${id}`,
-      address: await chooseSshAddress(hostname, resolvedOnServer),
+      address: await chooseSshAddress(hostname, resolvedOnServer, registry),
       isFirstServer: id === normalizeServerId(myid ?? ""),
     })),
   );
@@ -92,16 +87,18 @@ function findFirstLabel(hostname: string): string | undefined {
   return /^[A-Za-z0-9][\w-]*/.exec(hostname)?.[0];
 }
 
-/** A member's name may be known only in the servers' network. SSH then dials the address that the name has there. */
+/** A member's name may be known only in the servers' network. SSH then dials the address that it has there, unless ~/.ssh/config knows better. */
 async function chooseSshAddress(
   hostname: string,
   resolvedOnServer: ReadonlyMap<string, readonly string[]>,
+  registry: MachineRegistry,
 ): Promise<string> {
   if (isIpAddress(hostname)) return hostname;
   const resolvesOnThisMachine = await lookup(hostname).then(Boolean, () => false);
   if (resolvesOnThisMachine) return hostname;
   // `resolveNames` lists the name itself first, and its addresses after it.
-  return resolvedOnServer.get(hostname)?.at(-1) ?? hostname;
+  const address = resolvedOnServer.get(hostname)?.at(-1) ?? hostname;
+  return registry.isReachedByName(hostname, address) ? hostname : address;
 }
 
 function isIpAddress(text: string): boolean {
@@ -116,11 +113,20 @@ function withMemberAddress(machine: Machine, listedAddress: string): Machine {
   return withServiceAddress(machine, machine.listenableName ?? listedAddress);
 }
 
-const serverNotFoundProblem = defineProblem("init-server-not-found", (where: string) => ({
-  where: `--source ${where}`,
-  message:
-    "init found either no ZooKeeper server on this host, or several. It can find a server only with a login as root or with sudo.",
-  fix:
-    "Name another host of the old ensemble. If the host runs several, add the client port: --source " +
-    "HOST:2181. A server that HBase manages (HQuorumPeer) must first be restarted from a zoo.cfg of its own.",
-}));
+const serverNotFoundProblem = defineProblem(
+  "init-server-not-found",
+  (address: string, port: number | undefined) => ({
+    where: `--source ${address}`,
+    message:
+      (port === undefined
+        ? "init found either no ZooKeeper server on this host, or several. "
+        : `init found no ZooKeeper server with the client port ${port} on this host. `) +
+      "It can find a server only with a login as root or with sudo.",
+    fix:
+      "Name another host of the old ensemble. " +
+      (port === undefined
+        ? "If the host runs several, add the client port: --source HOST:2181. "
+        : "Or correct the port, or leave it out. ") +
+      "A server that is embedded in another program, such as HBase's HQuorumPeer, must first be restarted from a zoo.cfg of its own.",
+  }),
+);

@@ -26,6 +26,7 @@ import { observeEnsemble, type EnsembleFacts } from "../../core/zookeeper/observ
 import { observeSettings } from "../../core/zookeeper/observation/observe-settings";
 import { setActivity } from "../activity";
 import { tooManyQuestionsProblem } from "./host-logins";
+import type { NamedServers } from "./host-options";
 import type { MachineRegistry } from "./machine-registry";
 import { toHostsArgument, withHosts, type Machine } from "./machines";
 import type { OperatorPrompt } from "./operator";
@@ -64,13 +65,12 @@ interface Observation extends Pick<Source, "discovered" | "facts" | "settings"> 
   readonly unlistedConnections: readonly string[];
 }
 
-/** @param sourceOption the `--source` option, as `HOST` or `HOST:CLIENT_PORT` */
 export async function findSource(
-  sourceOption: string,
+  named: NamedServers,
   registry: MachineRegistry,
   operator: OperatorPrompt,
 ): Promise<Source> {
-  const members = await findMembers(sourceOption, registry, operator);
+  const members = await findMembers(named, registry, operator);
 
   const seenFromServers = await observeSource(members, { clientMachines: [] });
   const { machines: clientMachines, failures } = await registry.logInToClients(

@@ -1,16 +1,18 @@
 /** Arguments that every resource has: hosts, their SSH connections, and the user's own commands. */
 import { z } from "zod";
 import { command, port, secretText, shortName } from "./fields";
+import { isLikelySshPort } from "./host-lists";
 import { createCustomIssue, type CustomProblem } from "./problems";
 
 /** Only a name or an address. User and port have their own arguments. */
-const hostAddressSchema = z
-  .string()
-  .min(1)
-  .superRefine((written, context) => {
-    const problem = checkAddress(written);
-    if (problem) context.addIssue(createCustomIssue([], problem));
-  });
+const createAddressSchema = (use: { readonly isForSsh: boolean }) =>
+  z
+    .string()
+    .min(1)
+    .superRefine((written, context) => {
+      const problem = checkAddress(written, use);
+      if (problem) context.addIssue(createCustomIssue([], problem));
+    });
 
 /** The key's type, its Base64 text and an optional comment, as in a `.pub` file. */
 const PUBLIC_KEY_PATTERN = /^\s*[a-z][\w@.-]+ +[A-Za-z0-9+/]{40,}={0,2}(\s.*)?$/s;
@@ -23,7 +25,9 @@ export interface ConnectionArgs extends z.infer<typeof baseConnectionSchema> {
 }
 
 const baseConnectionSchema = z.strictObject({
-  host: hostAddressSchema.describe("the name or address that SSH dials").meta({ examples: ["192.0.2.11"] }),
+  host: createAddressSchema({ isForSsh: true })
+    .describe("the name or address that SSH dials")
+    .meta({ examples: ["192.0.2.11"] }),
   port: port.optional().describe("the SSH server's port (22 if it is left out)"),
   user: z.string().optional().describe("the user to log in as (root if it is left out)"),
   password: secretText.optional().describe("the user's password"),
@@ -99,7 +103,7 @@ export const loginSchema = baseConnectionSchema
 export const hostSchema = z
   .strictObject({
     connection: connectionSchema,
-    address: hostAddressSchema
+    address: createAddressSchema({ isForSsh: false })
       .optional()
       .describe("what peers and clients dial, if it is not connection.host")
       .meta({ examples: ["zk1.example.com"] }),
@@ -154,29 +158,29 @@ export function toPerHostCommands(
   return Object.keys(hosts).map((on) => ({ run, on }));
 }
 
-/** Refuses `user@host`, `host:port`, URLs and the like. */
-function checkAddress(written: string): CustomProblem | undefined {
+/** Refuses `user@host`, `host:port`, lists, URLs and the like. */
+function checkAddress(
+  written: string,
+  { isForSsh }: { readonly isForSsh: boolean },
+): CustomProblem | undefined {
   const hasPassword = /:.*@/.test(written);
   const found = hasPassword ? "an address with a login" : JSON.stringify(written);
   const diagnosis = { found, expected: "a name or an address alone" };
-  const settings = hasPassword ? [] : splitIntoSettings(written);
-  if (settings.length > 1)
-    return { code: "address-with-other-parts", ...diagnosis, fix: `Write ${settings.join(", ")}.` };
-  if (!hasPassword && !/[\s/[\]]/.test(written)) return undefined;
+  const [, user, host, port] = /^(?:([^@\s:]+)@)?([^@\s:,/[\]]+)(?::(\d+))?$/.exec(written) ?? [];
+  const code = "address-with-other-parts";
+  if (port !== undefined && !(isForSsh && isLikelySshPort(Number(port)))) {
+    const fix =
+      "Leave the port out. ZooKeeper's port is the ensemble's clientPort, and only that of SSH is connection.port.";
+    return { code, ...diagnosis, fix };
+  }
+  if (isForSsh && (user ?? port) !== undefined) {
+    const settings = Object.entries({ user, host, port }).filter(([, value]) => value !== undefined);
+    return { code, ...diagnosis, fix: `Write ${settings.map((setting) => setting.join(": ")).join(", ")}.` };
+  }
+  if (!/[\s/[\],@]/.test(written)) return undefined;
   return {
     code: "address-invalid",
     ...diagnosis,
-    fix: "Write only the host name or IP address, without spaces, brackets, a login, a scheme or a path.",
+    fix: "Write only one host name or IP address, without spaces, commas, brackets, a login, a scheme or a path.",
   };
-}
-
-/** Turns `ops@zk1:2222` into `user: ops`, `host: zk1` and `port: 2222`. */
-function splitIntoSettings(written: string): string[] {
-  const [, user, hostAndPort = written] = /^([^@\s]+)@(.*)$/.exec(written) ?? [];
-  const [, host = hostAndPort, sshPort] = /^([^:]+):(\d+)$/.exec(hostAndPort) ?? [];
-  const settings: string[] = [];
-  if (user !== undefined) settings.push(`user: ${user}`);
-  settings.push(`host: ${host}`);
-  if (sshPort !== undefined) settings.push(`port: ${sshPort}`);
-  return settings;
 }

@@ -11,7 +11,9 @@ export function describeInvalidValue(location: ArgumentLocation, rule?: string):
   const { schema, value, where } = location;
   const metadata = getFieldMetadata(schema);
   const expectedSchema = resolveSchema(schema, value);
-  const defaultRule = isMissing(value) ? metadata.description : undefined;
+  const defaultRule = isMissing(value)
+    ? metadata.description
+    : findFormatBrokenByNumber(expectedSchema, value);
   return {
     code: isMissing(value) ? "argument-missing" : "argument-invalid",
     where: where || "arguments",
@@ -32,6 +34,13 @@ export function describeInvalidEnum(
   return suggestion === undefined ? problem : { ...problem, fix: `Did you mean ${suggestion}?` };
 }
 
+/** Quotes do not help a number such as `version: 3.9`, which is wrong as a text too. A huge number was rounded, so its text is unknown. */
+function findFormatBrokenByNumber(schema: unknown, value: unknown): string | undefined {
+  if (!(schema instanceof z.ZodString) || typeof value !== "number" || value > Number.MAX_SAFE_INTEGER)
+    return undefined;
+  return schema.safeParse(String(value)).error?.issues.find(({ code }) => code === "invalid_format")?.message;
+}
+
 /** Null counts as missing, because YAML parses an empty value as null. */
 function isMissing(value: unknown): boolean {
   return value === undefined || value === null;
@@ -42,8 +51,9 @@ function suggestFix({ value, where }: ArgumentLocation, expectedSchema: unknown)
   const key = where.split(".").at(-1) ?? "it";
   const wantsMap = expectedSchema instanceof z.ZodRecord || expectedSchema instanceof z.ZodObject;
   if (isMissing(value)) return `Add ${where || "them"}.`;
-  if (expectedSchema instanceof z.ZodString && (typeof value === "number" || typeof value === "boolean"))
-    return "Put it in quotes.";
+  const isUnquoted =
+    expectedSchema instanceof z.ZodString && (typeof value === "number" || typeof value === "boolean");
+  if (isUnquoted && findFormatBrokenByNumber(expectedSchema, value) === undefined) return "Put it in quotes.";
   if (expectedSchema instanceof z.ZodNumber && typeof value === "string" && /^\d+$/.test(value))
     return `Write it without quotes: ${key}: ${value}.`;
   if (expectedSchema instanceof z.ZodBoolean) return `Write ${key}: true or ${key}: false, without quotes.`;

@@ -2,10 +2,6 @@
  * Handles arguments that are outputs of other resources, and so have no value yet in a preview. A provider can then validate
  * only the other arguments. Pure.
  */
-import type { z } from "zod";
-import { formatProblem, type Problem } from "../engine/errors";
-import { isAboutKey } from "./problems";
-import { readArguments } from "./read";
 import { isMap } from "./schema-lookup";
 
 /** Pulumi passes this text for a value that is not known yet, and takes it back with the same meaning. */
@@ -24,14 +20,6 @@ export function listUnknownPaths(value: unknown, path: readonly string[] = []): 
   return fields.flatMap(([key, inner]) => listUnknownPaths(inner, [...path, key]));
 }
 
-/** Returns the schema's problems that no unknown value can be the cause of. */
-export function validateKnownValues(schema: z.ZodType, args: unknown): Problem[] {
-  const result = readArguments(schema, args);
-  if (!("problems" in result)) return [];
-  const unknownPaths = listUnknownPaths(args);
-  return result.problems.filter((problem) => !mayBeCausedByUnknownValue(problem, unknownPaths));
-}
-
 /** Replaces each unknown value with the one that `earlier` has in the same place, if it has one. */
 export function fillUnknownValues(value: unknown, earlier: unknown): unknown {
   if (value === UNKNOWN_VALUE) return earlier ?? value;
@@ -39,14 +27,4 @@ export function fillUnknownValues(value: unknown, earlier: unknown): unknown {
   return Object.fromEntries(
     Object.entries(value).map(([key, inner]) => [key, fillUnknownValues(inner, earlier[key])]),
   );
-}
-
-function mayBeCausedByUnknownValue(problem: Problem, unknownPaths: readonly string[]): boolean {
-  if (isAboutKey(problem)) return false;
-  if (formatProblem(problem).includes(UNKNOWN_VALUE)) return true;
-  return unknownPaths.some((path) => isAtOrBelow(problem.where, path) || isAtOrBelow(path, problem.where));
-}
-
-function isAtOrBelow(path: string, ancestor: string): boolean {
-  return path === ancestor || path.startsWith(`${ancestor}.`);
 }

@@ -16,6 +16,7 @@ import { getChildSchema, isMap } from "../arguments/schema-lookup";
 import type { Problem } from "../engine/errors";
 import { mapValues, omitUndefined } from "../engine/json";
 import { componentSchema } from "../operations/monitoring/monitoring-args";
+import { completeVersions } from "../zookeeper/config/archive-version";
 import { ConnectionResolver, type PlainObject } from "./connections";
 import { checkLogins, type CompletedConnection } from "./logins";
 import { createSshConfigLookup, type SshConfigLookup } from "./openssh";
@@ -41,12 +42,17 @@ export function readConfiguration(
   texts: Readonly<Record<string, string>>,
   createLookup: (configFile?: string) => SshConfigLookup = createSshConfigLookup,
 ): StackConfiguration {
-  const { stack, problems: keyProblems } = readValidKeys(texts);
+  const { stack, problems: keyProblems, unreadKeys } = readValidKeys(texts);
   const { connectionDefaults, configFile, sudo } = readSshSettings(stack);
   const resolver = new ConnectionResolver(createLookup(configFile), connectionDefaults);
 
-  const writtenArgs = expandHostLists(componentSchema, toComponentArguments(stack)) as PlainObject;
+  const writtenArgs = expandHostLists(
+    componentSchema,
+    completeVersions(toComponentArguments(stack)),
+  ) as PlainObject;
   const { args, connections, problems: openSshProblems } = completeHosts(writtenArgs, resolver, sudo);
+  // A key that was not read has its own problem. Its absence must not cause more, such as an unknown host key for the wrong port.
+  const hasLoginSettings = ![...unreadKeys].some((key) => key.startsWith("ssh"));
   return {
     name: (stack["name"] ?? "zookeeper") as string,
     args,
@@ -54,9 +60,8 @@ export function readConfiguration(
     sharedLogin: omitUndefined({ ...connectionDefaults, configFile }),
     problems: [
       ...keyProblems,
-      ...checkComponentArguments(args),
-      ...openSshProblems,
-      ...checkLogins(connections, connectionDefaults),
+      ...checkComponentArguments(args).filter(({ where }) => !unreadKeys.has(where)),
+      ...(hasLoginSettings ? [...openSshProblems, ...checkLogins(connections, connectionDefaults)] : []),
     ],
   };
 }

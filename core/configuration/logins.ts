@@ -24,7 +24,10 @@ export interface CompletedConnection {
 /** @param shared the settings for all connections, from the stack's `ssh` and its secrets */
 export function checkLogins(connections: readonly CompletedConnection[], shared: PlainObject): Problem[] {
   const loginProblems = connections.flatMap((connection) => checkExceptUnknownKeys(connection, shared));
-  const hostKeyProblems = checkHostKeysKnown(connections.map(({ connection }) => connection));
+  // The key of a connection with a mistake was looked up under a wrong name or port.
+  const hostKeyProblems = checkHostKeysKnown(
+    connections.map(({ connection }) => connectionSchema.safeParse(connection).data),
+  );
   return [...hostKeyProblems, ...mergeDuplicateProblems(loginProblems)];
 }
 

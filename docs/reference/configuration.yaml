@@ -55,6 +55,7 @@ config:
   # `notInherited`, and clientPort, dataDir, dataLogDir, start and stop as the source does.
   pulumi-zookeeper:target:
     hosts: # any `hosts` or `metas` may also be a list, such as [zk-new1, 192.0.2.22]; each entry is also its short name
+      # A text with commas is a list too. In an ensemble's, as in "zk1:2181,zk2:2181/kafka", the port is its clientPort, and the chroot is ignored.
       zk-new1: { connection: { host: 192.0.2.21 } }
       zk-new2: { connection: { host: 192.0.2.22 } }
       zk-new3: { connection: { host: 192.0.2.23 } }

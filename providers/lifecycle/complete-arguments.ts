@@ -13,6 +13,7 @@ import { expandHostLists } from "../../core/arguments/host-lists";
 import { managedEnsembleSchema } from "../../core/migration/inputs/args";
 import { migrationSchema, repointSchema } from "../../core/migration/inputs/schema";
 import { monitoringSchema } from "../../core/operations/monitoring/monitoring-args";
+import { completeVersions } from "../../core/zookeeper/config/archive-version";
 import type { CommandContext } from "./command-context";
 import type { ResourceKind } from "./current-settings";
 import { FROM_MIGRATION_PROPERTY, omitContributions, unpackContributions } from "./from-migration";
@@ -33,13 +34,13 @@ export function withNormalizedHosts(
 ): Lifecycle {
   return {
     ...inner,
-    check: async (olds, news) => inner.check(olds, command.pinConnections(expandListedHosts(kind, news))),
+    check: async (olds, news) => inner.check(olds, command.pinConnections(expandShortForms(kind, news))),
   };
 }
 
-function expandListedHosts(kind: ResourceKind, news: Properties): Properties {
+function expandShortForms(kind: ResourceKind, news: Properties): Properties {
   const schema = ARGUMENT_SCHEMAS[kind];
-  const expanded = expandHostLists(schema, news) as Properties;
+  const expanded = expandHostLists(schema, completeVersions(news)) as Properties;
   const contributions = news[FROM_MIGRATION_PROPERTY];
   if (contributions === undefined) return expanded;
   return { ...expanded, [FROM_MIGRATION_PROPERTY]: expandHostLists(schema, contributions) };

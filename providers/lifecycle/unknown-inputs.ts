@@ -11,12 +11,8 @@
  */
 import type { z } from "zod";
 import { connectionSchema } from "../../core/arguments/hosts";
-import {
-  hasUnknownValue,
-  listUnknownPaths,
-  UNKNOWN_VALUE,
-  validateKnownValues,
-} from "../../core/arguments/unknown-values";
+import { validateKnownValues } from "../../core/arguments/read";
+import { hasUnknownValue, listUnknownPaths, UNKNOWN_VALUE } from "../../core/arguments/unknown-values";
 import { formatFinding, formatTruncatedList, type Problem } from "../../core/engine/errors";
 import { checkConnection } from "../../core/host/ssh/login";
 import { createCaller } from "../../core/migration/session/progress";

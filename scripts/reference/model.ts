@@ -30,7 +30,7 @@ export type Shape =
   | { readonly kind: "map"; readonly of: Shape }
   /** A map keyed by name. TypeScript programs may pass a list instead. */
   | { readonly kind: "named"; readonly of: Shape }
-  /** A map of hosts, or a list of their names. */
+  /** A map of hosts, or their names as a list or a connect string. */
   | { readonly kind: "hosts"; readonly of: Shape }
   /** A union. */
   | { readonly kind: "choice"; readonly of: readonly Shape[] }

@@ -69,7 +69,7 @@ function formatType(shape: Shape): string {
     case "named":
       return `map of ${formatType(shape.of)}`;
     case "hosts":
-      return `map of ${formatType(shape.of)}, or list of text`;
+      return `map of ${formatType(shape.of)}, list of text, or text with commas`;
     case "choice":
       return shape.of.map(formatType).join(" or ");
     case "object":

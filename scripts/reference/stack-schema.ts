@@ -70,7 +70,11 @@ function toJsonSchema(shape: Shape): Json {
       return { type: "object", additionalProperties: toJsonSchema(shape.of) };
     case "hosts":
       return {
-        anyOf: [toJsonSchema({ ...shape, kind: "map" }), { type: "array", items: { type: "string" } }],
+        anyOf: [
+          toJsonSchema({ ...shape, kind: "map" }),
+          { type: "array", items: { type: "string" } },
+          { type: "string" },
+        ],
       };
     case "choice":
       return { anyOf: shape.of.map(toJsonSchema) };

@@ -43,7 +43,7 @@ function toTypeScriptType(shape: Shape): string {
     case "map":
       return `Readonly<Record<string, ${toTypeScriptType(shape.of)}>>`;
     case "hosts":
-      return `Readonly<Record<string, ${toTypeScriptType(shape.of)}>> | readonly string[]`;
+      return `Readonly<Record<string, ${toTypeScriptType(shape.of)}>> | readonly string[] | string`;
     case "named":
       return `Readonly<Record<string, ${toTypeScriptType(shape.of)}>> | readonly (${toTypeScriptType(shape.of)})[]`;
     case "choice":

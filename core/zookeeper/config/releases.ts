@@ -87,6 +87,11 @@ const DATA_LOSS_BUGS = [
 /** The release that `init` suggests. */
 export const RECOMMENDED_VERSION = "3.9.6";
 
+/** Returns the latest known release of a series such as `3.8`, or undefined for any other text. */
+export function findLatestOfSeries(series: string): string | undefined {
+  return ["3.7.2", "3.8.6", RECOMMENDED_VERSION].find((version) => version.replace(/\.\d+$/, "") === series);
+}
+
 /** The first releases that have none of the listed vulnerabilities and bugs. */
 const FIXED_IN = "3.8.6 and 3.9.5";
 

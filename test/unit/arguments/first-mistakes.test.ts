@@ -60,7 +60,7 @@ const MISTAKES: readonly [string, unknown, string][] = [
   [
     "no connection around the address",
     buildMigrationWithSourceHost({ host: "10.0.0.11" }),
-    "source.hosts.zk1.connection: found nothing; expected how to reach the host over SSH, for example { host: 192.0.2.11 }. Add source.hosts.zk1.connection. [argument-missing]\nsource.hosts.zk1.host: this argument does not exist. The arguments here are connection, address, sudo. Did you mean connection.host? [argument-unknown]",
+    "source.hosts.zk1.host: this argument does not exist. The arguments here are connection, address, sudo. Did you mean connection.host? [argument-unknown]",
   ],
   [
     "a port in the host",
@@ -127,7 +127,7 @@ const MISTAKES: readonly [string, unknown, string][] = [
   [
     "a version without quotes",
     buildMigrationWithTarget({ version: 3.7 }),
-    "target.version: found the number 3.7; expected text: the release of ZooKeeper to install (by default, the one in the archive's file name); changing it upgrades the servers one at a time. Put it in quotes. [argument-invalid]",
+    "target.version: found the number 3.7; expected a release such as 3.7.1. Correct target.version. [argument-invalid]",
   ],
   [
     "a port out of range",

@@ -1,6 +1,6 @@
 /** An argument of an earlier release is refused with what to write instead, in a program and in a stack file. */
-import { readArguments } from "../../../core/arguments/read";
-import { UNKNOWN_VALUE, validateKnownValues } from "../../../core/arguments/unknown-values";
+import { readArguments, validateKnownValues } from "../../../core/arguments/read";
+import { UNKNOWN_VALUE } from "../../../core/arguments/unknown-values";
 import { readConfiguration } from "../../../core/configuration/configuration";
 import { checkOptionsKey } from "../../../core/configuration/operating-keys";
 import { formatProblem, type Problem } from "../../../core/engine/errors";

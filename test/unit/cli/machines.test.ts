@@ -1,6 +1,6 @@
 /** Which of the hosts that `init` logs in to it trusts. The hosts and their SSH are fakes. */
 import { MachineRegistry } from "../../../cli/init/machine-registry";
-import { withServiceAddress } from "../../../cli/init/machines";
+import { requireSeparateMachines, withServiceAddress } from "../../../cli/init/machines";
 import { OperatorPrompt } from "../../../cli/init/operator";
 import { findSource } from "../../../cli/init/source";
 import type { Hosts } from "../../../core/host/contract";
@@ -15,13 +15,21 @@ jest.mock("../../../stacks/host-keys", () => ({
   fetchHostKey: async (address: string) => mockKeys[address],
   formatKeyFingerprint: () => "SHA256:…",
 }));
+const mockRoutes: Record<string, string> = { "zk2.internal": "bastion" };
 const mockKnownHosts = new Map<string, string>();
 jest.mock("../../../core/configuration/openssh", () => ({
   createSshConfigLookup:
     () =>
     ({ host }: { host: string }) =>
       mockKnownHosts.has(host)
-        ? { host, port: 22, keyFiles: [], jumps: [], hostKey: mockKnownHosts.get(host) }
+        ? {
+            host,
+            port: 22,
+            keyFiles: [],
+            jumps: [],
+            hostKey: mockKnownHosts.get(host),
+            routeId: mockRoutes[host],
+          }
         : undefined,
 }));
 jest.mock("../../../core/migration/session/runtime", () => ({
@@ -106,20 +114,39 @@ test("a client's hostname cannot make two hosts share a short name", async () =>
   expect([client.name, source.name, target.name]).toEqual(["host-3", "host", "host-4"]);
 });
 
+test("a new host that is named twice, under two names, is refused", async () => {
+  mockKeys[CLIENT] = toKey("C");
+  const { client } = await registerClient();
+  const twice = new Map([
+    ["zk-new1", client],
+    [TARGET, client],
+  ]);
+  expect(() => requireSeparateMachines([], twice)).toThrow(/^--target 192.0.2.21: .*same machine as zk-new1/);
+});
+
+test("a member's name is dialled if OpenSSH's configuration has a route only for the name", () => {
+  const { registry } = createRegistry();
+  for (const host of ["zk2.internal", "zk3.internal", MEMBER]) mockKnownHosts.set(host, toKey("M"));
+  expect(registry.isReachedByName("zk2.internal", MEMBER)).toBe(true);
+  expect(registry.isReachedByName("zk3.internal", MEMBER)).toBe(false);
+});
+
 describe("a member that only zoo.cfg names", () => {
   beforeEach(() => void Object.assign(mockKeys, { [SOURCE]: toKey("S"), [MEMBER]: toKey("M") }));
 
   test("does not get the sudo password if its key was accepted without a question", async () => {
     hostsThatAsk = [SOURCE, MEMBER];
     const { registry, operator } = createRegistry();
-    const outcome = await findSource(SOURCE, registry, operator).catch((error: unknown) => error);
+    const outcome = await findSource({ addresses: [SOURCE] }, registry, operator).catch(
+      (error: unknown) => error,
+    );
     expect(passwordRecipients).not.toContain(MEMBER);
     expect(outcome).toMatchObject({ code: "init-member-unverified" });
   });
 
   test("is refused if it could ask for the stack's password later", async () => {
     const { registry, operator } = createRegistry();
-    const { machines } = await findSource(SOURCE, registry, operator);
+    const { machines } = await findSource({ addresses: [SOURCE] }, registry, operator);
     registry.requireVerifiedMembers(machines);
     giveSudoPassword(registry);
     expect(() => registry.requireVerifiedMembers(machines)).toThrow(MEMBER);
@@ -128,7 +155,7 @@ describe("a member that only zoo.cfg names", () => {
   test("gets the password once the operator has confirmed its key", async () => {
     hostsThatAsk = [SOURCE, MEMBER];
     const { registry, operator } = createRegistry({ acceptsKeys: false });
-    registry.requireVerifiedMembers((await findSource(SOURCE, registry, operator)).machines);
+    registry.requireVerifiedMembers((await findSource({ addresses: [SOURCE] }, registry, operator)).machines);
     expect(passwordRecipients).toContain(MEMBER);
   });
 });

@@ -6,17 +6,27 @@ import { chooseVersion, findRelease, verifyLocalArchive } from "../../../cli/ini
 import { formatReleaseWarning } from "../../../core/zookeeper/config/releases";
 
 const SHA512 = "ab".repeat(64);
-const createFakeFetch = (text: string, status = 200) =>
-  jest.fn<Promise<Response>, [unknown]>(async () => new Response(text, { status }));
+const createFakeDownload = (text: string) =>
+  jest.fn<Promise<Buffer>, [string]>(async () => Buffer.from(text));
 
-test("the published checksum is fetched over HTTPS", async () => {
-  const get = createFakeFetch(`${SHA512}  apache-zookeeper-3.8.4-bin.tar.gz\n`);
-  const { version, distribution } = await findRelease({ release: "3.8.4" }, get);
-  expect([version, distribution]).toEqual([
+test("the published checksum is fetched over HTTPS, and the hosts get the archive from this machine", async () => {
+  const get = createFakeDownload(`${SHA512}  apache-zookeeper-3.8.4-bin.tar.gz\n`);
+  const distribution = { path: "apache-zookeeper-3.8.4-bin.tar.gz", sha512: SHA512 };
+  expect(await findRelease({ release: "3.8.4" }, get)).toEqual({ version: "3.8.4", distribution });
+  expect(get.mock.calls).toEqual([[expect.stringMatching(/^https:.*-3\.8\.4-bin\.tar\.gz\.sha512$/)]]);
+});
+
+test("Apache's other site is asked if its archive has banned this machine", async () => {
+  const get = createFakeDownload(SHA512).mockRejectedValueOnce(new Error("Timeout was reached"));
+  expect((await findRelease({ release: "3.9.6" }, get)).distribution.sha512).toBe(SHA512);
+});
+
+test("a series stands for the archive's release, or else for its latest", async () => {
+  const absent = { askWithSuggestion: async () => undefined };
+  expect(await chooseVersion({ release: "3.8" }, absent)).toBe("3.8.6");
+  expect(await chooseVersion({ release: "3.8", distribution: "zookeeper-3.8.4.tar.gz" }, absent)).toBe(
     "3.8.4",
-    { url: expect.stringMatching(/^https:.*-3\.8\.4-bin\.tar\.gz$/), sha512: SHA512 },
-  ]);
-  expect(get.mock.calls[0]?.[0]).toBe(`${distribution.url}.sha512`);
+  );
 });
 
 test("the version is asked for unless the options name it, and the preview does not warn of the suggestion", async () => {
@@ -27,11 +37,8 @@ test("the version is asked for unless the options name it, and the preview does 
   await expect(chooseVersion({}, absent)).rejects.toMatchObject({ code: "init-version-missing" });
 });
 
-test("an unpublished release, a page without a checksum and a missing file are refused", async () => {
-  await expect(findRelease({ release: "9.9.9" }, createFakeFetch(SHA512, 404))).rejects.toThrow(
-    "the status 404",
-  );
-  await expect(findRelease({ release: "3.9.5" }, createFakeFetch("Please log in"))).rejects.toThrow(
+test("a page without a checksum and a missing file are refused", async () => {
+  await expect(findRelease({ release: "3.9.5" }, createFakeDownload("Please log in"))).rejects.toThrow(
     "no checksum",
   );
   await expect(findRelease({ release: "3.9.5", distribution: "/nowhere.tar.gz" })).rejects.toThrow(

@@ -17,7 +17,7 @@ type Expanded<T> = T extends object
   ? {
       [K in keyof T]: Expanded<
         Readonly<Record<string, Host>> | readonly string[] extends T[K]
-          ? Exclude<T[K], readonly string[]>
+          ? Exclude<T[K], readonly string[] | string>
           : T[K]
       >;
     }

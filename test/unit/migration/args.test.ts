@@ -1,8 +1,8 @@
 /** Tests the messages for invalid arguments, which must give the location, the value found and the fix. */
 import { listHostNames } from "../../../core/arguments/hosts";
 import { formatProblem } from "../../../core/engine/errors";
-import { readArguments } from "../../../core/arguments/read";
-import { UNKNOWN_VALUE, validateKnownValues } from "../../../core/arguments/unknown-values";
+import { readArguments, validateKnownValues } from "../../../core/arguments/read";
+import { UNKNOWN_VALUE } from "../../../core/arguments/unknown-values";
 import { mergeHostMaps } from "../../../core/migration/inputs/host-maps";
 import { getMigrationId } from "../../../core/migration/inputs/migration-id";
 import { migrationSchema } from "../../../core/migration/inputs/schema";
