@@ -723,13 +723,13 @@ export interface GenericConsumerFiles {
    */
   readonly path: string;
   /**
-   * The setting that holds the servers: a connect string, a URL of Dubbo, Pulsar or BookKeeper, or a YAML list. Example: `zookeeper.connect`.
+   * The setting that holds the servers: a connect string, a URL of Dubbo, Pulsar or BookKeeper, or a YAML or JSON list. Example: `zookeeper.connect`.
    */
   readonly key: string;
   /**
-   * How the file is written (by its name if it is left out, or else env).
+   * How the file is written (by its name if it is left out, or else env where that is unambiguous).
    */
-  readonly format?: "properties" | "xml" | "yaml" | "env";
+  readonly format?: "properties" | "xml" | "yaml" | "json" | "ini" | "env" | "flink";
   /**
    * The number of the YAML document, from 1, if several have the key, as with Spring's profiles.
    */

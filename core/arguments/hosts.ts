@@ -112,9 +112,16 @@ export const hostSchema = z
   .describe("a host with its connection")
   .meta({ examples: ["{ connection: { host: 192.0.2.11 } }"] });
 
+/** For each ensemble or consumer. One process holds a connection to every host. */
+const MAX_HOSTS = 2_000;
+
 export const hostsSchema = z
   .record(shortName, hostSchema)
   .refine((hosts) => Object.keys(hosts).length > 0, "at least one host")
+  .refine((hosts) => Object.keys(hosts).length <= MAX_HOSTS, {
+    error: `at most ${MAX_HOSTS} hosts`,
+    abort: true,
+  })
   .describe("the hosts, each by a short name of your choice")
   .meta({ mark: "hosts", examples: ["{ zk1: { connection: { host: 192.0.2.11 } } }"] });
 

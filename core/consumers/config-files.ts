@@ -3,16 +3,19 @@
  * {@link ConfigFile}s, which hide the format. The preview and the edit step (`steps/config-file.ts`) work only with those.
  */
 import { createHash } from "node:crypto";
+import type { PortOptions } from "../editors/connect-string/connect-string";
 import { formatUnifiedDiff, type FindSecrets } from "../editors/edit";
-import { EditError } from "../editors/errors";
+import { EditError, ignoreEditError } from "../editors/errors";
 import { decodeText } from "../editors/text";
 import { defineProblem, type Problem } from "../engine/errors";
 import type { Host } from "../host/contract";
+import { splitHostAndPort } from "../host/host-and-port";
 import { readCurrentContent } from "../journal/in-place";
+import { readOriginal } from "../journal/originals";
 import { checkReplaceable } from "../journal/replaceable";
 import type { Ensemble, EnsemblePair } from "../zookeeper/server/ensemble";
 import type { RuntimeContext } from "../zookeeper/steps/definition/runtime";
-import { createServerClassifier } from "./connections";
+import { createServerClassifier, type Sides } from "./connections";
 
 /** Describes how to read and write one file. Servers are `host:port`, or just `host` if the file omits ports. */
 export interface ConfigFile {
@@ -31,6 +34,15 @@ export interface ConfigFile {
    * @throws EditError
    */
   write(content: Buffer, setting: string, servers: readonly string[]): Buffer;
+  /** For a format that may omit the ports. Returns the file with a `write` that follows these options. */
+  withPortOptions?(options: PortOptions): ConfigFile;
+  /** Returns the file as an earlier release has read it, if that release has edited it, and today's reading could not undo that. */
+  findEarlierReading?(
+    content: Buffer,
+    readOriginal: () => Promise<Buffer | undefined>,
+  ): Promise<ConfigFile | undefined>;
+  /** Why today's reading refuses a file that is read as an earlier release did. It rules out a new migration. */
+  readonly readingError?: EditError;
   /** Locates the secrets that must be masked in a diff. */
   readonly findSecrets: FindSecrets;
   /** The number of context lines around each change in a diff. @default 3 */
@@ -54,14 +66,13 @@ export function loadConfigFiles(
   { runtime, host }: HostScope,
   files: readonly ConfigFile[],
 ): Promise<LoadedConfigFile[]> {
-  const readFileContent = (path: string) => readCurrentContent({ host, migration: runtime.migration, path });
-  return Promise.all(
-    files.map(async (file) => ({
-      ...file,
-      host: host.name,
-      content: file.content ?? (await readFileContent(file.path)),
-    })),
-  );
+  const load = async (file: ConfigFile): Promise<LoadedConfigFile> => {
+    const handle = { host, migration: runtime.migration, path: file.path };
+    const content = file.content ?? (await readCurrentContent(handle));
+    const earlierReading = content && (await file.findEarlierReading?.(content, () => readOriginal(handle)));
+    return { ...file, ...earlierReading, host: host.name, content };
+  };
+  return Promise.all(files.map(load));
 }
 
 /** Formats a file's location as `host:path`. */
@@ -79,8 +90,19 @@ export function writeServerLists(file: ConfigFile, content: Buffer, serverLists:
   return edited;
 }
 
+/** Prepares a file for writing. A program whose file has no ports must be dialling the port of the ensemble that it leaves. */
+export function withImpliedPort(file: ConfigFile, { from }: Sides): ConfigFile {
+  const [impliedPort] = from.addresses.map((server) => splitHostAndPort(server)[1]);
+  return file.withPortOptions?.({ impliedPort }) ?? file;
+}
+
+/** Makes every setting of the file name the ensemble `to`. */
+export function writeDestination(file: ConfigFile, content: Buffer, sides: Sides): Buffer {
+  return writeServerLists(withImpliedPort(file, sides), content, toServerLists(file, sides.to));
+}
+
 /** Gives every setting of the file the ensemble's addresses. */
-export function toServerLists({ settings }: ConfigFile, { addresses }: Ensemble): ServerLists {
+export function toServerLists({ settings }: ConfigFile, { addresses }: Sides["to"]): ServerLists {
   return new Map(settings.map((setting) => [setting, addresses]));
 }
 
@@ -96,7 +118,7 @@ export function diffConfigFile(file: ConfigFile, before: Buffer, after: Buffer):
  */
 export function diffConfigFiles(
   files: readonly LoadedConfigFile[] = [],
-  to: Ensemble,
+  sides: Sides,
 ): Record<string, string[]> {
   const diffs: Record<string, string[]> = {};
   for (const file of files) {
@@ -104,7 +126,7 @@ export function diffConfigFiles(
     if (!content) continue;
     const location = formatFileLocation(file);
     const diff = ignoreEditError(() => {
-      const edited = writeServerLists(file, content, toServerLists(file, to));
+      const edited = writeDestination(file, content, sides);
       return diffConfigFile({ ...file, path: location }, content, edited);
     });
     if (diff && diff.length > 0) diffs[location] = diff;
@@ -122,16 +144,6 @@ export function computeFileChecksums(files: readonly LoadedConfigFile[] = []): R
   return checksums;
 }
 
-/** Runs `edit`, and returns undefined if it throws an EditError. */
-export function ignoreEditError<Value>(edit: () => Value): Value | undefined {
-  try {
-    return edit();
-  } catch (error) {
-    if (error instanceof EditError) return undefined;
-    throw error;
-  }
-}
-
 export const missingConfigFileProblem = defineProblem("config-file-missing", (file: LoadedConfigFile) => ({
   where: formatFileLocation(file),
   message: "this file, which should name ZooKeeper's servers, does not exist.",
@@ -141,7 +153,7 @@ export const missingConfigFileProblem = defineProblem("config-file-missing", (fi
 export interface FileProblems {
   /** Problems that prevent editing the file. */
   readonly unwritable: readonly Problem[];
-  /** Settings that name servers outside the ensemble `from`. */
+  /** Settings that name servers outside the ensemble `from`, or may do so. */
   readonly foreign: readonly Problem[];
 }
 
@@ -150,18 +162,18 @@ export async function checkConfigFile(
   context: HostScope & EnsemblePair,
   file: LoadedConfigFile,
 ): Promise<FileProblems> {
-  const { host, from, to } = context;
+  const { host, from } = context;
   const { content } = file;
   const where = formatFileLocation(file);
   if (!content) return { unwritable: [missingConfigFileProblem(file)], foreign: [] };
   try {
     const serverLists = readServerLists(file, content);
-    const needsEdit = !writeServerLists(file, content, toServerLists(file, to)).equals(content);
+    const needsEdit = !writeDestination(file, content, context).equals(content);
     const [classifyServers, unwritable] = await Promise.all([
       createServerClassifier(host, context, [...serverLists.values()].flat()),
       needsEdit ? checkReplaceable(host, file.path) : [],
     ]);
-    const foreign: Problem[] = [];
+    const foreign: Problem[] = file.readingError ? [{ where, ...file.readingError.problem }] : [];
     for (const [setting, servers] of serverLists) {
       const foreignServers = servers.filter((server) => !classifyServers([server]).isFrom);
       if (foreignServers.length > 0)

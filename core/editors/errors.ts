@@ -29,6 +29,16 @@ export class EditError extends Error {
   }
 }
 
+/** Runs `edit`, and returns undefined if it throws an EditError. */
+export function ignoreEditError<Value>(edit: () => Value): Value | undefined {
+  try {
+    return edit();
+  } catch (error) {
+    if (error instanceof EditError) return undefined;
+    throw error;
+  }
+}
+
 /** Two edits change the same characters, or an edit lies outside the text. */
 export function editsCollideError(offset: number, found: string): EditError {
   return new EditError("edits-collide", {
@@ -73,7 +83,14 @@ export function malformedXmlError(line: number, found: string): EditError {
 export function malformedYamlError(line: number, found: string): EditError {
   return new EditError("yaml-malformed", {
     message: `the file is not well-formed YAML: line ${line}: ${found}.`,
-    fix: "Its program would not load this file either: repair it first.",
+    fix: "Write that line as standard YAML, even if its program accepts it. Quotes around a value often suffice.",
+  });
+}
+
+export function malformedJsonError(line: number, found: string): EditError {
+  return new EditError("json-malformed", {
+    message: `the file is not well-formed JSON: line ${line}: ${found}.`,
+    fix: "Write that line as standard JSON, even if its program accepts it. If the file is not JSON, set its format in the consumer's files.",
   });
 }
 

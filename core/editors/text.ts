@@ -8,6 +8,7 @@
  * or GBK. The exception is `[ \ ] ^` in GBK; ClickHouse and Pegasus read those byte by byte too. A byte order mark stays the
  * first character.
  */
+import { isUtf8 } from "node:buffer";
 import { applyEdits, type Edit } from "./edit";
 import { notEncodableError } from "./errors";
 
@@ -20,9 +21,8 @@ export interface FileText {
 
 /** Loses nothing: `encodeText(decodeText(bytes))` always equals `bytes`. */
 export function decodeText(bytes: Buffer): FileText {
-  const text = bytes.toString("utf8");
-  if (Buffer.from(text, "utf8").equals(bytes)) return { text, encoding: "utf8" };
-  return { text: bytes.toString("latin1"), encoding: "latin1" };
+  const encoding = isUtf8(bytes) ? "utf8" : "latin1";
+  return { text: bytes.toString(encoding), encoding };
 }
 
 /** @throws `text-not-encodable` when a Latin-1 text holds a character above U+00FF, which Latin-1 does not have. */

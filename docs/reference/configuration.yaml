@@ -185,7 +185,7 @@ config:
       secure: false # `true`: it connects to the TLS port; implied if the source has no other port
       hosts:
         app1: { connection: { host: 192.0.2.61 } }
-      files: # format: properties, xml, yaml or env; default: by the file's name
+      files: # format: properties, xml, yaml, json, ini, env or flink; default: by the file's name
         - { path: /etc/orders/server.properties, key: zookeeper.connect, format: properties }
         - { path: /etc/orders/application.yml, key: dubbo.registry.address, document: 2 } # if several YAML documents have the key
       restart: systemctl restart orders # must also start it if it is stopped

@@ -9,7 +9,7 @@ import { defineProblem, type Problem } from "../../engine/errors";
 import { joinHostAndPort } from "../../host/host-and-port";
 import { findConnectedPrograms, type Program } from "../../host/programs";
 import { defineScript } from "../../host/script";
-import { toServerLists, writeServerLists, type LoadedConfigFile } from "../config-files";
+import { writeDestination, type LoadedConfigFile } from "../config-files";
 import { createServerClassifier, createServerMatcher, listPorts } from "../connections";
 import type { HostContext } from "../driver";
 import { selectServicePrograms } from "../service";
@@ -279,7 +279,7 @@ function isReadAtLaunch(file: EditedFile): boolean {
 }
 
 async function readTextsAfterEdit(
-  { host, to }: Context,
+  context: Context,
   unitPaths: readonly string[],
   launchFiles: readonly EditedFile[],
 ): Promise<{ readonly path: string; readonly text: string }[]> {
@@ -288,8 +288,8 @@ async function readTextsAfterEdit(
     [...paths].map(async (path) => {
       const file = launchFiles.find((launchFile) => launchFile.path === path);
       const content = file
-        ? writeServerLists(file, file.content, toServerLists(file, to))
-        : await host.readFile(path);
+        ? writeDestination(file, file.content, context)
+        : await context.host.readFile(path);
       return { path, text: removeComments(content) };
     }),
   );

@@ -123,7 +123,9 @@ async function observeWritten(change: FileChange): Promise<Observation<never>> {
     desired: desiredServers.get(setting)?.join(", "),
   }));
   const outdated = lists.find(({ current, desired }) => current !== desired);
-  if (outdated) return { done: false, where, found: `it names ${outdated.current}, not ${outdated.desired}` };
+  // The desired servers have ports, which the file may do without.
+  if (outdated && !change.desiredContent.equals(change.currentContent))
+    return { done: false, where, found: `it names ${outdated.current}, not ${outdated.desired}` };
   return { done: true, where, found: `it names ${lists[0]?.current}` };
 }
 

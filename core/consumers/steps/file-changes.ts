@@ -7,7 +7,7 @@
  * - A *restore*, in a rollback or an undo, brings back the original byte for byte. If the user has changed other parts of the
  *   file since, those changes are kept, and only the servers are restored.
  */
-import { EditError } from "../../editors/errors";
+import { EditError, ignoreEditError } from "../../editors/errors";
 import { Refusal } from "../../engine/errors";
 import type { EditResult } from "../../engine/file-edit";
 import type { EditedFile } from "../../journal/in-place";
@@ -16,11 +16,12 @@ import type { EnsemblePair } from "../../zookeeper/server/ensemble";
 import {
   diffConfigFile,
   formatFileLocation,
-  ignoreEditError,
   loadConfigFiles,
   missingConfigFileProblem,
   readServerLists,
   toServerLists,
+  withImpliedPort,
+  writeDestination,
   writeServerLists,
   type ConfigFile,
   type HostScope,
@@ -111,7 +112,7 @@ async function computeEdit(context: Context, file: LoadedConfigFile): Promise<Fi
   const current = parseCurrentFile(context, file);
   const desiredServers = toServerLists(file, context.to);
   const mustSaveOriginal = await isWorthSaving(context, current);
-  const desiredContent = writeServerLists(file, current.currentContent, desiredServers);
+  const desiredContent = writeDestination(file, current.currentContent, context);
   return { ...current, desiredServers, desiredContent, mustSaveOriginal };
 }
 
@@ -143,7 +144,7 @@ async function computeRestore(context: Context, file: LoadedConfigFile): Promise
   const canRestoreExactly = hasOriginal && areAllOriginal && differsOnlyInServers(current, original);
   const desiredContent = canRestoreExactly
     ? original
-    : writeServerLists(file, current.currentContent, desiredServers);
+    : writeServerLists(withImpliedPort(file, context), current.currentContent, desiredServers);
   const isDamaged =
     hasOriginal &&
     [...current.currentServers.keys()].every((name) => !ignoreEditError(() => file.read(original, name)));
@@ -158,12 +159,19 @@ async function computeRestore(context: Context, file: LoadedConfigFile): Promise
   };
 }
 
-/** Repeats our edit on the original. The result is the current content, unless somebody has changed something else. */
+/**
+ * Repeats our edit on the original, which may have added ports or not. The result is the current content, unless somebody has
+ * changed something else.
+ */
 function differsOnlyInServers(
   { file, currentContent, currentServers }: CurrentFile,
   original: Buffer,
 ): boolean {
-  return writeServerLists(file, original, currentServers).equals(currentContent);
+  return [file, file.withPortOptions?.({ addsPorts: true })].some(
+    (writer) =>
+      writer &&
+      ignoreEditError(() => writeServerLists(writer, original, currentServers).equals(currentContent)),
+  );
 }
 
 function parseCurrentFile(scope: HostScope, file: LoadedConfigFile): CurrentFile {

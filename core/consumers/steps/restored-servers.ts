@@ -6,11 +6,12 @@
  * the original may be gone, or its host names may have been pointed at the other ensemble in DNS since. The setting then gets the
  * addresses of `to` instead.
  */
+import { ignoreEditError } from "../../editors/errors";
 import { requestEach } from "../../engine/concurrently";
 import { lookUpServers } from "../../host/addresses";
 import type { NamedSides } from "../../journal/named-sides";
 import type { Ensemble, EnsemblePair } from "../../zookeeper/server/ensemble";
-import { ignoreEditError, type ConfigFile, type HostScope, type ServerLists } from "../config-files";
+import type { ConfigFile, HostScope, ServerLists } from "../config-files";
 import { createServerClassifier } from "../connections";
 
 interface FileVersions {

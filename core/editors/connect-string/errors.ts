@@ -1,36 +1,99 @@
 /** The errors for a setting whose ZooKeeper servers cannot be read or replaced. Each says how to rewrite or declare the setting. */
 import { EditError } from "../errors";
 import { getLineNumber } from "../text";
-import type { SettingLocation } from "./find-setting";
+import { FORMATS, type Reader, type Setting, type SettingLocation } from "./find-setting";
 import { DEFAULT_PORT } from "./server-string";
-import type { Setting } from "./setting";
 
-export function settingNotFoundError({ format, key, document }: SettingLocation): EditError {
+const FORMAT_NAMES = FORMATS.join(", ");
+
+export function settingNotFoundError(text: string, place: SettingLocation): EditError {
+  const { format, key, document } = place;
   const inDocument = document ? ` in document ${document}` : "";
-  const otherArgument = document ? "document" : "format (properties, xml, yaml or env)";
+  const otherArgument = document ? "document" : `format (${FORMAT_NAMES})`;
+  const cause = explainHiddenKey(text, place) ?? explainCommentedKey(text, key);
   return new EditError("setting-not-found", {
-    message: `the file, read as ${format}, has no setting ${key}${inDocument}.`,
+    message: `the file, read as ${format}, has no setting ${key}${inDocument}.${cause ? ` ${cause}` : ""}`,
     fix: `In the consumer's files, set key to the name of the setting that holds the ZooKeeper servers, or correct ${otherArgument}.`,
   });
 }
 
-export function settingFoundTwiceError(text: string, key: string, settings: readonly Setting[]): EditError {
-  const lines = settings.map(({ whole }) => getLineNumber(text, whole.start)).join(" and ");
-  const documents = [...new Set(settings.map(({ document }) => document))];
-  return new EditError("setting-found-twice", {
-    message: `${key} is set more than once, on lines ${lines}.`,
-    fix:
-      documents.length > 1
-        ? `These are in the YAML documents ${documents.join(" and ")}. In the consumer's files, set document to the one that the program uses.`
-        : "Remove those that are not used.",
+/** Says why a key that the user can see in an editor is not there for the program. */
+export function explainHiddenKey(text: string, { format, key }: SettingLocation): string | undefined {
+  if (text.includes("\0")) return "It has NUL bytes, as in UTF-16: save it as UTF-8.";
+  if ((format === "properties" || format === "flink") && text.startsWith(`\ufeff${key}`))
+    return "Its byte order mark counts as a part of the first key: save it without one.";
+  if (format === "env" && text.includes("\r") && !text.includes("\n"))
+    return "Its lines end with carriage returns alone: save it with line feeds.";
+  const match = text.includes(key) ? undefined : findMention(text, key);
+  return (
+    match && `Line ${getLineNumber(text, match.index)} has ${match[0]}, but upper and lower case differ.`
+  );
+}
+
+function explainCommentedKey(text: string, key: string): string | undefined {
+  const offset = findMention(text, key)?.index;
+  if (offset === undefined) return undefined;
+  const isComment = /^\s*(?:[#;!]|\/\/|<!--)/.test(text.slice(text.lastIndexOf("\n", offset) + 1, offset));
+  return isComment ? `Line ${getLineNumber(text, offset)} has it, but is a comment.` : undefined;
+}
+
+function findMention(text: string, key: string): RegExpExecArray | undefined {
+  return new RegExp(`(?<![\\w.-])${RegExp.escape(key)}(?![\\w.-])`, "i").exec(text) ?? undefined;
+}
+
+export function otherFormatError(
+  { format, key, isFormatAssumed }: SettingLocation,
+  formats: readonly Reader[],
+): EditError {
+  const reading = isFormatAssumed
+    ? `the file's name does not show its format. Read as ${format}`
+    : `read as ${format}`;
+  return new EditError("setting-in-other-format", {
+    message: `${reading}, the file has no complete list of servers in ${key}, but it has one as ${formats.join(" or ")}.`,
+    fix: `In the consumer's files, set ${formats.map((other) => `format: ${other}`).join(" or ")}, if its program reads it that way. For a shell, put the value in quotes, with no blanks around the =.`,
   });
+}
+
+export function formatUnclearError(key: string, line: number): EditError {
+  return new EditError("file-format-unclear", {
+    message: `the file's name does not show its format, and it depends on the format whether line ${line} sets ${key}.`,
+    fix: `In the consumer's files, set format to the way in which its program reads it: ${FORMAT_NAMES}.`,
+  });
+}
+
+const MAX_LISTED_LINES = 5;
+
+export function settingFoundTwiceError(
+  text: string,
+  place: SettingLocation,
+  settings: readonly Setting[],
+): EditError {
+  const listed = settings.slice(0, MAX_LISTED_LINES);
+  const lines = listed.map(({ whole }) => getLineNumber(text, whole.start)).join(" and ");
+  return new EditError("setting-found-twice", {
+    message: `${place.key} is set more than once, on lines ${lines}${listed.length < settings.length ? " and further ones" : ""}.`,
+    fix: adviseOnRepeatedKey(place, [...new Set(listed.map(({ document }) => document))]),
+  });
+}
+
+function adviseOnRepeatedKey(
+  { format, key, isFormatAssumed }: SettingLocation,
+  documents: readonly (number | undefined)[],
+): string {
+  if (documents.length > 1)
+    return `These are in the YAML documents ${documents.join(" and ")}. In the consumer's files, set document to the one that the program uses.`;
+  const removal = "Remove those that are not used.";
+  if (format === "ini") return `${removal} If they are in different sections, set key to SECTION.${key}.`;
+  return isFormatAssumed
+    ? `${removal} If the file is properties or ini, set its format in the consumer's files.`
+    : removal;
 }
 
 export function notServersError(key: string, line: number): EditError {
   return new EditError("setting-not-connect-string", {
     message:
       `the value of ${key} on line ${line} is not a connect string such as zk1:2181,zk2:2181/chroot, ` +
-      "a URL with the scheme zookeeper or zk, or a YAML list of servers.",
+      "a URL with the scheme zookeeper or zk, or a YAML or JSON list of servers.",
     fix: "If it refers to a variable, declare the file and key that define the variable. Otherwise write the servers in one of these forms, or leave this client undeclared and let it be forwarded.",
   });
 }
@@ -43,29 +106,17 @@ export function defaultValueError(key: string, line: number, variable: string): 
   });
 }
 
-/** Matches `name = "…"` and `name = […]`. Captures the name, the `=` with its spaces, and the opening quote or bracket. */
-const TOML_ASSIGNMENT_PATTERN = /^[ \t]*([\w.-]+)([ \t]*=[ \t]*)(["'[])/gm;
+/** Matches `name = […`, and captures the name. */
+const TOML_LIST_PATTERN = /^[ \t]*([\w.-]+)[ \t]*=[ \t]*\[\s*["']/gm;
 
-/** Returns a more helpful error than "not found" if the setting is written as in TOML. */
-export function findTomlError(text: string, { format, key }: SettingLocation): EditError | undefined {
-  if (format === "xml") return undefined;
+/** TOML's strings are read as INI, but its lists are not. */
+export function findTomlListError(text: string, { key }: SettingLocation): EditError | undefined {
   // The key may begin with the name of a TOML table, which the assignment does not repeat.
-  const assignment = [...text.matchAll(TOML_ASSIGNMENT_PATTERN)].find(([, name]) =>
-    `.${key}`.endsWith(`.${name}`),
-  );
-  if (!assignment) return undefined;
-  const [, name, equals, opening] = assignment;
-  // Without the spaces, a TOML string is also an assignment of the format `env`.
-  const isEnvAssignment = format === "env" && name === key && equals === "=" && opening !== "[";
-  if (isEnvAssignment) return undefined;
-  const forwardingAdvice =
-    "take this client out of the consumers, so that it is forwarded, and edit the file yourself before you finalize.";
+  const name = text.matchAll(TOML_LIST_PATTERN).find((match) => `.${key}`.endsWith(`.${match[1]}`))?.[1];
+  if (name === undefined) return undefined;
   return new EditError("setting-is-toml", {
-    message: `${name} is written as in TOML, which cannot be edited.`,
-    fix:
-      opening === "["
-        ? `For a list of servers, ${forwardingAdvice}`
-        : `Write it as ${name}="…" without any spaces, which is still TOML, and declare it with format: env and key: ${name}. If several tables have that key, ${forwardingAdvice}`,
+    message: `${name} is written as a list of TOML, which cannot be edited.`,
+    fix: "Take this client out of the consumers, so that it is forwarded, and edit the file yourself before you finalize.",
   });
 }
 

@@ -1,20 +1,21 @@
 /**
- * Reads and replaces the ZooKeeper servers in a setting that has them all in one string. The string keeps its notation, which
- * `split-server-string.ts` recognizes:
+ * Reads and replaces the ZooKeeper servers in a string of the shape `[scheme][user:password@]servers[/path][?parameters]`, and
+ * keeps its notation:
  *
- * | notation     | example                                   | separators read | separator written, if the string has none yet |
- * | ------------ | ----------------------------------------- | --------------- | --------------------------------------------- |
- * | `plain`      | `a:2181,b:2181/chroot`                    | `,`             | `,`                                           |
- * | `zk`         | `zk://a:2181,b:2181/mesos`                | `,` and `;`     | `,`, or `;` in BookKeeper's setting           |
- * | `bookkeeper` | `zk+hierarchical://a:2181;b:2181/ledgers` | `,` and `;`     | `;`                                           |
- * | `dubbo`      | `zookeeper://a:2181?backup=b:2181,c:2181` | `,`             | none: the further servers go into `backup`    |
+ * | notation     | examples                                  | used by                                                     |
+ * | ------------ | ----------------------------------------- | ----------------------------------------------------------- |
+ * | `plain`      | `a:2181,b:2181/chroot`                    | ZooKeeper's own client                                      |
+ * | `zk`         | `zk:a:2181,b:2181/chroot`                 | Pulsar (`MetadataStoreFactoryImpl`)                         |
+ * |              | `zk://a:2181,b:2181/mesos`                | Mesos, and sometimes BookKeeper                             |
+ * | `bookkeeper` | `zk+hierarchical://a:2181;b:2181/ledgers` | BookKeeper (`ZKMetadataDriverBase`)                         |
+ * |              | `metadata-store:zk:a:2181;b:2181`         | BookKeeper, if it reaches ZooKeeper through Pulsar's driver |
+ * | `dubbo`      | `zookeeper://a:2181?backup=b:2181,c:2181` | Dubbo (`URL.getBackupAddress`)                              |
  *
- * A string with a scheme may also have `user:password@` before its servers.
+ * The string may be a value as it stands in a file, so the patterns allow for the `\:`, `\=` and `\&` of properties, and for
+ * XML's `&amp;`.
  */
-import { replaceRange, type Edit } from "../edit";
+import { insertAt, replaceRange, type Edit } from "../edit";
 import type { TextRange } from "../xml/tree";
-import { editBackup } from "./dubbo-backup";
-import { splitServerString, type Notation, type ServerString } from "./split-server-string";
 
 export const DEFAULT_PORT = "2181";
 
@@ -29,8 +30,9 @@ export function parseServerList(value: string): string[] | undefined {
   const allowsSemicolons = notation === "zk" || notation === "bookkeeper";
   const mainServers = value.slice(servers.start, servers.end).split(allowsSemicolons ? /[,;]/ : ",");
   const backupServers = backup ? value.slice(backup.valueStart, backup.end).split(",") : [];
-  const serverList = [...mainServers, ...backupServers].map((server) => server.trim());
-  return serverList.every(isServer) ? serverList : undefined;
+  // Like ZooKeeper's `ConnectStringParser`, this ignores blanks around a server, and a comma too many.
+  const serverList = [...mainServers, ...backupServers].map((server) => server.trim()).filter(Boolean);
+  return serverList.length > 0 && serverList.every(isServer) ? serverList : undefined;
 }
 
 /** In `http://host`, the unknown scheme `http:` has been taken for a server, and `//host` is the suffix after it. */
@@ -101,4 +103,103 @@ export function findPrivateParts(text: string): TextRange[] {
   }
   // A part that the string does not have is an empty range.
   return parts.filter(({ start, end }) => start < end);
+}
+
+type Notation = "plain" | "zk" | "bookkeeper" | "dubbo";
+
+/** The parts of a string. All ranges are offsets in it. */
+interface ServerString {
+  readonly notation: Notation;
+  /** Such as `zk:` or `zookeeper://`. Empty if the string has none. */
+  readonly scheme: string;
+  readonly servers: TextRange;
+  /** Only Dubbo has further servers in this parameter. */
+  readonly backup?: BackupParameter;
+}
+
+/** Locates the parts of a string, without validating them. The servers end at the first `/` or `?`. */
+function splitServerString(text: string): ServerString {
+  const scheme = readScheme(text);
+  const login = scheme === "" ? "" : readPrefix(LOGIN, text.slice(scheme.length));
+  const start = scheme.length + login.length;
+  const [serverList = ""] = text.slice(start).split(/[/?]/);
+  const servers = { start, end: start + serverList.length };
+
+  const notation = identifyNotation(scheme, text.slice(servers.end));
+  if (notation !== "dubbo") return { notation, scheme, servers };
+  return { notation, scheme, servers, backup: findBackupParameter(text) };
+}
+
+/** `user:password@`. */
+const LOGIN = /^[^/?@]*@/;
+/** `metadata-store:`, which can only precede another scheme. */
+const OUTER_SCHEME = /^metadata-store\\?:/;
+/** `zookeeper://`, `zk://` or `zk+hierarchical://`. */
+const URL_SCHEME = /^(?:zookeeper|zk(?:\+\w+)?)\\?:\/\//;
+/** `zk:`. */
+const PULSAR_SCHEME = /^zk\\?:/;
+/** A number that ends a server, as in `2181`, `2181,b:2181` or `2181/chroot`. */
+const PORT = /^\d+\s*(?:[,/?]|$)/;
+
+/** Returns the scheme with which the text begins, or an empty text if it has none. */
+function readScheme(text: string): string {
+  const outerScheme = readPrefix(OUTER_SCHEME, text);
+  const rest = text.slice(outerScheme.length);
+  const scheme = readPrefix(URL_SCHEME, rest) || readPulsarScheme(rest);
+  return scheme === "" ? "" : outerScheme + scheme;
+}
+
+/** `zk:` is a scheme only if a server follows. In `zk:2181`, for example, `zk` is the name of a host. */
+function readPulsarScheme(text: string): string {
+  const scheme = readPrefix(PULSAR_SCHEME, text);
+  const rest = text.slice(scheme.length);
+  return PORT.test(rest) || rest.startsWith("/") ? "" : scheme;
+}
+
+function readPrefix(pattern: RegExp, text: string): string {
+  return pattern.exec(text)?.[0] ?? "";
+}
+
+/** Tells which notation a connect string uses, from the text before (`scheme`) and after (`suffix`) its list of servers. */
+function identifyNotation(scheme: string, suffix: string): Notation {
+  if (scheme.startsWith("zookeeper")) return "dubbo";
+  if (scheme.startsWith("metadata-store") || scheme.startsWith("zk+")) return "bookkeeper";
+  if (scheme !== "") return "zk";
+  // Dubbo can also have its scheme in a separate setting. Its address is then recognized by its parameters.
+  return suffix.startsWith("?") ? "dubbo" : "plain";
+}
+
+/** Dubbo's parameter `backup`, which lists all servers but the first. The range begins with the `?` or `&` before the parameter. */
+interface BackupParameter extends TextRange {
+  /** Where its list of servers begins. */
+  readonly valueStart: number;
+}
+
+/** `?backup=b:2181,c:2181` or `&backup=…`. Captures everything before the servers. */
+const BACKUP_PARAMETER_PATTERN = /((?:\?|\\?&(?:amp;)?)backup\\?=)[^&]*/;
+
+function findBackupParameter(text: string): BackupParameter | undefined {
+  const match = BACKUP_PARAMETER_PATTERN.exec(text);
+  if (!match) return undefined;
+  const [parameter, name = ""] = match;
+  const start = match.index;
+  return { start, valueStart: start + name.length, end: start + parameter.length };
+}
+
+/**
+ * Adds, changes or removes Dubbo's `backup` parameter.
+ * @param list the servers, separated by commas. If it is empty, the parameter is removed.
+ */
+function editBackup(text: string, backup: BackupParameter | undefined, list: string): Edit[] {
+  if (list === "") return backup ? [removeParameter(text, backup)] : [];
+  if (backup) return [replaceRange({ start: backup.valueStart, end: backup.end }, list)];
+  return [insertAt(text.length, `${text.includes("?") ? "&" : "?"}backup=${list}`)];
+}
+
+function removeParameter(text: string, { start, end }: TextRange): Edit {
+  const nextSeparator = /^&(?:amp;)?/.exec(text.slice(end))?.[0];
+  // If the first of several parameters is removed, the next one takes its place after the `?`.
+  if (text[start] === "?" && nextSeparator)
+    return replaceRange({ start: start + 1, end: end + nextSeparator.length }, "");
+  return replaceRange({ start, end }, "");
 }

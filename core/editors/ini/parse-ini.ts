@@ -10,6 +10,7 @@
  * `%{name}` is a placeholder of the deployment tools and stays as it is.
  */
 import { malformedIniError } from "../errors";
+import { requireEditableSize } from "../limits";
 
 export interface IniEntry {
   readonly key: string;
@@ -46,6 +47,7 @@ export interface IniChange {
 
 /** @throws `ini-malformed` where Pegasus would not load the file. */
 export function parseIni(text: string): IniSection[] {
+  requireEditableSize(text);
   if (text === "") throw malformedIniError(1, "an empty file");
   const sections = new Map<string, SectionBuilder>();
   let current: SectionBuilder | undefined;

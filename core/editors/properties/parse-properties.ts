@@ -6,6 +6,7 @@
  */
 import { Pair, parseLines } from "dot-properties";
 import { malformedPropertiesError } from "../errors";
+import { requireEditableSize } from "../limits";
 import { getLineNumber } from "../text";
 
 /**
@@ -14,6 +15,7 @@ import { getLineNumber } from "../text";
  * @throws `properties-malformed` for a `\u` without four hexadecimal digits, which `load` refuses.
  */
 export function readProperties(text: string): Map<string, string> {
+  requireEditableSize(text);
   // Normalize line endings, because `dot-properties` recognizes a continuation line only after a line feed.
   const normalized = text.replace(/\r\n?/g, "\n");
   const entries = new Map<string, string>();

@@ -9,6 +9,7 @@
  */
 import { parseXml as parse, XmlCdata, XmlElement, XmlError, XmlText, type XmlNode } from "@rgrove/parse-xml";
 import { malformedXmlError, type EditError } from "../errors";
+import { MAX_DEPTH, nestedTooDeeplyError, requireEditableSize } from "../limits";
 import { getLineNumber } from "../text";
 
 export interface TextRange {
@@ -41,14 +42,12 @@ export interface Element extends TextRange {
   readonly contentEnd: number;
 }
 
-/** Limits the nesting depth, because the tree is walked recursively. */
-const MAX_DEPTH = 100;
-const TOO_DEEP_MESSAGE = `more than ${MAX_DEPTH} levels`;
 /** A UTF-8 byte order mark decoded as Latin-1, which the library does not recognize. */
 const LATIN1_BOM = "\u00ef\u00bb\u00bf";
 
-/** @throws `xml-malformed` with the line of the first mistake. */
+/** @throws `xml-malformed` with the line of the first mistake, or another EditError if the text exceeds the limits. */
 export function parseXml(text: string): Element {
+  requireEditableSize(text);
   const bomLength = text.startsWith(LATIN1_BOM) ? LATIN1_BOM.length : 0;
   // Clamp the end offset, because the parser reports Infinity in a text with characters beyond U+FFFF.
   const getRange = ({ start, end }: XmlNode): TextRange => ({
@@ -58,7 +57,7 @@ export function parseXml(text: string): Element {
 
   function toElement(node: XmlElement, parent: Element | undefined, depth: number): Element {
     const { start, end } = getRange(node);
-    if (depth > MAX_DEPTH) throw malformedXmlError(getLineNumber(text, start), TOO_DEEP_MESSAGE);
+    if (depth > MAX_DEPTH) throw nestedTooDeeplyError(getLineNumber(text, start));
     const [first] = node.children;
     const isSelfClosing = text.endsWith("/>", end);
     const contentEnd = isSelfClosing ? end : text.lastIndexOf("<", end - 1);
@@ -133,7 +132,7 @@ function parseRoot(text: string): XmlElement {
   } catch (error) {
     if (error instanceof XmlError) throw toEditError(text, error);
     // Deep nesting overflows the library's stack. The error may come from another realm, so `instanceof` would miss it.
-    if ((error as Error).name === "RangeError") throw malformedXmlError(1, TOO_DEEP_MESSAGE);
+    if ((error as Error).name === "RangeError") throw nestedTooDeeplyError();
     throw error;
   }
 }

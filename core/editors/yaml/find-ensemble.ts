@@ -3,19 +3,11 @@
  *
  * ClickHouse turns YAML into XML: a key becomes an element, a list becomes several elements of that name, and a key
  * that begins with @ becomes an attribute. So the nodes are `node: [{ host, port }, …]`, or `node1: { host, port }`,
- * `node2: …`, below the ensemble's element.
+ * `node2: …`, below the ensemble's element. yaml-cpp keeps a repeated key, so `node:` may also stand once for each server.
  */
+import { isMap, isNode, isScalar, isSeq, YAMLMap, type Pair, type Scalar } from "yaml";
 import {
-  isMap,
-  isScalar,
-  isSeq,
-  LineCounter,
-  parseDocument,
-  type Pair,
-  type Scalar,
-  type YAMLMap,
-} from "yaml";
-import {
+  duplicateElementError,
   elementNotFoundError,
   MalformedNode,
   malformedYamlError,
@@ -24,13 +16,11 @@ import {
   notExpressibleError,
 } from "../errors";
 import { getLineNumber } from "../text";
+import { parseYamlDocuments } from "./parse-yaml";
 
 const DEFAULT_PORT = 2181;
 /** With one of these attributes, ClickHouse takes the content from another place. */
 const SUBSTITUTION_ATTRIBUTES = ["@incl", "@from_zk", "@from_env", "@remove"];
-
-/** A line that is neither empty, nor a comment, nor begins with `-` as in `---`. */
-const CONTENT_LINE_PATTERN = /^\s*[^\s#-]/m;
 
 export interface ServerAddress {
   readonly host: string;
@@ -40,8 +30,8 @@ export interface ServerAddress {
 /** A node, with the parts of the YAML tree that locate its values in the text. */
 export interface FoundYamlNode extends ServerAddress {
   readonly map: YAMLMap;
-  /** Whether the node is a list item. Only list items can be copied or removed. */
-  readonly inList: boolean;
+  /** The key of a node that is no list item. */
+  readonly key: Scalar | undefined;
   readonly hostValue: Scalar;
   readonly portValue: Scalar | undefined;
 }
@@ -52,11 +42,11 @@ export interface FoundYamlNode extends ServerAddress {
  */
 export function findYamlEnsemble(text: string, path: string): readonly FoundYamlNode[] {
   const element = findElement(text, readYaml(text), path);
-  const line = getLineNumber(text, element.range?.[0] ?? 0);
+  const line = getLine(text, element);
   refuseSubstitutedNodes(path, element, line);
-  const nodes = listNodeValues(element).map(({ value, inList }) => {
+  const nodes = listNodeValues(element).map(({ value, key }) => {
     if (!isMap(value)) throw new MalformedNode(line, "a node that is not a mapping of host and port");
-    return { ...readNode(text, value), inList };
+    return { ...readNode(text, value), key };
   });
   if (nodes.length === 0) throw noNodesError(path, line);
   return nodes;
@@ -68,14 +58,12 @@ export function findYamlEnsemble(text: string, path: string): readonly FoundYaml
  * @throws `yaml-malformed`
  */
 export function listYamlEnsembles(text: string): Map<string, ServerAddress[]> {
-  // Skip a file that has only comments: ClickHouse accepts it, but `readYaml` would throw.
-  if (!CONTENT_LINE_PATTERN.test(text)) return new Map();
   const serversByPath = new Map<string, ServerAddress[]>();
   for (const { map, path } of iterateMappings(readYaml(text), [])) {
     const nodes = listNodesWithHost(map);
     if (nodes.length === 0) continue;
     const servers = nodes.map((node) => tryReadServer(text, node)).filter((server) => server !== undefined);
-    serversByPath.set(path.join("/"), servers);
+    serversByPath.getOrInsert(path.join("/"), []).push(...servers);
   }
   return serversByPath;
 }
@@ -92,11 +80,10 @@ function* iterateMappings(
 }
 
 /** Lists the values of the keys `node`, `node1` and so on. A list contributes each of its items. */
-function listNodeValues(ensemble: YAMLMap): { value: unknown; inList: boolean }[] {
-  return ensemble.items.filter(isZooKeeperNodeEntry).flatMap(({ value }) => {
-    const inList = isSeq(value);
-    const items = inList ? value.items : [value];
-    return items.map((item) => ({ value: item, inList }));
+function listNodeValues(ensemble: YAMLMap): { value: unknown; key: Scalar | undefined }[] {
+  return ensemble.items.filter(isZooKeeperNodeEntry).flatMap(({ key, value }) => {
+    if (isSeq(value)) return value.items.map((item) => ({ value: item, key: undefined }));
+    return [{ value, key: isScalar(key) ? key : undefined }];
   });
 }
 
@@ -114,16 +101,15 @@ function tryReadServer(text: string, node: YAMLMap): ServerAddress | undefined {
   }
 }
 
-/** @throws `yaml-malformed` */
+/**
+ * Like ClickHouse, this reads only the first document, and accepts a file that has only comments.
+ * @throws `yaml-malformed`
+ */
 export function readYaml(text: string): YAMLMap {
-  const lines = new LineCounter();
-  const document = parseDocument(text, { lineCounter: lines });
-  const [error] = document.errors;
-  // The parser's error message is omitted because it may quote the file.
-  if (error)
-    throw malformedYamlError(lines.linePos(error.pos[0]).line, error.code.toLowerCase().replaceAll("_", " "));
-  if (!isMap(document.contents)) throw malformedYamlError(1, "no mapping at the top");
-  return document.contents;
+  const root = parseYamlDocuments(text)[0]?.contents;
+  if (!root || (isScalar(root) && root.value === null)) return new YAMLMap();
+  if (!isMap(root)) throw malformedYamlError(1, "no mapping at the top");
+  return root;
 }
 
 /** Whether ClickHouse reads this child of an ensemble as a node. */
@@ -134,11 +120,18 @@ export function isZooKeeperNodeEntry({ key }: Pair): boolean {
 function findElement(text: string, root: YAMLMap, path: string): YAMLMap {
   let current = root;
   for (const name of path.split("/")) {
-    const value = current.items.find(({ key }) => getKeyName(key) === name)?.value;
-    if (isSeq(value)) {
-      const line = getLineNumber(text, value.range?.[0] ?? 0);
-      throw notExpressibleError(`a list at ${name} on line ${line}`, "a mapping, which is one element");
-    }
+    const pairs = current.items.filter(({ key }) => getKeyName(key) === name);
+    if (pairs.length > 1)
+      throw duplicateElementError(
+        path,
+        pairs.slice(0, 2).map(({ key }) => getLine(text, key)),
+      );
+    const value = pairs[0]?.value;
+    if (isSeq(value))
+      throw notExpressibleError(
+        `a list at ${name} on line ${getLine(text, value)}`,
+        "a mapping, which is one element",
+      );
     if (!isMap(value)) throw elementNotFoundError(path, listEnsembleNames(root));
     current = value;
   }
@@ -162,20 +155,28 @@ function refuseSubstitutedNodes(element: string, map: YAMLMap, line: number): vo
 }
 
 /** @throws MalformedNode */
-function readNode(text: string, map: YAMLMap): Omit<FoundYamlNode, "inList"> {
-  const line = getLineNumber(text, map.range?.[0] ?? 0);
+function readNode(text: string, map: YAMLMap): Omit<FoundYamlNode, "key"> {
+  // Counting the lines for every sound node would take quadratic time.
+  const malformed = (found: string) => new MalformedNode(getLine(text, map), found);
   const readScalar = (name: string) => {
-    const field = map.items.find(({ key }) => getKeyName(key) === name)?.value;
+    const [field, repetition] = map.items
+      .filter(({ key }) => getKeyName(key) === name)
+      .map(({ value }) => value);
+    if (repetition !== undefined) throw malformed(`${name} twice`);
     if (field === undefined || isScalar(field)) return field;
-    throw new MalformedNode(line, `a ${name} that is not a plain value`);
+    throw malformed(`a ${name} that is not a plain value`);
   };
   const hostValue = readScalar("host");
   const portValue = readScalar("port");
-  if (!hostValue || (hostValue.value ?? "") === "") throw new MalformedNode(line, "a node without host");
+  if (!hostValue || (hostValue.value ?? "") === "") throw malformed("a node without host");
   const port = portValue ? Number(portValue.value) : DEFAULT_PORT;
   if (!Number.isInteger(port) || port < 1 || port > 65535)
-    throw new MalformedNode(line, "a port that is not a number from 1 to 65535");
+    throw malformed("a port that is not a number from 1 to 65535");
   return { map, host: String(hostValue.value), port, hostValue, portValue };
+}
+
+function getLine(text: string, node: unknown): number {
+  return getLineNumber(text, (isNode(node) ? node.range?.[0] : undefined) ?? 0);
 }
 
 function getKeyName(key: unknown): string {

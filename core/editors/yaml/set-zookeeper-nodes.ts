@@ -9,6 +9,7 @@ import { isMap, type Scalar, type YAMLMap } from "yaml";
 import { applyEdits, insertAt, replaceRange, type Edit, type TextChange } from "../edit";
 import { editNotVerifiedError, notExpressibleError } from "../errors";
 import { matchByPosition } from "../match-by-position";
+import { detectLineEnding } from "../text";
 import { findYamlEnsemble, readYaml, type FoundYamlNode, type ServerAddress } from "./find-ensemble";
 
 /** Excludes white space, control characters, quotes and backslashes, which would need escapes. */
@@ -31,7 +32,10 @@ export function setYamlNodes(text: string, element: string, wanted: readonly Ser
   const last = nodes.at(-1);
   if (wanted.length === 0 || !last)
     throw notExpressibleError("an empty list of nodes", "at least one server");
-  if (wanted.length !== nodes.length && !nodes.every(({ inList }) => inList))
+  // One `node:` stays one, because repeating it would make a file that other tools reject.
+  const keys = new Set(nodes.map(({ key }) => key?.value));
+  const isResizable = keys.size === 1 && (nodes.length > 1 || !last.key);
+  if (wanted.length !== nodes.length && !isResizable)
     throw notExpressibleError(
       `${wanted.length} servers for ${nodes.length} nodes that are not a list`,
       "the nodes as a list, `node:` with an item `- host: …` for each",
@@ -39,7 +43,9 @@ export function setYamlNodes(text: string, element: string, wanted: readonly Ser
 
   const { kept, surplus, missing } = matchByPosition(nodes, wanted);
   const edits = kept.flatMap(({ item, value }) => rewriteNode(item, value));
-  for (const node of surplus) edits.push(removeNode(text, nodes, node));
+  const lastKept = kept.at(-1)?.item ?? last;
+  if (surplus.length > 0)
+    edits.push(replaceRange({ start: findNodeEnd(text, lastKept), end: findNodeEnd(text, last) }, ""));
   const copies = missing.map((server) => copyNode(text, last, server));
   if (copies.length > 0) edits.push(insertAt(findNodeEnd(text, last), copies.join("")));
   if (edits.length > 0) verifyEditedYaml({ before: text, after: applyEdits(text, edits) }, element, wanted);
@@ -67,20 +73,13 @@ function chooseQuote({ type }: Scalar, value: string): string {
   return "";
 }
 
-/** Removes the node, and what separates it from the node before it. */
-function removeNode(text: string, nodes: readonly FoundYamlNode[], node: FoundYamlNode): Edit {
-  const previous = nodes[nodes.indexOf(node) - 1];
-  const start = previous ? findNodeEnd(text, previous) : getRange(node.map).start;
-  return replaceRange({ start, end: findNodeEnd(text, node) }, "");
-}
-
 /** Returns the text to append for a new node: a list separator, then a copy of `last` with the wanted host and port. */
 function copyNode(text: string, last: FoundYamlNode, wanted: ServerAddress): string {
-  const { start } = getRange(last.map);
-  // In a block list, each item is on its own line. In [a, b], a comma separates them.
+  const { start } = getRange(last.key ?? last.map);
+  // In a block, each node begins a line. In [a, b], a comma separates them.
   const linePrefix = text.slice(text.lastIndexOf("\n", start - 1) + 1, start);
-  const isInBlockList = !last.map.flow || linePrefix.trim() === "-";
-  const separator = isInBlockList ? `\n${linePrefix}` : ", ";
+  const isInBlock = !last.map.flow || linePrefix.trim() === (last.key ? "" : "-");
+  const separator = isInBlock ? detectLineEnding(text) + linePrefix : ", ";
   const edits = rewriteNode(last, wanted).map((edit) => ({ ...edit, offset: edit.offset - start }));
   return separator + applyEdits(text.slice(start, findNodeEnd(text, last)), edits);
 }

@@ -3,10 +3,11 @@
  * `discover.ts`, this file contacts only the target's hosts.
  */
 import { listHostNames } from "../../arguments/hosts";
-import { ignoreEditError, loadConfigFiles, readServerLists } from "../../consumers/config-files";
+import { loadConfigFiles, readServerLists } from "../../consumers/config-files";
 import { createServerClassifier } from "../../consumers/connections";
 import type { HostContext } from "../../consumers/driver";
 import { getConsumerDeclaration, getConsumerDriver, type Consumer } from "../../consumers/drivers";
+import { ignoreEditError } from "../../editors/errors";
 import { askEach, selectUnconfirmed } from "../../engine/ask";
 import type { Problem } from "../../engine/errors";
 import { readDiscovered } from "../../journal/discovered";

@@ -112,8 +112,8 @@ function formatConsumerFindings(move: ConsumerMove): Row[] {
 }
 
 function listDiffs(input: PlanPageInput): Diff[] {
-  const consumerDiffs = listConsumerMoves(input).flatMap(({ files, to }) =>
-    toDiffList(diffConfigFiles(files, to)),
+  const consumerDiffs = listConsumerMoves(input).flatMap((move) =>
+    toDiffList(diffConfigFiles(move.files, move)),
   );
   return [...consumerDiffs, ...toDiffList(input.install?.diffs ?? {})];
 }

@@ -2,9 +2,10 @@
  * Checks that a consumer really uses a managed ensemble, before it is repointed to that ensemble's new members. A change of members
  * copies no data, so a consumer of another ensemble would lose all its znodes by being repointed. Changes nothing.
  */
-import { formatFileLocation, ignoreEditError, readServerLists } from "../../consumers/config-files";
+import { formatFileLocation, readServerLists } from "../../consumers/config-files";
 import { createServerClassifier } from "../../consumers/connections";
 import type { ConsumerMove } from "../../consumers/driver";
+import { ignoreEditError } from "../../editors/errors";
 import { defineProblem, type Problem } from "../../engine/errors";
 import { joinHostAndPort } from "../../host/host-and-port";
 import { toEnsemble } from "../../zookeeper/server/build-ensemble";

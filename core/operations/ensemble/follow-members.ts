@@ -102,7 +102,7 @@ async function planFollowing(
     operation,
   );
   const move = buildConsumerMove(args, observed, ROLLING_ROUTE);
-  const diffs = diffConfigFiles(move.files, move.to);
+  const diffs = diffConfigFiles(move.files, move);
   const hosts = listHostNames(getConsumerDeclaration(consumer).hosts);
   const staleHosts = hosts.filter((host) => interruptedHosts.includes(host) || hasStaleFile(move, host));
 
@@ -125,7 +125,7 @@ function createHistoryOfSettledConsumers(): History {
 }
 
 /** Whether a configuration file on the host names other servers than the members to use. */
-function hasStaleFile({ files, to }: ConsumerMove, hostName: string): boolean {
-  const hostFiles = files?.filter(({ host }) => host === hostName);
-  return Object.keys(diffConfigFiles(hostFiles, to)).length > 0;
+function hasStaleFile(move: ConsumerMove, hostName: string): boolean {
+  const hostFiles = move.files?.filter(({ host }) => host === hostName);
+  return Object.keys(diffConfigFiles(hostFiles, move)).length > 0;
 }

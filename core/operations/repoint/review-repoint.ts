@@ -73,7 +73,7 @@ export async function readRepointStatus(args: RepointArgs): Promise<RepointStatu
 }
 
 async function reviewRequest(runtime: RuntimeContext, request: RepointRequest): Promise<RepointReview> {
-  const { consumer, migration, to } = request;
+  const { consumer, migration } = request;
   const { history, need, drift } = await compareWithRequest(runtime, request);
   const begun = getProcessState().handOvers.get(toHandOverKey(runtime, consumer.name));
   if (begun && need === "repointing now")
@@ -86,7 +86,8 @@ async function reviewRequest(runtime: RuntimeContext, request: RepointRequest): 
   if (runsNow) await requireRootsReplaceable({ runtime, args: migration, history }, plan);
 
   // A consumer that comes `after` others gets no diffs, because those others may edit the same files first.
-  const diffs = consumer.after?.length ? {} : diffConfigFiles(observed.files, runtime.ensemble(to));
+  const move = buildConsumerMove(migration, observed, route);
+  const diffs = consumer.after?.length ? {} : diffConfigFiles(move.files, move);
   switch (need) {
     case "nothing":
     case "only the move":
@@ -97,8 +98,7 @@ async function reviewRequest(runtime: RuntimeContext, request: RepointRequest): 
       return { steps: listReviewedSteps(plan), diffs, summary: [] };
     case "repointing now":
     case "repair": {
-      const consumerWithEnsembles = buildConsumerMove(migration, observed, route);
-      const warnings = warnOfDownHosts(consumerWithEnsembles);
+      const warnings = warnOfDownHosts(move);
       return { steps: listReviewedSteps(plan), diffs, summary: formatWholePreview(plan, drift, warnings) };
     }
   }

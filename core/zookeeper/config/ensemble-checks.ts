@@ -11,6 +11,7 @@ import { UNKNOWN_VALUE } from "../../arguments/unknown-values";
 import type { Hosts } from "../../host/contract";
 import { findVersion, type WrittenRelease } from "./archive-version";
 import { NO_PORT } from "./client-ports";
+import { MAX_SERVER_ID } from "./members";
 import { DIRECTORY_ARGUMENTS, isSystemDirectory, type DirectoryArgument } from "./own-directories";
 import { RECOMMENDED_VERSION } from "./releases";
 import { listFilesForHost, type Files } from "./security-files";
@@ -46,6 +47,8 @@ type ArgumentProblem = CustomProblem & {
 
 /** Runs every check. */
 export function checkEnsembleArgs(args: CheckedArgs): ArgumentProblem[] {
+  const hostCount = Object.keys(args.hosts).length;
+  if (hostCount > MAX_SERVER_ID) return [tooManyMembersProblem(hostCount)];
   return [
     ...checkIdsNameHosts(args),
     ...listHostNames(args.hosts).flatMap((name) => checkHostIdentity(args, name)),
@@ -56,6 +59,16 @@ export function checkEnsembleArgs(args: CheckedArgs): ArgumentProblem[] {
     ...findSecretsInPlainConfig(args),
     ...findSystemDirectories(args),
   ];
+}
+
+function tooManyMembersProblem(hostCount: number): ArgumentProblem {
+  return {
+    code: "too-many-members",
+    path: ["hosts"],
+    found: `${hostCount} hosts`,
+    expected: `at most ${MAX_SERVER_ID}, which is ZooKeeper's highest server id`,
+    fix: "List only the ensemble's servers here, usually three or five.",
+  };
 }
 
 function checkIdsNameHosts({ hosts, myIds = {} }: CheckedArgs): ArgumentProblem[] {

@@ -9,13 +9,14 @@
  */
 import { posix } from "node:path";
 import { isDeepStrictEqual } from "node:util";
-import { readProperties } from "../../editors/properties/parse-properties";
-import { MigrationError } from "../../engine/errors";
+import { parse as parseShellWords, type ParseEntry } from "shell-quote";
+import { ignoreEditError } from "../../editors/errors";
 import { NO_PORT } from "./client-ports";
 import { DNS_TIMEOUT_EXPORT, listBuiltInFlags, type ConfigFile } from "./config-files";
 import { getFlagName, hasJava8GcLogFlag, splitFlags } from "./jvm-flags";
 import { findExporter } from "./metrics-provider";
 import { isAddressKey, OWN_ADDRESS } from "./open-ports";
+import { readZooCfg } from "./server-files";
 import type { Settings } from "./settings";
 
 /**
@@ -65,28 +66,23 @@ const PARSERS: ReadonlyMap<string, (content: string) => ParsedFile> = new Map([
 ]);
 
 function parseZooCfg(content: string): ParsedFile {
-  try {
-    const settings = new Map([["clientPort", NO_PORT], ...readProperties(content)]);
-    const isServed = findExporter(settings) !== undefined;
-    settings.set("metrics", String(isServed));
-    return { settings, otherLines: listLines(content).filter((line) => line.startsWith("#")) };
-  } catch (error) {
-    if (!(error instanceof MigrationError)) throw error;
-    // ZooKeeper cannot read such a file either.
-    return { settings: new Map(), otherLines: listLines(content) };
-  }
+  const entries = ignoreEditError(() => readZooCfg(content));
+  // ZooKeeper cannot read such a file either.
+  if (!entries) return { settings: new Map(), otherLines: listLines(content) };
+  const settings = new Map([["clientPort", NO_PORT], ...entries]);
+  const isServed = findExporter(settings) !== undefined;
+  settings.set("metrics", String(isServed));
+  return { settings, otherLines: listLines(content).filter((line) => line.startsWith("#")) };
 }
-
-/** Captures the name and the value in `export ZOO_LOG_DIR='/var/log/zookeeper'`, with or without the quotes. */
-const EXPORT_LINE = /^export (\w+)=('?)(.*)\2$/;
 
 function parseJavaEnv(content: string): ParsedFile {
   const variables = new Map<string, string>();
   const otherLines: string[] = [];
-  for (const line of listLines(content)) {
-    const [, name, , value = ""] = EXPORT_LINE.exec(line) ?? [];
-    if (name === undefined || line === DNS_TIMEOUT_EXPORT) otherLines.push(line);
-    else variables.set(name, value);
+  for (const line of listLines(content.replaceAll("\\\n", ""))) {
+    const assignment = line === DNS_TIMEOUT_EXPORT ? undefined : parseAssignment(line, variables);
+    if (assignment) variables.set(assignment.name, assignment.value);
+    // A shell keeps a carriage return in the value, and the JVM sees only what is exported. Such a file must be written again.
+    if (!assignment || !/^[ \t]*export\s[^\r]*$/.test(line)) otherLines.push(line);
   }
 
   const settings = new Map<string, string>();
@@ -102,6 +98,25 @@ function parseJavaEnv(content: string): ParsedFile {
   // A JVM does not start with the other version's flags, so files that were written for it must not count as equivalent.
   otherLines.push(hasJava8GcLogFlag(flags) ? "a GC log for Java 8" : "a GC log for a later Java");
   return { settings, otherLines };
+}
+
+/** Reads `NAME=value`, with or without `export`, quotes and a comment. A variable that the file has not set stays as its name. */
+function parseAssignment(
+  line: string,
+  variables: ReadonlyMap<string, string>,
+): { name: string; value: string } | undefined {
+  const [, name, written = ""] = /^\s*(?:export\s+)?(\w+)=(.*)/.exec(line) ?? [];
+  if (name === undefined) return undefined;
+  const expand = (variable: string) => variables.get(variable) ?? (variable === name ? "" : `$${variable}`);
+  let words: ParseEntry[];
+  try {
+    words = parseShellWords(written, expand);
+  } catch {
+    // shell-quote throws on a `${…}` that it does not understand.
+    return undefined;
+  }
+  const [value = "", ...rest] = words.filter((word) => typeof word === "string" || !("comment" in word));
+  return typeof value === "string" && rest.length === 0 ? { name, value } : undefined;
 }
 
 /** The JVM uses the last of several properties, options or sizes. Other flags, such as `-Xlog` and `-javaagent`, add up. */

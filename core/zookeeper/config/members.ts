@@ -1,5 +1,8 @@
 /** Parses the members in a server's configuration: `server.ID=address:port:port[:role][;[address:]clientPort]`. */
 
+/** A session's id holds its server's id in one byte. */
+export const MAX_SERVER_ID = 255;
+
 export interface Member {
   readonly id: string;
   /** The whole line: `server.1=zk1:2888:3888`. */

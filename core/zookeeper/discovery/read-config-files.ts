@@ -3,11 +3,11 @@
  * line. From 3.5 on, the members may be in a second file, which `dynamicConfigFile` names.
  */
 import { EditError } from "../../editors/errors";
-import { readProperties } from "../../editors/properties/parse-properties";
 import { HostUnreachable, MigrationError } from "../../engine/errors";
 import { knownFact, unknownFact, type Fact } from "../../engine/fact";
 import type { Host } from "../../host/contract";
 import type { Listener } from "../../host/sockets";
+import { BYTE_ORDER_MARK, readZooCfg } from "../config/server-files";
 import { MAIN_CLASS } from "./process";
 
 export interface ConfigFiles {
@@ -38,15 +38,19 @@ async function readStaticAndDynamicConfig(
   server: Listener,
   path: string,
 ): Promise<Fact<ConfigFiles>> {
-  const entries = await readPropertiesFile(host, server, path);
-  if (!entries) return unknownFact(`a configuration file that cannot be read, ${path}`);
+  const entries = await readEntries(host, server, path);
+  if ("cause" in entries)
+    return unknownFact(`a configuration file that cannot be read, ${path}${entries.cause}`);
+  if (entries.has(`${BYTE_ORDER_MARK}dataDir`) && !entries.has("dataDir"))
+    return unknownFact(`a byte order mark before dataDir in ${path}, with which no server starts`);
   if (!entries.has("dataDir"))
     return unknownFact(`no dataDir in ${path}, although no server starts without one`);
   const dynamicPath = entries.get("dynamicConfigFile");
   if (!dynamicPath) return knownFact({ path, entries });
-  const dynamic = await readPropertiesFile(host, server, dynamicPath);
-  if (!dynamic || dynamic.size === 0)
-    return unknownFact(`a dynamicConfigFile that cannot be read, ${dynamicPath}`);
+  const dynamic = await readEntries(host, server, dynamicPath);
+  if ("cause" in dynamic)
+    return unknownFact(`a dynamicConfigFile that cannot be read, ${dynamicPath}${dynamic.cause}`);
+  if (dynamic.size === 0) return unknownFact(`an empty dynamicConfigFile, ${dynamicPath}`);
   return knownFact({ path, entries: new Map([...entries, ...dynamic]) });
 }
 
@@ -65,23 +69,18 @@ export function resolveProcessPath(pid: number, path: string): string {
   return path.startsWith("/") ? `/proc/${pid}/root${path}` : `/proc/${pid}/cwd/${path}`;
 }
 
-/**
- * Reads a properties file and trims keys and values, as ZooKeeper does.
- * @returns undefined if the file is missing or cannot be read
- */
-async function readPropertiesFile(
+/** @returns the `cause` to append to the path if the file cannot be read, which is empty unless its content is to blame */
+async function readEntries(
   host: Host,
   { pid, uid }: Listener,
   path: string,
-): Promise<Map<string, string> | undefined> {
+): Promise<Map<string, string> | { readonly cause: string }> {
   try {
-    const text = await host.readFile(resolveProcessPath(pid, path), uid);
-    if (text === undefined) return undefined;
-    const entries = [...readProperties(text.toString("utf8"))];
-    return new Map(entries.map(([key, value]) => [key.trim(), value.trim()]));
+    const content = await host.readFile(resolveProcessPath(pid, path), uid);
+    return content ? readZooCfg(String(content)) : { cause: "" };
   } catch (error) {
-    if (error instanceof EditError) return undefined;
-    if (error instanceof MigrationError && !(error instanceof HostUnreachable)) return undefined;
+    if (error instanceof EditError) return { cause: ` (${error.problem.message.replace(/\.$/, "")})` };
+    if (error instanceof MigrationError && !(error instanceof HostUnreachable)) return { cause: "" };
     throw error;
   }
 }

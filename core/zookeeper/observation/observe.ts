@@ -10,14 +10,14 @@ import { observeOnce, prefetch } from "../../engine/observation";
 import { checkUnlessDown } from "../../host/reachable";
 import { defineScript } from "../../host/script";
 import type { Listener } from "../../host/sockets";
-import { normalizeServerId, parseMembers } from "../config/members";
+import { parseMembers } from "../config/members";
 import type { Supervisor } from "../config/supervisor-schema";
 import { canBeZooKeeper, findServerProcesses, isSameServer } from "../discovery/process";
 import { readRunningConfig, type RunningConfig } from "../discovery/running-config";
 import { findSupervisor } from "../discovery/supervisor";
 import { isLeader, type SrvrAnswer } from "../protocol/srvr";
 import { parseSizeAndName, type NamedFile } from "../server/data/data-directory";
-import { readMyid } from "../server/disable";
+import { readMyidFile } from "../server/disable";
 import type { Ensemble, Member, Server } from "../server/ensemble";
 
 export interface ServerFacts {
@@ -42,6 +42,8 @@ export interface ObservedServer {
   readonly supervisor: Fact<Supervisor>;
   /** The server's id in the ensemble, which is known even while the server is stopped. */
   readonly myid?: string;
+  /** False if the server would not start with its `myid`. Absent if there is no such file. */
+  readonly isMyidValid?: boolean;
   readonly answer: SrvrAnswer;
   readonly snapshots: readonly NamedFile[];
   readonly logs: readonly NamedFile[];
@@ -149,7 +151,7 @@ async function inspectServer(server: Server, { findsSupervisors }: InspectOption
   const declared = { dataDir: ensemble.dataDir, dataLogDir: ensemble.dataLogDir };
   // `myid` is needed last, from the directory that the server really uses. Reading it ahead from the declared one
   // usually saves a round trip.
-  prefetch(() => readMyid(host, declared.dataDir));
+  prefetch(() => readMyidFile(host, declared.dataDir));
   const [listeners, files] = await Promise.all([
     findServerProcesses(endpoint),
     host.query(listStoredFilesScript, declared),
@@ -163,8 +165,8 @@ async function inspectServer(server: Server, { findsSupervisors }: InspectOption
     running ? observeSupervisor(running) : ABSENT,
     server.status(),
   ]);
-  const myid = await readMyid(host, getKnownValue(config)?.directories.dataDir ?? declared.dataDir);
-  return { process, config, supervisor, myid: myid && normalizeServerId(myid), answer, ...files };
+  const myid = await readMyidFile(host, getKnownValue(config)?.directories.dataDir ?? declared.dataDir);
+  return { process, config, supervisor, myid: myid?.digits, isMyidValid: myid?.isValid, answer, ...files };
 }
 
 /**

@@ -6,7 +6,9 @@
  * acknowledges every `reconfig`, and ignores it as outdated (`QuorumPeer.setQuorumVerifier`).
  */
 import { Readable } from "node:stream";
+import { ignoreEditError } from "../../editors/errors";
 import type { Host } from "../../host/contract";
+import { parseNumberFile, readZooCfg } from "../config/server-files";
 import { getEpoch, maxZxid } from "../protocol/files/zxid-order";
 import { getVersionDir } from "./data/data-directory";
 import { writeToServers } from "./data/write-to-servers";
@@ -62,7 +64,8 @@ async function readConfigEpoch({ name, host, ensemble }: Server): Promise<bigint
     (ensemble.managed && `${ensemble.managed.home}/conf/zoo.cfg`) ??
     /^(\/.+)\.dynamic\.[0-9a-f]+$/.exec(discovered ?? "")?.[1];
   const zooCfg = path === undefined ? undefined : await host.readFile(path);
-  const current = /^dynamicConfigFile=(.+)$/m.exec(zooCfg?.toString() ?? "")?.[1]?.trim();
+  // No server starts with a file that does not parse, so its epoch does not matter.
+  const current = ignoreEditError(() => readZooCfg(String(zooCfg ?? "")))?.get("dynamicConfigFile");
   return maxZxid([parseConfigEpoch(discovered), parseConfigEpoch(current)]);
 }
 
@@ -72,6 +75,5 @@ async function readStoredEpoch(host: Host, directory: string): Promise<bigint> {
 
 /** A file that is missing or damaged counts as 0. The server could not have used it, and the other members have the epoch too. */
 async function readEpochFile(host: Host, path: string): Promise<bigint> {
-  const text = (await host.readFile(path))?.toString().trim() ?? "";
-  return /^\d+$/.test(text) ? BigInt(text) : 0n;
+  return BigInt(parseNumberFile((await host.readFile(path)) ?? "").digits ?? 0);
 }

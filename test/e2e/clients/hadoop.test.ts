@@ -39,7 +39,12 @@ test("the migration repoints every role", async () => {
   expectSuccess(await stage.pulumi.run(["config", "set", "reports", stage.pulumi.reports]));
   const since = Date.now();
   expect(expectSuccess(await stage.pulumi.up())).toMatch(/DONE +the target is active/);
-  for (const file of readSiteFiles()) expect(file).toContain(stage.lab.inventory.new);
+  // HBase's list has no ports, and keeps that form.
+  const servers = stage.lab.inventory.new;
+  for (const file of readSiteFiles())
+    expect(file).toContain(
+      file.includes("hbase.zookeeper.quorum") ? servers.replaceAll(/:\d+/g, "") : servers,
+    );
   await expectUndisturbedSince(since);
 });
 

@@ -8,6 +8,7 @@ import { inspectProgramScript } from "../../../core/consumers/generic/running-pr
 import { CommandFailed } from "../../../core/engine/errors";
 import type { Route } from "../../../core/engine/route";
 import { listSteps, type Stage } from "../../../core/engine/step";
+import { getOriginalPath } from "../../../core/journal/originals";
 import { fakeConsumerMove, fakeConsumerRuntime, fakeFencingMove, NEVER_MOVED } from "./fake-move";
 import { fakeNameResolution, fakeSockets } from "../sockets";
 import { createTestContext } from "../runtime";
@@ -101,7 +102,7 @@ describe("the preview", () => {
       { runtime, host },
       await generic.configFiles({ ...move, runtime, host }),
     );
-    expect(diffConfigFiles(files, move.to)[`app1:${PATH}`]?.slice(3)).toEqual([
+    expect(diffConfigFiles(files, move)[`app1:${PATH}`]?.slice(3)).toEqual([
       `-  ******<value>${OLD}/hbase</value>******`,
       `+  ******<value>${NEW}/hbase</value>******`,
     ]);
@@ -203,11 +204,50 @@ describe("the order of the steps", () => {
 
 describe("the steps", () => {
   test("a rollback restores the servers as the user wrote them", async () => {
-    const { move, apply, read } = createConsumerFixture("old.example/hbase");
+    const { move, apply, read } = createConsumerFixture("old.example:2181/hbase");
     await apply("generic.edit");
     expect(read()).toBe(buildSiteXml(`${NEW}/hbase`));
     await apply("generic.edit", fakeConsumerMove(move.consumer, { to: "source" }));
-    expect(read()).toBe(buildSiteXml("old.example/hbase"));
+    expect(read()).toBe(buildSiteXml("old.example:2181/hbase"));
+  });
+
+  test("keeps a list without ports, and finds that edit done", async () => {
+    const { move, read, apply, observe } = createConsumerFixture("old.example");
+    await apply("generic.edit");
+    expect(read()).toBe(buildSiteXml("10.0.0.21"));
+    expect(await observe("generic.edit")).toMatchObject({ done: true });
+    await apply("generic.edit", fakeConsumerMove(move.consumer, { to: "source" }));
+    expect(read()).toBe(buildSiteXml("old.example"));
+  });
+
+  // `@` stands for the text that 0.9.0 has replaced.
+  test.each([
+    ["/a.ini", "zk", `[a]\n;zk=@\nzk = ${OLD}\n`, OLD, []],
+    ["/a.cfg", "zk", `[a]\n;zk=@\nzk = ${OLD}\n`, OLD, ["setting-in-other-format"]],
+    ["/a.conf", "zk", `zk=@ ,${OLD}\n`, OLD, ["setting-in-other-format"]],
+    ["/a.ini", "zk", "[a]\nzk=@\n[b]\nzk = db:1\n", OLD, ["setting-found-twice"]],
+    ["/flink-conf.yaml", "a.zk", "a:\n  zk: @\n", OLD, ["setting-not-found"]],
+    ["/a.properties", "zk.hosts", "zk.hosts=@\nzk.port=2181\n", "old.example, 10.0.0.11", []],
+  ])("undoes an edit of 0.9.0 in %s, %s: %j", async (path, key, template, servers, laterCodes) => {
+    const { move, runtime, host, codes, apply, findStep } = createConsumerFixture(OLD, {
+      args: { files: [{ path, key }] },
+    });
+    const original = template.replace("@", servers);
+    host.files.set(getOriginalPath({ host, migration: runtime.migration, path }), Buffer.from(original));
+    host.files.set(path, Buffer.from(template.replace("@", NEW)));
+    expect(await codes(false)).toEqual([]);
+
+    const rollback = fakeConsumerMove(move.consumer, { to: "source" });
+    const observe = () =>
+      consumerHandlers["generic.edit"]!.observe(
+        createTestContext(findStep("generic.edit", rollback), runtime),
+      );
+    expect(await observe()).toMatchObject({ done: false });
+    await apply("generic.edit", rollback);
+    expect(String(host.files.get(path))).toBe(original);
+    expect(await observe()).toMatchObject({ done: true });
+    // The next migration follows today's reading.
+    expect(await codes()).toEqual(laterCodes);
   });
 
   test.each([

@@ -22,23 +22,17 @@ test.each([
   ["env", "servers"],
   ["env", "zookeeper.servers"],
   ["properties", "servers"],
-] as const)(
-  "a TOML string that is declared as %s with the key %s can be edited without its spaces",
-  (format, key) => {
-    const text = '[zookeeper]\nservers = "a:2181,b:2181/app" # ours\n';
-    expect(() => readServers(text, { format, key })).toThrow(/servers="…".* format: env and key: servers/);
-    const advised = text.replace(" = ", "=");
-    expect(applyEdits(advised, setServers(advised, { format: "env", key: "servers" }, ["c:2181"]))).toBe(
-      '[zookeeper]\nservers="c:2181/app" # ours\n',
-    );
-  },
-);
+] as const)("a TOML string that is declared as %s with the key %s can be edited as ini", (format, key) => {
+  const text = '[zookeeper]\nservers = "a:2181,b:2181/app" # ours\n';
+  expect(() => readServers(text, { format, key })).toThrow("set format: ini");
+  expect(applyEdits(text, setServers(text, { format: "ini", key }, ["c:2181"]))).toBe(
+    '[zookeeper]\nservers = "c:2181/app" # ours\n',
+  );
+});
 
 test.each(['servers = ["a:2181"]', 'servers=["a:2181"]'])(
   "the TOML list %s is left to the forwarding",
   (text) => {
-    expect(() => readServers(text, { format: "env", key: "servers" })).toThrow(
-      /TOML.*For a list.*forwarded/s,
-    );
+    expect(() => readServers(text, { format: "env", key: "servers" })).toThrow(/list of TOML.*forwarded/s);
   },
 );

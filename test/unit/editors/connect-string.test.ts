@@ -125,6 +125,7 @@ test.each([
   ],
   ["zk: zookeeper://a:1?password=p@hunter2", "zk: zookeeper://a:1?******"],
   ["zk:\n- a:1 # hunter2\n- b:1 # hunter2\nkey: hunter2", "zk:\n- a:1 ******\n- b:1 ******\n******"],
+  ["  # hunter2\nzk: a:1", "  # ******\nzk: a:1"],
 ])("%j is shown as %j", (text, shown) => {
   const masked = maskSecrets(text, (all) => findSpansOutsideSettings(all, [{ format: "yaml", key: "zk" }]));
   expect(masked.join("\n")).toBe(shown);
@@ -132,7 +133,6 @@ test.each([
 
 test.each<readonly [Format, string, string]>([
   ["properties", "#zk=a:1\n", "no setting zk"],
-  ["properties", "zk=a:1\nzk=b:1\n", "zk is set more than once, on lines 1 and 2"],
   ["properties", "zk=\n", "not a connect string"],
   ["properties", "zk=nacos://hunter2:8848\n", "not a connect string"],
   ["properties", "zk=etcd:http://hunter2:2379\n", "not a connect string"],
@@ -143,7 +143,7 @@ test.each<readonly [Format, string, string]>([
   ["env", "zk=zookeeper://a:1?password=hunter2\n", "Put the value in quotes"],
   ["env", 'OPTS="-Dzk=zookeeper://a:1?password=hunter2"\n', "leave this client undeclared"],
   ["xml", "<a><zk><host>a</host></zk></a>", "not a connect string"],
-  ["xml", "<a><zk>a:1<!-- hunter2 --></zk></a>", "not a connect string"],
+  ["xml", "<a><zk>a:1,<!-- hunter2 -->b:1</zk></a>", "not a connect string"],
   ["xml", "<a><zk>hunter2</a>", "well-formed XML"],
   ["yaml", "zk:\nb: c\n", "not a connect string"],
   ["yaml", "zk: a:1\nzk: b:1\n", "zk is set more than once, on lines 1 and 2"],
@@ -157,7 +157,6 @@ test.each<readonly [Format, string, string]>([
   ["yaml", "zk: ${ZK:a:1}\n", "declare that file and key"],
   ["yaml", "zk: a:1\n---\nb: c\n---\nzk: b:1\n", "documents 1 and 3. In the consumer's files, set document"],
   ["yaml", "zk: a:1\n---\nb: [hunter2\n", "well-formed YAML"],
-  ["yaml", "zk: >-\n  a:1\n", "not a connect string"],
   ["yaml", "x: &x a:1\nzk: *x\n", "not a connect string"],
   ["yaml", "zk: a:1\nb: [hunter2\n", "well-formed YAML"],
   ["env", "zk=${zk:-a:1}\n", "with its default servers"],

@@ -54,7 +54,7 @@ test.each<[string, string, string]>([
   ["two roots", "<a/><b/>", "xml-malformed"],
   ["text outside", "<a/>x", "xml-malformed"],
   ["UTF-16", "\ufffd<\0a\0/\0>\0", "xml-malformed"],
-  ["a bottomless pit", "<a>".repeat(200_000), "xml-malformed"],
+  ["a bottomless pit", "<a>".repeat(200_000), "config-file-too-deep"],
 ])("refuses: %s", (_, text, code) => {
   expect(() => findEnsemble(text, "zookeeper")).toThrow(`[${code}]`);
   expect(() => setZooKeeperNodes(text, "zookeeper", [{ host: "b", port: 2181 }])).toThrow(`[${code}]`);
@@ -91,7 +91,6 @@ test.each<[string, string]>([
   ["\nx<a/>", "no root element"],
   ["<a>🙂🙂🙂🙂🙂🙂</a>\n<b/>", "text or a second element after the root element"],
   ["<a>\n]]></a>", "markup that XML does not allow"],
-  [`\n${"<a>".repeat(101)}${"</a>".repeat(101)}`, "more than 100 levels"],
 ])("names the line and the mistake %#", (text, found) => {
   expect(() => findEnsemble(text, "zookeeper")).toThrow(`line 2: ${found}`);
 });

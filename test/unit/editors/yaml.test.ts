@@ -1,6 +1,6 @@
 /** Reads the nodes of a ZooKeeper ensemble in ClickHouse's YAML, and changes them without touching any other text. */
 import { applyEdits } from "../../../core/editors/edit";
-import { findYamlEnsemble } from "../../../core/editors/yaml/find-ensemble";
+import { findYamlEnsemble, listYamlEnsembles } from "../../../core/editors/yaml/find-ensemble";
 import { setYamlNodes } from "../../../core/editors/yaml/set-zookeeper-nodes";
 
 const BLOCK = `# who runs this: 运维
@@ -46,6 +46,31 @@ test.each([
     expect(findYamlEnsemble(setNodes(text, wanted), "zookeeper")).toMatchObject(wanted);
 });
 
+test.each(["\n", "\r\n"])(
+  "a repeated key `node` is one server each, with the line ending %j",
+  (lineEnding) => {
+    const write = (hosts: readonly string[]) =>
+      [
+        "zookeeper:",
+        ...hosts.flatMap((host) => ["  node:", `    host: ${host}`, "    port: 2181"]),
+        "a: 1",
+        "a: 2",
+        "",
+      ].join(lineEnding);
+    for (const hosts of [["x"], ["x", "y"], ["x", "y", "z"]])
+      expect(
+        setNodes(
+          write(["a", "b"]),
+          hosts.map((host) => buildNode(host)),
+        ),
+      ).toBe(write(hosts));
+  },
+);
+
+test.each(["", "# nothing\n", "---\n"])("%j has no ensemble", (text) => {
+  expect(listYamlEnsembles(text).size).toBe(0);
+});
+
 test("a second ensemble is named by its path", () => {
   const text =
     "auxiliary_zookeepers:\n  cold:\n    node: [{host: a, port: 1}]\nzookeeper:\n  node: [{host: a, port: 1}]\n";
@@ -61,6 +86,8 @@ test("an address that YAML would read as something else is quoted", () => {
 
 test.each([
   ["zookeeper: [\n", /^the file is not well-formed YAML: line \d+: /],
+  ["zookeeper:\n  root: /x\nzookeeper:\n  node: [{host: a}]\n", /more than once, on lines 1 and 3/],
+  ["zookeeper:\n  node: [{host: a, host: b}]\n", /host twice/],
   ["- a\n", /no mapping at the top/],
   ["zookeper:\n  node: [{host: a, port: 1}]\n", /no element <zookeeper>.*in this file: zookeper/],
   ["zookeeper:\n  '@incl': zk\n", /incl="zk"/],

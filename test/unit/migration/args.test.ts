@@ -67,6 +67,8 @@ test.each([
   [{ myIds: { "zk-new1": 2, "zk-new2": 2 } }, /^myIds: both zk-new1 and zk-new2 have the id 2/],
   [{ myIds: { zk9: 9 } }, /^myIds\.zk9: there is no host of that name/],
   [{ hosts: {} }, /^hosts: .*at least one host/],
+  [{ hosts: buildNumberedHosts(256) }, /^hosts: .*256 hosts.*at most 255/],
+  [{ hosts: buildNumberedHosts(2_001) }, /^hosts: .*at most 2000 hosts[^\n]*$/],
   [{ clientPort: 7000 }, /^clientPort: .* must differ, but are 7000, 3181, 4181, 7000/],
   [{ zooCfg: { dataDir: "/data" } }, /^zooCfg\.dataDir: .* comes from the argument dataDir/],
   [{ zooCfg: { "server.4": "a:1:2" } }, /^zooCfg\.server\.4: .* comes from the argument hosts/],
@@ -186,6 +188,15 @@ test("numbers and booleans in zooCfg are converted to strings", () => {
     "autopurge.snapRetainCount": "3",
   });
 });
+
+function buildNumberedHosts(length: number) {
+  return Object.fromEntries(
+    Array.from({ length }, (_, number) => [
+      `zk${number}`,
+      { connection: { host: `zk${number}.example.com` } },
+    ]),
+  );
+}
 
 test("ids follow the natural order of names, whatever the order of the map", () => {
   const many = buildHostArgs(["zk10", "zk2", "zk1"], "10.0.0.1");

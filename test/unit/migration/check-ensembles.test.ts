@@ -160,6 +160,13 @@ describe("the configuration", () => {
     expect(await runPreview(buildMigrationArgs())).toContain("dataLogDir=/logs");
   });
 
+  test("a myid with which the server would not start again is refused", async () => {
+    const { files } = fake.runtime.host("zk-old2");
+    const [path] = [...files.keys()].filter((name) => name.endsWith("/myid"));
+    files.set(path!, Buffer.from("2 \n"));
+    expect(await runPreview(buildMigrationArgs())).toContain("myid-invalid");
+  });
+
   test("a missing configuration file is refused", async () => {
     fake.runtime.host("zk-old2").files.delete("/etc/zoo.cfg");
     expect(await runPreview(buildMigrationArgs())).toContain("cannot be read, /etc/zoo.cfg");

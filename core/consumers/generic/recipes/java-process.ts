@@ -5,13 +5,13 @@
 import { posix } from "node:path";
 import { readServers } from "../../../editors/connect-string/connect-string";
 import { findSetting, type Format } from "../../../editors/connect-string/find-setting";
+import { ignoreEditError } from "../../../editors/errors";
 import { quoteCommand } from "../../../engine/commands";
 import type { JsonObject } from "../../../engine/step";
 import type { Host } from "../../../host/contract";
 import { holdsServerPort, type Program } from "../../../host/programs";
 import { quoteCommandAs } from "../../../host/run-as";
 import { parseJvmProperties } from "../../../zookeeper/config/jvm-properties";
-import { ignoreEditError } from "../../config-files";
 import type { RecognizedConsumer } from "../../driver";
 
 export interface Recipe {

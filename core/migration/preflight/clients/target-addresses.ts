@@ -4,7 +4,6 @@
  */
 import {
   formatFileLocation,
-  ignoreEditError,
   loadConfigFiles,
   readServerLists,
   type LoadedConfigFile,
@@ -13,6 +12,7 @@ import { createServerClassifier } from "../../../consumers/connections";
 import { findDownHosts } from "../../../consumers/down-hosts";
 import type { ConsumerContext, ConsumerState } from "../../../consumers/driver";
 import { getConsumerDriver, type Consumer } from "../../../consumers/drivers";
+import { ignoreEditError } from "../../../editors/errors";
 import { defineProblem, formatHostList, type Problem } from "../../../engine/errors";
 import { activate, advise, OR, repair, restoreNames, SAME_COMMAND } from "../../../engine/remedy";
 import { checkEach } from "../../../engine/unknown-answers";

@@ -32,18 +32,25 @@ export async function checkDataDirectories(ensemble: Ensemble, facts: EnsembleFa
 }
 
 /**
- * Reports members that could not be started again, because their `myid` is gone. That happens to a `dataDir` in /tmp,
+ * Reports members that could not be started again, because their `myid` is invalid or gone. The latter happens to a `dataDir` in /tmp,
  * which is the default of Kafka's bundle and of `zoo_sample.cfg`, after a reboot or a periodic clean-up.
  */
 export function checkServerIdsExist({ lost, dataDir }: Ensemble, { servers }: EnsembleFacts): Problem[] {
   const isStandalone = servers.length + lost.length === 1;
   if (isStandalone) return [];
-  return servers
-    .filter(({ seen }) => seen && !seen.myid)
-    .map(({ server, seen }) =>
-      myidMissingProblem(server.name, getKnownValue(seen?.config)?.directories.dataDir ?? dataDir),
-    );
+  return servers.flatMap(({ server, seen }) => {
+    if (!seen) return [];
+    const directory = getKnownValue(seen.config)?.directories.dataDir ?? dataDir;
+    if (seen.isMyidValid === false) return [myidInvalidProblem(server.name, directory)];
+    return seen.myid ? [] : [myidMissingProblem(server.name, directory)];
+  });
 }
+
+const myidInvalidProblem = defineProblem("myid-invalid", (host: string, dataDir: string) => ({
+  where: host,
+  message: `the first line of ${dataDir}/myid is not a bare number. ZooKeeper does not start with a blank, a comment or a byte order mark there.`,
+  fix: "Write only the N of this host's server.N line in zoo.cfg to that file. The server needs no restart.",
+}));
 
 const myidMissingProblem = defineProblem("myid-missing", (host: string, dataDir: string) => ({
   where: host,

@@ -6,6 +6,7 @@ import { formatConfigSetSecret } from "../../../engine/commands";
 import { defineProblem } from "../../../engine/errors";
 import { advise, setting as adviseSetting, OR } from "../../../engine/remedy";
 import { CLOSE_SESSION_TXN } from "../../../zookeeper/config/releases";
+import { BYTE_ORDER_MARK } from "../../../zookeeper/config/server-files";
 import { parseWhitelist } from "../../../zookeeper/config/setting-values";
 import { isInherited, WHITELIST_KEY, type Settings } from "../../../zookeeper/config/settings";
 import {
@@ -55,12 +56,21 @@ function formatAddingAdvice(setting: Setting, target: TargetArgs): string {
 
 /** Returns one warning for all the settings whose effect this tool does not know, or none if there are no such settings. */
 export function warnOfUnknownSettings(settings: readonly Setting[], target: TargetArgs): string[] {
-  if (settings.length === 0) return [];
-  const keys = sortUnique(settings.map(({ key }) => sanitizeKey(key)));
+  const isHidden = ({ key }: Setting) => key.startsWith(BYTE_ORDER_MARK);
+  const hiddenKeys = sortUnique(settings.filter(isHidden).map(({ key }) => sanitizeKey(key.slice(1))));
+  const warnings = hiddenKeys.map(
+    (key) =>
+      `the old servers ignore ${key}, because a byte order mark precedes it in zoo.cfg. The new servers do not get it either`,
+  );
+  const keys = sortUnique(
+    settings.filter((setting) => !isHidden(setting)).map(({ key }) => sanitizeKey(key)),
+  );
+  if (keys.length === 0) return warnings;
   const howToSet = isManaged(target)
     ? "in target.zooCfg or target.jvm.flags"
     : "with the tool that manages the target";
   return [
+    ...warnings,
     `the new servers do not get these settings of the old ones, whose effect was not checked: ${keys.join(", ")}. ` +
       `Set each ${howToSet}, or list it in target.notInherited`,
   ];

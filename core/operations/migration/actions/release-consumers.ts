@@ -27,7 +27,7 @@ export function prepareRelease(
     .map((state) => ({
       name: state.consumer.name,
       plan: buildRepointPlan(args, state, route),
-      diffs: diffConfigFiles(state.files, runtime.ensemble(route.to)),
+      diffs: diffConfigFiles(state.files, buildConsumerMove(args, state, route)),
     }));
 
   return async () => {

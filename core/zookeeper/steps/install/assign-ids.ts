@@ -5,10 +5,10 @@
 import { listHostNames } from "../../../arguments/hosts";
 import { defineProblem, Refusal } from "../../../engine/errors";
 import { getHostAddress, type EnsembleArgs } from "../../config/args";
+import { MAX_SERVER_ID } from "../../config/members";
 import type { IdRecord } from "../../server/id-records";
 import type { Voter } from "./installation";
 
-const MAX_SERVER_ID = 255;
 /**
  * If a majority of the hosts is lost, an unfinished change may have issued ids that no surviving host has a record of.
  * New members skip this many ids, so that they do not get one of those.

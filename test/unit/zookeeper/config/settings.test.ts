@@ -40,6 +40,15 @@ test("what clients depend on is carried over, and what belongs to the old hosts 
   });
 });
 
+test("a setting behind a byte order mark is not carried over, and the warning names that cause", () => {
+  const old = { "\ufefftickTime": "5000" };
+  const { target, warnings } = inheritSettings([old, old]);
+  expect(target.tickTime).not.toBe(5000);
+  expect(warnings).toContainEqual(
+    expect.stringContaining("ignore tickTime, because a byte order mark precedes it"),
+  );
+});
+
 describe("a move that changes the format of mntr", () => {
   const silent = { tickTime: "2000" };
   const polled = { ...silent, "4lw.commands.whitelist": "mntr" };

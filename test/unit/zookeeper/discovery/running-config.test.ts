@@ -20,6 +20,14 @@ async function readConfigFile(config: string, files: Readonly<Record<string, str
   return getKnownValue(await readFakeServerConfig(["QuorumPeerMain", config], files))!;
 }
 
+test.each([
+  ["\ufeffdataDir=/data\n", "a byte order mark before dataDir"],
+  ["dataDir=/data\na=\\user\n", "line 2: a \\u without four hexadecimal digits"],
+])("%j is unknown, with its cause", async (text, cause) => {
+  const config = await readFakeServerConfig(["QuorumPeerMain", "/zoo.cfg"], { "/zoo.cfg": text });
+  expect(getUnknownReason(config)).toContain(cause);
+});
+
 test("trailing whitespace is not part of a value", async () => {
   const { path, entries } = await readConfigFile("/etc/zoo.cfg", {
     "/etc/zoo.cfg": "dataDir=/data \nserver.1 = a:1:2\t\n",

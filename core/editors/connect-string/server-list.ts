@@ -1,10 +1,10 @@
-/** Edits a YAML list of ZooKeeper servers in place, so that its style, quotes, indentation and comments stay. */
+/** Edits a YAML or JSON list of ZooKeeper servers in place, so that its style, quotes, indentation and comments stay. */
 import { insertAt, replaceRange, type Edit } from "../edit";
 import { matchByPosition } from "../match-by-position";
 import { detectLineEnding } from "../text";
 import type { TextRange } from "../xml/tree";
 
-export interface YamlList {
+export interface ServerList {
   /** Whether the list is written as `[a, b]`. */
   readonly isFlow: boolean;
   /** The ranges include the quotes. */
@@ -16,7 +16,7 @@ export interface YamlList {
  * removed, in a block list together with the comment on their line.
  * @param values must not need escaping
  */
-export function editYamlList(text: string, list: YamlList, values: readonly string[]): Edit[] {
+export function editServerList(text: string, list: ServerList, values: readonly string[]): Edit[] {
   const { items } = list;
   const last = items.at(-1);
   if (!last) throw new Error("an empty list has no style to follow");
@@ -25,9 +25,10 @@ export function editYamlList(text: string, list: YamlList, values: readonly stri
   for (const { item, value } of kept) {
     if (value !== item.value) edits.push(replaceRange(item, formatItem(text[item.start], value)));
   }
+  let previous = kept.at(-1)?.item;
   for (const item of surplus) {
-    const previous = items[items.indexOf(item) - 1] ?? item;
-    edits.push(list.isFlow ? removeFlowItem(text, previous, item) : removeBlockItem(text, item));
+    edits.push(list.isFlow ? removeFlowItem(text, previous ?? item, item) : removeBlockItem(text, item));
+    previous = item;
   }
   if (missing.length > 0) {
     const { offset, separator } = list.isFlow
@@ -38,6 +39,16 @@ export function editYamlList(text: string, list: YamlList, values: readonly stri
   }
   return edits;
 }
+
+/** Finds the comments in a list, which may hold a secret. */
+export function findComments(text: string, { start, end }: TextRange): TextRange[] {
+  return Array.from(text.slice(start, end).matchAll(COMMENT_PATTERN), (comment) => ({
+    start: start + comment.index,
+    end: start + comment.index + comment[0].length,
+  }));
+}
+
+const COMMENT_PATTERN = /#.*|\/\/.*|\/\*[^]*?\*\//g;
 
 /** Where new items go, and the text before each. */
 interface ListEnd {
@@ -68,7 +79,9 @@ function formatItem(firstCharacter: string | undefined, value: string): string {
 function removeFlowItem(text: string, previous: TextRange, item: TextRange): Edit {
   const gap = text.slice(previous.end, item.start);
   // The pattern removes every comma that is not inside a comment.
-  const comments = gap.includes("#") ? gap.replace(/(#.*)|,/g, "$1") : "";
+  const comments = /[#/]/.test(gap)
+    ? gap.replace(new RegExp(`(${COMMENT_PATTERN.source})|,`, "g"), "$1")
+    : "";
   return replaceRange({ start: previous.end, end: item.end }, comments);
 }
 
