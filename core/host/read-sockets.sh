@@ -9,13 +9,14 @@
 # Output without $owners:
 #   socket=OWN_END PEER_END INODE UID STATE
 # Output with $owners:
+#   holders=PID…                                  the processes that hold an established connection
 #   socket=OWN_END PEER_END INODE UID STATE PID   one line for each descriptor
-#   holders=PID…                                  the processes that hold an established connection, and for each:
-#   process=PID USER                              its effective user
+#   process=PID USER                              for each holder, with its effective user, followed by:
 #   args.PID=  uid.PID=  owner.PID=               its command line and its user (print-processes.sh)
 #   cgroup.PID=PATH                               its systemd cgroup
 #
 # Errors about processes that end during the scan are ignored throughout.
+. ./builtins.sh
 . ./sockets.sh
 . ./print-processes.sh
 : "${states?}" "${own_ports?}" "${peer_ports?}" "${network?}" "${owners?}"
@@ -29,7 +30,9 @@ main() {
 
   held_sockets=$(list_descriptors | filter_tables "$join_program" -) || exit 1
   printf '%s\n' "$held_sockets"
-  for pid in ${held_sockets##*holders=}; do print_holder "$pid"; done
+  # The pids are on the first line, because a shell needs very long to search the end of megabytes of text.
+  holders=${held_sockets%%"$newline"*}
+  for pid in ${holders#holders=}; do print_holder "$pid"; done
 }
 
 # filter_tables AWK_PROGRAM [FIRST_FILE]
@@ -59,7 +62,7 @@ join_program='
     if (!(inode in pids_by_inode)) return
     count = split(pids_by_inode[inode], pids, " ")
     for (i = 1; i <= count; i++) {
-      print "socket=" line, pids[i]
+      held[++held_count] = "socket=" line " " pids[i]
       if ($4 == "01" && !(pids[i] in is_holder)) { is_holder[pids[i]] = 1; holders = holders " " pids[i] }
     }
   }
@@ -76,6 +79,7 @@ join_program='
       filter_table("/proc/" pid_by_network[network] "/net/tcp6")
     }
     print "holders=" holders
+    for (row = 1; row <= held_count; row++) print held[row]
   }'
 
 # print_holder PID

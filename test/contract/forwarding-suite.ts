@@ -398,6 +398,22 @@ export function testForwarding(getToolset: () => Toolset | Promise<Toolset>): vo
     await waitUntilForwarded();
   });
 
+  test("a round of the keeper that finds nothing to repair only lists the rules", async () => {
+    const render: typeof readForwardingStateScript.render = (params) => {
+      const { text, args } = readForwardingStateScript.render(params);
+      // The host has its own pids, so the distance between two of them is the number of processes in between.
+      const count =
+        'reconcile; true & first=$!; reconcile || exit; true & echo "started=$(($! - first - 1))"';
+      return { text: `${text}\n${count}`, args };
+    };
+    const parse = ({ stdout }: { stdout: string }) => Number(/^started=(\d+)/m.exec(stdout)?.[1]);
+    await withoutKeeper(async () => {
+      const script = { ...readForwardingStateScript, render, parse };
+      // iptables lists each family, and the waiting keeper may start its sleep or its flock meanwhile.
+      expect(await old.host.exec(script, toForwardingScriptParams(2181))).toBeLessThanOrEqual(4);
+    });
+  });
+
   test("the keeper replaces a proxy that hangs, even if there is no room to try another one first", async () => {
     run(old, `touch ${RUN_DIRECTORY}/trial`);
     const hung = run(old, `kill -s STOP ${PROXY_PID} && echo ${PROXY_PID}`);

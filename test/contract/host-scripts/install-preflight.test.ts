@@ -1,6 +1,6 @@
 /** Runs the installation's preflight scripts on real directories. */
 import { execFileSync } from "node:child_process";
-import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir, userInfo } from "node:os";
 import { join } from "node:path";
 import { formatProblem } from "../../../core/engine/errors";
@@ -157,6 +157,33 @@ describe("a JDK that is unpacked by hand", () => {
     ];
     writeFileSync(join(top, "jdk/bin/java"), `#!/bin/sh\nprintf '%s\\n' '${lines.join("' '")}' >&2\n`);
     expect((await inspect({})).java?.major).toBe(11);
+  });
+
+  test("starts a JVM only to try flags, and only once for each version", async () => {
+    const calls = join(top, "calls");
+    const installFakeJava = (version: string) =>
+      writeFileSync(
+        join(top, "jdk/bin/java"),
+        `#!/bin/sh\necho "$*" >>${calls}
+        if [ "$1" = -fullversion ]; then echo 'fake full version "${version}+6"'; else echo 'fake version "${version}"'; fi`,
+      );
+    const inspectVersion = async (flags: string[]) =>
+      (await inspect({ javaHome: `${top}/jdk`, flags }, "root")).java?.version;
+
+    installFakeJava("17.0.1");
+    const versions = [
+      await inspectVersion([]),
+      await inspectVersion(["-Xss1m"]),
+      await inspectVersion(["-Xss1m"]),
+    ];
+    installFakeJava("17.0.15");
+    versions.push(await inspectVersion(["-Xss1m"]));
+
+    expect(versions).toEqual(["17.0.1", "17.0.1", "17.0.1", "17.0.15"]);
+    const trial = "-Xss1m -version";
+    expect(readFileSync(calls, "utf8")).toBe(
+      ["-fullversion", trial, "-fullversion", "-fullversion", trial, ""].join("\n"),
+    );
   });
 
   describe("runs as root only if root controls it", () => {

@@ -143,6 +143,15 @@ test("a recorded interpreter is given up once it leads to another user's file", 
   expect(findPython("/usr/bin")).toBe("/usr/bin/python3");
 });
 
+test("an interpreter that the command has vetted is not tried again, unless another user can replace it", () => {
+  addProgram("python3", "exit 1");
+  const findWithHint = () =>
+    runWithFunctions("/usr/bin", `vetted_python=${directory}/python3; find_python && echo "$python"`);
+  expect(findWithHint()).toBe(join(directory, "python3"));
+  chownSync(join(directory, "python3"), 1900, 1900);
+  expect(findWithHint()).toBe("/usr/bin/python3");
+});
+
 test("the recorded interpreter is used with any PATH, until it is removed", () => {
   addProgram("python3");
   runWithFunctions(`${directory}:/usr/bin`, "record_python");

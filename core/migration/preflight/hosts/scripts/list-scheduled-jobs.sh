@@ -19,8 +19,8 @@ main() {
   add_timers
   split_lines "$files" add_named_scripts
   add_tmpfiles_rules
-  # grep fails if no line matches, or if a file has vanished.
-  split_lines "$files" grep -IHnvE -m 2000 '^[[:space:]]*(#|$)' /dev/null || :
+  # grep exits with 1 if no line matches, and with 2 if a file has vanished.
+  split_lines "$files" grep -IHnvE -m 2000 '^[[:space:]]*(#|$)' /dev/null || [ $? -le 2 ]
 }
 
 # add_file FILE
