@@ -24,7 +24,8 @@ print_file() {
   case $path in /proc/net/*) path=/proc/$$/${path#/proc/} ;; esac
 
   if is_process_file "$path"; then
-    print_process_file "$path" "$max_bytes"
+    through_pipe print_process_file "$path" "$max_bytes"
+    exit
   else
     print_ordinary_file "$path" "$max_bytes"
   fi
@@ -41,12 +42,20 @@ print_ordinary_file() {
   # shellcheck disable=SC2086 # $dd_options is a list of words
   if [ -z "$untrusted_link_uid" ]; then
     exec dd $dd_options if="./$file_name"
-  elif run_as_uid "$untrusted_link_uid" dd $dd_options if="${PWD%/}/$file_name"; then
+  elif through_pipe run_as_uid "$untrusted_link_uid" dd $dd_options if="${PWD%/}/$file_name"; then
     exit 0
   else
     # The link's owner cannot read the file, so the link is refused after all.
     refuse_path "$untrusted_link_description" "$UNSAFE_LINK_EXIT_CODE"
   fi
+}
+
+# through_pipe COMMAND…
+# Runs the command in a subshell whose output is a new pipe, and returns its code. A program of another user could otherwise keep
+# the output of the read shell open (ssh/marked-command.ts).
+through_pipe() {
+  { piped_code=$({ { ("$@") 3>&- 4>&-; echo $? >&4; } | cat >&3; } 4>&1); } 3>&1
+  return "${piped_code:-1}"
 }
 
 # run_as_uid UID COMMAND…

@@ -97,3 +97,20 @@ test("a query of a superseded run fails, although the shell is still there", asy
   await host.withHostLock({ file, owner: "second", token: 2 }).query(echo, []);
   await expect(first.query(echo, [])).rejects.toMatchObject({ exitCode: 75 });
 });
+
+test("a read runs in one subshell, and leaves no variable, option or directory to the next", async () => {
+  const host = await scene.open();
+  const [first, second] = await Promise.all([
+    host.query(createInlineScript('set -e; cd /proc; left=yes; printf "a\\0b"; false; echo never'), [], {
+      accept: [1],
+    }),
+    host.query(
+      createInlineScript(
+        'false; read -r _ _ _ parent _ </proc/self/stat; echo "${left-no} $((parent - $$))"; pwd',
+      ),
+      [],
+    ),
+  ]);
+  expect(first.stdout).toBe("a\0b");
+  expect(second.stdout).toMatch(/^no 0\n(?!\/proc\n)/);
+});

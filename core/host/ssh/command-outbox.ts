@@ -5,9 +5,8 @@
  */
 import { setImmediate } from "node:timers/promises";
 import { quote } from "../../engine/commands";
-import type { ShellText } from "../contract";
 import type { HostLock } from "./exec-context";
-import { renderMarkedCommand } from "./marked-command";
+import { renderMarkedRead, type ReadScript } from "./marked-command";
 import type { RemoteProgram } from "./program";
 import { reportRequest } from "./requests";
 
@@ -27,7 +26,7 @@ export class CommandOutbox {
     private readonly mark: string,
   ) {}
 
-  add(script: ShellText & { readonly name: string }, hostLock: HostLock | undefined): void {
+  add(script: ReadScript & { readonly name: string }, hostLock: HostLock | undefined): void {
     this.unsent.push({ scriptName: script.name, text: this.render(script, hostLock) });
     const isFirstOfTick = this.unsent.length === 1;
     // Sending fails only if the shell does not start, and the owner of the shell handles that error.
@@ -39,15 +38,15 @@ export class CommandOutbox {
     this.isClosed = true;
   }
 
-  private render({ text, args }: ShellText, hostLock: HostLock | undefined): string {
-    // Quoting may throw, so it comes before the script counts as sent.
-    const quotedText = quote(text);
-    const quotedArgs = args.map(quote).join(" ");
+  private render(script: ReadScript, hostLock: HostLock | undefined): string {
+    const { text } = script;
     const existingVariable = this.variablesByScript.get(text);
     const variable = existingVariable ?? `pulumi_zookeeper_script_${this.variablesByScript.size}`;
+    const definition = existingVariable ? "" : `${variable}=${quote(text)}\n`;
+    const command = renderMarkedRead(script, { variable, mark: this.mark, hostLock });
+    // Quoting may throw, so the script counts as sent only now.
     this.variablesByScript.set(text, variable);
-    const command = renderMarkedCommand(`sh -c "$${variable}" sh ${quotedArgs}`, this.mark, hostLock);
-    return existingVariable ? command : `${variable}=${quotedText}\n${command}`;
+    return definition + command;
   }
 
   private async sendAfterTick(): Promise<void> {

@@ -27,6 +27,8 @@ export interface NamedText extends ShellText {
   readonly name: string;
 }
 
+const MAX_EXIT_CODE_WITHOUT_SIGNAL = 128;
+
 export class CommandPlaces {
   readonly warmShell: WarmShell;
   readonly residents: ResidentPool;
@@ -78,6 +80,8 @@ export class CommandPlaces {
     const result = await this.reads.track(runRead(context, { ...read, ...limits }));
     const { code, stderr } = result;
     const stdout = result.stdout.toString("utf8");
+    if (code > MAX_EXIT_CODE_WITHOUT_SIGNAL)
+      throw new CommandFailed(this.hostName, read.description, { code, output: "its output is incomplete" });
     if (accept === "any" || accept.includes(code)) return { code, stdout, stderr };
     throw new CommandFailed(this.hostName, read.description, { code, output: stderr.trim() || stdout });
   }

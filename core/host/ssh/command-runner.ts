@@ -40,7 +40,7 @@ interface ScriptCall<Params, Result> {
   readonly params: Params;
 }
 
-/** Every query echoes this word last. If its output does not end with it, the output was cut off. */
+/** A query outside the read shell echoes this word last. If its output does not end with it, the output was cut off. */
 const END_MARKER = "end-of-query";
 
 export class CommandRunner {
@@ -76,9 +76,9 @@ export class CommandRunner {
   ): Promise<Result> {
     const { name } = script;
     const { text, args } = script.render(params);
-    const rendered = { name, text: addEndMarker(text), args };
-    const result = await withScriptNameInErrors(name, this.runQuery(context, rendered, options));
-    return script.parse(this.removeEndMarker(name, result));
+    return script.parse(
+      await withScriptNameInErrors(name, this.runQuery(context, { name, text, args }, options)),
+    );
   }
 
   /** Runs a script that may change the host, and parses its output. */
@@ -137,16 +137,20 @@ export class CommandRunner {
     await Promise.all([this.places.warmShell.end(), this.places.residents.end()]);
   }
 
-  private runQuery(
+  private async runQuery(
     context: ExecContext,
     rendered: NamedText,
     { ownChannel, ...options }: QueryOptions,
   ): Promise<RunResult> {
     const { name } = rendered;
-    if (ownChannel) return this.places.runInOwnChannel(context, { name, argv: toArgv(rendered) }, options);
-    if (this.canUseReadShell(options))
+    // The read shell's own marks show that the output is complete.
+    if (!ownChannel && this.canUseReadShell(options))
       return this.places.runInReadShell(context, { ...rendered, description: name }, options);
-    return this.runOurScript(context, rendered, options);
+    const marked = { ...rendered, text: addEndMarker(rendered.text) };
+    const result = ownChannel
+      ? await this.places.runInOwnChannel(context, { name, argv: toArgv(marked) }, options)
+      : await this.runOurScript(context, marked, options);
+    return this.removeEndMarker(name, result);
   }
 
   /**

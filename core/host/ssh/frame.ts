@@ -107,8 +107,11 @@ function wrapWithOutputRelay(text: string): string {
   return `${readShellText(join(__dirname, "../relay-output.sh"))}\nrelay_output eval ${quote(text)}`;
 }
 
-/** Shell text that takes the host lock on descriptor 9, or exits if a later run has begun. */
-export function renderHostLockCheck(hostLock: HostLockArgs): string {
+/** Shell text that exits if a later run has begun. `enter_turn` also takes the host lock on descriptor 9. */
+export function renderHostLockCheck(
+  hostLock: HostLockArgs,
+  check: "enter_turn" | "require_turn" = "enter_turn",
+): string {
   const definition = readShellText(join(__dirname, "scripts/enter-turn.sh"));
-  return `${definition}\nenter_turn ${hostLock.map(quote).join(" ")}`;
+  return `${definition}\n${check} ${hostLock.map(quote).join(" ")}`;
 }

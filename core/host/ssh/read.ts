@@ -50,6 +50,7 @@ export async function readFile(
     description,
     text: `export LC_ALL=C\n${text}`,
     args,
+    pipesUntrustedWriters: true,
     timeoutMs: stallMs,
     maxBytes: MAX_FILE_BYTES + 1,
   });
