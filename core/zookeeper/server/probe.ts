@@ -104,13 +104,15 @@ export function probeSessionId(server: Pick<Server, "connect">): Promise<bigint>
  * @throws MigrationError if a client that uses one of the forms could not read the answer
  */
 export async function probeHandshakes(server: Pick<Server, "connect">): Promise<void> {
-  const resume = { sessionId: 1n, password: Buffer.alloc(16) };
-  const sendHandshake = ({ usesOldForm }: { usesOldForm: boolean }) =>
-    server.connect({ ...PAST_PORT_RULE, resume, usesOldForm }).catch((error: unknown) => {
+  const sendHandshake = async (sessionId: bigint, { usesOldForm }: { usesOldForm: boolean }) => {
+    const resume = { sessionId, password: Buffer.alloc(16) };
+    await server.connect({ ...PAST_PORT_RULE, resume, usesOldForm }).catch((error: unknown) => {
       if (!(error instanceof SessionExpired)) throw error;
     });
+  };
+  // The ids differ, because a server closes the earlier of two connections that resume the same session.
   await retryOnConnectionLoss(() =>
-    Promise.all([sendHandshake({ usesOldForm: false }), sendHandshake({ usesOldForm: true })]),
+    Promise.all([sendHandshake(1n, { usesOldForm: false }), sendHandshake(2n, { usesOldForm: true })]),
   );
 }
 

@@ -31,6 +31,12 @@ test("a server must answer the old form of the handshake in the old form", async
   );
 });
 
+test("the two handshakes name different sessions, because a server closes one of two connections of a session", async () => {
+  const connect = jest.fn().mockResolvedValue({});
+  await probeHandshakes({ connect });
+  expect(connect.mock.calls.map(([{ resume }]) => resume.sessionId)).toEqual([1n, 2n]);
+});
+
 test.each([
   ["3.4.14", "3.9.0", 1],
   ["3.8.4", "3.9.2", 1],
