@@ -4,7 +4,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { createServer as createTcpServer, type AddressInfo } from "node:net";
 import { HostUnreachable } from "../../core/engine/errors";
 import type { Dialler, Endpoint, Host } from "../../core/host/contract";
-import { requestText, type HttpOptions } from "../../core/host/http";
+import { closeIdleConnections, requestText, type HttpOptions } from "../../core/host/http";
 import { openHost } from "../../core/host/ssh";
 import { captureRejection } from "./rejection";
 import { allocatePort } from "./free-port";
@@ -81,6 +81,25 @@ describe.each(["tcp", "ssh"])("over %s", (way) => {
       JSON.parse((await requestText(getEndpoint(), "/x", options)).body) as unknown;
     expect(await echoRequest({ body: "üx" })).toMatchObject({ method: "POST", body: "üx" });
     expect(await echoRequest({ body: "{}", method: "PUT" })).toMatchObject({ method: "PUT" });
+  });
+
+  test("repeatable requests share a connection, and go on if the server has closed it", async () => {
+    const endpoint = getEndpoint();
+    let connections = 0;
+    const count = () => connections++;
+    const ask = async () => (await requestText(endpoint, "/text", { isRepeatable: true })).body;
+    server.on("connection", count);
+    for (let request = 0; request < 15; request++) expect(await ask()).toBe("not json");
+    expect(connections).toBe(1);
+    await requestText(endpoint, "/text");
+    expect(connections).toBe(2);
+    server.closeAllConnections();
+    expect(await ask()).toBe("not json");
+    closeIdleConnections(endpoint.host);
+    expect(await ask()).toBe("not json");
+    server.off("connection", count);
+    closeIdleConnections(endpoint.host);
+    expect(connections).toBe(4);
   });
 
   test("returns a redirect instead of following it", async () => {

@@ -5,7 +5,7 @@
 import { ask } from "../../engine/ask";
 import { MigrationError } from "../../engine/errors";
 import { DialFailed, type Dialler, type Endpoint, type Host } from "../../host/contract";
-import { requestText, type TlsOptions } from "../../host/http";
+import { closeIdleConnections, requestText, type TlsOptions } from "../../host/http";
 import { readSockets } from "../../host/sockets";
 
 const QUERY_TIMEOUT_MS = 15_000;
@@ -85,7 +85,7 @@ export async function query(
   timeoutMs = QUERY_TIMEOUT_MS,
 ): Promise<string[][]> {
   const { host, user, password, tls } = server;
-  const { status, body } = await requestText({ ...server, host: withWildcardFallback(host) }, "/", {
+  const { status, body } = await requestText({ ...server, host: getDialler(host) }, "/", {
     method: "POST",
     headers: {
       "X-ClickHouse-User": user,
@@ -94,6 +94,7 @@ export async function query(
     body: sql,
     timeoutMs,
     tls,
+    isRepeatable: /^(?:SELECT |SYSTEM RELOAD CONFIG$)/.test(sql),
   });
   if (status !== 200) throw new QueryFailed(host.name, sql, getFirstLine(body) || `HTTP ${status}`);
   const lines = body.split("\n");
@@ -124,6 +125,18 @@ export async function reloadConfig(server: ClickHouseServer): Promise<MigrationE
   const reload = await ask(query(server, "SYSTEM RELOAD CONFIG", RELOAD_TIMEOUT_MS));
   return reload.state === "unknown" ? reload.error : undefined;
 }
+
+/** Call this before the server is stopped, which would wait some seconds for our idle connections. */
+export function disconnect(host: Host): void {
+  closeIdleConnections(getDialler(host));
+}
+
+/** Idle connections belong to their dialler, so a host keeps the same one. */
+function getDialler(host: Host): Dialler {
+  return diallers.getOrInsertComputed(host, withWildcardFallback);
+}
+
+const diallers = new WeakMap<Host, Dialler>();
 
 /**
  * Dials the host's address, and falls back to loopback if that is refused although the server listens on a wildcard

@@ -10,7 +10,7 @@ import type { Duplex } from "node:stream";
 import { checkServerIdentity, connect } from "node:tls";
 import { shell } from "../../engine/commands";
 import { HostUnreachable, MigrationError } from "../../engine/errors";
-import { formatEndpoint, type Endpoint } from "../contract";
+import { formatEndpoint, type Dialler, type Endpoint } from "../contract";
 import { Deadline, formatMs } from "../deadline";
 import { dialWithDeadline } from "../dial-with-deadline";
 
@@ -25,6 +25,11 @@ export interface HttpOptions {
   readonly maxBytes?: number;
   /** Enables HTTPS. @default plain HTTP */
   readonly tls?: TlsOptions;
+  /**
+   * Set this if the request is safe to send twice. It may then use the connection of an earlier such request, which saves a round
+   * trip, and is repeated on a new connection if the server has closed that one. @default false
+   */
+  readonly isRepeatable?: boolean;
 }
 
 export interface TlsOptions {
@@ -70,21 +75,90 @@ export async function requestText(
   const deadline = new Deadline(options.timeoutMs ?? 10_000);
   const createTimeoutError = () =>
     createHttpError(endpoint, path, `no complete answer within ${formatMs(deadline.ms)}`);
-  const socket = await dialWithDeadline(endpoint, deadline, createTimeoutError);
+  const { host, port, address = host.address } = endpoint;
+  const server = JSON.stringify([address, port, options.tls]);
+  const exchange = async (socket: Duplex) => {
+    const sending = sendRequest(socket, { host: address, port, path }, options);
+    const response = await deadline.race(sending, createTimeoutError).catch(closeAndRethrow(socket));
+    if (options.isRepeatable && response.headers.connection?.toLowerCase() === "keep-alive")
+      keepIdle(host, server, socket);
+    else close(socket);
+    return response;
+  };
+
   try {
-    const { host, port, address = host.address } = endpoint;
-    const secured = options.tls
-      ? await deadline.race(startTls(socket, endpoint, options.tls), createTimeoutError)
-      : socket;
-    const exchanging = sendRequest(secured, { host: address, port, path }, options);
-    return await deadline.race(exchanging, createTimeoutError);
+    const idleSocket = options.isRepeatable ? takeIdle(host, server) : undefined;
+    try {
+      if (idleSocket) return await exchange(idleSocket);
+    } catch (error) {
+      if (deadline.remaining() === 0) throw error;
+    }
+    const socket = await dialWithDeadline(endpoint, deadline, createTimeoutError);
+    if (!options.tls) return await exchange(socket);
+    const securing = deadline.race(startTls(socket, endpoint, options.tls), createTimeoutError);
+    return await exchange(await securing.catch(closeAndRethrow(socket)));
   } catch (error) {
     if (error instanceof MigrationError) throw error;
     throw createHttpError(endpoint, path, (error as Error).message);
-  } finally {
-    socket.on("error", () => {});
-    socket.destroy();
   }
+}
+
+/** Closes the connections that {@link HttpOptions.isRepeatable} has left open, because a server that stops would wait for them. */
+export function closeIdleConnections(host: Dialler): void {
+  for (const { socket, release } of idleConnections.get(host) ?? []) {
+    release();
+    close(socket);
+  }
+}
+
+/** An idle connection occupies a thread of the server. */
+const IDLE_TIMEOUT_MS = 10_000;
+
+interface IdleConnection {
+  readonly server: string;
+  readonly socket: Duplex;
+  /** Stops watching the connection, and takes it out of the pool. */
+  readonly release: () => void;
+}
+
+const idleConnections = new WeakMap<Dialler, Set<IdleConnection>>();
+
+function keepIdle(host: Dialler, server: string, socket: Duplex): void {
+  const pool = idleConnections.getOrInsertComputed(host, () => new Set());
+  const drop = () => {
+    release();
+    close(socket);
+  };
+  const timer = setTimeout(drop, IDLE_TIMEOUT_MS).unref();
+  const events = ["data", "end", "error", "close"];
+  const release = () => {
+    clearTimeout(timer);
+    for (const event of events) socket.off(event, drop);
+    pool.delete(connection);
+  };
+  const connection = { server, socket, release };
+  for (const event of events) socket.on(event, drop);
+  pool.add(connection);
+}
+
+function takeIdle(host: Dialler, server: string): Duplex | undefined {
+  const connection = idleConnections
+    .get(host)
+    ?.values()
+    .find((idle) => idle.server === server);
+  connection?.release();
+  return connection?.socket;
+}
+
+function close(socket: Duplex): void {
+  socket.on("error", () => {}).destroy();
+}
+
+function closeAndRethrow(socket: Duplex): (error: unknown) => never {
+  return (error) => {
+    close(socket);
+    throw error;
+  };
 }
 
 function startTls(socket: Duplex, endpoint: Endpoint, tls: TlsOptions): Promise<Duplex> {
@@ -108,7 +182,7 @@ function startTls(socket: Duplex, endpoint: Endpoint, tls: TlsOptions): Promise<
 function sendRequest(
   socket: Duplex,
   to: { readonly host: string; readonly port: number; readonly path: string },
-  { method, headers = {}, body, maxBytes = 16 * 1024 * 1024 }: HttpOptions,
+  { method, headers = {}, body, isRepeatable, maxBytes = 16 * 1024 * 1024 }: HttpOptions,
 ): Promise<HttpResponse<string>> {
   return new Promise((resolve, reject) => {
     const outgoing = request({
@@ -120,7 +194,7 @@ function sendRequest(
       headers: {
         ...(body === undefined ? {} : { "content-length": Buffer.byteLength(body) }),
         ...headers,
-        connection: "close",
+        connection: isRepeatable ? "keep-alive" : "close",
       },
     });
     outgoing.on("error", reject);

@@ -243,24 +243,32 @@ class Replica:
 
 
 class QueryHandler(socketserver.StreamRequestHandler):
-    """Answers one POST. The module http.server would double the time that a replica takes to start."""
+    """Answers POSTs, several on one connection if the client asks for that. The module http.server would double the time that a replica takes to start."""
 
     def handle(self):
+        while self.answer_request():
+            pass
+
+    def answer_request(self):
         headers = b"".join(iter(lambda: self.rfile.readline().rstrip(b"\r\n"), b""))
         length = re.search(rb"(?i)content-length: (\d+)", headers)
         if not length:
-            return
+            return False
+        keeps_alive = b"connection: keep-alive" in headers.lower()
+        connection = "Keep-Alive" if keeps_alive else "close"
         try:
             rows = self.server.replica.execute(self.rfile.read(int(length.group(1))).decode())
             status, body = "200 OK", "".join("\t".join(map(str, row)) + "\n" for row in rows)
         except QueryError as error:
             status, body = "500 Internal Server Error", str(error) + "\n"
-        head = f"HTTP/1.1 {status}\r\nContent-Length: {len(body)}\r\nConnection: close\r\n\r\n"
+        head = f"HTTP/1.1 {status}\r\nContent-Length: {len(body)}\r\nConnection: {connection}\r\n\r\n"
         self.wfile.write((head + body).encode())
+        return keeps_alive
 
 
 class QueryServer(socketserver.ThreadingTCPServer):
     allow_reuse_address = True
+    daemon_threads = True
     request_queue_size = 64
 
 

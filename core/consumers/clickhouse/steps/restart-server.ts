@@ -10,7 +10,7 @@ import { waitFor } from "../../../engine/wait";
 import { Deadline } from "../../../host/deadline";
 import { observeUnlessDown } from "../../down-hosts";
 import { runServiceCommand, SERVICE_TIMEOUT_MS } from "../../service";
-import { query, type ClickHouseServer } from "../query";
+import { disconnect, query, type ClickHouseServer } from "../query";
 import { toClickHouseServer } from "../server";
 import type { Peers } from "../waves";
 import type { Context } from "./define";
@@ -38,6 +38,7 @@ export async function awaitPeersBeforeRestart(context: Context, peers: Peers): P
  * @throws MigrationError if the server does not answer
  */
 export async function reconnectByRestart(context: Context): Promise<{ restartedAt: string }> {
+  disconnect(context.host);
   await runServiceCommand(context.host, context.consumer.restart);
   await waitUntilResponding(context);
   const restartedAt = new Date().toISOString();

@@ -5,6 +5,7 @@ import type { Observation } from "../../../engine/step";
 import { isListening } from "../../../host/sockets";
 import { defineStopStep } from "../../steps/stop";
 import { clickhouseSchema } from "../args";
+import { disconnect } from "../query";
 import { getHttpPort } from "../server";
 import type { Context } from "./define";
 
@@ -14,6 +15,8 @@ export const { definition: stopServer, plan: stopServerStep } = defineStopStep("
 });
 
 async function observeServerStopped({ host, consumer }: Context): Promise<Observation<never>> {
+  // This observation precedes the stop.
+  disconnect(host);
   const server = { host, port: getHttpPort(consumer) };
   const done = !(await isListening(server));
   return { done, found: done ? "not running" : `listens on port ${server.port}` };

@@ -23,7 +23,8 @@ import {
 import { toClickHouseServer } from "../server";
 
 const STALL_TIMEOUT_MS = 120_000;
-const POLL_INTERVAL_MS = 200;
+/** A few tables are writable within moments, whereas frequent queries would slow down the activation of thousands. */
+const POLL_INTERVAL_MS = { first: 40, longest: 200 };
 
 /** A server may use further ZooKeeper ensembles, which do not move. A step names them in `staying`, and their tables are ignored. */
 export const ignoredEnsemblesParams = z.object({ staying: z.array(z.string()).readonly().optional() });
@@ -101,7 +102,7 @@ export async function waitForTables(
 ): Promise<TableHealth> {
   const stallTimer = new StallTimer(stallMs);
   let lastBlockedAt: string | undefined;
-  for (;;) {
+  for (let intervalMs = POLL_INTERVAL_MS.first; ; intervalMs += 10) {
     const health = await observeTables(context);
     lastBlockedAt = health.times.blockedAt ?? lastBlockedAt;
     if (health.state === "activating") stallTimer.reportProgress(health.pendingChecks);
@@ -109,7 +110,7 @@ export async function waitForTables(
     const isSettled = health.state === "writable" || health.state === "host down";
     const isOutOfTime = stallTimer.hasExpired() || deadline?.remaining() === 0;
     if (isSettled || isOutOfTime) return { ...health, times: { ...health.times, blockedAt: lastBlockedAt } };
-    await sleep(POLL_INTERVAL_MS);
+    await sleep(Math.min(intervalMs, POLL_INTERVAL_MS.longest));
   }
 }
 
