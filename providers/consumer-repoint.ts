@@ -8,6 +8,7 @@
 import type { z } from "zod";
 import { hasUnknownValue } from "../core/arguments/unknown-values";
 import { Refusal } from "../core/engine/errors";
+import { fingerprintPlanParts } from "../core/engine/reviewed-plan";
 import { toPortablePath } from "../core/host/local-path";
 import { discoverMigration } from "../core/migration/discovery/discover";
 import { checkWasRepointed } from "../core/migration/discovery/finalized";
@@ -30,7 +31,6 @@ import {
   acceptInputs,
   areArgumentsEqual,
   extractArguments,
-  fingerprintPlanParts,
   getSelfUrn,
   logDrift,
   parseArgsForCheck,

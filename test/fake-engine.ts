@@ -9,12 +9,13 @@ import { serveLifecycle } from "../providers/lifecycle/serve";
 import { createFakeCommand } from "./unit/resources/fake-command";
 import { ensembleLifecycle } from "../providers/zookeeper-ensemble";
 import { REVIEWING_PROPERTY, type Properties } from "../providers/lifecycle/lifecycle";
+import type { AnswerStore } from "../providers/lifecycle/preview-answers";
 import { migrationLifecycle } from "../providers/zk-data-migration";
 import { repointLifecycle } from "../providers/consumer-repoint";
 
 /** Stands for the start of a provider process, which serves one command. */
-function startProvider() {
-  const command = createFakeCommand();
+function startProvider(answers?: AnswerStore) {
+  const command = createFakeCommand(answers);
   return {
     ZooKeeperEnsemble: serveLifecycle("ensemble", ensembleLifecycle, command),
     ZkDataMigration: serveLifecycle("migration", migrationLifecycle, command),
@@ -58,6 +59,8 @@ export interface UpOptions {
   readonly isPreview?: boolean;
   /** The name of the resource in `--replace`. */
   readonly replace?: string;
+  /** Give the same store to a preview and its update, if both belong to one command. */
+  readonly answers?: AnswerStore;
 }
 
 export class FakeEngine {
@@ -70,7 +73,7 @@ export class FakeEngine {
 
   /** @param program each resource follows the ones that it depends on */
   async up(program: readonly Resource[], options: UpOptions = {}): Promise<void> {
-    this.provider = startProvider();
+    this.provider = startProvider(options.answers);
     for (const resource of program) await this.register(resource, options);
     for (const recorded of this.state.resources.toReversed()) {
       if (!recorded.isReplaced && program.some(({ name }) => name === recorded.name)) continue;

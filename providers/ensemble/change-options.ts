@@ -25,6 +25,8 @@ export function getChangeOptions(change: Change): ChangeOptions {
     consumers,
     onlyChecksConsumers: migrationRepointsConsumers,
     previousHosts: getPreviousHosts(change, hosts),
+    // A failed first installation may be removed before the change, which then has more to do than the preview saw.
+    reviewed: old.neverRan ? undefined : desired.__reviewed,
   };
 }
 

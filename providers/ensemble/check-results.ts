@@ -19,11 +19,13 @@
  */
 import { formatFinding, type Problem } from "../../core/engine/errors";
 import { describeSteps } from "../../core/engine/plan-text";
+import { fingerprintPlanParts } from "../../core/engine/reviewed-plan";
 import { managedEnsembleSchema } from "../../core/migration/inputs/args";
 import { formatInstallRows, type EnsembleReview } from "../../core/migration/preview/ensemble-review";
 import { formatFacts } from "../../core/report/plan-text";
 import type { EnsembleArgs } from "../../core/zookeeper/config/args";
-import { acceptInputs, fingerprintPlanParts, toCaller, type CheckResult } from "../lifecycle/lifecycle";
+import { acceptInputs, toCaller, type CheckResult } from "../lifecycle/lifecycle";
+import type { StateChanges } from "../lifecycle/state";
 import { checkKnownInputs } from "../lifecycle/unknown-inputs";
 import { differsOnHosts, type Change } from "./change";
 import { POSTPONED_MESSAGE } from "./postponing";
@@ -36,8 +38,11 @@ export function acceptReview(change: Change, args: EnsembleArgs, review: Ensembl
   if (!plan) return acceptWork(change, {});
   const { properties, reviewing: isPreview } = change.desired;
   if (isPreview) toCaller(properties).log(formatFacts(formatInstallRows(args, plan, review)));
-  const parts = { installs: plan.title, steps: describeSteps(plan), actions, ...diffs };
-  return acceptWork(change, { plan: fingerprintPlanParts(parts) });
+  const steps = describeSteps(plan);
+  return acceptWork(change, {
+    plan: fingerprintPlanParts({ installs: plan.title, steps, actions, ...diffs }),
+    __reviewed: fingerprintPlanParts({ steps }),
+  });
 }
 
 /** Prints nothing. `diff` learns of the work, decides in the same way that it is postponed, and tells the operator. */
@@ -46,7 +51,7 @@ export function acceptWorkAfterMigration(change: Change): CheckResult {
 }
 
 /** Accepts the inputs, and makes sure that `diff` learns that there is work. */
-function acceptWork(change: Change, added: { readonly plan?: unknown }): CheckResult {
+function acceptWork(change: Change, added: Pick<StateChanges, "plan" | "__reviewed">): CheckResult {
   // `diff` notices edited arguments by itself, but does not read the journal.
   const isKnownOnlyFromJournal = !differsOnHosts(change);
   const unsettled = isKnownOnlyFromJournal ? true : undefined;

@@ -9,10 +9,12 @@ import type { EngineCommand } from "../process/engine-command";
 import { findUpdateProcess } from "../process/engine-process";
 import type { ResourceKind } from "./current-settings";
 import type { Properties } from "./lifecycle";
+import { openAnswerFile, PreviewAnswers } from "./preview-answers";
 
 export interface CommandContext {
   /** What `check` and `diff` have read from the hosts. The methods that change a host read everything anew. */
   readonly observed: ObservationMemory;
+  readonly previewAnswers: PreviewAnswers;
   /** Adds this operator's logins. It remembers OpenSSH's answers, so that OpenSSH is not asked again during a write pause. */
   readonly addLogins: ReturnType<typeof createLoginCompleter>;
   /** Adds what identifies each machine to the connections that Pulumi will store. It remembers OpenSSH's answers too. */
@@ -25,6 +27,7 @@ export interface CommandContext {
 export function createCommandContext(): CommandContext {
   return {
     observed: createObservationMemory(),
+    previewAnswers: new PreviewAnswers(openAnswerFile()),
     addLogins: createLoginCompleter(),
     pinConnections: createConnectionPinner(),
     // A preview and `up` do not need the stack's configuration reader, so it is loaded only here.

@@ -22,6 +22,7 @@ import { concealSecrets } from "../../core/report/conceal";
 import { toEnsemble } from "../../core/zookeeper/server/build-ensemble";
 import { appendWritePauseStatus } from "../lifecycle/failures";
 import { toResourceOutputs, type Properties } from "../lifecycle/lifecycle";
+import { commonStateSchema, parseState } from "../lifecycle/state";
 import type { MigrationResource } from "./stored-migration";
 
 const FINALIZED_ROLLBACK_PLAN = ["finalized: destroy removes the resources and touches no host"];
@@ -52,7 +53,8 @@ async function moveToActiveSide({ inputs, written, caller }: MigrationRequest): 
     const args = await addRetiredHosts(await discoverMigration(written));
     // The preview has saved its choices in a file, so that the move follows what the operator has reviewed. They are for
     // this move only, and are cleared after it.
-    const reviewed = await readReviewedChoices(args);
+    const { __reviewed: plan } = parseState(commonStateSchema, inputs);
+    const reviewed = { ...(await readReviewedChoices(args)), plan };
     const moved = await moveData(args, args.active, { ...caller, reviewed, writesReports: true });
     await writeReviewedChoices(args, {});
     return toResourceOutputs(inputs, {

@@ -10,6 +10,7 @@
  *
  * `pulumi up --plan` compares the inputs with those of the preview, and so notices if the plan has changed since its review.
  */
+import { fingerprintPlanParts } from "../../core/engine/reviewed-plan";
 import { toPortablePath } from "../../core/host/local-path";
 import { discoverMigration } from "../../core/migration/discovery/discover";
 import type { MigrationArgs, WrittenMigration } from "../../core/migration/inputs/args";
@@ -35,7 +36,6 @@ import { concealSecrets } from "../../core/report/conceal";
 import { formatFacts } from "../../core/report/plan-text";
 import {
   acceptInputs,
-  fingerprintPlanParts,
   refuseInputs,
   toCaller,
   type CheckResult,
@@ -122,14 +122,15 @@ function acceptSettled(
 
 function acceptPlan(
   { old, news, isReviewing, discoveredArgs, caller }: DiscoveredRequest,
-  { plan, summary, page }: PlannedPreview,
+  { plan, bindingParts, summary, page }: PlannedPreview,
 ): CheckResult {
   if (isReviewing) {
     const rows = formatPreviewRows(summary, discoveredArgs, page && toPortablePath(page));
     caller.log(formatFacts(endWithConfirmation(rows)));
   }
   const fingerprints = fingerprintReview(plan);
-  if (!discoveredArgs.finalized) return acceptInputs(news, { plan: fingerprints });
+  const __reviewed = bindingParts && fingerprintPlanParts(bindingParts);
+  if (!discoveredArgs.finalized) return acceptInputs(news, { plan: fingerprints, __reviewed });
   // When finalizing, the operator should see only `finalized` as changed, so `plan` keeps its old value. The new
   // fingerprints go into a property that `pulumi up --plan` still compares, but that `--diff` hides.
   return acceptInputs(news, { plan: old.plan ?? {}, __finalizePlan: fingerprints });

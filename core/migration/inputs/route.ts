@@ -13,6 +13,7 @@
 import { formatAsReason, type Problem } from "../../engine/errors";
 import type { Run } from "../../engine/journal";
 import type { ActiveSide } from "../../engine/operation";
+import type { ReviewedPlan } from "../../engine/reviewed-plan";
 import { movesWholeEnsemble, type Route } from "../../engine/route";
 import type { MigrationArgs } from "./args";
 
@@ -60,6 +61,8 @@ export function deriveStartsWithData(strategy: unknown): true | undefined {
 export interface ReviewedChoices {
   readonly strategy?: string;
   readonly forwarding?: ForwardingChoice;
+  /** The plan that followed from these choices. Absent if other work precedes the move. */
+  readonly plan?: ReviewedPlan;
 }
 
 export interface ForwardingChoice {

@@ -74,6 +74,22 @@ export function buildReview(planned: PlannedMigration, inspection: Inspection): 
   };
 }
 
+/**
+ * The parts of a migration's review that `up` finds again under the lock, where it reads no data. Clients and the leader may change
+ * at any time, and are left to the checks.
+ */
+export function getBindingParts({
+  plan,
+  consumers,
+  settings,
+}: Pick<PlannedMigration, "plan" | "consumers" | "settings">) {
+  return {
+    steps: describeStepsInFull(plan),
+    "consumers' files": computeFileChecksums(consumers.flatMap(({ files = [] }) => files)),
+    "inherited settings": [settings.inherited, settings.changed],
+  };
+}
+
 /** Gives the length of the write pause, and what that time consists of, if that is known. */
 function formatPauseWithParts({ pause, pauseParts }: DataReview): string {
   return pauseParts === undefined ? pause : `${pause}: ${pauseParts}`;

@@ -1,5 +1,6 @@
 /** What Pulumi's state and the rest of the stack tell a change of a managed ensemble, in addition to the ensemble's arguments. */
 import type { Consumer } from "../../consumers/drivers";
+import type { ReviewedPlan } from "../../engine/reviewed-plan";
 import type { Hosts } from "../../host/contract";
 
 /** What the stack knows about the ensemble. Some of it matters only if all hosts were rebuilt, and so have lost the journal. */
@@ -30,4 +31,6 @@ export interface ChangeOptions extends KnownInstallation {
   readonly consumers?: readonly Consumer[];
   /** Whether a migration repoints these consumers, so that the ensemble only checks them. @default false */
   readonly onlyChecksConsumers?: boolean;
+  /** The steps of the first round, as the preview has shown them. @default none */
+  readonly reviewed?: ReviewedPlan;
 }

@@ -20,11 +20,13 @@
  */
 import { defineProblem, Refusal, requireNoProblems } from "../../engine/errors";
 import { advise, unset, UP } from "../../engine/remedy";
+import type { Plan } from "../../engine/step";
 import { describeOlderData } from "../../migration/preflight/clients/older-data";
 import type { Row } from "../../report/model";
 import type { MemberData } from "../../zookeeper/server/member-data";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { ServerState } from "../../zookeeper/steps/install/observe";
+import { planEnsemble } from "../../zookeeper/steps/install/plan";
 import type { Roster } from "../../zookeeper/steps/install/roster";
 import type { ChangeOptions } from "./change-options";
 import { requireHarmlessToClients, requireRestartable, requireRoundsAllowed } from "./check-rounds";
@@ -181,3 +183,8 @@ const restoreWhileStoppedProblem = defineProblem("restore-while-stopped", (reaso
   message: `a backup cannot be restored on servers that must stay stopped: ${reason}.`,
   ...advise`Remove ${unset("restoreFrom")}, and run ${UP}. Restore the backup in the stack of the ensemble that serves.`,
 }));
+
+/** The later rounds cannot be planned yet, because each needs a new observation. */
+export function planFirstRound({ args }: Roster, { servers, rounds, reasonToStayStopped }: Change): Plan {
+  return planEnsemble(args, { servers, round: rounds[0], leaveDown: reasonToStayStopped !== undefined });
+}

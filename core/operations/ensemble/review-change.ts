@@ -13,13 +13,12 @@ import { runPreviewChecks } from "../../migration/preview/preview-checks";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { listNames, type ServerState } from "../../zookeeper/steps/install/observe";
-import { planEnsemble } from "../../zookeeper/steps/install/plan";
 import { selectMembers, type Roster } from "../../zookeeper/steps/install/roster";
 import { changesMembers } from "../../zookeeper/steps/install/rounds";
 import { testPortConnectivity } from "../../zookeeper/steps/install/try-ports";
 import type { ChangeOptions } from "./change-options";
 import type { MemberChange } from "./consumer-session";
-import { decideChange } from "./decide-change";
+import { decideChange, planFirstRound } from "./decide-change";
 import { discoverRoster } from "./discover-roster";
 import { withRosterRuntime } from "./ensemble-runtime";
 import { reviewFollowingMembers, type RepointingReview } from "./follow-members";
@@ -95,9 +94,7 @@ async function requirePortsOfNewHostsOpen({
  * @throws Refusal if one of the other checks fails
  */
 async function planAndCheckFirstRound({ runtime, roster, change }: ReviewedChange) {
-  const { servers, rounds, reasonToStayStopped } = change;
-  const leaveDown = reasonToStayStopped !== undefined;
-  const plan = planEnsemble(roster.args, { servers, round: rounds[0], leaveDown });
+  const plan = planFirstRound(roster, change);
   const { problems, leftToUp } = await runPreviewChecks(runtime, plan);
   requireNoProblems(problems);
   return { plan, checksLeftToUp: leftToUp };

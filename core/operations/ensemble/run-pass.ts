@@ -10,6 +10,8 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import { observeOnce } from "../../engine/observation";
+import { describeSteps } from "../../engine/plan-text";
+import { requireAsReviewed } from "../../engine/reviewed-plan";
 import type { PhaseSpan } from "../../engine/timeline";
 import type { Session } from "../../migration/session/session";
 import type { EnsembleArgs } from "../../zookeeper/config/args";
@@ -17,7 +19,7 @@ import type { Roster } from "../../zookeeper/steps/install/roster";
 import { changesMembers } from "../../zookeeper/steps/install/rounds";
 import { recordAcceptedLoss } from "./accepted-loss";
 import type { ChangeOptions } from "./change-options";
-import { decideChange, type Change } from "./decide-change";
+import { decideChange, planFirstRound, type Change } from "./decide-change";
 import { isRebuildDue } from "./hold-consumers";
 import { listFollowingConsumers, listMembersToFollow } from "./member-changes";
 import { endsAfterElection, runRound } from "./run-round";
@@ -51,6 +53,10 @@ export async function runPass(
   earlierPasses: readonly Pass[],
 ): Promise<Pass> {
   const change = await observeOnce(() => decideChange(session.runtime, request.roster, request.options));
+  if (earlierPasses.length === 0)
+    requireAsReviewed(request.options.reviewed, {
+      steps: describeSteps(planFirstRound(request.roster, change)),
+    });
   const sawMemberChange = change.rounds.some(changesMembers);
   const consumerWork = findDueConsumerWork(request, change, earlierPasses);
   if (consumerWork) return { ...consumerWork, sawMemberChange };

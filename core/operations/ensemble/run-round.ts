@@ -25,10 +25,9 @@ import { removeForwarding } from "../../zookeeper/server/forwarding-rules";
 import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { isServing } from "../../zookeeper/steps/install/drift";
 import type { ServerState } from "../../zookeeper/steps/install/observe";
-import { planEnsemble } from "../../zookeeper/steps/install/plan";
 import { selectMembers, type Roster } from "../../zookeeper/steps/install/roster";
 import type { Round } from "../../zookeeper/steps/install/rounds";
-import type { Change } from "./decide-change";
+import { planFirstRound, type Change } from "./decide-change";
 import { isRecordedAsDone } from "./ensemble-journal";
 import { recoverFromFailure } from "./restore-server";
 import { saveIdRecords } from "./server-ids";
@@ -48,7 +47,7 @@ export async function runRound(
 
   // An id is recorded before a host gets it. A round that only restores the quorum adds and removes no member, so it records none.
   if (round.kind !== "restoreQuorum") await saveIdRecords(runtime, roster, progress.log);
-  const plan = planEnsemble(roster.args, { servers, round, leaveDown: reasonToStayStopped !== undefined });
+  const plan = planFirstRound(roster, change);
   logServersLeftStopped(progress, change);
 
   // Even a round without work is journaled, unless the journal already shows a finished change with these members.

@@ -78,8 +78,9 @@ function prependDeferredSteps(deferred: Plan, preview: Preview): Preview {
   if (isSettledPreview(preview)) return previewMaintenance(deferred);
   if (isRefusedPreview(preview)) return preview;
 
-  // A preview's `plan` is the description that the operator reviews, and with which `up` compares its own.
   const reviewedDescription = { deferred: steps, ...preview.plan };
   const deferredRow: Row = ["First", [deferred.title, ...steps].join("\n")];
-  return { ...preview, plan: reviewedDescription, summary: [deferredRow, ...preview.summary] };
+  const summary = [deferredRow, ...preview.summary];
+  // The deferred steps change the hosts, and may so change the plan of a move.
+  return { ...preview, plan: reviewedDescription, bindingParts: undefined, summary };
 }

@@ -22,7 +22,7 @@ import { runSlowChecks } from "../../migration/preflight/migration-checks";
 import { inspectMigration } from "../../migration/prepare/inspect-migration";
 import { prepareMigration } from "../../migration/prepare/migration";
 import { buildBrief } from "../../migration/preview/brief";
-import { buildReview } from "../../migration/preview/review";
+import { buildReview, getBindingParts } from "../../migration/preview/review";
 import { writePlanPage } from "../../migration/report/plan-page";
 import type { Caller } from "../../migration/session/progress";
 import { listHostsDeferredInLastMove } from "../../migration/state/deferred-hosts";
@@ -152,8 +152,8 @@ async function describePlan(
   const written = await writePlanPage({ ...move, ...measurements }, caller);
   const standbyRows = await describeContinuedStandby(context);
   return {
-    // A preview's `plan` holds the description with which `up` compares its own, and not the steps to run.
     plan: review,
+    bindingParts: getBindingParts(migration),
     chosen,
     summary: [...written.summary, ...standbyRows],
     page: written.page,

@@ -17,10 +17,12 @@ export type Preview = PlannedPreview | RefusedPreview | SettledPreview;
 
 /** `up` has work to do, which `summary` describes for the terminal. */
 export type PlannedPreview = WrittenPlanPage & {
-  /** What the operator has reviewed. `up` compares its own plan with it. */
+  /** The description that the operator reviews, and that `pulumi up --plan` compares. */
   readonly plan: object;
   /** What the preview has chosen for a move that has yet to begin, and `up` keeps. */
   readonly chosen?: ReviewedChoices;
+  /** Set if the first thing that `up` does is a new move, to the parts that its plan must have under the lock too. */
+  readonly bindingParts?: object;
 };
 
 interface RefusedPreview {

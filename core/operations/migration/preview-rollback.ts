@@ -37,8 +37,7 @@ export async function previewRollback(context: PreviewContext, caller: Caller): 
 
   const pageAndSummary = await writeRollbackPage(context, { rollback, checksLeftToUp }, caller);
   const warningRows = rollback.warnings.map((warning): Row => ["Warning", formatProblem(warning)]);
-  // `up` compares its own plan with this description, which says what the rollback moves and with which steps.
-  const reviewedDescription = { moves: rollback.plan.title, steps: describeStepsInFull(rollback.plan) };
+  const steps = describeStepsInFull(rollback.plan);
   const summary = [
     ...pageAndSummary.summary,
     ...warningRows,
@@ -46,7 +45,8 @@ export async function previewRollback(context: PreviewContext, caller: Caller): 
     ...rollback.lossRows,
     ...(await describeContinuedStandby(context)),
   ];
-  return { plan: reviewedDescription, chosen: rollback.chosen, ...pageAndSummary, summary };
+  const plan = { moves: rollback.plan.title, steps };
+  return { plan, bindingParts: { steps }, chosen: rollback.chosen, ...pageAndSummary, summary };
 }
 
 async function previewUndoOfStandby(

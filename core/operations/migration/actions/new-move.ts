@@ -12,10 +12,12 @@ import { Refusal } from "../../../engine/errors";
 import type { Run } from "../../../engine/journal";
 import { observeOnce } from "../../../engine/observation";
 import type { ActiveSide } from "../../../engine/operation";
+import { requireAsReviewed } from "../../../engine/reviewed-plan";
 import { isTargetUnused } from "../../../migration/declared-consumers/target-unused";
 import { saveMigrationDiscovery } from "../../../migration/discovery/saved-values";
 import type { ReviewedChoices } from "../../../migration/inputs/route";
 import { prepareMigration } from "../../../migration/prepare/migration";
+import { getBindingParts } from "../../../migration/preview/review";
 import { summarizeFacts } from "../../../migration/report/planned-facts";
 import type { MigrationSession } from "../../../migration/session/open";
 import type { MigrationContext } from "../../../migration/state/context";
@@ -46,8 +48,10 @@ export async function runMove(session: MigrationSession, request: MoveRequest): 
   // A consumer may have written to this move's destination by accident. Those writes must be saved before the move overwrites them.
   const context = await rescueStrayWrites(session, initial, to);
   const moveData = to === "target" ? migrateToTarget : rollBackToSource;
-  const outcome = await moveData(session, context, reviewed);
-  if (outcome === "standby discarded") return runMove(session, request);
+  // Work that this command has done in the meantime may change the plan, and has been announced.
+  const choices = { ...reviewed, plan: undefined };
+  const outcome = await moveData(session, context, context === initial ? reviewed : choices);
+  if (outcome === "standby discarded") return runMove(session, { to, reviewed: choices });
   return outcome;
 }
 
@@ -87,6 +91,7 @@ async function planMigrationOrRefuse(
     prepareMigration(context, "move", reviewed),
   );
   if (!plan) throw new Refusal(problems);
+  requireAsReviewed(reviewed?.plan, getBindingParts({ ...facts, plan }));
   // The journal stores these lines with the plan, so that the report can show what was found on the hosts.
   const found = summarizeFacts(context.args, facts, route);
   return { plan: { ...plan, found }, route, consumers: facts.consumers };

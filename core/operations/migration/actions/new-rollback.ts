@@ -14,6 +14,8 @@ import { getErrorText } from "../../../engine/errors";
 import type { Run } from "../../../engine/journal";
 import { observeOnce } from "../../../engine/observation";
 import type { Move } from "../../../engine/operation";
+import { describeStepsInFull } from "../../../engine/plan-text";
+import { requireAsReviewed } from "../../../engine/reviewed-plan";
 import { mayFallBack } from "../../../migration/inputs/rollback-route";
 import type { ReviewedChoices } from "../../../migration/inputs/route";
 import { planRollback } from "../../../migration/prepare/rollback";
@@ -33,6 +35,7 @@ export async function rollBackToSource(
 ): Promise<MoveOutcome> {
   const { standby } = context.history;
   const rollback = await observeOnce(() => planRollback(context, { reviewed }));
+  requireAsReviewed(reviewed?.plan, { steps: describeStepsInFull(rollback.plan) });
   if (!standby) return rollBackWithoutStandby(session, rollback, reviewed);
   if (rollback.route.strategy === "live") return continueStandby(session, rollback, standby);
   await undoPendingMove(session, standby);

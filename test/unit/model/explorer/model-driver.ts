@@ -10,7 +10,9 @@ import { reconnectForwardedClients } from "../../../../core/operations/migration
 import { discardStandby, runStandby } from "../../../../core/operations/migration/standby";
 import { recoverUnattended } from "../../../../core/operations/migration/unattended-recovery";
 import { createCaller, setProgressSink } from "../../../../core/migration/session/progress";
-import { EMPTY_STATE, FakeEngine, type Resource } from "../../../fake-engine";
+import type { AnswerStore } from "../../../../providers/lifecycle/preview-answers";
+import { EMPTY_STATE, FakeEngine, type Resource, type UpOptions } from "../../../fake-engine";
+import { createAnswerStore } from "../../resources/fake-command";
 import { CONSUMER_CONFIG, startConsumer } from "../clients";
 import {
   addThirdHosts,
@@ -40,6 +42,7 @@ const SPARE_HOSTS = 3;
 const JOB_PERIOD_MS = 2_000;
 
 export class ModelDriver implements Driver {
+  private lastPreview?: { readonly request: UpRequest; readonly answers: AnswerStore };
   stack = EMPTY_STATE;
   /** The state of the second stack. */
   second = { kind: "onward" as SecondStack, stack: EMPTY_STATE };
@@ -122,15 +125,27 @@ export class ModelDriver implements Driver {
 
   async preview(request: UpRequest): Promise<Outcome> {
     const { stack } = this;
-    const outcome = await this.runProcess((engine) => this.runProgram(engine, request, true));
+    const store = createAnswerStore();
+    // The model's clock leaps between two processes, whereas the operator confirms this preview at once.
+    const take = () => store.take() && { ...store.take()!, savedAt: Date.now() };
+    const answers = { ...store, take };
+    const options = { isPreview: true, answers };
+    const outcome = await this.runProcess((engine) => this.runProgram(engine, request, options));
     this.stack = stack;
+    this.lastPreview = { request, answers };
     return outcome;
   }
 
   async up(request: UpRequest, interrupt?: Interrupter): Promise<Outcome> {
     const { ledger } = this;
     ledger.beginCommand(listTokens(request.configuration));
-    const outcome = await this.runProcess((engine) => this.runProgram(engine, request, false), interrupt);
+    // The preview and the update of the same request are one command. Any other update stands for `--skip-preview`.
+    const answers = this.lastPreview?.request === request ? this.lastPreview.answers : undefined;
+    this.lastPreview = undefined;
+    const outcome = await this.runProcess(
+      (engine) => this.runProgram(engine, request, { answers }),
+      interrupt,
+    );
     if (outcome.end === "succeeded") ledger.noteActiveSide(request.configuration.active);
     const open = findOpenServer(this.cluster, request.configuration.active);
     ledger.hasAcceptedEmptyTree ||= ledger.accepts(0) && open !== undefined && !open.process!.tree.counter;
@@ -263,7 +278,8 @@ export class ModelDriver implements Driver {
     return true;
   }
 
-  private async runProgram(engine: FakeEngine, request: UpRequest, isPreview: boolean): Promise<void> {
+  private async runProgram(engine: FakeEngine, request: UpRequest, options: UpOptions): Promise<void> {
+    const { isPreview } = options;
     const { configuration, refresh, replace } = request;
     if (!isPreview) this.configuration = configuration;
     if (configuration.hasConsumer) this.deployConsumer(configuration);
@@ -277,7 +293,7 @@ export class ModelDriver implements Driver {
     if (refresh) await engine.refresh();
     const program = buildProgram(this.cluster, this.topology, configuration);
     const hides = isPreview && request.hasUnknownAddresses;
-    await engine.up(hides ? hideTargetAddresses(this.cluster, program) : program, { isPreview, replace });
+    await engine.up(hides ? hideTargetAddresses(this.cluster, program) : program, { ...options, replace });
   }
 
   /**
@@ -406,7 +422,7 @@ export class ModelDriver implements Driver {
       if (command === "recover" || !configuration) return await recoverStack({}, createCaller("second"));
       const active = command === "return" ? getOppositeSide(configuration.active) : configuration.active;
       const engine = new FakeEngine(this.stack, { save: (state) => (this.stack = state) });
-      await this.runProgram(engine, { configuration: { ...configuration, active } }, false);
+      await this.runProgram(engine, { configuration: { ...configuration, active } }, {});
     } catch (error) {
       const { message } = error as Error;
       if (listErrorCodes(message).length === 0) throw error;
