@@ -71,19 +71,18 @@ test("query returns the output for an accepted exit code", async () => {
   expect(result).toMatchObject({ code: 4, stdout: "none\n" });
 });
 
-test.each([
-  ["the read shell", 'read -r own_pid _ </proc/self/stat; kill -KILL "$own_pid"', false],
-  ["a channel of its own", "kill -KILL $$", true],
-])(
-  "query rejects incomplete output in %s, even if the exit code is accepted",
-  async (_place, kill, ownChannel) => {
-    const querying = scene.zk1.query(createInlineScript(`echo first; ${kill}`), [], {
-      accept: "any",
-      ownChannel,
-    });
-    await expect(querying).rejects.toMatchObject({ output: "its output is incomplete" });
-  },
-);
+test("query rejects incomplete output, even if the exit code is accepted", async () => {
+  const killSubshell = createInlineScript(
+    'echo first; read -r own_pid _ </proc/self/stat; kill -KILL "$own_pid"',
+  );
+  const killShell = createInlineScript("echo first; kill -KILL $$");
+  const outcomes = await Promise.allSettled([
+    scene.zk1.query(killSubshell, [], { accept: "any" }),
+    scene.zk1.query(killShell, [], { accept: "any", ownChannel: true, timeoutMs: 10_000 }),
+  ]);
+  const incomplete = { reason: { output: "its output is incomplete" } };
+  expect(outcomes).toMatchObject([incomplete, incomplete]);
+});
 
 test("a script that runs a user's command is hidden from the process list", async () => {
   const visible = await scene.zk1.exec(printParams, PARAMS);
