@@ -6,6 +6,7 @@
  * sessions show which ZooKeeper servers are in use.
  */
 import { EditError } from "../../editors/errors";
+import { LimitExceeded } from "../../editors/limits";
 import { decodeText } from "../../editors/text";
 import { listChroots, listEnsembles } from "../../editors/xml/list-ensembles";
 import { formatFinding, Refusal } from "../../engine/errors";
@@ -90,6 +91,8 @@ async function readMergedConfig(server: ClickHouseServer, directory: string): Pr
   try {
     return { state: "complete", config: { ...parseEnsembles(text), files, readsZnodes } };
   } catch (error) {
+    if (error instanceof LimitExceeded)
+      throw new Refusal([{ where: `${host.name}:${path}`, ...error.problem }]);
     if (error instanceof EditError)
       return { state: "incomplete", path, reason: formatFinding(error.problem) };
     throw error;

@@ -79,18 +79,25 @@ const READERS: Readonly<Record<Reader, FindSetting>> = {
   properties: findPropertiesSetting,
   xml: findXmlSetting,
   yaml: findYamlSetting,
-  json: orInsideValues(findJsonSetting),
-  ini: orInsideValues(findIniSetting),
+  json: orInsideValues(findJsonSetting, /"[^"\\]*(?:\\.[^"\\]*)*"|(\/\/.*|\/\*[^]*?\*\/)/g),
+  ini: orInsideValues(findIniSetting, /([ \t];.*)/g),
   env: findEnvSetting,
   flink: findFlinkSetting,
   anyAssignment: findAssignments,
 };
 
-/** The files of supervisord and PM2 hold a command line or an environment, so the key may also be a `-Dkey=` inside a value. */
-function orInsideValues(findKey: FindSetting): FindSetting {
+/**
+ * The files of supervisord and PM2 hold a command line or an environment, so the key may also be a `-Dkey=` inside a value.
+ * @param commentPattern captures the comments of the format that a shell does not know
+ */
+function orInsideValues(findKey: FindSetting, commentPattern: RegExp): FindSetting {
   return (text, key) => {
     const settings = findKey(text, key);
-    return settings.length > 0 ? settings : findEnvSetting(text, key);
+    if (settings.length > 0) return settings;
+    const code = text.replace(commentPattern, (match, comment?: string) =>
+      comment ? toBlanks(match) : match,
+    );
+    return findEnvSetting(code, key);
   };
 }
 

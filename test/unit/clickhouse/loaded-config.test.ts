@@ -36,6 +36,14 @@ test("a file that stays incomplete is refused", async () => {
   );
 });
 
+test("a file beyond the limits is refused for that reason", async () => {
+  const host = new FakeRuntime(["ck1"]).host("ck1");
+  fakeClickHouse(host, { loaded: "<a>".repeat(101) + "</a>".repeat(101) });
+  await expect(readLoadedConfig({ host, port: 8123, user: "default" })).rejects.toThrow(
+    "[config-file-too-deep]",
+  );
+});
+
 test("a session over TLS names its server without the scheme", async () => {
   const host = new FakeRuntime(["ck1"]).host("ck1");
   fakeClickHouse(host, { answer: () => "default\tsecure://192.0.2.11\t2281\t-5\n" });

@@ -150,6 +150,8 @@ test.each([
   ["a.properties", "\ufeffzk=a:1\n", "byte order mark"],
   ["a.yaml", "a: b\rzk: a:1\r", "carriage returns alone"],
   ["a.yaml", "a:\u00a0b\nzk: a:1\n", "no-break space"],
+  ["a.ini", "[a]\nport = 1 ; zk=a:1\n", "has no setting zk"],
+  ["a.json", '{"url": "http://a" /* -Dzk=a:1 */}', "has no setting zk"],
   ["a.properties", "ZK=a:1\n", "Line 1 has ZK, but upper and lower case differ"],
   ["a.properties", "z\0k\0=\0a\0", "UTF-16"],
   ["a.json", '{"zk": "a:1",\n"zk": "b:1"}', "on lines 1 and 2"],
