@@ -3,7 +3,7 @@ import { runNodeWithLabAccess } from "./setup/user-namespace.mjs";
 import { runMain, setUp, setUpLabOnly } from "./setup.mjs";
 
 /** Only these benchmarks run the Pulumi CLI, which may take minutes to set up. */
-const BENCHMARKS_WITH_PULUMI = ["fleet", "interfaces", "recover", "standby"];
+const BENCHMARKS_WITH_PULUMI = ["commands", "fleet", "interfaces", "recover", "standby"];
 
 await runMain(async () => {
   if (BENCHMARKS_WITH_PULUMI.includes(process.argv[2])) await setUp("tests");

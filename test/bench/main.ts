@@ -2,6 +2,7 @@
 import { Command } from "commander";
 import { MigrationError } from "../../core/engine/errors";
 import { createReplicationCommand } from "./replication";
+import { createCommandsCommand } from "./commands";
 import { createFleetCommand } from "./fleet";
 import { createForwardingCommand } from "./forwarding";
 import { createInterfacesCommand } from "./interfaces";
@@ -23,6 +24,7 @@ const program = new Command("bench")
   .addCommand(createLiveCommand())
   .addCommand(createPauseCommand())
   .addCommand(createInterfacesCommand())
+  .addCommand(createCommandsCommand())
   .addCommand(createFleetCommand())
   .addCommand(createReconfigCommand())
   .addCommand(createForwardingCommand())
