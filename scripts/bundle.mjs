@@ -3,6 +3,7 @@
  * them, and every Pulumi command starts two processes. Dependencies stay outside, so that users get their fixes.
  */
 import { chmod, copyFile, readFile, writeFile } from "node:fs/promises";
+import { createRequire } from "node:module";
 import { dirname, join, relative } from "node:path";
 import { CHECKOUT } from "./setup/paths.mjs";
 
@@ -28,6 +29,16 @@ const ENTRY_FILES = [
 ];
 const VERSION_CHECK = "node-version.cjs";
 
+/** Many commands never use these dependencies, each of which takes 10 to 40 ms to load. */
+const LAZY_PACKAGES = ["@rgrove/parse-xml", "diff", "semver", "ssh2", "xml2js", "yaml"];
+
+/**
+ * Lets Node keep the compiled code for the next process. Its default directory is below /tmp, where another user could plant code.
+ * Node goes on without the cache if it cannot write there.
+ */
+const ENABLE_COMPILE_CACHE =
+  'require("node:module").enableCompileCache(`${process.env.XDG_CACHE_HOME || `${require("node:os").homedir()}/.cache`}/pulumi-zookeeper/compiled`);';
+
 export async function bundleEntryPoints() {
   // Imported only now, because a fresh checkout has no node_modules until it is set up.
   const { build } = await import("esbuild");
@@ -44,7 +55,7 @@ export async function bundleEntryPoints() {
         platform: "node",
         target: "node26",
         logLevel: "error",
-        plugins: [keepModuleDirectories(join(CHECKOUT, dirname(source)))],
+        plugins: [keepModuleDirectories(join(CHECKOUT, dirname(source))), loadOnFirstUse(LAZY_PACKAGES)],
       }),
     ),
   );
@@ -56,8 +67,8 @@ async function writeEntryFile({ file, code, isCommand }) {
   const check = `require("./${relative(dirname(file), VERSION_CHECK)}")`;
   // Node recognizes `module.exports = require(…)`, and offers that file's exports to an ES module's named imports.
   const lines = isCommand
-    ? ["#!/usr/bin/env node", `${check}.exitIfUnsupported();`, `require("${code}");`]
-    : [`${check}.throwIfUnsupported();`, `module.exports = require("${code}");`];
+    ? ["#!/usr/bin/env node", `${check}.exitIfUnsupported();`, ENABLE_COMPILE_CACHE, `require("${code}");`]
+    : [`${check}.throwIfUnsupported();`, ENABLE_COMPILE_CACHE, `module.exports = require("${code}");`];
   const path = join(CHECKOUT, "dist", file);
   await writeFile(path, `${lines.join("\n")}\n`);
   if (isCommand) await chmod(path, 0o755);
@@ -76,6 +87,26 @@ function keepModuleDirectories(entryDirectory) {
           loader: "ts",
         };
       });
+    },
+  };
+}
+
+/** An esbuild plugin that replaces each of these packages with a module whose exports load it when they are first read. */
+function loadOnFirstUse(packages) {
+  const namespace = "load-on-first-use";
+  const require = createRequire(import.meta.url);
+  return {
+    name: namespace,
+    setup(bundler) {
+      bundler.onResolve({ filter: /^[^./]/ }, ({ path, namespace: importer }) => {
+        if (!packages.includes(path)) return undefined;
+        return importer === namespace ? { path, external: true } : { path, namespace };
+      });
+      bundler.onLoad({ filter: /./, namespace }, ({ path }) => ({
+        contents: `let loaded;
+          for (const name of ${JSON.stringify(Object.keys(require(path)))})
+            Object.defineProperty(exports, name, { enumerable: true, get: () => (loaded ??= require("${path}"))[name] });`,
+      }));
     },
   };
 }
