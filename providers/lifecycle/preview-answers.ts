@@ -23,7 +23,7 @@ import { isDeepStrictEqual } from "node:util";
 import { z } from "zod";
 import { computeFingerprint } from "../../core/engine/fingerprint";
 import { hasFlag } from "../process/engine-command";
-import { findUpdateProcess } from "../process/engine-process";
+import { findUpdateProcess, type EngineProcess } from "../process/engine-process";
 import { acceptInputs, REVIEWING_PROPERTY, type Lifecycle, type Properties } from "./lifecycle";
 import type { StateChanges } from "./state";
 
@@ -134,7 +134,10 @@ function fingerprintCheck(
  * Returns the store of the running `pulumi up`. It keeps nothing for any other command, nor with `--plan`, which needs a new answer
  * to compare with the saved plan. The file is only a shortcut, so the update checks by itself if that cannot be used.
  */
-export function openAnswerFile(engine = findUpdateProcess(), directory = tmpdir()): AnswerStore {
+export function openAnswerFile(
+  engine: EngineProcess | undefined = findUpdateProcess(),
+  directory = tmpdir(),
+): AnswerStore {
   const command = { argv: engine?.argv, env: process.env };
   const isUp = engine?.argv.some((word) => word === "up" || word === "update");
   if (!engine || !isUp || hasFlag(command, "plan") || hasFlag(command, "skip-preview", "f"))

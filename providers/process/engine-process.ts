@@ -7,7 +7,7 @@ import { existsSync, readFileSync, readlinkSync } from "node:fs";
 import { basename, resolve } from "node:path";
 import { resolveLocalPath } from "../../core/host/local-path";
 
-interface EngineProcess {
+export interface EngineProcess {
   readonly pid: number;
   readonly argv: readonly string[];
 }
