@@ -10,6 +10,7 @@ import type { PlanOptions } from "./print-plan";
 import type { StatusFlags } from "./print-status";
 import type { StackSelection } from "./stack-state";
 import type { StandbyCommandOptions } from "./standby";
+import type { TestAlertOptions } from "./test-alert";
 
 const PULUMI_COMMANDS = `
 Pulumi itself moves the data:
@@ -165,6 +166,17 @@ program
   .action(async (options: StandbyCommandOptions) => {
     const { runStandbyCommand } = await import("./standby");
     await runStandbyCommand(options);
+  });
+
+program
+  .command("test-alert")
+  .description("make Prometheus send a critical alert to the people on call, which ends by itself")
+  .option("--stack <name>", "the stack of the monitoring; otherwise the selected one")
+  .option("--resource <name>", "the monitoring, if the stack has several")
+  .option("--minutes <number>", "for how long the alert fires", "10")
+  .action(async (options: TestAlertOptions) => {
+    const { runTestAlertCommand } = await import("./test-alert");
+    await runTestAlertCommand(options);
   });
 
 program

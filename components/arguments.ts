@@ -1066,7 +1066,7 @@ export interface Monitoring {
    */
   readonly scrapeInterval?: string;
   /**
-   * The most connections that one client may have.
+   * The most connections that one client may have (if it is left out, that of an installed target, or else 60).
    */
   readonly maxClientCnxns?: number;
   /**

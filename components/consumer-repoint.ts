@@ -13,7 +13,7 @@ import { OwnResource } from "./wiring/own-resource";
 import type { Repointing } from "./wiring/repointings";
 import * as pulumi from "./wiring/sdk";
 import { throwIfProblems } from "./wiring/throw-problems";
-import { checkIgnoredChanges, checkReplaceWith } from "./wiring/unsupported-options";
+import { checkCommonOptions, checkIgnoredChanges } from "./wiring/unsupported-options";
 import type { ZkDataMigration } from "./zk-data-migration";
 import type { TimelineSpan } from "./zookeeper-ensemble";
 
@@ -53,7 +53,7 @@ export class ConsumerRepoint extends OwnResource {
    */
   constructor(name: string, args: ConsumerRepointArgs, options?: pulumi.CustomResourceOptions) {
     const { migration } = args;
-    throwIfProblems([...checkArgumentNames(name, args), ...checkReplaceWith(name, options)]);
+    throwIfProblems([...checkArgumentNames(name, args), ...checkCommonOptions(name, options)]);
     // This resource has a copy of the migration's arguments, and `ignoreChanges` would let the two disagree. That is
     // harmless only after finalizing, when this resource no longer touches a host.
     const isFinalized = migration.args.finalized === true;

@@ -2,15 +2,15 @@
 import { mapValues } from "../core/engine/json";
 import { COMPONENT_TYPE } from "../core/migration/inputs/component-type";
 import { describeDestroy, ON_DESTROY_FINALIZED } from "../providers/lifecycle/on-destroy";
-import type { ExistingTarget, Migration } from "./arguments";
+import type { ExistingTarget, Migration, Monitoring } from "./arguments";
 import { ConsumerRepoint } from "./consumer-repoint";
 import type { Arguments, ConsumerArgument, DeepInput } from "./wiring/inputs";
 import * as pulumi from "./wiring/sdk";
 import { throwIfProblems } from "./wiring/throw-problems";
-import { checkReplaceWith } from "./wiring/unsupported-options";
+import { checkCommonOptions } from "./wiring/unsupported-options";
 import { ZkDataMigration, type ZkDataMigrationArgs } from "./zk-data-migration";
 import { ZooKeeperEnsemble, type ZooKeeperEnsembleArgs } from "./zookeeper-ensemble";
-import { ZooKeeperMonitoring, type ZooKeeperMonitoringArgs } from "./zookeeper-monitoring";
+import { ZooKeeperMonitoring } from "./zookeeper-monitoring";
 
 export interface ZooKeeperMigrationArgs extends Omit<ZkDataMigrationArgs, "target" | "consumers" | "verify"> {
   /** The ensemble to install or, without a `distribution`, one that runs already. */
@@ -21,7 +21,7 @@ export interface ZooKeeperMigrationArgs extends Omit<ZkDataMigrationArgs, "targe
    * Monitoring of both sides. `{}` only writes the files. With `host`, they are also delivered.
    * @default no monitoring
    */
-  readonly monitoring?: Omit<ZooKeeperMonitoringArgs, "migration">;
+  readonly monitoring?: Arguments<Monitoring>;
   /** Your own checks, by consumer. */
   readonly verify?: Readonly<Record<string, DeepInput<NonNullable<Migration["verify"]>[string]>>>;
 }
@@ -80,7 +80,7 @@ export class ZooKeeperMigration<Target = unknown> extends pulumi.ComponentResour
   readonly onDestroy: pulumi.Output<string>;
 
   constructor(name: string, args: ArgsWithTarget<Target>, options?: pulumi.ComponentResourceOptions) {
-    throwIfProblems(checkReplaceWith(name, options));
+    throwIfProblems(checkCommonOptions(name, options));
     // Stacks of 0.1.0 and 0.2.0 have this type in their URNs. The children inherit the alias.
     const aliases = [{ type: "pulumi-zookeeper:index:ZooKeeperMigration" }];
     super(COMPONENT_TYPE, name, {}, pulumi.mergeOptions({ aliases }, options));
@@ -127,10 +127,7 @@ export class ZooKeeperMigration<Target = unknown> extends pulumi.ComponentResour
    * The monitoring depends on the repointings. Until they have finished, clients legitimately use the source, and must
    * not raise an alert.
    */
-  private createMonitoring(
-    name: string,
-    monitoringArgs: Omit<ZooKeeperMonitoringArgs, "migration">,
-  ): ZooKeeperMonitoring {
+  private createMonitoring(name: string, monitoringArgs: Arguments<Monitoring>): ZooKeeperMonitoring {
     return new ZooKeeperMonitoring(
       `${name}-monitoring`,
       { ...monitoringArgs, migration: this.migration },

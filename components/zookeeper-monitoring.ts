@@ -1,25 +1,39 @@
 /**
- * `ZooKeeperMonitoring`: Prometheus rules, scrape configuration and a Grafana dashboard for both sides of a migration.
+ * `ZooKeeperMonitoring`: Prometheus rules, scrape configuration and a Grafana dashboard for an ensemble, or for both sides of a
+ * migration.
  */
 import { monitoringSchema } from "../core/operations/monitoring/monitoring-args";
-import type { Monitoring } from "./arguments";
+import type { ExistingTarget, Migration, Monitoring } from "./arguments";
 import type { Arguments } from "./wiring/inputs";
 import { OwnResource } from "./wiring/own-resource";
 import * as pulumi from "./wiring/sdk";
+import { throwIfProblems } from "./wiring/throw-problems";
+import { checkImport } from "./wiring/unsupported-options";
 import type { ZkDataMigration } from "./zk-data-migration";
+import { ZooKeeperEnsemble } from "./zookeeper-ensemble";
 
 export interface ZooKeeperMonitoringArgs extends Arguments<Monitoring> {
-  /** The migration to watch. Its `onCall` is added to the labels of every alert. */
-  readonly migration: ZkDataMigration;
+  /** The migration whose two sides are watched. Set either this or `ensemble`. */
+  readonly migration?: ZkDataMigration;
+  /**
+   * The ensemble to watch, or the `hosts` of an ensemble that somebody else has installed. The settings in `target` apply to it,
+   * so it gets the same files as the target of a finalized migration.
+   */
+  readonly ensemble?: ZooKeeperEnsemble | Arguments<ExistingTarget>;
+  /**
+   * Who is named in the labels of every alert.
+   * @default the migration's `onCall`
+   */
+  readonly onCall?: Arguments<Migration>["onCall"];
 }
 
 /**
- * Prometheus rules, a scrape configuration and a Grafana dashboard for both sides of a migration. Create it after the
- * `ConsumerRepoint`s (`dependsOn`): until then, clients of the source must not raise an alert.
+ * Prometheus rules, a scrape configuration and a Grafana dashboard for an ensemble, or for both sides of a migration. With a
+ * migration, create it after the `ConsumerRepoint`s (`dependsOn`): until then, clients of the source must not raise an alert.
  *
  * @example
  * new ZooKeeperMonitoring("monitoring", {
- *   migration, // a ZkDataMigration
+ *   ensemble, // a ZooKeeperEnsemble; or `migration`, a ZkDataMigration
  *   // Without a host, the files are only written on this machine.
  *   host: { prometheus: { connection: { host: "prometheus.example.com", hostKey: "ssh-ed25519 AAAA…" } } },
  * });
@@ -31,17 +45,23 @@ export class ZooKeeperMonitoring extends OwnResource {
   declare readonly changed: pulumi.Output<string[]>;
 
   constructor(name: string, args: ZooKeeperMonitoringArgs, options?: pulumi.CustomResourceOptions) {
-    const { migration, ...settings } = args;
+    throwIfProblems(checkImport(name, options ?? {}));
+
+    const { migration, ensemble, ...settings } = args;
+    // The monitoring never contacts the hosts from which an ensemble has inherited its settings.
+    const ensembleArgs =
+      ensemble instanceof ZooKeeperEnsemble ? { ...ensemble.args, inheritFrom: undefined } : ensemble;
+    const dependsOn = [migration, ensemble].filter((watched) => watched instanceof OwnResource);
     super(
       name,
       {
         type: "ZooKeeperMonitoring",
         lifecycle: "monitoring",
         schema: monitoringSchema,
-        args: { ...settings, migration: migration.args },
+        args: { ...settings, migration: migration?.args, ensemble: ensembleArgs },
         outputNames: ["plan", "changed"],
       },
-      pulumi.mergeOptions({ dependsOn: [migration] }, options),
+      pulumi.mergeOptions({ dependsOn }, options),
     );
   }
 }

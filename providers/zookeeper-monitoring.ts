@@ -6,9 +6,10 @@ import { hasUnknownValue } from "../core/arguments/unknown-values";
 import { Refusal } from "../core/engine/errors";
 import type { Caller } from "../core/migration/session/progress";
 import {
+  endMonitoring,
   ensureMonitoring,
   getMonitoringId,
-  resetMonitoringToSource,
+  readMonitoringDrift,
   reviewMonitoring,
 } from "../core/operations/monitoring/deliver-monitoring";
 import { monitoringSchema } from "../core/operations/monitoring/monitoring-args";
@@ -16,6 +17,7 @@ import {
   acceptInputs,
   areArgumentsEqual,
   extractArguments,
+  logDrift,
   parseArgsForCheck,
   parseResourceArgs,
   refuseInputs,
@@ -24,6 +26,7 @@ import {
   type Lifecycle,
   type Properties,
 } from "./lifecycle/lifecycle";
+import { monitoringStateSchema, parseState } from "./lifecycle/state";
 import { validateKnownInputs } from "./lifecycle/unknown-inputs";
 
 export const monitoringLifecycle: Lifecycle = {
@@ -42,7 +45,10 @@ export const monitoringLifecycle: Lifecycle = {
   },
 
   async diff(_id, olds, news) {
-    return { changes: !areArgumentsEqual(extractArguments(olds), extractArguments(news)) };
+    const { drift = [] } = parseState(monitoringStateSchema, olds);
+    return {
+      changes: drift.length > 0 || !areArgumentsEqual(extractArguments(olds), extractArguments(news)),
+    };
   },
 
   async create(inputs) {
@@ -57,11 +63,13 @@ export const monitoringLifecycle: Lifecycle = {
   },
 
   async read(id, props) {
-    return { id, props };
+    const drift = await readMonitoringDrift(parseResourceArgs(monitoringSchema, props), toCaller(props));
+    logDrift(props, drift);
+    return { id, props: { ...props, drift } };
   },
 
   async delete(_id, props) {
-    await resetMonitoringToSource(parseResourceArgs(monitoringSchema, props), toCaller(props));
+    await endMonitoring(parseResourceArgs(monitoringSchema, props), toCaller(props));
   },
 };
 

@@ -5,6 +5,7 @@
 import type { Provider } from "@pulumi/pulumi/provider";
 import { checkSecretsStayHidden } from "../../components/wiring/exposed-secrets";
 import { unwrapSecrets } from "../../components/wiring/secrets";
+import { importProblem } from "../../components/wiring/unsupported-options";
 import { hasUnknownValue } from "../../core/arguments/unknown-values";
 import {
   checkArgumentAgrees,
@@ -13,7 +14,7 @@ import {
   type ConfigTexts,
   type ConfiguredArgument,
 } from "../../core/configuration/operating-keys";
-import { MigrationError, type Problem } from "../../core/engine/errors";
+import { Refusal, type Problem } from "../../core/engine/errors";
 import { migrationSchema, repointSchema } from "../../core/migration/inputs/schema";
 import { monitoringSchema } from "../../core/operations/monitoring/monitoring-args";
 import { ensembleSchema } from "../../core/zookeeper/config/args";
@@ -29,10 +30,6 @@ import {
 import { readStackFileKeys } from "../../providers/lifecycle/stack-config";
 import { construct } from "./construct";
 import { wrapSecrets, type SecretSources } from "./secrets";
-
-const IMPORT_UNSUPPORTED_MESSAGE =
-  "import: found no arguments, and the SSH logins cannot be read from the hosts. Nothing was changed. Write the resource " +
-  "into your program, with the arguments that it was made with, and run pulumi up: it takes over what is there.";
 
 interface ResourceType {
   readonly lifecycle: Lifecycle;
@@ -87,7 +84,7 @@ export function createPluginProvider(lifecycles: Lifecycles, { version, schema }
     async read(id, urn, state: Properties = {}) {
       const { lifecycle, schema } = findResourceType(urn);
       // Only `pulumi import` reads a resource that has no state.
-      if (Object.keys(state).length === 0) throw createImportError();
+      if (Object.keys(state).length === 0) throw createImportError(urn);
       const { props } = await lifecycle.read(id, unwrapProperties(state));
       return { id, props: wrapSecrets(props, { schema, received: state }) };
     },
@@ -132,8 +129,8 @@ async function checkResource(
   return { inputs: wrapSecrets(inputs, { schema, received: news }), failures: [...failures] };
 }
 
-function createImportError(): MigrationError {
-  const error = new MigrationError("import-unsupported", IMPORT_UNSUPPORTED_MESSAGE);
+function createImportError(urn: string): Refusal {
+  const error = new Refusal([importProblem(getResourceName(urn))]);
   // Pulumi prints an error's stack, which would not help the user.
   return Object.assign(error, { stack: error.message });
 }

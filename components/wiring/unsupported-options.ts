@@ -21,12 +21,16 @@ const ignoredChangesProblem = defineProblem(
   }),
 );
 
+export function checkCommonOptions(name: string, options: pulumi.CustomResourceOptions = {}): Problem[] {
+  return [...checkReplaceWith(name, options), ...checkImport(name, options)];
+}
+
 /**
  * Refuses `replaceWith`, which replaces our resource whenever another is replaced. If that other resource is deleted
  * first, Pulumi deletes ours before it has called our `check`. The provider cannot tell that deletion from `pulumi
  * destroy`, and would roll back or uninstall.
  */
-export function checkReplaceWith(name: string, { replaceWith = [] }: pulumi.ResourceOptions = {}): Problem[] {
+function checkReplaceWith(name: string, { replaceWith = [] }: pulumi.ResourceOptions): Problem[] {
   return replaceWith.length > 0 ? [replaceWithProblem(name)] : [];
 }
 
@@ -35,4 +39,22 @@ const replaceWithProblem = defineProblem("replace-with-unsupported", (where: str
   message:
     "the option replaceWith is not supported. Pulumi may delete this resource first, which rolls back or uninstalls.",
   fix: "Use dependsOn instead. To repair a host that was rebuilt, run pulumi up --refresh.",
+}));
+
+/**
+ * Refuses `import` and `id`. Pulumi would ask the provider to read the resource by its id alone, without the SSH logins, and
+ * without the property that tells Pulumi where a dynamic provider is.
+ */
+export function checkImport(name: string, options: pulumi.CustomResourceOptions): Problem[] {
+  return options.import === undefined && options.id === undefined ? [] : [importProblem(name)];
+}
+
+/** The plugin for other languages sees only the engine's request, and refuses that with this problem. */
+export const importProblem = defineProblem("import-unsupported", (where: string) => ({
+  where,
+  message:
+    "this resource cannot be imported, because an id does not say how to log in to its hosts. Nothing was changed.",
+  fix:
+    "Declare it with its arguments, without the options import and id, and run pulumi up, which adopts what is on the hosts. " +
+    "For an ensemble, the preview prints the takeOverFrom to set.",
 }));

@@ -103,7 +103,7 @@ export function hasOnlyEnsemble(args: PlainObject): boolean {
 }
 
 /** The arguments that a stack without a source may have. */
-const ENSEMBLE_ONLY_KEYS = ["active", "finalized", "target", "consumers", "reports"];
+const ENSEMBLE_ONLY_KEYS = ["active", "finalized", "target", "consumers", "reports", "monitoring", "onCall"];
 
 /**
  * Returns the arguments without the logins that OpenSSH has supplied on this machine, so that they are the same for

@@ -1,4 +1,4 @@
-/** The file on each member of an ensemble that names its finalized migration. Such an ensemble is never removed. */
+/** The file on each member of an ensemble that names its finalized migration. That migration's `destroy` leaves the ensemble running. */
 import { z } from "zod";
 import type { Host } from "../host/contract";
 import { createMigrationDirectory, STATE_DIRECTORY } from "./state-directory";

@@ -54,7 +54,7 @@ export async function deliverMonitoring(
 
   const previous: PreviousFile[] = [];
   try {
-    for (const { path, content } of selectFilesToWrite(files, target)) {
+    for (const { path, content } of selectFilesToDeliver(files, target)) {
       const original = await host.readFile(path);
       if (original?.toString("utf8") === content) continue;
       previous.push({ path, original });
@@ -89,10 +89,10 @@ async function requireNewConfigValid(host: Host, target: Required<PrometheusHost
 }
 
 /** Returns the files for the Prometheus host, with absolute paths. Our `prometheus.yml` is left out unless Prometheus uses it. */
-function selectFilesToWrite(
+export function selectFilesToDeliver(
   files: readonly MonitoringFile[],
-  { config, directory }: Required<PrometheusHost>,
-) {
+  { config, directory }: { readonly config: string; readonly directory: string },
+): MonitoringFile[] {
   const usesOurConfig = config === `${directory}/prometheus.yml`;
   return files
     .filter(({ path }) => !path.startsWith("textfile/"))

@@ -31,6 +31,12 @@ export interface MonitoringFile {
 
 export const RULES_PATH = "rules/zookeeper.yml";
 
+/** With these in place of the targets, Prometheus scrapes no host, and so no alert fires. */
+export const NO_TARGETS: readonly MonitoringFile[] = [
+  { path: SERVER_TARGETS, content: "[]\n" },
+  { path: HOST_TARGETS, content: "[]\n" },
+];
+
 /** @throws {@link Refusal} for arguments with which a rule would not work. */
 export function buildMonitoringFiles(args: MonitoringArgs): MonitoringFile[] {
   const monitoring = applyMonitoringDefaults(args);

@@ -6,7 +6,7 @@
  * - It also counts the connection of the script (seen on 3.4.14 and 3.6.3), so one is subtracted.
  * - The zxid is split in two. As one number it would be above 2^53, where Prometheus' floats miss single writes.
  * - If the server does not answer, the file has only `zookeeper_srvr_up 0`. Old numbers would look as if it were
- *   running.
+ *   running. A server that answers without a quorum adds `zookeeper_srvr_clients 0`.
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";

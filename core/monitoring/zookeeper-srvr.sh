@@ -39,6 +39,9 @@ zookeeper_srvr_znodes $znodes
 zookeeper_srvr_zxid_epoch $((16#$zxid >> 32))
 zookeeper_srvr_zxid_counter $((16#$zxid & 16#ffffffff))
 END
+elif [[ $answer ]]; then
+  # The server runs without a quorum, and has closed its clients' connections.
+  printf '%s\n' "zookeeper_srvr_up 0" "zookeeper_srvr_clients 0" >"$new_file"
 else
   echo "zookeeper_srvr_up 0" >"$new_file"
 fi

@@ -235,8 +235,8 @@ config:
   pulumi-zookeeper:onCall:
     - { name: Li Wei, contact: "+86 10 5555 0100" }
 
-  # Monitoring of both ensembles: alert rules and scrape configuration for Prometheus, and a Grafana dashboard. Off by
-  # default. `{}` writes the files on this machine.
+  # Monitoring of both ensembles, or of the target alone: alert rules and scrape configuration for Prometheus, and a Grafana
+  # dashboard. Off by default. `{}` writes the files on this machine.
   pulumi-zookeeper:monitoring:
     source: # ZooKeeper 3.4 and 3.5 have no metrics port; set textfile or none, see docs/guides/operating.md
       ensemble: zk-old # its name in labels
@@ -245,7 +245,7 @@ config:
     target: { ensemble: zk-new, nodeExporter: 9100 }
     runbook: https://wiki.example.com/zookeeper/alerts.md # example; alerts link to this copy of docs/guides/alerts.md
     scrapeInterval: 15s
-    maxClientCnxns: 60 # as in zoo.cfg; 0 means no limit
+    maxClientCnxns: 60 # example; 0 means no limit. Default: that of an installed target, or else 60
     clientHosts: 1 # how many client addresses use one server
     thresholds: # when alerts fire; see docs/guides/alerts.md
       cpuBusy: 0.9

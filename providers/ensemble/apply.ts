@@ -19,6 +19,7 @@ import {
 } from "./change";
 import { getChangeOptions } from "./change-options";
 import { checkImmutableArguments } from "./immutable-arguments";
+import { getIndependence } from "./independence";
 
 /** Installs, changes or repairs the ensemble, and returns the resource's outputs. */
 export async function applyEnsemble(args: EnsembleArgs, change: Change): Promise<Properties> {
@@ -77,6 +78,7 @@ export function buildOutputs(
     servers: Object.fromEntries(listHostNames(args.hosts).map((name) => [name, describeServer(name)])),
     rollbackPlan: `stop the servers, remove the release from ${args.installDir}; the data ${args.removeData ? "is removed too" : "stays"}`,
     drift: [],
+    isIndependent: getIndependence(desired),
   });
 }
 
@@ -84,5 +86,6 @@ export function buildOutputs(
 export function keepOutputs({ old, desired }: Change, added: Partial<EnsembleState> = {}): Properties {
   const { connectString, servers, rollbackPlan, timeline, drift, lostHosts } = old;
   const kept = { connectString, servers, rollbackPlan, timeline, drift, lostHosts };
-  return toResourceOutputs(desired.properties, { ...kept, incomplete: undefined, ...added });
+  const isIndependent = getIndependence(desired);
+  return toResourceOutputs(desired.properties, { ...kept, isIndependent, incomplete: undefined, ...added });
 }

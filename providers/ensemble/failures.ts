@@ -18,6 +18,7 @@ import type { EnsembleArgs } from "../../core/zookeeper/config/args";
 import { toPartialFailure } from "../lifecycle/failures";
 import { toResourceOutputs, type Properties } from "../lifecycle/lifecycle";
 import { haveMembersChanged, type Change } from "./change";
+import { getIndependence } from "./independence";
 
 export function toCreateFailure(
   error: unknown,
@@ -38,5 +39,7 @@ export function toUpdateFailure(error: unknown, id: string, change: Change): unk
   // next `check` learns from the journal that the change is unfinished.
   const isMemberChangeOfRunningEnsemble = !neverRan && haveMembersChanged(change);
   if (isMemberChangeOfRunningEnsemble) return error;
-  return toPartialFailure(error, id, toResourceOutputs(change.desired.properties, { neverRan, lostHosts }));
+  const isIndependent = getIndependence(change.desired);
+  const outputs = toResourceOutputs(change.desired.properties, { neverRan, lostHosts, isIndependent });
+  return toPartialFailure(error, id, outputs);
 }

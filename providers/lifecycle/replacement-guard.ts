@@ -60,7 +60,7 @@ function listIdentities(properties: Properties): string[] {
  *     ensemble     { hosts, clientPort }
  *     migration    { source: ENSEMBLE, target: ENSEMBLE }
  *     repointing   { migration: MIGRATION }
- *     monitoring   { host, migration: MIGRATION }
+ *     monitoring   { host, migration: MIGRATION } or { host, ensemble: ENSEMBLE }
  *
  * @param argumentName the key under which `args` was found, or "" for the resource's own properties
  */
@@ -71,7 +71,9 @@ function describeServers(args: unknown, argumentName: string): string[] {
   const servers = hosts.map((host) =>
     JSON.stringify([argumentName, getSshAddress(host), args["clientPort"]]),
   );
-  const nestedServers = ["source", "target", "migration"].flatMap((key) => describeServers(args[key], key));
+  const nestedServers = ["source", "target", "migration", "ensemble"].flatMap((key) =>
+    describeServers(args[key], key),
+  );
   return [...servers, ...nestedServers];
 }
 

@@ -98,7 +98,7 @@ export const RESOURCES: readonly Resource[] = [
   },
   {
     name: "ZooKeeperMonitoring",
-    text: "Prometheus rules, a scrape configuration and a Grafana dashboard for both sides of a migration",
+    text: "Prometheus rules, a scrape configuration and a Grafana dashboard for an ensemble, or for both sides of a migration",
     argumentsType: "ZooKeeperMonitoring",
     outputs: {
       changed: { text: "the files on the Prometheus host that the last `up` changed", shape: texts },

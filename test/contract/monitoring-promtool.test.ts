@@ -2,14 +2,15 @@
  * Checks the generated files with Prometheus's own tool. The configuration and the rules are valid. Every alert fires
  * when it should and stays silent when it should, with the text that the person on call reads.
  */
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { stringify } from "yaml";
 import { applyMonitoringDefaults, type MonitoringArgs } from "../../core/monitoring/args";
 import { buildAlertGroups, buildMonitoringFiles, RULES_PATH } from "../../core/monitoring/files";
+import { addTestAlert, TEST_ALERT_NAME } from "../../core/monitoring/test-alert";
 import { AVAILABILITY_CASES } from "./monitoring-alert-cases/availability";
-import type { AlertCase } from "./monitoring-alert-cases/case";
+import { getEnsembleLabels, type AlertCase } from "./monitoring-alert-cases/case";
 import { HOST_CASES } from "./monitoring-alert-cases/host";
 import { LOAD_CASES } from "./monitoring-alert-cases/load";
 import { MIGRATION_CASES } from "./monitoring-alert-cases/migration";
@@ -112,12 +113,39 @@ test("no alert fires in a healthy migration of a stopped 3.4 to a 3.7.1", async 
   expect(await runPromtoolRuleTests([unit], "15s")).toEqual(SUCCESS);
 });
 
+test("the test alert fires with the labels of a real one, and ends by itself", async () => {
+  const rulesPath = join(folder, "rules-with-test.yml");
+  const rules = readFileSync(join(folder, RULES_PATH), "utf8");
+  writeFileSync(rulesPath, addTestAlert(rules, monitoring, new Date(600_000)));
+  const firing = {
+    exp_labels: { ...getEnsembleLabels("idle"), severity: "critical", on_call: "Ada, {{{Grace}}" },
+    exp_annotations: {
+      summary: "zk-new: this is only a test of the alerts",
+      on_call: "Ada: {{ $labels.host }}; {{{Grace}}",
+      runbook_url: "https://wiki.example.com/{{team}}/alerts#zookeepertestalert",
+    },
+  };
+  const unit = {
+    interval: "15s",
+    input_series: toInputSeries(HEALTHY_MIGRATION),
+    alert_rule_test: [
+      { eval_time: "9m", alertname: TEST_ALERT_NAME, exp_alerts: [firing] },
+      { eval_time: "11m", alertname: TEST_ALERT_NAME, exp_alerts: [] },
+    ],
+  };
+  expect(await runPromtoolRuleTests([unit], "15s", rulesPath)).toEqual(SUCCESS);
+});
+
 /** The result of a successful promtool run. The output is matched too, so that a failing test shows promtool's diff. */
 const SUCCESS = { code: 0, output: expect.stringContaining("SUCCESS") as string };
 
-function runPromtoolRuleTests(tests: readonly unknown[], evaluation_interval: string) {
+function runPromtoolRuleTests(
+  tests: readonly unknown[],
+  evaluation_interval: string,
+  rulesPath = join(folder, RULES_PATH),
+) {
   const path = join(folder, "tests.yml");
-  const content = { rule_files: [join(folder, RULES_PATH)], evaluation_interval, tests };
+  const content = { rule_files: [rulesPath], evaluation_interval, tests };
   writeFileSync(path, stringify(content, { lineWidth: 0, aliasDuplicateObjects: false }));
   return runPromtool("test", "rules", path);
 }

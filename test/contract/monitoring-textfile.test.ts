@@ -37,12 +37,13 @@ test("a zxid of a later epoch keeps every bit", async () => {
   });
 });
 
-test("drops the earlier metrics when the server loses its quorum", async () => {
+test("drops the earlier metrics when the server loses its quorum, but shows that it runs", async () => {
   expect(await collectMetricsForResponse(recorded)).toHaveProperty("zookeeper_srvr_clients");
   expect(
     await collectMetricsForResponse("This ZooKeeper instance is not currently serving requests\n"),
   ).toEqual({
     zookeeper_srvr_up: 0,
+    zookeeper_srvr_clients: 0,
   });
 });
 

@@ -21,7 +21,8 @@ export type MigrationInput = Omit<z.input<typeof migrationSchema>, "source" | "t
   readonly consumers?: readonly ConsumerInput[] | Readonly<Record<string, ConsumerInput>>;
 };
 export type RepointInput = Omit<z.input<typeof repointSchema>, "migration"> & MigrationProperty;
-export type MonitoringInput = Omit<z.input<typeof monitoringSchema>, "migration"> & MigrationProperty;
+export type MonitoringInput = Omit<z.input<typeof monitoringSchema>, "migration" | "ensemble"> &
+  MigrationProperty;
 
 interface MigrationProperty {
   readonly migration: MigrationInput;

@@ -9,6 +9,7 @@ import { askEach, listEvidence, RETHROW_FAILED, runOrSkip, selectUnknown } from 
 import { gatherOrRefuse } from "../../engine/errors";
 import type { Host } from "../../host/contract";
 import { requireAnyAnswer } from "../../host/reachable";
+import { removePath } from "../../host/safe-paths";
 import {
   EARLY_MARK_FILE,
   FINALIZED_MARK,
@@ -85,7 +86,38 @@ export async function copyFinalizedMarks(runtime: RuntimeContext, names: readonl
   await gatherOrRefuse(names.map((name) => writeMarkIfMissing(runtime.host(name), file, migrationId)));
 }
 
+/**
+ * Ends the record of an uninstalled ensemble's migration. Otherwise the next ensemble on these hosts would count as finalized,
+ * and would be expected to have that migration's data. The journal is kept under another name.
+ */
+export async function forgetFinalizedMigrations(
+  runtime: RuntimeContext,
+  names: readonly string[],
+  migrationIds: readonly string[],
+): Promise<void> {
+  if (migrationIds.length === 0) return;
+  const hosts = names.map((name) => runtime.host(name));
+  for (const id of new Set(migrationIds))
+    await gatherOrRefuse(hosts.map((host) => setJournalAside(host, id)));
+  // The marks go last, because a removal that is resumed finds the journals through them.
+  const removeMarks = async (host: Host) => {
+    await removePath(host, getEnsembleMarkFile(runtime.installed()));
+    const earlyMark = await readCopy(host, EARLY_MARK_FILE, FINALIZED_MARK);
+    if (earlyMark.state === "sound" && migrationIds.includes(earlyMark.value))
+      await removePath(host, EARLY_MARK_FILE);
+  };
+  await gatherOrRefuse(hosts.map(removeMarks));
+}
+
 // Helpers.
+
+async function setJournalAside(host: Host, migrationId: string): Promise<void> {
+  const journal = `${getMigrationDirectory(migrationId)}/journal.jsonl`;
+  const content = await host.readFile(journal);
+  if (!content) return;
+  await host.writeFile(`${journal}.uninstalled`, content, { mode: "0600" });
+  await removePath(host, journal);
+}
 
 function getEnsembleMarkFile(ensemble: Pick<WrittenEnsemble, "clientPort" | "dataDir">): string {
   return getFinalizedMarkFile(getEnsembleId(ensemble));

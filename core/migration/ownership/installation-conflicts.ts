@@ -6,6 +6,7 @@ import { defineProblem, type Problem } from "../../engine/errors";
 import { advise, OR, SAME_COMMAND, setting, UP } from "../../engine/remedy";
 import { STATE_DIRECTORY } from "../../journal/state-directory";
 import { getEnsembleId, type WrittenEnsemble } from "../../zookeeper/config/args";
+import { COMPONENT_TYPE } from "../inputs/component-type";
 import type { FixedArguments } from "./installed-releases";
 import { UNKNOWN_OWNER, type OtherInstallation } from "./other-stacks";
 
@@ -44,6 +45,8 @@ function checkOwner(args: WrittenEnsemble, other: OtherInstallation): Problem[] 
   if (other.owner === args.takeOverFrom) return checkTakeover(args, other);
   const shared = listSharedArguments(args, other);
   if (other.owner === UNKNOWN_OWNER) return [unknownOwnerProblem(other, shared)];
+  const { urnInSameStack, id } = other;
+  if (urnInSameStack && id === getEnsembleId(args)) return [renamedProblem(other, urnInSameStack)];
   return [otherStackProblem(other, shared)];
 }
 
@@ -79,6 +82,30 @@ const unknownOwnerProblem = defineProblem(
       ${OR}For a second ensemble, choose other hosts, or other directories and ports.`,
   }),
 );
+
+const renamedProblem = defineProblem(
+  "ensemble-renamed",
+  ({ host, owner }: OtherInstallation, ownerUrn: string) => ({
+    where: host,
+    message: `this stack has installed the ensemble here as ${ownerUrn}, so the resource seems to have been renamed, or given another parent.`,
+    ...advise`${describeAlias(ownerUrn)}
+      ${OR}If this stack's state no longer has that resource, set ${setting("takeOverFrom", owner)} on the ensemble, and run ${SAME_COMMAND} again.`,
+  }),
+);
+
+/** A URN is `urn:pulumi:STACK::PROJECT::PARENT_TYPE$TYPE::NAME`. The component names its ensemble `NAME-ensemble`. */
+function describeAlias(urn: string): string {
+  const [, , types = "", ...nameParts] = urn.split("::");
+  const name = nameParts.join("::");
+  const formatOption = (alias: string) => `\`aliases: [{ name: ${JSON.stringify(alias)} }]\``;
+  if (!types.includes(COMPONENT_TYPE))
+    return `Give it the resource option ${formatOption(name)}. If its parent has changed, list that URN in aliases instead.`;
+  const componentName = name.replace(/-ensemble$/, "");
+  return (
+    `Give the ZooKeeperMigration the resource option ${formatOption(componentName)}, or a ZooKeeperEnsemble outside it that URN as its alias. ` +
+    `In a project from pulumi-zookeeper init, set the key name back to ${componentName}.`
+  );
+}
 
 const otherStackProblem = defineProblem(
   "owned-by-another-stack",

@@ -19,6 +19,8 @@ import { findOwnerlessRelease } from "./ownerless-release";
 export interface OtherInstallation extends Omit<InstalledRelease, "home" | "members"> {
   /** The owner as `takeOverFrom` names it: `project/stack@TOKEN`, or {@link UNKNOWN_OWNER}. */
   readonly owner: string;
+  /** The owner's URN, if it is another resource of a stack that has the claimant's project and name. */
+  readonly urnInSameStack?: string;
 }
 
 /** The `takeOverFrom` for an installation whose owner none of its hosts can tell. */
@@ -113,7 +115,7 @@ async function findOthersOnHost(
   const ensemblesOfOthers = listOwnedEnsembles(host, allCopies).filter(
     ({ owner }) => !isClaimant(owner, claimant),
   );
-  const installationsOfOthers = await readInstallations(host, ensemblesOfOthers);
+  const installationsOfOthers = await readInstallations(host, ensemblesOfOthers, claimant.caller.urns);
   const ownerless = await findOwnerlessRelease(host, allCopies, {
     args: claimant.args,
     isClaimant: (owner) => isClaimant(owner, claimant),
@@ -161,14 +163,22 @@ function isClaimant(
 async function readInstallations(
   host: Host,
   ensembles: readonly OwnedEnsemble[],
+  claimantUrns: readonly string[] = [],
 ): Promise<OtherInstallation[]> {
   const installations: OtherInstallation[] = [];
   for (const { id, owner, installDir } of ensembles) {
     const releases = await readReleases(host, installDir);
     const release = releases.find((candidate) => candidate.id === id);
-    if (release) installations.push({ ...release, owner: formatOwner(owner) });
+    if (!release) continue;
+    const urnInSameStack = findUrnInSameStack(owner, claimantUrns);
+    installations.push({ ...release, owner: formatOwner(owner), urnInSameStack });
   }
   return installations;
+}
+
+function findUrnInSameStack({ by: [ownerUrn] }: Owner, claimantUrns: readonly string[]): string | undefined {
+  if (ownerUrn === undefined || claimantUrns.includes(ownerUrn)) return undefined;
+  return claimantUrns.map(getStackName).includes(getStackName(ownerUrn)) ? ownerUrn : undefined;
 }
 
 /** Returns `project/stack@TOKEN`. */

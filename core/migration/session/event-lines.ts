@@ -91,12 +91,19 @@ export function formatEventsAsLines(write: (line: EventLine) => void): LineProgr
 }
 
 /** Formats as `source → target  repoint the consumer: ck1, ck2`. Only moves and repointings have a direction. */
-export function formatPhase({ phase, operation, hosts, blocksWrites }: PhaseEvent): string {
+export function formatPhase(event: PhaseEvent): string {
+  const { operation, hosts } = event;
   const direction = "to" in operation ? `${getOppositeSide(operation.to)} → ${operation.to}  ` : "";
   const remote = hosts.filter((host) => host !== LOCAL_HOST);
   const names = formatTruncatedList([...new Set(remote)].sort(compareHostNames), MAX_LISTED_HOSTS);
-  const description = phase === "fence" && !blocksWrites ? FENCE_WITHOUT_PAUSE : PHASE_DESCRIPTIONS[phase];
+  const description = describePhase(event);
   return names === "" ? `${direction}${description}` : `${direction}${description}: ${names}`;
+}
+
+function describePhase({ phase, operation, blocksWrites }: PhaseEvent): string {
+  if (phase === "fence" && !blocksWrites) return FENCE_WITHOUT_PAUSE;
+  if (phase === "install" && operation.kind === "install" && operation.isChange) return "change the servers";
+  return PHASE_DESCRIPTIONS[phase];
 }
 
 /** The phase `fence` begins with the last checks, unless a consumer has to be fenced before them. */

@@ -54,8 +54,7 @@ export function withMigrationSession<T>(
   return withMigrationRuntime(args, (opened) => withSessionOnHosts({ opened, args, caller }, act));
 }
 
-/** Like {@link withMigrationSession}, on hosts that {@link withMigrationRuntime} has already opened. */
-export function withSessionOnHosts<T>(
+function withSessionOnHosts<T>(
   { opened, args, caller }: Pick<SessionOptions, "opened" | "caller"> & { readonly args: MigrationArgs },
   act: (session: MigrationSession) => Promise<T>,
 ): Promise<T> {

@@ -22,6 +22,9 @@ export class ProcessState {
   /** Aborted when the operator cancels the Pulumi command. */
   readonly cancellation = new AbortController();
 
+  /** The connect strings of the targets whose finalized migration this command has deleted (`providers/ensemble/independence.ts`). */
+  readonly finalizedTargets = new Set<string>();
+
   // Caches of what was read from the hosts.
 
   /** The entries that the sessions have read and written, by migration id (`known-journal.ts`). */

@@ -4,6 +4,7 @@
  * Each alert waits longer than a typical write pause. Alerts that a longer pause would trigger are marked `announced`.
  */
 import { RUNNING_SELECTOR, type Alert } from "../alert";
+import { SERVING_SERVERS } from "../recording";
 
 export function buildAvailabilityAlerts(): Alert[] {
   return [
@@ -19,7 +20,7 @@ export function buildAvailabilityAlerts(): Alert[] {
       // The process answers, but lacks the gauges that only a serving server has.
       name: "ZooKeeperServerNotServing",
       severity: "critical",
-      expr: `(up{job="zookeeper",${RUNNING_SELECTOR}} == 1) unless on (instance) quorum_size`,
+      expr: `(up{job="zookeeper",${RUNNING_SELECTOR}} == 1) unless on (instance) ${SERVING_SERVERS}`,
       for: "1m",
       summary: "{{ $labels.host }} ({{ $labels.ensemble }}): runs, but has no quorum to serve with",
       announced: true,
@@ -34,9 +35,10 @@ export function buildAvailabilityAlerts(): Alert[] {
       announced: true,
     },
     {
+      // A standalone server is no leader, and needs none.
       name: "ZooKeeperNoLeader",
       severity: "critical",
-      expr: `zookeeper:leaders:count{${RUNNING_SELECTOR}} == 0`,
+      expr: `zookeeper:leaders:count{${RUNNING_SELECTOR}} == 0 and zookeeper:servers:count > 1`,
       for: "1m",
       summary: "{{ $labels.ensemble }}: no server leads",
       announced: true,

@@ -73,11 +73,12 @@ export function buildLoadAlerts(monitoring: Monitoring): Alert[] {
       summary: "{{ $labels.ensemble }}: {{ $value | humanize }} sessions expired within five minutes",
     },
     {
+      // Only the throttle of `largeRequestThreshold` counts here. No metric counts the requests above `jute.maxbuffer`.
       name: "ZooKeeperLargeRequestsRejected",
       severity: "warning",
       expr: "increase(large_requests_rejected[15m]) > 0",
       for: "0s",
-      summary: "{{ $labels.host }}: refused a request for its size",
+      summary: "{{ $labels.host }}: refused a large request, because too many were in progress",
     },
   ];
 }

@@ -17,7 +17,8 @@ export function buildMigrationAlerts(monitoring: Monitoring): Alert[] {
     METRICS_SOURCES.filter((kind) => kinds.has(kind))
       .map((kind) => expressions[kind])
       .join(" or ");
-  const textfileAlerts = kinds.has("textfile") ? buildTextfileAlerts() : [];
+  const textfileAlerts = kinds.has("textfile") ? buildTextfileAlerts(monitoring) : [];
+  if (!monitoring.old) return textfileAlerts;
   return [
     {
       name: "ZooKeeperClientOnUnusedEnsemble",
@@ -45,7 +46,8 @@ export function buildMigrationAlerts(monitoring: Monitoring): Alert[] {
       severity: "warning",
       expr: joinAvailableExpressions({
         prometheus: 'up{job="zookeeper",role="stopped"} == 1',
-        textfile: 'zookeeper_srvr_up{role="stopped"} == 1',
+        // Unlike `zookeeper_srvr_up`, this series also shows a server that runs without a quorum.
+        textfile: 'zookeeper_srvr_clients{role="stopped"}',
       }),
       for: "2m",
       summary:
@@ -55,16 +57,19 @@ export function buildMigrationAlerts(monitoring: Monitoring): Alert[] {
   ];
 }
 
-/** Watches the textfile itself, because a stale file would keep the other migration alerts from firing. */
-function buildTextfileAlerts(): Alert[] {
+/** Watches the textfile itself, because a stale or missing file would keep the other migration alerts from firing. */
+function buildTextfileAlerts(monitoring: Monitoring): Alert[] {
+  const sides = listMonitoredSides(monitoring).filter(({ metrics }) => metrics.kind === "textfile");
+  const exporters = `up{job="zookeeper-hosts",side=~"${sides.map(({ side }) => side).join("|")}"} == 1`;
+  const modified = 'node_textfile_mtime_seconds{file=~".*zookeeper-srvr.prom"}';
   return [
     {
       name: "ZooKeeperTextfileStale",
       severity: "warning",
-      expr: 'time() - node_textfile_mtime_seconds{file=~".*zookeeper-srvr.prom"} > 300',
+      expr: `time() - ${modified} > 300 or (${exporters} unless on (instance) ${modified})`,
       for: "0s",
       summary:
-        "{{ $labels.host }}: the numbers of {{ $labels.ensemble }} are {{ $value | humanizeDuration }} old",
+        "{{ $labels.host }}: the numbers of {{ $labels.ensemble }} are missing, or older than five minutes",
     },
     {
       name: "ZooKeeperServerDoesNotAnswer",

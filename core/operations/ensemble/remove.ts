@@ -1,15 +1,17 @@
 /**
  * What `pulumi destroy` does for a `ZooKeeperEnsemble`:
  *
- * 1. Refuse if a migration still needs the ensemble.
+ * 1. Leave the ensemble running if it belongs to a finalized migration, and refuse if an open migration still needs it.
  * 2. Leave out the _lost_ hosts. A host is lost if SSH cannot reach it, and no other member sees its server running.
  * 3. Refuse if clients are connected, or if `removeData` would delete writes that exist nowhere else.
- * 4. Uninstall the servers, and remove what moves have left on their hosts.
+ * 4. Uninstall the servers, and remove what migrations have left on their hosts.
  */
 import { listHostNames } from "../../arguments/hosts";
 import { defineProblem, MigrationError, Refusal, requireNoProblems, type Problem } from "../../engine/errors";
 import { unobservedProblem } from "../../engine/unknown-answers";
+import { getMigrationDirectory } from "../../journal/state-directory";
 import { deleteEnsembleDiscovery } from "../../migration/discovery/discover-ensemble";
+import { forgetFinalizedMigrations, readFinalizedIds } from "../../migration/discovery/finalized-marks";
 import { findMigrationsOfEnsemble, type FoundMigration } from "../../migration/ownership/found-migrations";
 import { tryHostPrerequisites } from "../../migration/preflight/hosts/try-hosts";
 import { formatPreviousOwnerMessage } from "../../migration/session/owner";
@@ -37,18 +39,29 @@ import { detectAndExpectForwarding } from "./missed-cutover";
 import { checkRemovalLosesNoWrites } from "./removed-data";
 import { withAllMarkedLost } from "./server-ids";
 import { withEnsembleSession } from "./session";
-import { isFinalized, readSituationOf } from "./situation";
+import { readSituationOf } from "./situation";
+
+const FINALIZED_MESSAGE =
+  "the migration to this ensemble is finalized, so the ensemble keeps running. " +
+  "To manage or uninstall it, run pulumi up with a program that has this ensemble and no migration.";
 
 /**
  * Stops and removes the ensemble. Its data stays, unless `removeData` is set.
+ * @param options.isIndependent whether a program without a migration manages the ensemble, which may then be removed although
+ *   a finalized migration has brought its data
  * @returns false when nothing was removed: its migration is finalized, or another resource owns the ensemble
  * @throws Refusal when its owner is unknown, clients are connected, a migration has its data on this ensemble, or
  *   `removeData` would delete writes
  */
-export async function removeEnsemble(args: EnsembleArgs, caller: Caller): Promise<boolean> {
+export async function removeEnsemble(
+  args: EnsembleArgs,
+  caller: Caller,
+  { isIndependent = false }: { readonly isIndependent?: boolean } = {},
+): Promise<boolean> {
   return withEnsembleRuntime(args, async (opened) => {
-    if (await isFinalized(opened)) {
-      caller.log("the migration to this ensemble is finalized: it stays as it is");
+    const finalizedIds = await readFinalizedIds(opened);
+    if (finalizedIds.length > 0 && !isIndependent) {
+      caller.log(FINALIZED_MESSAGE);
       return false;
     }
     const onOtherOwner = (owner: string) => {
@@ -65,7 +78,7 @@ export async function removeEnsemble(args: EnsembleArgs, caller: Caller): Promis
       onOtherOwner,
     };
     return withEnsembleSession(options, async (session) => {
-      await checkAndRemove(session, args, caller);
+      await checkAndRemove(session, { args, finalizedIds }, caller);
       return true;
     });
   });
@@ -74,6 +87,8 @@ export async function removeEnsemble(args: EnsembleArgs, caller: Caller): Promis
 /** What is to be uninstalled, as the checks have found it. */
 interface Removal {
   readonly args: EnsembleArgs;
+  /** The finalized migration to this ensemble, as each host's mark names it. */
+  readonly finalizedIds: readonly string[];
   /** The members, without the lost hosts. */
   readonly ensemble: Ensemble;
   readonly facts: Awaited<ReturnType<typeof observeEnsemble>>;
@@ -82,9 +97,17 @@ interface Removal {
   readonly forwardingServers: readonly Server[];
 }
 
-async function checkAndRemove(session: Session, args: EnsembleArgs, caller: Caller): Promise<void> {
+async function checkAndRemove(
+  session: Session,
+  { args, finalizedIds }: Pick<Removal, "args" | "finalizedIds">,
+  caller: Caller,
+): Promise<void> {
   const { runtime } = session;
-  const migrations = await findMigrationsOfEnsemble(runtime, args);
+  // A mark overrules the journal, whose host may have been down at the end of the migration.
+  const finalizedFolders = finalizedIds.map(getMigrationDirectory);
+  const migrations = (await findMigrationsOfEnsemble(runtime, args)).filter(
+    ({ folder }) => !finalizedFolders.includes(folder),
+  );
   await requireNoMigrationNeedsEnsemble(runtime, migrations);
   // At a forwarded address, the source answers. This call also keeps the later observations from taking the source for a member.
   const forwardingServers = await detectAndExpectForwarding(runtime, migrations);
@@ -98,7 +121,7 @@ async function checkAndRemove(session: Session, args: EnsembleArgs, caller: Call
     requireNoProblems(await checkRemovalLosesNoWrites(ensemble, histories));
   }
 
-  await uninstall(session, { args, ensemble, facts, lostHosts, forwardingServers }, caller);
+  await uninstall(session, { args, finalizedIds, ensemble, facts, lostHosts, forwardingServers }, caller);
 }
 
 async function requireNoMigrationNeedsEnsemble(
@@ -158,7 +181,7 @@ async function requireNoClients(clients: Clients, forwardingServers: readonly Se
 
 async function uninstall(
   session: Session,
-  { args, ensemble, facts, lostHosts, forwardingServers }: Removal,
+  { args, finalizedIds, ensemble, facts, lostHosts, forwardingServers }: Removal,
   caller: Caller,
 ): Promise<void> {
   const { runtime } = session;
@@ -175,6 +198,7 @@ async function uninstall(
     if (await isRecordedAsClosed(server)) await discardClosedState(server);
   }
   await deleteEnsembleDiscovery(runtime, args, listServerNames(ensemble));
+  await forgetFinalizedMigrations(runtime, listServerNames(ensemble), finalizedIds);
 }
 
 const ensembleHasClientsProblem = defineProblem(

@@ -62,6 +62,7 @@ export async function runRound(
   const zxidBefore = findHighestZxid(await liveMembers.status({ quick: true }));
   const operation = {
     kind: "install",
+    isChange: roster.args.installedIds ? true : undefined,
     restored: findAlreadyRestoredId(roster, round),
     members: addresses,
   } as const;

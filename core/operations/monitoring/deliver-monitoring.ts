@@ -1,104 +1,170 @@
 /**
- * The operations of `ZooKeeperMonitoring`: writes the monitoring files for both sides of a migration to a local directory, and
- * delivers them to the Prometheus host if there is one. The files say what the alerts expect of each side (`monitoring-content.ts`),
- * so they are delivered after the move.
+ * The operations of `ZooKeeperMonitoring`: writes the monitoring files to a local directory, and delivers them to the Prometheus
+ * host if there is one. The files say what the alerts expect of each ensemble (`monitoring-content.ts`), so they are delivered
+ * after a move. The ZooKeeper hosts may be unreachable meanwhile, and the written arguments alone then decide.
  *
- * The migration's arguments appear in two forms: as the operator has _written_ them, and as _discovered_, that is, completed from the
- * hosts. The _roles_, which say whether each side should be serving, always follow from the written form, as they do in the preview.
- * The journal can be opened only with the discovered form, which the files' content also uses if it is available.
- *
- * When the resource is renamed or replaced, Pulumi creates the new resource and then deletes the old one. That deletion must not
- * overwrite the new resource's files. So each delivery records its resource in the journal as the _owner_ of the files, and a
+ * When the resource is renamed, replaced or moved to another stack, the old resource is deleted after the new one is created.
+ * That deletion must not overwrite the new resource's files. So each delivery names its resource in a file beside them, and a
  * deletion does nothing if they have another owner.
  */
-import { mkdir, writeFile } from "node:fs/promises";
+import { existsSync } from "node:fs";
+import { mkdir, readFile, writeFile } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { listHostNames } from "../../arguments/hosts";
-import { MigrationError } from "../../engine/errors";
-import type { Entry } from "../../engine/journal";
+import { ask } from "../../engine/ask";
+import { defineProblem, MigrationError, Refusal } from "../../engine/errors";
 import type { Progress } from "../../engine/progress";
+import type { Host } from "../../host/contract";
 import { discoverMigration } from "../../migration/discovery/discover";
+import { discoverEnsembleWithoutSource } from "../../migration/discovery/discover-ensemble";
 import type { MigrationArgs } from "../../migration/inputs/args";
 import { getMigrationId } from "../../migration/inputs/migration-id";
 import { isAbandonedByRollback } from "../../migration/ownership/abandoned-ensemble";
-import { withMigrationRuntime, withSessionOnHosts } from "../../migration/session/open";
-import { findOtherOwner, formatPreviousOwnerMessage } from "../../migration/session/owner";
+import { withMigrationRuntime } from "../../migration/session/open";
 import type { Caller } from "../../migration/session/progress";
-import { readMigrationEntries, readMigrationHistory } from "../../migration/session/read-journal";
+import { readMigrationHistory } from "../../migration/session/read-journal";
 import { withRuntime } from "../../migration/session/runtime";
 import { holdsCopy } from "../../migration/state/custody";
-import { listMonitoringGaps } from "../../monitoring/args";
-import { deliverMonitoring } from "../../monitoring/deliver";
-import { buildMonitoringFiles, type MonitoringFile } from "../../monitoring/files";
+import { applyMonitoringDefaults, listMonitoringGaps } from "../../monitoring/args";
+import { deliverMonitoring, selectFilesToDeliver, type Delivery } from "../../monitoring/deliver";
+import { buildMonitoringFiles, NO_TARGETS, RULES_PATH, type MonitoringFile } from "../../monitoring/files";
+import { addTestAlert, removeTestAlert } from "../../monitoring/test-alert";
+import { formatEnsembleConnectString, type EnsembleArgs } from "../../zookeeper/config/args";
+import { getConfiguredSettings } from "../../zookeeper/config/config-files";
 import { isManaged } from "../../zookeeper/config/target";
-import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import type { MonitoringArguments } from "./monitoring-args";
-import { chooseRoles, getRequestedStage, toMonitoringContent, type Roles } from "./monitoring-content";
+import {
+  getRequestedStage,
+  getWatchedEnsemble,
+  toMonitoringContent,
+  type MigrationStage,
+} from "./monitoring-content";
 
-interface Delivery {
-  /** The files that have changed on the Prometheus host. */
-  readonly changed: readonly string[];
-}
+const OWNER_PATH = ".owner";
 
-export function getMonitoringId({ migration }: MonitoringArguments): string {
-  return `${getMigrationId(migration)}-monitoring`;
+export function getMonitoringId(args: MonitoringArguments): string {
+  const { migration } = args;
+  const subject = migration
+    ? getMigrationId(migration)
+    : formatEnsembleConnectString(getWatchedEnsemble(args));
+  return `${subject}-monitoring`;
 }
 
 /**
- * Returns the files to deliver, and what the alerts cannot see.
+ * Returns the files to deliver, and what the alerts cannot see. Contacts no host.
  * @throws Refusal if a rule would not work with these arguments
  */
 export function reviewMonitoring(args: MonitoringArguments): {
   readonly files: readonly MonitoringFile[];
   readonly unwatched: readonly string[];
 } {
-  const content = toMonitoringContent(args, chooseRoles(args.migration, getRequestedStage(args.migration)));
+  const content = toMonitoringContent(args, getRequestedStage(args));
   return { files: buildMonitoringFiles(content), unwatched: listMonitoringGaps(content) };
 }
 
-/** Creates or updates the resource: delivers the files, and records the calling resource as their owner. */
+/** Creates or updates the resource: delivers the files, with the calling resource as their owner. */
 export async function ensureMonitoring(args: MonitoringArguments, caller: Caller): Promise<Delivery> {
-  const written = args.migration;
-  const requestedStage = getRequestedStage(written);
-  // The old hosts of a finalized migration may be gone, so no discovery is tried.
-  const discovered = written.finalized ? undefined : await tryDiscovering(args);
-  // Without a discovery the journal cannot be opened. The written arguments alone then decide, and no owner is recorded.
-  if (!discovered) return publishFiles(args, chooseRoles(written, requestedStage), caller);
-
-  return withMigrationRuntime(discovered, async (runtime) => {
-    const isRolledBack = await hasRollbackStoppedTarget(runtime, discovered);
-    const roles = chooseRoles(written, isRolledBack ? "rolled back" : requestedStage);
-    const delivery = await publishFiles({ ...args, migration: discovered }, roles, caller);
-    await tryRecordingOwner(runtime, discovered, caller);
-    return delivery;
-  });
+  const files = await buildCurrentFiles(args);
+  const owner = formatOwner(caller);
+  if (owner !== undefined) files.push({ path: OWNER_PATH, content: owner });
+  return publishFiles(args, files, caller);
 }
 
 /**
- * Deletes the resource: rewrites the files for the rollback that `pulumi destroy` runs next. Removing the files would break
- * Prometheus' main configuration, which names them.
+ * Deletes the resource: rewrites the files for what `pulumi destroy` does next, which is a rollback, or the removal of an ensemble
+ * without a migration. Removing the files would break Prometheus' main configuration, which names them.
  */
-export async function resetMonitoringToSource(args: MonitoringArguments, caller: Caller): Promise<void> {
-  const written = args.migration;
-  if (written.finalized) return caller.log("the migration is finalized: its monitoring stays as it is");
-  const discovered = await tryDiscovering(args);
-  const entries = discovered ? await tryReadingJournal(discovered) : [];
-  const otherOwner = findOtherOwner(entries, "monitoring", caller);
-  if (otherOwner !== undefined) return caller.log(formatPreviousOwnerMessage("monitoring", otherOwner));
-
-  const roles = chooseRoles(written, "destroyed");
-  await publishFiles({ ...args, migration: discovered ?? written }, roles, caller);
+export async function endMonitoring(args: MonitoringArguments, caller: Caller): Promise<void> {
+  const { migration } = args;
+  if (migration?.finalized) return caller.log("the migration is finalized: its monitoring stays as it is");
+  if (await isOwnedByAnother(args, caller))
+    return caller.log("no file is touched: another resource has written the monitoring's files since");
+  if (migration) {
+    await publishFiles(args, await buildCurrentFiles(args, "destroyed"), caller);
+    return;
+  }
+  await publishFiles(args, NO_TARGETS, caller);
+  caller.log(
+    "the ensemble is no longer watched. If it is to keep running, run pulumi up with its monitoring",
+  );
 }
 
-/** @returns undefined if the discovery fails, because monitoring must be deliverable while the ZooKeeper hosts are unreachable */
-function tryDiscovering(args: MonitoringArguments): Promise<MigrationArgs | undefined> {
-  return discoverMigration(args.migration).catch(ignoreUserError);
+/** Lists the files on the Prometheus host that differ from those that an update would deliver, one line each. */
+export async function readMonitoringDrift(args: MonitoringArguments, caller: Caller): Promise<string[]> {
+  const drift = await withPrometheusHost(args, async (host) => {
+    const answer = await ask(compareDeliveredFiles(host, args, caller));
+    return answer.state === "known" ? answer.value : [`${host.name}: not checked: ${answer.error.text}`];
+  });
+  return drift ?? [];
+}
+
+/**
+ * Adds a rule to the present ones that fires until the given time, and has Prometheus load it if the arguments name its host.
+ * @returns the path of the rules, on that host or else on this machine
+ * @throws Refusal if there are no rules yet
+ */
+export async function sendTestAlert(
+  args: MonitoringArguments,
+  until: Date,
+  progress: Progress,
+): Promise<string> {
+  const path = join(args.host ? args.directory : resolve(args.files), RULES_PATH);
+  const rules = await readPublishedFile(args, RULES_PATH);
+  if (rules === undefined) throw new Refusal([rulesMissingProblem(path)]);
+  const monitoring = applyMonitoringDefaults(toMonitoringContent(args, getRequestedStage(args)));
+  const files = [{ path: RULES_PATH, content: addTestAlert(rules, monitoring, until) }];
+  if (args.host) await deliverToPrometheus(args, files, progress);
+  else await writeLocalFiles(args.files, files);
+  return path;
+}
+
+const rulesMissingProblem = defineProblem("monitoring-rules-missing", (path: string) => ({
+  where: path,
+  message: "this file does not exist, so there are no alerts to test.",
+  fix: "Run pulumi up --refresh, which writes it again.",
+}));
+
+// What the files should contain.
+
+/** @param stage by default, the stage that the arguments and the migration's journal show */
+async function buildCurrentFiles(
+  args: MonitoringArguments,
+  stage?: MigrationStage,
+): Promise<MonitoringFile[]> {
+  // The old hosts of a finalized migration may be gone, so only its target is asked.
+  if (!args.migration || args.migration.finalized) {
+    const written = getWatchedEnsemble(args);
+    const installed = isManaged(written)
+      ? await discoverEnsembleWithoutSource(written).catch(ignoreUserError)
+      : undefined;
+    return buildMonitoringFiles(toMonitoringContent(addConnectionLimit(args, installed), "moved"));
+  }
+
+  const migration = await discoverMigration(args.migration).catch(ignoreUserError);
+  if (!migration) return buildMonitoringFiles(toMonitoringContent(args, stage ?? getRequestedStage(args)));
+  const installed = isManaged(migration.target) ? migration.target : undefined;
+  const completed = addConnectionLimit({ ...args, migration }, installed);
+  if (stage) return buildMonitoringFiles(toMonitoringContent(completed, stage));
+  const currentStage = (await hasRollbackStoppedTarget(migration)) ? "rolled back" : getRequestedStage(args);
+  return buildMonitoringFiles(toMonitoringContent(completed, currentStage));
+}
+
+/** The limit may be inherited from the source, so only the completed arguments of an ensemble have it. */
+function addConnectionLimit(
+  args: MonitoringArguments,
+  installed: EnsembleArgs | undefined,
+): MonitoringArguments {
+  if (args.maxClientCnxns !== undefined || !installed) return args;
+  const limit = Number(getConfiguredSettings(installed).get("maxClientCnxns"));
+  // ZooKeeper takes a negative limit for none.
+  return { ...args, maxClientCnxns: Math.max(limit, 0) };
 }
 
 /** False if the journal cannot be read, which keeps the target's availability alerts on. */
-async function hasRollbackStoppedTarget(runtime: RuntimeContext, migration: MigrationArgs): Promise<boolean> {
+async function hasRollbackStoppedTarget(migration: MigrationArgs): Promise<boolean> {
   if (migration.active === "target") return false;
-  const history = await readMigrationHistory(runtime, migration).catch(ignoreUserError);
+  const reading = withMigrationRuntime(migration, (runtime) => readMigrationHistory(runtime, migration));
+  const history = await reading.catch(ignoreUserError);
   if (!history) return false;
   if (isManaged(migration.target)) return isAbandonedByRollback(migration.target, history);
   // After a rollback, an existing target keeps the migrated data, and stays stopped until `pulumi destroy` hands it back to its owner.
@@ -106,35 +172,63 @@ async function hasRollbackStoppedTarget(runtime: RuntimeContext, migration: Migr
   return hasTargetMigratedData;
 }
 
-/** The files are delivered by now, so a failure to record their owner does not fail the update. */
-async function tryRecordingOwner(
-  runtime: RuntimeContext,
-  migration: MigrationArgs,
-  caller: Caller,
-): Promise<void> {
-  const options = { opened: runtime, args: migration, caller };
-  await withSessionOnHosts(options, (session) => session.own("monitoring")).catch(ignoreUserError);
-}
-
-/** @returns no entries if the journal cannot be read */
-async function tryReadingJournal(migration: MigrationArgs): Promise<readonly Entry[]> {
-  const reading = withMigrationRuntime(migration, (runtime) => readMigrationEntries(runtime, migration));
-  return (await reading.catch(ignoreUserError)) ?? [];
-}
-
 /** Swallows an expected failure, such as an unreachable host, but not a bug. */
 function ignoreUserError(error: unknown): undefined {
   if (!(error instanceof MigrationError)) throw error;
 }
 
+// Reading the files that were written.
+
+/** A resource and its replacement have the same URN, so the token counts if there is one. Outside Pulumi there is no owner. */
+function formatOwner({ instance, urns = [] }: Caller): string | undefined {
+  const identity = instance ?? urns[0];
+  return identity && `${identity}\n`;
+}
+
+/** Releases up to 0.9.0 wrote no owner beside the files, so such files are the caller's. */
+async function isOwnedByAnother(args: MonitoringArguments, caller: Caller): Promise<boolean> {
+  const owner = await readPublishedFile(args, OWNER_PATH);
+  return owner !== undefined && owner !== formatOwner(caller);
+}
+
+async function compareDeliveredFiles(
+  host: Host,
+  args: MonitoringArguments,
+  caller: Caller,
+): Promise<string[]> {
+  // If this were drift, `pulumi up --refresh` would take the files back from the stack to which they have been moved.
+  if (await isOwnedByAnother(args, caller)) return [];
+  const describeDrift = async ({ path, content }: MonitoringFile) => {
+    const found = await host.readFile(path);
+    if (!found) return [`${host.name}: ${path} is missing`];
+    return removeTestAlert(found.toString()) === content ? [] : [`${host.name}: ${path} differs`];
+  };
+  const files = selectFilesToDeliver(await buildCurrentFiles(args), args);
+  return (await Promise.all(files.map(describeDrift))).flat();
+}
+
+/** Reads the copy on the Prometheus host if the arguments name one, and otherwise the local file. */
+async function readPublishedFile(args: MonitoringArguments, path: string): Promise<string | undefined> {
+  if (args.host) {
+    const content = await withPrometheusHost(args, (host) => host.readFile(`${args.directory}/${path}`));
+    return content?.toString();
+  }
+  const localPath = resolve(args.files, path);
+  return existsSync(localPath) ? readFile(localPath, "utf8") : undefined;
+}
+
+// Writing the files.
+
 /**
  * Writes the files locally, and delivers them to the Prometheus host if the arguments name one.
  * @throws Refusal when promtool refuses them. The previous files are then restored.
  */
-async function publishFiles(args: MonitoringArguments, roles: Roles, progress: Progress): Promise<Delivery> {
-  const files = buildMonitoringFiles(toMonitoringContent(args, roles));
-  const { files: localDirectory } = args;
-  await writeLocalFiles(localDirectory, files);
+async function publishFiles(
+  args: MonitoringArguments,
+  files: readonly MonitoringFile[],
+  progress: Progress,
+): Promise<Delivery> {
+  await writeLocalFiles(args.files, files);
   return deliverToPrometheus(args, files, progress);
 }
 
@@ -143,28 +237,36 @@ async function deliverToPrometheus(
   files: readonly MonitoringFile[],
   progress: Progress,
 ): Promise<Delivery> {
-  // Like every argument that names hosts, `host` maps names to connections. It is absent, or has a single entry.
-  const { host: hostMap, directory, config, promtool, reload } = args;
-  const [hostName] = listHostNames(hostMap ?? {});
-  if (!hostMap || hostName === undefined) return { changed: [] };
-
-  const prometheus = { directory, config, promtool, reload };
-  return withRuntime({ migration: getMonitoringId(args), hosts: [hostMap] }, async (runtime) => {
-    const delivery = await deliverMonitoring(runtime.host(hostName), files, prometheus);
-    progress.log(formatDelivery(hostName, delivery));
-    return delivery;
+  const delivery = await withPrometheusHost(args, async (host) => {
+    const { changed } = await deliverMonitoring(host, files, args);
+    progress.log(formatDelivery(host.name, changed));
+    return { changed };
   });
+  return delivery ?? { changed: [] };
+}
+
+/** @returns undefined if the arguments name no Prometheus host */
+async function withPrometheusHost<T>(
+  args: MonitoringArguments,
+  act: (host: Host) => Promise<T>,
+): Promise<T | undefined> {
+  // Like every argument that names hosts, `host` maps names to connections. It is absent, or has a single entry.
+  const { host: hostMap } = args;
+  const [hostName] = listHostNames(hostMap ?? {});
+  if (!hostMap || hostName === undefined) return undefined;
+  const options = { migration: getMonitoringId(args), hosts: [hostMap] };
+  return withRuntime(options, (runtime) => act(runtime.host(hostName)));
 }
 
 async function writeLocalFiles(directory: string, files: readonly MonitoringFile[]): Promise<void> {
   for (const { path, content } of files) {
-    const localPath = join(resolve(directory), path);
+    const localPath = resolve(directory, path);
     await mkdir(dirname(localPath), { recursive: true });
     await writeFile(localPath, content);
   }
 }
 
-function formatDelivery(hostName: string, { changed }: Delivery): string {
+function formatDelivery(hostName: string, changed: readonly string[]): string {
   if (changed.length === 0) return `${hostName}  monitoring files unchanged, checked and reloaded`;
   return `${hostName}  ${changed.join(", ")}: delivered, checked and reloaded`;
 }

@@ -2,7 +2,9 @@
 import { z } from "zod";
 import { absolutePath, port } from "../../arguments/fields";
 import { hostsSchema } from "../../arguments/hosts";
+import { createCustomIssue } from "../../arguments/problems";
 import { mapValues } from "../../engine/json";
+import { migrationFieldsSchema } from "../../migration/inputs/args";
 import { migrationSchema } from "../../migration/inputs/schema";
 import { THRESHOLDS } from "../../monitoring/args";
 
@@ -57,7 +59,13 @@ const optionFields = {
     .optional()
     .describe("how often Prometheus scrapes")
     .meta({ examples: ["15s"] }),
-  maxClientCnxns: z.int().min(0).optional().describe("the most connections that one client may have"),
+  maxClientCnxns: z
+    .int()
+    .min(0)
+    .optional()
+    .describe(
+      "the most connections that one client may have (if it is left out, that of an installed target, or else 60)",
+    ),
   clientHosts: z.int().min(1).optional().describe("how many hosts are clients"),
   thresholds: z.strictObject(thresholds).optional().describe("the values at which alerts fire"),
   files: z
@@ -88,9 +96,27 @@ const optionFields = {
 };
 
 export const monitoringOptionsSchema = z.strictObject(optionFields).describe("how both sides are watched");
-export const monitoringSchema = monitoringOptionsSchema.extend({
-  migration: migrationSchema.describe("the migration whose sides are watched"),
-});
+export const monitoringSchema = monitoringOptionsSchema
+  .extend({
+    migration: migrationSchema.optional().describe("the migration whose sides are watched"),
+    ensemble: migrationFieldsSchema.shape.target
+      .optional()
+      .describe("the ensemble to watch, in place of a migration; the settings in `target` apply to it"),
+    onCall: migrationFieldsSchema.shape.onCall
+      .unwrap()
+      .optional()
+      .describe("who is named in alerts (the migration's onCall if it is left out)"),
+  })
+  .superRefine(({ migration, ensemble }, context) => {
+    if ((migration === undefined) !== (ensemble === undefined)) return;
+    context.addIssue(
+      createCustomIssue(["ensemble"], {
+        code: "monitoring-subject-unclear",
+        message: `${migration ? "both migration and ensemble are" : "neither migration nor ensemble is"} set.`,
+        fix: "Pass a migration to watch both of its sides, or else the ensemble to watch.",
+      }),
+    );
+  });
 
 /** The arguments of the component `ZooKeeperMigration`: those of a migration, and of its monitoring. */
 export const componentSchema = migrationSchema.safeExtend({

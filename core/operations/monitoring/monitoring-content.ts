@@ -11,6 +11,8 @@
  * | moved       | stopped, or serving after a partial move | serving                                                    |
  * | rolled back | serving                                  | stopped                                                    |
  * | destroyed   | serving                                  | stopped if it is managed, and serving if it is existing    |
+ *
+ * An ensemble without a migration gets the same files as the target of a finalized one.
  */
 import { listHostNames } from "../../arguments/hosts";
 import type { ActiveSide } from "../../engine/operation";
@@ -29,14 +31,14 @@ import type { MonitoringArguments } from "./monitoring-args";
 /** `rolled back` means a rollback that has stopped the target. After any other, the stage is `not moved` again. */
 export type MigrationStage = "not moved" | "moved" | "rolled back" | "destroyed";
 
-export type Roles = Readonly<Record<ActiveSide, Role>>;
+type Roles = Readonly<Record<ActiveSide, Role>>;
 
 /** The stage as far as the arguments show it. Only the journal can tell `rolled back` from `not moved`. */
-export function getRequestedStage({ active }: WrittenMigration): MigrationStage {
-  return active === "source" ? "not moved" : "moved";
+export function getRequestedStage({ migration }: MonitoringArguments): MigrationStage {
+  return migration?.active === "source" ? "not moved" : "moved";
 }
 
-export function chooseRoles(migration: WrittenMigration, stage: MigrationStage): Roles {
+function chooseRoles(migration: WrittenMigration, stage: MigrationStage): Roles {
   const isTargetExisting = !isManaged(migration.target);
   switch (stage) {
     case "not moved": {
@@ -55,21 +57,25 @@ export function chooseRoles(migration: WrittenMigration, stage: MigrationStage):
   }
 }
 
-export function toMonitoringContent(args: MonitoringArguments, roles: Roles): MonitoringContent {
-  // The arguments about the delivery must not affect the files.
-  const {
-    host: _host,
-    config: _config,
-    promtool: _promtool,
-    reload: _reload,
-    files: _files,
-    ...content
-  } = args;
-  const { migration, source, target, ...alertSettings } = content;
+/** Returns the ensemble to watch, or else the migration's target. */
+export function getWatchedEnsemble({ migration, ensemble }: MonitoringArguments): WrittenMigration["target"] {
+  const watched = ensemble ?? migration?.target;
+  if (!watched) throw new Error("the schema requires a migration or an ensemble");
+  return watched;
+}
+
+/** @param stage is ignored without a migration */
+export function toMonitoringContent(args: MonitoringArguments, stage: MigrationStage): MonitoringContent {
+  const { migration, source, target, runbook, directory, scrapeInterval } = args;
+  const { maxClientCnxns, clientHosts, thresholds, onCall = migration?.onCall ?? [] } = args;
+  const settings = { runbook, directory, scrapeInterval, maxClientCnxns, clientHosts, thresholds, onCall };
+  if (!migration || migration.finalized)
+    return { ...settings, new: toMonitoredSide(getWatchedEnsemble(args), target, "serving") };
+
+  const roles = chooseRoles(migration, stage);
   return {
-    ...alertSettings,
-    onCall: migration.onCall,
-    ...(migration.finalized ? {} : { old: toMonitoredSide(migration.source, source, roles.source) }),
+    ...settings,
+    old: toMonitoredSide(migration.source, source, roles.source),
     new: toMonitoredSide(migration.target, target, roles.target),
     bothServe: roles.source === roles.target,
   };

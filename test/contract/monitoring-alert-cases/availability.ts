@@ -16,6 +16,13 @@ function buildServerSeries(
 const allUp = buildServerSeries("up", all, "1x40");
 
 export const AVAILABILITY_CASES = [
+  ...["ZooKeeperServerNotServing", "ZooKeeperQuorumLost", "ZooKeeperNoLeader"].map((alert) => ({
+    alert,
+    at: "5m",
+    description: "a standalone server, which has neither a quorum nor a leader",
+    input: { ...buildServerSeries("up", [zk1], "1x40"), ...buildServerSeries("znode_count", [zk1], "5x40") },
+    fires: [],
+  })),
   ...createFiringAndSilentCases(
     "ZooKeeperServerDown",
     "5m",

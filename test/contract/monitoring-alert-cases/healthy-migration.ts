@@ -38,9 +38,12 @@ export const ANY_ALERT_FREE_MOMENTS = [
 function buildOldSideSeries(host: string): Record<string, string> {
   const serving = getNodeExporterLabels(host, "serving", "old");
   const stopped = getNodeExporterLabels(host, "stopped", "old");
+  const file = "zookeeper-srvr.prom";
   return {
     [formatSeries("up", serving)]: formatSamplesBeforePause("1"),
     [formatSeries("up", stopped)]: formatSamplesAfterPause("1"),
+    [formatSeries("node_textfile_mtime_seconds", { ...serving, file })]: formatSamplesBeforePause("0+15"),
+    [formatSeries("node_textfile_mtime_seconds", { ...stopped, file })]: formatSamplesAfterPause("1260+15"),
     [formatSeries("zookeeper_srvr_up", serving)]: formatSamplesBeforePause("1"),
     [formatSeries("zookeeper_srvr_up", stopped)]: formatSamplesAfterPause("0"),
     [formatSeries("zookeeper_srvr_clients", serving)]: formatSamplesBeforePause("2"),

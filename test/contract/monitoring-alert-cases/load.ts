@@ -179,7 +179,7 @@ export const LOAD_CASES = [
       description: "one",
       input: { [formatZk1Series("large_requests_rejected")]: "0x10 1x40" },
       labels: zk1,
-      summary: "zk1: refused a request for its size",
+      summary: "zk1: refused a large request, because too many were in progress",
     },
     { description: "none", input: { [formatZk1Series("large_requests_rejected")]: "0x40" } },
   ),

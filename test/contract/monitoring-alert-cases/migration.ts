@@ -79,8 +79,11 @@ export const MIGRATION_CASES = [
     "ZooKeeperStoppedServerRuns",
     "5m",
     {
-      description: "the old server was restarted",
-      input: { [formatSeries("zookeeper_srvr_up", old1)]: "0x8 1x40" },
+      description: "one old server was restarted, and has no quorum",
+      input: {
+        [formatSeries("zookeeper_srvr_up", old1)]: "0x40",
+        [formatSeries("zookeeper_srvr_clients", old1)]: "_x8 0x40",
+      },
       labels: old1,
       summary: "old1: a server of zk-old is running, although it was stopped for the cutover",
     },
@@ -93,11 +96,46 @@ export const MIGRATION_CASES = [
       description: "written at the start and never again",
       input: { [formatSeries("node_textfile_mtime_seconds", textfile)]: "0x100" },
       labels: textfile,
-      summary: "old1: the numbers of zk-old are 20m 0s old",
+      summary: "old1: the numbers of zk-old are missing, or older than five minutes",
     },
     {
       description: "written every minute",
       input: { [formatSeries("node_textfile_mtime_seconds", textfile)]: "0+15x100" },
+    },
+  ),
+  ...createFiringAndSilentCases(
+    "ZooKeeperTextfileStale",
+    "5m",
+    {
+      description: "the script was never installed, or the exporter cannot read its file",
+      input: { [formatSeries("up", oldServing)]: "1x40" },
+      labels: oldServing,
+      summary: "old1: the numbers of zk-old are missing, or older than five minutes",
+    },
+    {
+      description: "a host whose server has a metrics port",
+      input: { [formatSeries("up", getNodeExporterLabels("zk1"))]: "1x40" },
+    },
+  ),
+  ...createFiringAndSilentCases(
+    "ZooKeeperWritesOnUnusedEnsemble",
+    "10m",
+    {
+      description: "writes on a standalone server, which makes no proposals",
+      input: {
+        [formatSeries("up", newIdle)]: "1x60",
+        [formatSeries("proposal_count", newIdle)]: "0x60",
+        [formatSeries("updatelatency_count", newIdle)]: "0+3x60",
+      },
+      labels: getEnsembleLabels("idle"),
+      summary: "zk-new is out of use (idle) and is written to: these writes will be lost",
+    },
+    {
+      description: "no writes on a standalone server",
+      input: {
+        [formatSeries("up", newIdle)]: "1x60",
+        [formatSeries("updatelatency_count", newIdle)]: "3x60",
+      },
     },
   ),
   ...createFiringAndSilentCases(

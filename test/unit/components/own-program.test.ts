@@ -6,7 +6,13 @@ import { unpackContributions } from "../../../providers/lifecycle/from-migration
 import * as pulumi from "@pulumi/pulumi";
 import { checkStackConfiguration, recordMigration } from "../../../components/wiring/steered-migrations";
 import { listMigrationKeys } from "../../../core/configuration/operating-keys";
-import { ConsumerRepoint, ZkDataMigration, ZooKeeperEnsemble, ZooKeeperMigration } from "../../../components";
+import {
+  ConsumerRepoint,
+  ZkDataMigration,
+  ZooKeeperEnsemble,
+  ZooKeeperMigration,
+  ZooKeeperMonitoring,
+} from "../../../components";
 import type { ZkDataMigrationArgs, ZooKeeperEnsembleArgs } from "../../../components";
 import type { Properties } from "../../../providers/lifecycle/lifecycle";
 import { migrationSchema } from "../../../core/migration/inputs/schema";
@@ -194,6 +200,26 @@ test("replaceWith is refused on each resource, and on the component", async () =
   ])
     expect(constructResource).toThrow("[replace-with-unsupported]");
   await migration.wiring.finished;
+});
+
+test.each([{ import: "an-id" }, { id: "an-id" }])("%j is refused with a way out", async (options) => {
+  const migration = construct("own");
+  const target = new ZooKeeperEnsemble("a", TARGET);
+  for (const constructResource of [
+    () => new ZooKeeperEnsemble("x", TARGET, options),
+    () => new ZkDataMigration("x", { source: EXISTING_ENSEMBLE, target }, options),
+    () => new ConsumerRepoint("x", { migration, consumer: "events" }, options),
+    () => new ZooKeeperMonitoring("x", { ensemble: target }, options),
+  ])
+    expect(constructResource).toThrow(/takeOverFrom.*\[import-unsupported\]/s);
+  await migration.wiring.finished;
+});
+
+test("the monitoring needs only an ensemble", async () => {
+  const ensemble = new ZooKeeperEnsemble("zk", TARGET);
+  const monitoring = new ZooKeeperMonitoring("monitoring", { ensemble, onCall: [{ name: "Ada" }] });
+  await new Promise((resolve) => void monitoring.urn.apply(resolve));
+  expect(registered.get("monitoring")).toEqual({ ensemble: TARGET, onCall: [{ name: "Ada" }] });
 });
 
 describe("a preview with --target", () => {

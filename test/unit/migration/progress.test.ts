@@ -44,6 +44,9 @@ test("an installation has no direction", () => {
   expect(formatPhase({ phase: "install", operation: { kind: "install" }, hosts: ["zk1"] })).toBe(
     "install the servers: zk1",
   );
+  expect(
+    formatPhase({ phase: "install", operation: { kind: "install", isChange: true }, hosts: ["zk1"] }),
+  ).toBe("change the servers: zk1");
 });
 
 test("every line begins with the pause, from the first stage that blocks writes until the clean-up", async () => {

@@ -67,7 +67,7 @@ describe("a mark", () => {
   });
 
   test("of 0.5.0 or earlier, whose name has no ensemble, counts only for its own, and keeps it from being removed", async () => {
-    const simulation = await simulate(parseSequence(`${FINALIZED}; up source=false`));
+    const simulation = await simulate(parseSequence(FINALIZED));
     const { cluster } = simulation.driver;
     for (const { disk } of getMembers(cluster, "target")) disk.move(FINALIZED_MARK_FILE, EARLY_MARK_FILE);
     expect(await observe(cluster, MEMBERS)).toMatchObject({ isMarked: true, state: "finalized" });
@@ -77,7 +77,7 @@ describe("a mark", () => {
   });
 
   test("that is damaged on every host keeps the ensemble from being removed, until the advice is followed", async () => {
-    const simulation = await simulate(parseSequence(`${FINALIZED}; up source=false`));
+    const simulation = await simulate(parseSequence(FINALIZED));
     const { cluster } = simulation.driver;
     const { migration } = JSON.parse(
       String(findServer(cluster, "zk-new1").disk.read(FINALIZED_MARK_FILE)),

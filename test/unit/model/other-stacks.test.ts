@@ -43,7 +43,7 @@ function openStack(name: string, state = EMPTY_STATE, killsAt?: (lastEntry: stri
       const configuration = { ...createConfiguration(3, false), members, hasSource: false };
       const program = buildProgram(cluster, DEFAULT_TOPOLOGY, configuration).map((resource) => ({
         ...resource,
-        inputs: { ...resource.inputs, ...changes, selfUrn: `urn:pulumi:${name}::zk::type::ensemble` },
+        inputs: { ...resource.inputs, selfUrn: `urn:pulumi:${name}::zk::type::ensemble`, ...changes },
       }));
       return run(() => engine.up(program, { isPreview }));
     };
@@ -118,6 +118,26 @@ test("a stack of the same name in another backend is refused, and its destroy re
   expect(await twin.up(SMALLER_HEAP)).toMatch(REFUSAL);
   expect(await twin.up({ ...SMALLER_HEAP, takeOverFrom: "zk/first" })).toMatch(REFUSAL);
   expect([await twin.destroy(), listProcesses()]).toEqual(["succeeded", before]);
+});
+
+test("a renamed resource is told of aliases, and of takeOverFrom in case the state has lost it", async () => {
+  const renamed = { selfUrn: "urn:pulumi:first::zk::type::renamed" };
+  const refusal = await openStack("first").preview(renamed);
+  expect(refusal).toMatch(
+    /seems to have been renamed.*aliases: \[\{ name: "ensemble" \}\].*\[ensemble-renamed\]/,
+  );
+  expect(await openStack("first", firstState).up(renamed)).toBe("succeeded");
+  expect(await openStack("first").up({ ...renamed, ...readOwner(refusal) })).toBe("succeeded");
+});
+
+test("a renamed component is told of its own name as the alias", async () => {
+  const toInputs = (name: string) => ({
+    selfUrn: `urn:pulumi:second::zk::zookeeper:index:ZooKeeperMigration$type::${name}-ensemble`,
+  });
+  expect(await openStack("second").up({ ...toInputs("old"), ...(await findOwner()) })).toBe("succeeded");
+  expect(await openStack("second").preview(toInputs("new"))).toMatch(
+    /ZooKeeperMigration the resource option `aliases: \[\{ name: "old" \}\]`.*name back to old/,
+  );
 });
 
 test("a stack that has lost its state adopts its ensemble by the advice, which admits nobody else afterwards", async () => {

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { toAlertRule } from "../../../core/monitoring/alert";
 import { applyMonitoringDefaults } from "../../../core/monitoring/args";
 import { buildAlertGroups } from "../../../core/monitoring/files";
+import { TEST_ALERT_NAME } from "../../../core/monitoring/test-alert";
 import { BOTH_SIDES } from "./args";
 
 const text = readFileSync(join(__dirname, "../../../docs/guides/alerts.md"), "utf8");
@@ -12,7 +13,7 @@ const alerts = Object.values(buildAlertGroups(monitoring)).flat();
 const headings = [...text.matchAll(/^### (.+)$/gm)].map(([, heading = ""]) => heading);
 
 test("every alert has its section, and every section its alert", () => {
-  expect([...headings].sort()).toEqual(alerts.map(({ name }) => name).sort());
+  expect([...headings].sort()).toEqual([...alerts.map(({ name }) => name), TEST_ALERT_NAME].sort());
 });
 
 test("every alert's link ends in the anchor of its section", () => {

@@ -54,6 +54,6 @@ test("a flag of another type is refused, and not taken for an absent one", async
 
 test("no property that is stored beside the arguments is taken for an argument", () => {
   const stored = `__provider __defaults selfUrn instance schemaVersion plan __finalizePlan rollbackPlan timeline drift incomplete neverRan
-    lostHosts unsettled connectString servers activeSide standsAlone onlyChecksConsumers writePauseSeconds jobsStoppedSeconds report changed`;
+    lostHosts unsettled connectString servers activeSide standsAlone isIndependent onlyChecksConsumers writePauseSeconds jobsStoppedSeconds report changed`;
   expect(extractArguments(Object.fromEntries(stored.split(/\s+/).map((name) => [name, true])))).toEqual({});
 });

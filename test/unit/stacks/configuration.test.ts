@@ -203,7 +203,8 @@ test("written or stored data cannot ask for the OpenSSH client", () => {
 test("a stack needs no source, unless it has a key that only a migration reads", () => {
   const { source: _source, ...alone } = base;
   expect(readTestConfig(alone).problems).toEqual([]);
-  for (const key of [{ options: { strategy: "live" } }, { active: "source" }, { monitoring: {} }])
+  expect(readTestConfig({ ...alone, monitoring: {}, onCall: [{ name: "Ada" }] }).problems).toEqual([]);
+  for (const key of [{ options: { strategy: "live" } }, { active: "source" }])
     expect(readTestConfig({ ...alone, ...key }).problems).toEqual([expect.stringMatching(/^source: /)]);
 });
 

@@ -21,7 +21,7 @@ export function planRevertFiles(
   const waits = firstName === undefined ? [] : [awaitQuorumStep(awaitedServers, { name: firstName })];
   return {
     title: `restore the previous files of ${names.join(", ")}`,
-    operation: { kind: "install" },
+    operation: { kind: "install", isChange: true },
     stages: [
       { phase: "install", steps: names.map((name) => stopMemberStep(args, name)) },
       { phase: "install", steps: names.map((name) => restoreStep(args, name)) },

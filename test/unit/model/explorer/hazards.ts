@@ -440,6 +440,13 @@ export const HAZARDS: readonly Hazard[] = [
     reports: /ensemble-has-clients/,
   },
   {
+    name: "destroy: an ensemble with a client, which a finalized migration has left",
+    opening: `${MIGRATED}; up finalized=true; up source=false`,
+    prepare: connectTo("target"),
+    command: "destroy",
+    reports: /ensemble-has-clients/,
+  },
+  {
     name: "destroy: an ensemble that another migration has left",
     opening: "default; up source=false; second onward",
     command: "destroy",

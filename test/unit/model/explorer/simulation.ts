@@ -65,6 +65,9 @@ export class Simulation {
   /** The members with which the stack was created, which identify its migration. */
   private creation?: { readonly members: Configuration["members"]; readonly isDestroyed: boolean };
 
+  /** Whether `destroy` has begun to uninstall the ensemble that has the data, as a stack without a source asks it to. */
+  private isUninstalled = false;
+
   constructor(
     readonly topology: Topology,
     private readonly options: SimulationOptions = {},
@@ -83,6 +86,7 @@ export class Simulation {
       this.driver.ledger;
     return (
       violation !== undefined ||
+      this.isUninstalled ||
       hasAcceptedEmptyTree ||
       hasTwoHistories ||
       (hasLostMajority && !hasUsedTarget)
@@ -152,11 +156,16 @@ export class Simulation {
       state !== "moving" &&
       !driver.isShared &&
       driver.stack.resources.some(({ name, outs }) => name === "ensemble" && !outs["neverRan"]);
+    const mayUninstall =
+      planned.name === "destroy" &&
+      state === "finalized" &&
+      driver.stack.resources.some(({ outs }) => outs["isIndependent"]);
     const result = await performCommand(driver, planned, { configuration, interrupt });
     const command = { ...planned, interruption: getInterruption?.() };
     const { preview, outcome, second } = result;
     this.configuration = result.configuration;
     this.trackCreation(command, result);
+    this.isUninstalled ||= mayUninstall && !driver.ledger.isWritable;
     if (command.interruption?.event.name === "wipe") driver.ledger.excuseEmptyDestination();
     const wantedSide = command.name === "destroy" ? "source" : this.configuration.active;
     if (command.name === "standby") {
