@@ -109,7 +109,11 @@ async function checkLaunch(context: Context, program: Program): Promise<Problem[
     ({ origin }) => !ignoredOverrides.includes(origin.name),
   );
   const mentions = await findMentions(context, words);
-  return mentions.length > 0 ? checkMentionsFollowFiles(context, program, mentions) : [];
+  if (mentions.length > 0) return checkMentionsFollowFiles(context, program, mentions);
+  const mustBeMentioned = files.every(
+    (file) => isLauncherFile(file) && !ignoredOverrides.includes(file.path),
+  );
+  return mustBeMentioned ? [settingNotPassedProblem(host.name, program.name, files)] : [];
 }
 
 function listNamedPaths(program: Program, { path }: EditedFile, { findConfigPath }: LaunchRules): string[] {
@@ -267,11 +271,16 @@ async function listUnitFiles({ host, files }: Context, { units = [] }: Program):
   return host.query(listUnitFilesScript, { unit, args: files.map(({ path }) => path) });
 }
 
-const LAUNCH_FILE = /^\/etc\/(default|sysconfig|init\.d)\/|\.(sh|env)$|compose[^/]*\.ya?ml$/;
+const LAUNCH_FILE = /^\/etc\/(default|sysconfig|init\.d)\/|\.sh$|compose[^/]*\.ya?ml$/;
 
-/** Whether a shell or a manager turns the file into arguments and variables, as opposed to the program reading it. */
+/** Whether the file can reach the program only through its command line or its environment. */
+function isLauncherFile(file: EditedFile): boolean {
+  return LAUNCH_FILE.test(file.path) || findServiceManager(file) !== undefined;
+}
+
+/** Whether a shell or a manager may turn the file into arguments and variables, as opposed to the program reading it. */
 function isReadAtLaunch(file: EditedFile): boolean {
-  if (LAUNCH_FILE.test(file.path) || findServiceManager(file) !== undefined) return true;
+  if (isLauncherFile(file) || file.path.endsWith(".env")) return true;
   const text = removeComments(file.content);
   const isVariable = (key: string) => /^[A-Z][A-Z\d_]*$/.test(key);
   const isOption = (key: string) => text.includes(`-D${key}=`) || text.includes(`--${key}=`);
@@ -355,6 +364,17 @@ const otherFileProblem = defineProblem(
     where,
     message: `${program} runs with ${named}, which is another file than ${edited}, the one that would be edited.`,
     fix: `Correct the path in the consumer's settings. If the program reads both, or its file is made from the edited one at every start, add ${named} to the consumer's ignoredOverrides.`,
+  }),
+);
+
+const settingNotPassedProblem = defineProblem(
+  "config-not-passed-to-program",
+  (where: string, program: string, files: readonly EditedFile[]) => ({
+    where,
+    message: `${program} has the servers of ${formatPaths(files)} in no argument and no variable, so it was not started from that setting.`,
+    fix:
+      "Correct the consumer's files. If the setting is newer than the process, reload its service manager and restart it. " +
+      "If the setting reaches the program in another way, add the file's path to the consumer's ignoredOverrides.",
   }),
 );
 

@@ -173,6 +173,7 @@ test.each<[string, string, Site]>([
     "config/broker-1.properties",
     { file: BROKER, args: ["config/broker-1.properties"] },
   ],
+  ["config-not-passed-to-program", UNIT, { file: IN_UNIT, environment: ["HOME=/"] }],
   ["config-lacks-connected-server", OLD2, { file: PROPERTIES, peer: OLD2 }],
   [
     "restart-keeps-old-definition",

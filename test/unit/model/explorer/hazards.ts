@@ -209,7 +209,7 @@ export const HAZARDS: readonly Hazard[] = [
     name: "migration: a restart takes a topic below min.insync.replicas",
     opening: "replicas=kafka; up",
     prepare: (cluster) =>
-      (cluster.kafkaConfigs = { "/config/topics/events": { "min.insync.replicas": "3" } }),
+      (cluster.kafkaConfigs = { "/config/topics/events": { "min.insync.replicas": "4" } }),
     command: MIGRATE,
     reports: /kafka-topics-unavailable/,
     needsForwarding: true,
