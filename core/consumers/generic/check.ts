@@ -15,9 +15,9 @@
  */
 import { defineProblem, type Problem } from "../../engine/errors";
 import { movesWholeEnsemble } from "../../engine/route";
-import type { Facts, RestartRisk } from "./observe";
+import { isDeclaredAfterMove, type Facts, type RestartRisk } from "./observe";
 import { choosePlan } from "./plan";
-import { chooseTreatment, isDeclaredAfterMove, type ProgramMove } from "./treatment";
+import { chooseTreatment, type ProgramMove } from "./treatment";
 
 /** @param options.healthMatters true only before a migration */
 export function checkProgramMove(

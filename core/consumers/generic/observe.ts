@@ -10,10 +10,11 @@ import {
   MigrationError,
   type Problem,
 } from "../../engine/errors";
+import { listSteps } from "../../engine/step";
 import { waitFor } from "../../engine/wait";
 import type { Program } from "../../host/programs";
 import { checkConfigFile, loadConfigFiles, type ConfigFile } from "../config-files";
-import { isRollback, type ConsumerContext, type HostContext } from "../driver";
+import { isRollback, type ConsumerContext, type ConsumerState, type HostContext } from "../driver";
 import { isActiveHost, observeServiceConnections, type ServiceArgs } from "../service";
 import type { ProgramArgs } from "./args";
 import {
@@ -23,7 +24,6 @@ import {
   type EditedFile,
   type LaunchRules,
 } from "./running-program";
-import { isDeclaredAfterMove } from "./treatment";
 
 const RECONNECT_TIMEOUT_MS = 2_000;
 
@@ -93,6 +93,12 @@ export async function observeConsumer<Args extends ProgramArgs>(
     outageRefusal: kindFacts?.outageRefusal,
     fenceRefusal: kindFacts?.fenceRefusal,
   };
+}
+
+/** Whether the user has declared the consumer only after the migration, whose checks have therefore not seen it. */
+export function isDeclaredAfterMove({ consumer, past }: Pick<ConsumerState, "consumer" | "past">): boolean {
+  if (past?.precedingMove.kind !== "forwarded" || !past.knowsOnlySource) return false;
+  return !listSteps(past.precedingMove.plan).some(({ params }) => params["consumer"] === consumer.name);
 }
 
 async function observeHost(

@@ -4,7 +4,6 @@
  * The decision is not stored. It is made before the move, for the checks, the preview and the steps that stop the program. It is
  * made again after the move, when the repointing is planned and must know in which state the program is.
  */
-import { listSteps } from "../../engine/step";
 import { canJoinDestinationEarly, type ConsumerMove } from "../driver";
 import type { ProgramArgs } from "./args";
 import type { Facts } from "./observe";
@@ -56,12 +55,6 @@ export function mayBeRunning(move: ProgramMove): boolean {
   // addresses because they work there. So the program counts as stopped only if the journal shows such a move.
   if (reason === "might join early") return !hasLostZooKeeper(move);
   return false;
-}
-
-/** Whether the user has declared the consumer only after the migration, whose checks have therefore not seen it. */
-export function isDeclaredAfterMove({ consumer, past }: Pick<ProgramMove, "consumer" | "past">): boolean {
-  if (past?.precedingMove.kind !== "forwarded" || !past.knowsOnlySource) return false;
-  return !listSteps(past.precedingMove.plan).some(({ params }) => params["consumer"] === consumer.name);
 }
 
 /** Whether a finished move has stopped or cut off the program, and no repointing has finished since. */
