@@ -180,7 +180,10 @@ export const SUBSTITUTES: Readonly<Record<string, (loadActual: () => never) => o
         ),
       (schema) => schema,
     );
-    return { readArguments: (schema: ZodType, value: unknown) => getReader(schema)(value) };
+    return {
+      readArguments: (schema: ZodType, value: unknown) => getReader(schema)(value),
+      validateKnownValues: (schema: ZodType, args: unknown) => loadActual().validateKnownValues(schema, args),
+    };
   },
 };
 
