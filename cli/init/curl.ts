@@ -3,7 +3,7 @@
  * proxy, and with the certificates and the `.curlrc` of this machine.
  */
 import { execFile } from "node:child_process";
-import { mkdtempDisposableSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempDisposableSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { getCACertificates } from "node:tls";
@@ -84,9 +84,13 @@ async function runCurl(url: string, path: string): Promise<void> {
 
 /** Whoever has made npm work behind a proxy that inspects TLS may have given its certificate only to Node. */
 function trustNodeCertificates(directory: string): string[] {
-  if (!process.env["NODE_EXTRA_CA_CERTS"] || process.env["CURL_CA_BUNDLE"]) return [];
+  if (!process.env["NODE_EXTRA_CA_CERTS"]) return [];
+  // `--cacert` replaces what curl trusts, so the file has those certificates too.
+  const certificates = [...getCACertificates("system"), ...getCACertificates("default")];
+  const ownBundle = process.env["CURL_CA_BUNDLE"];
+  if (ownBundle && existsSync(ownBundle)) certificates.push(readFileSync(ownBundle, "utf8"));
   const bundle = join(directory, "certificates.pem");
-  writeFileSync(bundle, [...getCACertificates("system"), ...getCACertificates("default")].join("\n"));
+  writeFileSync(bundle, certificates.join("\n"));
   return ["--cacert", bundle];
 }
 

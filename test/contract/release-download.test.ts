@@ -8,6 +8,7 @@ import { createServer as createTlsServer } from "node:https";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { rootCertificates } from "node:tls";
 import { promisify } from "node:util";
 import { download } from "../../cli/init/curl";
 import { fetchArchive, findRelease } from "../../cli/init/release";
@@ -88,11 +89,13 @@ test("a proxy in .curlrc is used, but cannot pass for Apache without a trusted c
   await expect(findRelease({ release: "3.9.5" })).rejects.toThrow(/certificate.*HTTPS_PROXY is set/s);
 });
 
-test("a certificate that only Node was given is trusted", async () => {
+test("a certificate that only Node was given is trusted, although curl has its own", async () => {
   // Node reads the variable when it starts.
   const program = `require("./cli/init/curl").download(process.argv[1]).then((body) => console.log(String(body)))`;
   const args = ["--require", "tsx/cjs", "-e", program, "https://archive.apache.org/3.9.5.sha512"];
-  const env = { PATH: process.env["PATH"], HTTPS_PROXY: formatProxyUrl(), NODE_EXTRA_CA_CERTS: certificate };
+  const CURL_CA_BUNDLE = join(project, "other.pem");
+  writeFileSync(CURL_CA_BUNDLE, rootCertificates[0]!);
+  const env = { ...process.env, CURL_CA_BUNDLE, NODE_EXTRA_CA_CERTS: certificate };
   const { stdout } = await promisify(execFile)(process.execPath, args, {
     cwd: join(__dirname, "../.."),
     env,

@@ -54,6 +54,18 @@ test("check stores every list of hosts as a map, which is unknown while one of i
   });
 });
 
+test("check takes a connect string, and a series for the version", async () => {
+  const distribution = { path: "apache-zookeeper-3.9.6-bin.tar.gz" };
+  const { inputs } = await createFakeLifecycle().lifecycle.check(
+    {},
+    { source: { hosts: "zk-old1:2182/kafka" }, target: { hosts: "zk-new1,", version: 3.9, distribution } },
+  );
+  expect(inputs).toMatchObject({
+    source: { hosts: { "zk-old1": { connection: { host: "zk-old1" } } }, clientPort: 2182 },
+    target: { hosts: { "zk-new1": { connection: { host: "zk-new1" } } }, version: "3.9.6" },
+  });
+});
+
 describe("a second migration", () => {
   const toTree = (root: string) => ({ strategy: { kind: "tree", roots: [root] } });
   const TREE = toTree("/pegasus");
