@@ -136,7 +136,7 @@ module.exports = {
       // The exceptions validate connection settings without connecting, or fetch a host's key without logging in.
       to: {
         path: "^core/host/ssh/",
-        pathNot: "/(login|auth-methods|host-key|host-key-errors|fetch-host-key)\\.ts$",
+        pathNot: "/(login|first-login|auth-methods|host-key|host-key-errors|fetch-host-key)\\.ts$",
       },
     },
     {

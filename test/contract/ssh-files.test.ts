@@ -53,8 +53,8 @@ describe("files", () => {
     );
   });
 
-  test("refuses to read a file above 64 MiB whole", async () => {
-    await scene.zk1.run(["truncate", "-s", "65M", path("large")]);
+  test("refuses to read a file above 8 MiB whole", async () => {
+    await scene.zk1.run(["truncate", "-s", "9M", path("large")]);
     await expect(captureRejection(scene.zk1.readFile(path("large")))).resolves.toBeInstanceOf(Refusal);
   });
 

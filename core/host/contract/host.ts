@@ -83,7 +83,7 @@ interface HostCommands {
  */
 interface HostFiles {
   /**
-   * The content of a file; undefined when there is no such file. Refuses files above 64 MiB.
+   * The content of a file; undefined when there is no such file. Refuses files above 8 MiB, or 64 MiB for our own records.
    * A path through an untrusted link is read with the rights of the link's owner. A path below `/proc/PID/root` or `/proc/PID/cwd`
    * is read with the rights of that process.
    * @param processUid for such a path, the real uid that the process had when it was found. The read fails if it has another by now.

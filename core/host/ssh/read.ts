@@ -18,7 +18,9 @@ import { runRead } from "./run-read";
 import { startFramedProgram } from "./start-program";
 
 const MIB = 1024 * 1024;
-const MAX_FILE_BYTES = 64 * MIB;
+/** Only our own records, such as the journal, and the kernel's tables may be larger than a configuration file. */
+const LARGE_FILES = { paths: /^\/(?:var\/lib\/pulumi-zookeeper|proc\/net)\//, maxMib: 64 };
+const MAX_CONFIG_FILE_MIB = 8;
 
 const readFileScript = defineScript<{ path: string; maxBytes: number; expectedUid?: number }>(
   __dirname,
@@ -37,11 +39,12 @@ export async function readFile(
   path: string,
   { stallMs, processUid }: { readonly stallMs: number; readonly processUid?: number },
 ): Promise<Buffer | undefined> {
+  const maxMib = LARGE_FILES.paths.test(path) ? LARGE_FILES.maxMib : MAX_CONFIG_FILE_MIB;
   // We ask for one byte more than allowed, to notice a file that is too large. LC_ALL=C keeps "No such file" in
   // English.
   const { text, args } = readFileScript.render({
     path,
-    maxBytes: MAX_FILE_BYTES + 1,
+    maxBytes: maxMib * MIB + 1,
     expectedUid: processUid,
   });
   const description = `read ${path}`;
@@ -52,19 +55,19 @@ export async function readFile(
     args,
     pipesUntrustedWriters: true,
     timeoutMs: stallMs,
-    maxBytes: MAX_FILE_BYTES + 1,
+    maxBytes: maxMib * MIB + 1,
   });
   if (code === 1 && /: No such file or directory\s*$/.test(stderr)) return undefined;
   if (code !== 0)
     throw toFileError(new CommandFailed(host.connection.name, description, { code, output: stderr.trim() }));
-  if (stdout.length <= MAX_FILE_BYTES) return stdout;
+  if (stdout.length <= maxMib * MIB) return stdout;
   const where = `${host.connection.name}:${path}`;
   const fix = "Check that the path in the arguments names the configuration file, and correct it.";
   throw new Refusal([
     {
       code: "file-too-large",
       where,
-      message: "the file is above 64 MiB, which is too large for a configuration file.",
+      message: `the file is above ${maxMib} MiB, which is the limit.`,
       fix,
     },
   ]);

@@ -11,8 +11,7 @@ import { createShellHost } from "../shell";
 import { FakeRuntime } from "../runtime";
 
 /**
- * @param processes the command lines of the fake host's processes. This machine's real processes and cron jobs are
- *   hidden.
+ * @param processes the command lines of the fake host's processes. This machine's real processes are hidden.
  */
 async function findConfigManagementWarnings(text: string, processes = ""): Promise<string> {
   const folder = mkdtempSync(join(tmpdir(), "managed-"));
@@ -24,7 +23,7 @@ async function findConfigManagementWarnings(text: string, processes = ""): Promi
     createShellHost(
       "ck1",
       ["find-management-signs.sh"],
-      `xargs() { echo '${processes}'; }; cat() { :; }; ls() { :; }`,
+      `cat() { echo '${processes}'; }`,
     ),
   );
   const files = [{ host: "ck1", path, content: Buffer.from(text) } as LoadedConfigFile];

@@ -1,7 +1,7 @@
 import { mkdtempDisposableSync, readdirSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { acceptInputs, type Lifecycle } from "../../../providers/lifecycle/lifecycle";
+import { acceptInputs, type Lifecycle, type Properties } from "../../../providers/lifecycle/lifecycle";
 import { openAnswerFile, PreviewAnswers } from "../../../providers/lifecycle/preview-answers";
 import { createAnswerStore } from "./fake-command";
 
@@ -14,7 +14,7 @@ afterEach(() => jest.useRealTimers());
 async function previewAndConfirm(waitMs: number) {
   let checks = 0;
   const resource = {
-    check: jest.fn(async (_olds, news) =>
+    check: jest.fn(async (_olds: Properties, news: Properties) =>
       acceptInputs(news, { plan: ++checks, __reviewed: { steps: `${checks}` } }),
     ),
     diff: jest.fn(async () => ({ changes: false })),

@@ -67,7 +67,7 @@ test("the SSH configuration file is never chosen by stored properties, because i
     (configFile) => readStackAs(ALICE, { ssh: JSON.stringify({ configFile }) }).portable,
   ) as [Properties, Properties];
   jest.mocked(createSshConfigLookup).mockClear();
-  const fake = { diff: jest.fn(), delete: jest.fn() } as unknown as Lifecycle;
+  const fake = { diff: async () => ({ changes: false }), delete: jest.fn() } as unknown as Lifecycle;
   await serveLifecycle("ensemble", fake, createCommandContext()).diff("id", stored, current);
   await serveLifecycle("ensemble", fake, createCommandContext()).delete("id", stored);
   expect(jest.mocked(createSshConfigLookup).mock.calls).toEqual([["/current"], [undefined]]);
