@@ -9,7 +9,7 @@ import { Simulation } from "./explorer/simulation";
 
 /** Runs the first command of a stack, and then the preview of a `pulumi up`, which waits at its prompt. */
 async function waitAtPrompt(first: string, edit: string) {
-  const { topology, commands } = parseSequence(`consumer=yes; ${first}`);
+  const { topology, commands } = parseSequence(`consumer=true; ${first}`);
   const simulation = new Simulation(topology);
   const { driver } = simulation;
   const { configuration } = await performCommand(driver, commands[0]!, simulation);
