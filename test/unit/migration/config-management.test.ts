@@ -20,11 +20,7 @@ async function findConfigManagementWarnings(text: string, processes = ""): Promi
   const runtime = new FakeRuntime([]);
   runtime.hosts.set(
     "ck1",
-    createShellHost(
-      "ck1",
-      ["find-management-signs.sh"],
-      `cat() { echo '${processes}'; }`,
-    ),
+    createShellHost("ck1", ["find-management-signs.sh"], `cat() { echo '${processes}'; }`),
   );
   const files = [{ host: "ck1", path, content: Buffer.from(text) } as LoadedConfigFile];
   const facts = {

@@ -34,7 +34,10 @@ test("a server must answer the old form of the handshake in the old form", async
 test("the two handshakes name different sessions, because a server closes one of two connections of a session", async () => {
   const connect = jest.fn().mockResolvedValue({});
   await probeHandshakes({ connect });
-  expect(connect.mock.calls).toMatchObject([[{ resume: { sessionId: 1n } }], [{ resume: { sessionId: 2n } }]]);
+  expect(connect.mock.calls).toMatchObject([
+    [{ resume: { sessionId: 1n } }],
+    [{ resume: { sessionId: 2n } }],
+  ]);
 });
 
 test.each([
