@@ -14,7 +14,7 @@
 import { hasUnknownValue } from "../../core/arguments/unknown-values";
 import type { Problem } from "../../core/engine/errors";
 import type { Hosts } from "../../core/host/contract";
-import { discoverEnsemble } from "../../core/migration/discovery/discover-ensemble";
+import { discoverEnsemble, findInheritedSettings } from "../../core/migration/discovery/discover-ensemble";
 import { managedEnsembleSchema } from "../../core/migration/inputs/args";
 import { hasPendingEnsembleWork } from "../../core/operations/ensemble/ensemble-journal";
 import { reviewEnsemble } from "../../core/operations/ensemble/review-change";
@@ -57,10 +57,13 @@ import { mayPostponeInterruptedChange } from "./postponing-refusals";
 import { refuseReview } from "./refuse-review";
 
 export async function checkEnsemble(olds: Properties, news: Properties): Promise<CheckResult> {
-  const conflicts = await checkJoiningHostsForConflicts(olds, news);
+  const change = readChange(olds, news);
+  const [conflicts] = await Promise.all([
+    checkJoiningHostsForConflicts(olds, news),
+    readInheritedSettingsAhead(change),
+  ]);
   if (conflicts.length > 0) return refuseInputs(news, conflicts);
 
-  const change = readChange(olds, news);
   if (hasUnknownInputs(news)) return answerIncompletePreview(change);
   const parsed = parseArgsForCheck(managedEnsembleSchema, news);
   if ("answer" in parsed) return parsed.answer;
@@ -74,6 +77,13 @@ export async function checkEnsemble(olds: Properties, news: Properties): Promise
   await warnOfDroppedMigration(change);
 
   return reviewWorkIfAny(change, parsed.args);
+}
+
+/** Logs in to the old hosts at the same time as to the new ones. Discovery later gets the result, or reports the failure. */
+async function readInheritedSettingsAhead({ old, desired }: Change): Promise<void> {
+  if (old.exists || hasUnknownValue(desired.properties)) return;
+  const inheritFrom = desired.args?.inheritFrom;
+  if (inheritFrom) await Promise.allSettled([findInheritedSettings(inheritFrom)]);
 }
 
 async function reviewWorkIfAny(change: Change, parsedArgs: WrittenEnsemble): Promise<CheckResult> {

@@ -2,6 +2,7 @@
 import { discardStagedFilesScript } from "../../core/journal/staged-files";
 import { createHash } from "node:crypto";
 import { CommandFailed, HostUnreachable, MigrationError } from "../../core/engine/errors";
+import { readNetworkTablesScript } from "../../core/host/addresses";
 import {
   DialFailed,
   type Host,
@@ -50,6 +51,11 @@ export class FakeHost implements Host {
       });
     for (const [script, fake] of this.fakeScripts) this.defaultFakes.set(script, fake);
     this.fakeScripts.clear();
+    // This script only reads two files, so it follows `readFile` even on a host that runs the real scripts.
+    this.on(readNetworkTablesScript, async ({ directory }) => {
+      const tables = ["fib_trie", "if_inet6"].map((table) => this.readFile(`${directory}/${table}`));
+      return (await Promise.all(tables)).join("\n");
+    });
   }
 
   async run(argv: readonly string[]): Promise<RunResult> {

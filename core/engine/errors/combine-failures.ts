@@ -18,11 +18,12 @@ export async function gatherOrRefuse<T>(promises: readonly Promise<T>[]): Promis
 }
 
 /** Like `Promise.all`, but waits for all, and then throws the error of the earliest one in the list that has failed. */
-export async function gatherInOrder<T>(promises: readonly (T | Promise<T>)[]): Promise<T[]> {
-  return (await Promise.allSettled(promises)).map((outcome) => {
-    if (outcome.status === "rejected") throw outcome.reason;
-    return outcome.value;
-  });
+export async function gatherInOrder<T extends readonly unknown[] | []>(
+  promises: T,
+): Promise<{ -readonly [Index in keyof T]: Awaited<T[Index]> }> {
+  const outcomes = await Promise.allSettled<unknown>(promises);
+  for (const outcome of outcomes) if (outcome.status === "rejected") throw outcome.reason;
+  return Promise.all(promises);
 }
 
 /** Returns the problems that `check` finds, or the problems of the Refusal that it throws. */

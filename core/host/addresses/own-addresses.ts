@@ -2,15 +2,25 @@
 import { BlockList, isIPv4 } from "node:net";
 import type { Host } from "../contract";
 import { normalizeAddress } from "../host-and-port";
+import { defineScript } from "../script";
 import { isLoopback } from "./loopback";
+
+/** Returns both tables as one text. No line of one can be mistaken for a line of the other. */
+export const readNetworkTablesScript = defineScript<{ directory: string }>(
+  __dirname,
+  "read-network-tables.sh",
+  {
+    isShared: true,
+  },
+).returning(({ stdout }) => stdout);
 
 /**
  * Reads the host's own addresses, IPv4 first.
  * @param pid a process in a container, to read that container's addresses instead
  */
 export async function readOwnAddresses(host: Host, pid?: number): Promise<ReadonlySet<string>> {
-  const [{ addresses }, ipv6] = await Promise.all([readInterfaces(host, pid), readIPv6Addresses(host, pid)]);
-  return new Set([...addresses, ...ipv6]);
+  const tables = await readNetworkTables(host, pid);
+  return new Set([...parseInterfaces(tables).addresses, ...parseIPv6Addresses(tables)]);
 }
 
 /**
@@ -33,16 +43,14 @@ export function isSameMachine(first: Iterable<string> = [], second: Iterable<str
  */
 const IPV6_ADDRESS_LINE = /^([\da-f]{32}) \S+ \S+ (?!10|20)/gm;
 
-async function readIPv6Addresses(host: Host, pid?: number): Promise<string[]> {
-  const table = await readNetworkTable(host, "if_inet6", pid);
+function parseIPv6Addresses(tables: string): string[] {
   const insertColons = (hex: string) => hex.replace(/.{4}(?!$)/g, "$&:");
-  return [...table.matchAll(IPV6_ADDRESS_LINE)].map(([, hex = ""]) => normalizeAddress(insertColons(hex)));
+  return [...tables.matchAll(IPV6_ADDRESS_LINE)].map(([, hex = ""]) => normalizeAddress(insertColons(hex)));
 }
 
-/** @returns an empty text if the kernel lacks that protocol */
-async function readNetworkTable(host: Host, name: string, pid?: number): Promise<string> {
+function readNetworkTables(host: Host, pid?: number): Promise<string> {
   const directory = pid === undefined ? "/proc/net" : `/proc/${pid}/net`;
-  return String((await host.readFile(`${directory}/${name}`)) ?? "");
+  return host.query(readNetworkTablesScript, { directory });
 }
 
 /** A host's IPv4 addresses, and the networks to which it is directly connected. */
@@ -51,22 +59,24 @@ export interface Interfaces {
   readonly networks: readonly { readonly base: string; readonly bits: number }[];
 }
 
+export async function readInterfaces(host: Host): Promise<Interfaces> {
+  return parseInterfaces(await readNetworkTables(host));
+}
+
 /**
- * Reads the kernel's routing table, /proc/net/fib_trie. It has an address on one line, and its routes on the next ones:
+ * Parses the kernel's routing table, /proc/net/fib_trie. It has an address on one line, and its routes on the next ones:
  * ```
  * |-- 10.0.0.0
  *    /24 link UNICAST
  * |-- 10.0.0.11
  *    /32 host LOCAL
  * ```
- * @param pid as for {@link readOwnAddresses}
  */
-export async function readInterfaces(host: Host, pid?: number): Promise<Interfaces> {
-  const table = await readNetworkTable(host, "fib_trie", pid);
+function parseInterfaces(tables: string): Interfaces {
   const addresses = new Set<string>();
   const networks: Interfaces["networks"][number][] = [];
   // Each match is an address after `|-- `, with the lines of its routes, which begin with a slash.
-  for (const [, address = "", routes = ""] of table.matchAll(/-- (\S+)((?:\n\s+\/.*)+)/g)) {
+  for (const [, address = "", routes = ""] of tables.matchAll(/-- (\S+)((?:\n\s+\/.*)+)/g)) {
     if (routes.trimStart().startsWith("/32 host LOCAL")) addresses.add(address);
     for (const [, bits] of routes.matchAll(/\/(\d+) link UNICAST/g))
       networks.push({ base: address, bits: Number(bits) });

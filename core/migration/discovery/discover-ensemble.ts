@@ -13,7 +13,7 @@
  * just before the first installation. An adoption adds the fifth. The server ids are read from zoo.cfg every time.
  */
 import { askEach, listEvidence, RETHROW_FAILED, type Answers } from "../../engine/ask";
-import { prefetch } from "../../engine/observation";
+import { prefetch, readOnce } from "../../engine/observation";
 import type { AddressRecord } from "../../host/address-record";
 import type { Connections, Host, Hosts } from "../../host/contract";
 import { removeDiscovered, writeDiscovered } from "../../journal/discovered";
@@ -156,7 +156,22 @@ async function discoverForFirstInstallation(
  * Reads the settings that a new ensemble inherits from running servers. Returns none if the servers are stopped; the
  * migration later compares both ensembles and refuses missing settings.
  */
-function findInheritedSettings(from: { hosts: Hosts; clientPort?: number }): Promise<Record<string, string>> {
+export function findInheritedSettings(from: OldServers): Promise<Record<string, string>> {
+  // The checks of the ensemble, the migration and each consumer all discover these settings, and share one answer.
+  const logins = Object.entries(from.hosts).map(([name, { address, sudo, connection }]) => {
+    const { host, port, user, proxy } = connection;
+    return [name, address, sudo, host, port, user, proxy?.host];
+  });
+  const key = JSON.stringify(["inherited settings", logins, from.clientPort]);
+  return readOnce(key, from, () => readInheritedSettings(from));
+}
+
+interface OldServers {
+  readonly hosts: Hosts;
+  readonly clientPort?: number;
+}
+
+function readInheritedSettings(from: OldServers): Promise<Record<string, string>> {
   return withRuntime({ migration: NO_MIGRATION_ID, hosts: [from.hosts] }, async (runtime) => {
     const hosts = getEnsembleHosts(runtime, from);
     // Nothing is started or stopped here. These placeholders keep discovery from looking for the real commands.

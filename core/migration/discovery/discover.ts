@@ -18,9 +18,10 @@
 import { ask } from "../../engine/ask";
 import { Refusal } from "../../engine/errors";
 import { reconstructRuns } from "../../engine/journal";
-import type { AddressRecord } from "../../host/address-record";
+import { observeOnce } from "../../engine/observation";
 import type { Connections } from "../../host/contract";
 import { isManaged } from "../../zookeeper/config/target";
+import type { RuntimeContext } from "../../zookeeper/steps/definition/runtime";
 import { completeMigration, getLostMembers, type MigrationArgs, type WrittenMigration } from "../inputs/args";
 import type { Discovery } from "../session/process-state";
 import { readMigrationEntries } from "../session/read-journal";
@@ -28,12 +29,11 @@ import { withRuntime, type RuntimeOptions } from "../session/runtime";
 import { shortenConnectTimeouts } from "../session/short-timeouts";
 import { readHistory, type History } from "../state/history";
 import { cacheDiscovery, findCachedDiscovery } from "./cache";
-import { observeHosts } from "./ensemble-hosts";
 import { getJournalId, getSavedValuesId } from "./ids";
 import { inspectAfterRollback, inspectBeforeFirstMove } from "./inspect-ensembles";
 import { refuseMissingArguments } from "./missing-arguments";
 import { addMissingHostValues } from "./missing-host-values";
-import { observeTakenAddresses } from "./moved-ip-addresses";
+import { searchTakenAddresses } from "./moved-ip-addresses";
 import { observeAddressRecord } from "./recorded-addresses";
 import { readSavedValues } from "./saved-values";
 import { countPredecessors, findJournals } from "./series";
@@ -72,24 +72,26 @@ async function discoverOnHosts(written: WrittenMigration): Promise<Discovery> {
   // The journal's id depends on a saved value, so the saved values have an id of their own (`ids.ts`). The option
   // `migration` takes either id, and names the directory on the hosts.
   const options = { migration: getSavedValuesId(written, predecessors), hosts };
-  return observeHosts(options, (runtime) => discoverOnOpenHosts(runtime, options, { written, predecessors }));
+  return observeOnce(() => discoverWithOptions(options, { written, predecessors }));
 }
 
-/** @param options the options with which `runtime` was opened, at the addresses that the user has written */
-async function discoverOnOpenHosts(
-  runtime: Connections,
-  options: RuntimeOptions,
-  subject: Subject,
-): Promise<Discovery> {
+/** @param options opens the hosts at the addresses that the user has written */
+async function discoverWithOptions(options: RuntimeOptions, subject: Subject): Promise<Discovery> {
   const savedValuesId = options.migration;
-  const saved = await readSavedValues(runtime, subject.written, savedValuesId);
-  if (!saved) return discoverBeforeFirstMove(runtime, subject);
+  const { values, areSaved } = await withRuntime(options, async (runtime) => {
+    const saved = await readSavedValues(runtime, subject.written, savedValuesId);
+    return {
+      values: saved ?? (await discoverBeforeFirstMove(runtime, subject)),
+      areSaved: saved !== undefined,
+    };
+  });
+  if (!areSaved) return values;
 
-  const { addressRecord } = saved.target;
-  if (!addressRecord) return discoverAfterFirstMove(runtime, subject, saved);
-  // The written names may lead to other machines by now, so connect again at the recorded addresses.
-  return withRuntime({ ...options, addressRecord }, (reconnected) =>
-    discoverAfterFirstMove(reconnected, subject, saved),
+  // The written names may lead to other machines by now, so the hosts are opened again at the recorded addresses. Where that
+  // makes no difference, the connections that were just closed come from the pool.
+  const { addressRecord } = values.target;
+  return withRuntime({ ...options, addressRecord }, (runtime) =>
+    discoverAfterFirstMove(runtime, subject, values),
   );
 }
 
@@ -109,10 +111,16 @@ async function discoverAfterFirstMove(
 ): Promise<Discovery> {
   const journalId = getJournalId(written, { predecessors, origin: saved.target.origin });
   const savedRecord = saved.target.addressRecord;
-  const [history, takenAddresses] = await Promise.all([
-    tryReadHistory(written, journalId, savedRecord),
-    observeTakenAddresses(written, saved),
-  ]);
+  // Neither read waits long for a host that is down.
+  const quickOptions = {
+    migration: journalId,
+    hosts: [written.source.hosts, written.target.hosts].map(shortenConnectTimeouts),
+    lost: getLostMembers(written),
+    addressRecord: savedRecord,
+  };
+  const [history, takenAddresses] = await withRuntime(quickOptions, (quickRuntime) =>
+    Promise.all([tryReadHistory(quickRuntime, written), searchTakenAddresses(quickRuntime, written, saved)]),
+  );
   const addAddressRecord = async (values: Discovery) => {
     const addressRecord = await observeAddressRecord(written, values.source, { savedRecord, takenAddresses });
     return attachToTarget(values, { addressRecord, predecessors });
@@ -135,17 +143,10 @@ async function discoverAfterFirstMove(
 
 /** @returns undefined if the journal cannot be read. The operation reads it again, and reports the failure then */
 async function tryReadHistory(
+  runtime: RuntimeContext,
   written: WrittenMigration,
-  journalId: string,
-  addressRecord: AddressRecord | undefined,
 ): Promise<History | undefined> {
-  const options = {
-    migration: journalId,
-    hosts: [written.source.hosts, written.target.hosts].map(shortenConnectTimeouts),
-    lost: getLostMembers(written),
-    addressRecord,
-  };
-  const entries = await ask(withRuntime(options, (runtime) => readMigrationEntries(runtime, written)));
+  const entries = await ask(readMigrationEntries(runtime, written));
   return entries.state === "known" ? readHistory(reconstructRuns(entries.value)) : undefined;
 }
 

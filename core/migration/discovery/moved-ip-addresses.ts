@@ -31,17 +31,24 @@ export function observeTakenAddresses(written: WrittenMigration, saved: Discover
     hosts: [written.source.hosts, written.target.hosts].map(shortenConnectTimeouts),
     addressRecord: saved.target.addressRecord,
   };
+  return withRuntime(options, (runtime) => searchTakenAddresses(runtime, written, saved));
+}
+
+/** Like {@link observeTakenAddresses}, for a caller that has opened the hosts already. */
+export function searchTakenAddresses(
+  runtime: Connections,
+  written: WrittenMigration,
+  saved: Discovery,
+): Promise<TakenAddress[]> {
   // The `server.N` lines of the source's zoo.cfg may have further addresses, which can be moved too.
   const sourcePeers = saved.source.peerNames;
-  return withRuntime(options, (runtime) => {
-    const servers = [
-      ...listSourceServers(runtime, written, saved),
-      ...listTargetServers(runtime, written, saved),
-    ];
-    // A strict search fails if a host is up but cannot list its own addresses. Before a move, a strict search follows
-    // anyway (`checkNoAddressTaken`). Finalizing has no second search, so this one must be strict.
-    return findTakenAddresses(servers, sourcePeers, { isStrict: written.finalized });
-  });
+  const servers = [
+    ...listSourceServers(runtime, written, saved),
+    ...listTargetServers(runtime, written, saved),
+  ];
+  // A strict search fails if a host is up but cannot list its own addresses. Before a move, a strict search follows
+  // anyway (`checkNoAddressTaken`). Finalizing has no second search, so this one must be strict.
+  return findTakenAddresses(servers, sourcePeers, { isStrict: written.finalized });
 }
 
 function listSourceServers(

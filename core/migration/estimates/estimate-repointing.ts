@@ -10,7 +10,7 @@ import type { ConsumerState } from "../../consumers/driver";
 import { getConsumerDeclaration } from "../../consumers/drivers";
 import { ask } from "../../engine/ask";
 import type { SecondsRange } from "../../engine/interval";
-import { runTrial } from "../../engine/observation";
+import { runPrivateTrial } from "../../engine/observation";
 import { movesWholeEnsemble, type Route } from "../../engine/route";
 import { blocksWrites, listSteps, splitAfterRelease, type Plan, type Stage } from "../../engine/step";
 import { resumesAtCutover } from "../../engine/timeline";
@@ -142,7 +142,7 @@ function estimateBytesInPause(move: PlannedMove, pausedConsumers: readonly Consu
  * measured.
  */
 async function tryMeasuringLink(host: Host, bytes: number): Promise<LinkSpeed | undefined> {
-  // `runTrial` declares that the host is the same afterwards, so that the preview's cached reads of it stay valid.
-  const answer = await ask(runTrial(() => measureLinkSpeed(host, host, bytes)));
+  // `runPrivateTrial` declares that the host is the same afterwards, so that the preview's cached reads of it stay valid.
+  const answer = await ask(runPrivateTrial(() => measureLinkSpeed(host, host, bytes)));
   return answer.state === "known" ? answer.value : undefined;
 }

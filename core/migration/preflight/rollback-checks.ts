@@ -38,7 +38,7 @@ import { checkServerIdsExist } from "./hosts/data-directories";
 import { checkAllMembersStoppable, checkTargetMembers } from "./members/stoppable";
 import { checkStrayServers } from "./members/stray-servers";
 import { checkSourceMajorityLoss, checkTargetCanBeFenced, checkTargetDataLoss } from "./rollback-losses";
-import { runChecks, type Check } from "./run-checks";
+import { concurrently, runChecks, type Check } from "./run-checks";
 import { toDisableRemedy } from "./split-brain/disable-remedy";
 import { checkOverwrittenWrites } from "./split-brain/overwritten-writes";
 
@@ -54,9 +54,17 @@ export function checkPartialRollback(ensembles: Ensembles, route: Route): Promis
 
 /** Returns the reasons why the new hosts cannot forward to the old servers in a rollback. */
 export async function checkRollbackForwarding(context: ObservedTarget): Promise<Problem[]> {
-  const { source, target, targetClients } = context;
-  const problems = await runChecks(ROLLBACK_FORWARDING, context);
-  if (problems.length > 0) return problems;
+  const problems = await checkRollbackForwardingSettings(context);
+  return problems.length > 0 ? problems : tryRollbackForwarding(context);
+}
+
+/** The first half of {@link checkRollbackForwarding}, which only reads. */
+export function checkRollbackForwardingSettings(context: ObservedTarget): Promise<Problem[]> {
+  return runChecks(ROLLBACK_FORWARDING, context);
+}
+
+/** The second half, in which the new hosts forward a spare port. */
+export function tryRollbackForwarding({ source, target, targetClients }: ObservedTarget): Promise<Problem[]> {
   return runTrial(() => testPortForwarding({ from: target, to: source }, targetClients));
 }
 
@@ -95,9 +103,11 @@ const WHOLE_ENSEMBLE_ROLLBACK: readonly Check<ObservedRollback>[] = [
   ({ source, reachable }) => checkQuorumReachable(source, reachable),
   ({ history, source, reachable }) => checkStrayServers(history, source, reachable),
   checkSourceClients,
-  checkSourceWritesKept,
-  ({ runtime, ensembles }) => checkAllMembersStoppable(runtime.ensemble("source"), ensembles.source),
-  checkTargetStoppable,
+  concurrently<ObservedRollback>(
+    checkSourceWritesKept,
+    ({ runtime, ensembles }) => checkAllMembersStoppable(runtime.ensemble("source"), ensembles.source),
+    checkTargetStoppable,
+  ),
   ({ source, ensembles }) => checkServerIdsExist(source, ensembles.source),
 ];
 
@@ -108,9 +118,7 @@ const PARTIAL_ROLLBACK: readonly Check<Ensembles & { readonly route: Route }>[] 
 
 const ROLLBACK_FORWARDING: readonly Check<ObservedTarget>[] = [
   checkSourceCertificatesKnown,
-  checkTargetUnitsDoNotFilter,
-  checkTargetKeepsAllowList,
-  checkTargetHasNoIpAcls,
+  concurrently(checkTargetUnitsDoNotFilter, checkTargetKeepsAllowList, checkTargetHasNoIpAcls),
   ({ source, target, targetClients }) => checkPortsForwarded({ from: target, to: source }, targetClients),
   ({ args, source, target, targetClients }) =>
     // With these two arguments, the user accepts that the clients beyond the source's limit are cut off.

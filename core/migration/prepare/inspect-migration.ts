@@ -21,9 +21,11 @@ export interface Inspection {
 export async function inspectMigration(migration: PlannedMigration): Promise<Inspection> {
   const problems = await runSlowChecks(migration);
   if (problems.length > 0) throw new Refusal(problems);
+  const warningsAndNotes = await collectWarningsAndNotes(migration);
+  // The measurements come last, so that no other work of the preview inflates them.
   return {
     data: await describeData(migration),
     durations: await estimateDurations(migration),
-    ...(await collectWarningsAndNotes(migration)),
+    ...warningsAndNotes,
   };
 }

@@ -3,6 +3,7 @@
  * yet. Changes nothing.
  */
 import { hasDeferredHostReturned, type ConsumerMove, type ConsumerState } from "../../consumers/driver";
+import { gatherInOrder } from "../../engine/errors/combine-failures";
 import { movesWholeEnsemble, type Route } from "../../engine/route";
 import { waitFor } from "../../engine/wait";
 import { observeEnsemble } from "../../zookeeper/observation/observe";
@@ -12,7 +13,7 @@ import { applyObservedTraits } from "../inputs/traits";
 import { classifyClients } from "../preflight/clients/clients";
 import { findStoppedTarget } from "../preflight/data/stopped-target";
 import type { MigrationFacts } from "../preflight/facts";
-import { prefetchForChecks } from "../preflight/migration-checks";
+import { prefetchForChecks } from "../preflight/first-reads";
 import { compareSettings } from "../preflight/settings/compare-settings";
 import { listUnsettledConsumers, type MigrationContext } from "../state/context";
 import type { History } from "../state/history";
@@ -26,15 +27,20 @@ export async function observeMigrationFacts(
 ): Promise<MigrationFacts> {
   const { runtime, args, history } = context;
   const unsettled = new Set(listUnsettledConsumers(context));
-  const consumers = wasLastRunUndone(history)
+  // After an undo the consumers come first, so that other clients have also had time to reconnect to the source.
+  const reconnected = wasLastRunUndone(history)
     ? await observeConsumersOnceReconnected(context, route, unsettled)
-    : await observeConsumers(context, "target");
+    : undefined;
 
-  // Observe the ensembles after the consumers, so that other clients have also had time to reconnect to the source.
   const source = runtime.ensemble("source");
   const target = runtime.ensemble("target");
   prefetchForChecks(context, route);
-  const [sourceFacts, targetFacts] = await Promise.all([observeEnsemble(source), observeEnsemble(target)]);
+  const [consumers, sourceFacts, targetFacts] = await gatherInOrder([
+    reconnected ?? observeConsumers(context, "target"),
+    observeEnsemble(source),
+    observeEnsemble(target),
+  ]);
+  // The clients are listed only now, because a driver may connect to the source while it observes its consumer.
   const [clients, settings] = await Promise.all([
     classifyClients(context, source, sourceFacts),
     observeSettings(source, sourceFacts),

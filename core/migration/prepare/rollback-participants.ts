@@ -3,6 +3,7 @@
  * side may be down or broken, so a rollback works with one server of the target, the *donor*, whose files it copies, and with
  * the *usable* servers of the source, which receive them. Changes nothing.
  */
+import { gatherInOrder } from "../../engine/errors/combine-failures";
 import { listSteps } from "../../engine/step";
 import {
   chooseMigrationDonor,
@@ -14,6 +15,7 @@ import type { MemberData } from "../../zookeeper/server/member-data";
 import { cutover } from "../../zookeeper/steps/cutover/cutover";
 import { freeze } from "../../zookeeper/steps/fence/freeze";
 import { applyObservedTraits, completeSourceForRollback } from "../inputs/traits";
+import { classifyClients, type ClassifiedClients } from "../preflight/clients/clients";
 import { findDataBaseline } from "../preflight/data/data-baseline";
 import { listSeenNames, type Ensembles } from "../preflight/facts";
 import { canCloseHosts } from "../preflight/network/closable";
@@ -33,6 +35,8 @@ export interface Participants {
   readonly donor: DonorChoice;
   /** The usable servers of the source, and the problems and warnings about the others. */
   readonly sourceServers: SourceServers;
+  /** The target's clients. */
+  readonly clients: ClassifiedClients;
   /** Whether the rollback continues a standby, which has copied the data to the source in advance. */
   readonly usesStandby: boolean;
 }
@@ -48,17 +52,27 @@ export async function chooseParticipants(context: MigrationContext, facts: Ensem
   const isWholeSourceReachable = facts.source.servers.every(({ seen }) => seen);
   if (history.standby && leaderAsDonor.chosen && isWholeSourceReachable) {
     const sourceServers = { usable: listSeenNames(facts.source), problems: [], warnings: [] };
-    return { source, target, facts, donor: leaderAsDonor, sourceServers, usesStandby: true };
+    const clients = await classifyClients(context, target, facts.target);
+    return { source, target, facts, donor: leaderAsDonor, sourceServers, clients, usesStandby: true };
   }
 
-  const donor = await chooseRollbackDonor(target, {
+  // Choosing the donor takes long, but only reads files. The clients are listed last, because choosing the source's servers
+  // connects to the target's leader.
+  const observeServersAndClients = async () => ({
+    sourceServers: await chooseSourceServers(context, source.withHosts(runtime), facts),
+    clients: await classifyClients(context, target, facts.target),
+  });
+  const donorFacts = {
     ...facts.target,
     consent: runtime.consent,
     occasion: history.occasion,
     baseline: findDataBaseline(history, "target"),
-  });
-  const sourceServers = await chooseSourceServers(context, source.withHosts(runtime), facts);
-  return { source, target, facts, donor, sourceServers, usesStandby: false };
+  };
+  const [donor, serversAndClients] = await gatherInOrder([
+    chooseRollbackDonor(target, donorFacts),
+    observeServersAndClients(),
+  ]);
+  return { source, target, facts, donor, ...serversAndClients, usesStandby: false };
 }
 
 /**

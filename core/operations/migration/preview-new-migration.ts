@@ -1,18 +1,19 @@
 /**
  * Previews a new move to the target, and writes the plan page, an HTML file that the operator reviews.
  *
- * 1. Try on every host the tools and privileges that a move needs.
- * 2. Observe the hosts, run the preflight checks, and plan.
+ * 1. Try on every host the tools and privileges that a move needs, and observe the hosts meanwhile.
+ * 2. Run the preflight checks, and plan.
  * 3. Review the installation of a managed target, which precedes the move in the same `up`.
- * 4. Run those steps of the plan that only check something.
- * 5. Run the slow checks, which read the source's data.
+ * 4. Meanwhile run the slow checks, which read the source's data.
+ * 5. Run those steps of the plan that only check something.
  * 6. Describe the plan.
  *
- * A refusal takes one of two forms. The problems of steps 2 to 4 are returned, and are also written to a page, together with the route
- * and the installation. The functions of steps 1 and 5 are shared with other commands and throw a `Refusal`, so there is no page then.
+ * A refusal takes one of two forms. The problems of steps 2, 3 and 5 are returned, and are also written to a page, together with the route
+ * and the installation. The functions of steps 1 and 4 are shared with other commands and throw a `Refusal`, so there is no page then.
  */
 import { ask, assumeIfUnknown } from "../../engine/ask";
 import { mergeProblems, Refusal, type Problem } from "../../engine/errors";
+import { gatherInOrder } from "../../engine/errors/combine-failures";
 import type { Plan } from "../../engine/step";
 import { measureLinkForPause } from "../../migration/estimates/estimate-repointing";
 import { isAutoStrategy } from "../../migration/inputs/route";
@@ -20,7 +21,7 @@ import { omitRepeatedOutages } from "../../migration/preflight/hosts/target-host
 import { tryHostPrerequisites } from "../../migration/preflight/hosts/try-hosts";
 import { runSlowChecks } from "../../migration/preflight/migration-checks";
 import { inspectMigration } from "../../migration/prepare/inspect-migration";
-import { prepareMigration } from "../../migration/prepare/migration";
+import { prepareMigrationWithTrial } from "../../migration/prepare/migration";
 import { buildBrief } from "../../migration/preview/brief";
 import { buildReview, getBindingParts } from "../../migration/preview/review";
 import { writePlanPage } from "../../migration/report/plan-page";
@@ -32,7 +33,7 @@ import { isFullPreview, runCheckSteps, type Preview, type PreviewContext } from 
 import { describeContinuedStandby } from "./preview-standby";
 
 /** Has a `plan` unless the preflight checks have found `problems`. */
-type PreparedMigration = Awaited<ReturnType<typeof prepareMigration>>;
+type PreparedMigration = Awaited<ReturnType<typeof prepareMigrationWithTrial>>;
 type PlannedMigration = PreparedMigration & { readonly plan: Plan };
 
 /** Undefined for an existing target, which somebody else has installed. */
@@ -56,24 +57,27 @@ interface CheckedMigration {
 export async function previewNewMigration(context: PreviewContext, caller: Caller): Promise<Preview> {
   // The caller has already checked whether the target can be installed, and passes the result as `installProblems`.
   const { runtime, args, history, installProblems = [] } = context;
-  // Steps 1 to 3. A host that is still sick is deferred again, and must not keep the others from moving.
+  // Steps 1 and 2. A host that is still sick is deferred again, and must not keep the others from moving.
   const deferred = args.consumers.flatMap((consumer) => listHostsDeferredInLastMove(history, consumer));
   const hostNames = runtime.hostNames.filter((name) => !deferred.includes(name));
-  await tryHostPrerequisites({ host: (name) => runtime.host(name), hostNames });
-  const prepared = await prepareMigration(context, "preview", context.reviewed);
-  const install = isManaged(args.target) ? await reviewEnsemble(args.target, { isTarget: true }) : undefined;
+  const tryTools = () => tryHostPrerequisites({ host: (name) => runtime.host(name), hostNames });
+  const prepared = await prepareMigrationWithTrial(context, tryTools, context.reviewed);
   if (!prepared.plan) {
+    const install = await reviewInstallation(context);
     const moveProblems = await listPreflightProblems(context, prepared);
     return describeRefusal(context, { migration: prepared, install, moveProblems }, caller);
   }
   const migration = { ...prepared, plan: prepared.plan };
 
-  // Steps 4 and 5. The slow checks run even if a check step has failed, so that one preview shows everything that must be fixed. If
-  // they throw, their refusal includes the check steps' problems. Otherwise those problems are returned below.
+  // Steps 3 to 5. The check steps run even if a slow check has failed, so that one preview shows everything that must be fixed.
+  const [install, inspection] = await gatherInOrder([
+    reviewInstallation(context),
+    inspectOrReturnRefusal(migration),
+  ]);
   const { problems: moveProblems, leftToUp: checksLeftToUp } = await runCheckSteps(context, migration.plan, {
     isInstallPending: async () => hasInstallWork(install),
   });
-  const inspection = await runSlowChecksAndCollectFacts(migration, moveProblems);
+  if (inspection instanceof Refusal) throw new Refusal([...inspection.problems, ...moveProblems]);
   if (moveProblems.length > 0 || installProblems.length > 0)
     return describeRefusal(context, { migration, install, moveProblems }, caller);
 
@@ -82,7 +86,7 @@ export async function previewNewMigration(context: PreviewContext, caller: Calle
 }
 
 /**
- * Lists the problems of step 2, which leave no plan. Before the first move, the slow checks of step 5 run all the same, so that the
+ * Lists the problems of step 2, which leave no plan. Before the first move, the slow checks of step 4 run all the same, so that the
  * operator sees all problems at once. A later preview may be needed urgently to end an outage, so it skips them.
  */
 async function listPreflightProblems(
@@ -95,25 +99,23 @@ async function listPreflightProblems(
   return [...refused.problems, ...slowProblems];
 }
 
+async function reviewInstallation({ args: { target } }: PreviewContext): Promise<InstallReview> {
+  return isManaged(target) ? reviewEnsemble(target, { isTarget: true }) : undefined;
+}
+
 function hasInstallWork(install: InstallReview): boolean {
   if (!install) return false;
   // An installation without a plan was refused, and so has yet to happen.
   return !install.plan || install.plan.stages.length > 0;
 }
 
-/**
- * `inspectMigration` calls {@link runSlowChecks}, and then collects the facts that the description of the plan needs.
- * @throws Refusal if a slow check fails, with its problems and `checkStepProblems`
- */
-async function runSlowChecksAndCollectFacts(
-  migration: PlannedMigration,
-  checkStepProblems: readonly Problem[],
-) {
+/** `inspectMigration` calls {@link runSlowChecks}, and then collects the facts that the description of the plan needs. */
+async function inspectOrReturnRefusal(migration: PlannedMigration) {
   try {
     return await inspectMigration(migration);
   } catch (error) {
     if (!(error instanceof Refusal)) throw error;
-    throw new Refusal([...error.problems, ...checkStepProblems]);
+    return error;
   }
 }
 

@@ -3,6 +3,7 @@
  * a migration if the argument `active` is the target, and a rollback if it is the source.
  */
 import { defineProblem, Refusal } from "../../engine/errors";
+import { observeOnce } from "../../engine/observation";
 import type { ActiveSide, Move } from "../../engine/operation";
 import type { Progress } from "../../engine/progress";
 import { activate, advise } from "../../engine/remedy";
@@ -42,11 +43,15 @@ async function planLiveMigration(context: MigrationContext, progress: Progress):
   if (!doArgumentsAllowLive) throw new Refusal([notLiveProblem("target")]);
 
   // A standby may run for days before its cutover, so it should refuse now what `pulumi up` would refuse then. A preview makes all
-  // those checks, but returns only a description. So the migration is planned again afterwards.
+  // those checks, but returns only a description. So the migration is planned again afterwards. As in `up`, that keeps
+  // the preview's choice of forwarding, and does not repeat its trial.
   progress.announce?.("running the checks of a preview");
   const preview = await requirePreviewPasses(args, progress);
   progress.announce?.("planning the copy");
-  const { plan, problems } = await prepareMigration(context, "standby", LIVE_ONLY);
+  const forwarding = isPlannedPreview(preview) ? preview.chosen?.forwarding : undefined;
+  const { plan, problems } = await observeOnce(() =>
+    prepareMigration(context, "standby", { ...LIVE_ONLY, forwarding }),
+  );
   if (!plan) throw new Refusal(problems);
 
   if (isPlannedPreview(preview)) logPreviewWarnings(preview.summary, plan, progress);
@@ -56,7 +61,7 @@ async function planLiveMigration(context: MigrationContext, progress: Progress):
 
 /** @throws Refusal if a check fails, or the rollback would not be live */
 export async function planLiveRollback(context: MigrationContext): Promise<Plan> {
-  const { plan, route } = await planRollback(context);
+  const { plan, route } = await observeOnce(() => planRollback(context));
   if (route.strategy !== "live") throw new Refusal([notLiveProblem("source")]);
   return plan;
 }
@@ -64,7 +69,7 @@ export async function planLiveRollback(context: MigrationContext): Promise<Plan>
 async function requirePreviewPasses(args: MigrationArgs, progress: Progress): Promise<Preview> {
   // A caller without URNs is no Pulumi resource, so the preview does not ask which resource owns the migration.
   const caller = { ...progress, urns: [] };
-  const preview = await previewMigration(args, caller, { reviewed: LIVE_ONLY });
+  const preview = await observeOnce(() => previewMigration(args, caller, { reviewed: LIVE_ONLY }));
   if (isRefusedPreview(preview)) throw new Refusal(preview.problems);
   return preview;
 }

@@ -1,12 +1,16 @@
 /** Tests that IPv6 addresses get brackets beside a port, and are recognized in every spelling. */
+import { mkdtempDisposableSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { toConfigFile } from "../../../core/consumers/clickhouse/config-file";
 import { createServerClassifier, observeEnsembleConnections } from "../../../core/consumers/connections";
-import { lookUpServers, readOwnAddresses } from "../../../core/host/addresses";
+import { lookUpServers, readNetworkTablesScript, readOwnAddresses } from "../../../core/host/addresses";
 import { joinHostAndPort, splitHostAndPort } from "../../../core/host/host-and-port";
 import { formatEnsembleConnectString } from "../../../core/zookeeper/config/args";
 import { toEnsemble } from "../../../core/zookeeper/server/build-ensemble";
 import { buildConfigXml, buildEnsembleXml } from "../clickhouse/fake-server";
 import { FakeHost } from "../fake-host";
+import { createShellHost } from "../shell";
 import { fakeNameResolution, fakeSockets, formatFibTrie, IF_INET6 } from "../sockets";
 import { buildEnsembleArgs } from "../zookeeper/samples";
 
@@ -44,6 +48,17 @@ test("a host's own addresses include the IPv6 ones that identify it", async () =
   const host = createHost();
   host.files.set("/proc/net/fib_trie", formatFibTrie("10.0.0.31")).set("/proc/net/if_inet6", IF_INET6);
   expect([...(await readOwnAddresses(host))]).toEqual(["10.0.0.31", "fd00::31"]);
+});
+
+test("the script prints the tables that the kernel has", () => {
+  using directory = mkdtempDisposableSync(join(tmpdir(), "tables-"));
+  const { fallback: runInShell } = createShellHost("app1", ["read-network-tables.sh"]);
+  const readTables = () => runInShell(readNetworkTablesScript, { directory: directory.path }, {});
+  expect(readTables()).toBe("");
+  writeFileSync(join(directory.path, "fib_trie"), "IPv4\n");
+  expect(readTables()).toBe("IPv4\n");
+  writeFileSync(join(directory.path, "if_inet6"), "IPv6\n");
+  expect(readTables()).toBe("IPv4\nIPv6\n");
 });
 
 test.each([

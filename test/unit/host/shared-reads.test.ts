@@ -1,5 +1,10 @@
 /** The rule that decides when a check may use what another one has read. */
-import { createObservationMemory, observeOnce, runTrial } from "../../../core/engine/observation";
+import {
+  createObservationMemory,
+  observeOnce,
+  runPrivateTrial,
+  runTrial,
+} from "../../../core/engine/observation";
 import { MAX_READ_AGE_MS } from "../../../core/engine/read-cache";
 import { waitFor } from "../../../core/engine/wait";
 import type { Host } from "../../../core/host/contract";
@@ -133,6 +138,16 @@ test("what a concurrent check reads during a trial is discarded", () =>
     finish();
     await trial;
     expect(await readsAfresh()).toBe(true);
+  }));
+
+test("what a concurrent check reads during a private trial is kept, although the trial writes", () =>
+  observeOnce(async () => {
+    const { promise: finished, resolve: finish } = Promise.withResolvers<void>();
+    const trial = runPrivateTrial(() => finished.then(() => host.writeFile("/trial", "")));
+    await readsAfresh();
+    finish();
+    await trial;
+    expect(await readsAfresh()).toBe(false);
   }));
 
 test("the phases of a command share facts for the same login, until something changes between them", async () => {

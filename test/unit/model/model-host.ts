@@ -24,7 +24,6 @@ import { explainStartFailure } from "../../../core/host/ssh/start-failure";
 import { crashHereIfRequested } from "../../../core/migration/session/crash-point";
 import { RESERVED_ADDRESS } from "../../../core/zookeeper/protocol/reserved-address";
 import { commitRequest, freezeRequest, pinRequest } from "../../../core/zookeeper/server/fence/requests";
-import { formatFibTrie } from "../sockets";
 import { collectBytes } from "../zookeeper/protocol/recorded";
 import { findMachineByAddress, routeToClientPort } from "./clients";
 import {
@@ -39,7 +38,6 @@ import {
 } from "./cluster";
 import { getProgramModel, getUserCommandModel, type CommandModel } from "./commands";
 import { settleCluster } from "./invariants";
-import { listOwnAddresses } from "./names";
 import { acceptClient, acceptLearner, createFakeSocket } from "./protocols";
 import { acceptClickHouseClient, CLICKHOUSE_HTTP_PORT, isReplica } from "./replicas";
 import { getScriptModel, type HeldModel, type ScriptContext } from "./script-models";
@@ -188,11 +186,7 @@ export class ModelHost implements Host {
   }
 
   async readFile(path: string): Promise<Buffer | undefined> {
-    // The model has no IPv6. This file is read in the same round trip as fib_trie.
-    if (path.endsWith("/if_inet6")) return undefined;
     await this.simulateRoundTrip({ lock: "claimed" });
-    if (path.endsWith("/fib_trie"))
-      return Buffer.concat(listOwnAddresses(this.cluster, this.machine).map(formatFibTrie));
     const { claim, disk } = this.machine;
     if (path === HOST_LOCK_FILE) return claim && Buffer.from(`${claim.token} ${claim.owner}\n`);
     return disk.read(stripProcessRoot(path));

@@ -9,15 +9,18 @@ import { isEnabled } from "../../../zookeeper/config/setting-values";
 import { getTargetSettings } from "../../../zookeeper/config/target";
 import type { TreeSummary } from "../../../zookeeper/protocol/files/tree-summary";
 import { warnOfStoredAddresses } from "../clients/stored-addresses";
-import type { ObservedMigration } from "../facts";
+import { memoizePerObservation, type ObservedMigration } from "../facts";
 import { scanLeaderSnapshot } from "./source-data";
 
 export async function collectDataWarnings(move: ObservedMigration): Promise<string[]> {
-  if (!movesWholeEnsemble(move.route)) return [];
+  return movesWholeEnsemble(move.route) ? searchLeaderFiles(move) : [];
+}
+
+const searchLeaderFiles = memoizePerObservation(async (move: ObservedMigration): Promise<string[]> => {
   const scan = await scanLeaderSnapshot(move);
   if (!scan) return [];
   return [...warnOfCheckedGetAcl(move, scan.tree), ...(await warnOfStoredAddresses(scan.host, move, scan))];
-}
+});
 
 /** Every supported target checks this, and a client that is refused gets an error, so it only deserves a warning. */
 function warnOfCheckedGetAcl(

@@ -4,7 +4,7 @@
  */
 import { ask, assumeIfUnknown } from "../../../engine/ask";
 import type { Problem } from "../../../engine/errors";
-import { runTrial } from "../../../engine/observation";
+import { runPrivateTrial } from "../../../engine/observation";
 import { getOppositeSide, type ActiveSide } from "../../../engine/operation";
 import { formatMegabytes } from "../../../engine/progress";
 import { movesWholeEnsemble } from "../../../engine/route";
@@ -62,7 +62,7 @@ const measureLoad = memoizePerObservation(async (facts: MigrationFacts): Promise
     leaderName: leader.name,
     writes,
     snapshotBytes: Math.max(0, ...seen.snapshots.map((file) => file.bytes)),
-    link: await runTrial(() => measureLinkSpeed(leader.host, receiver.host)),
+    link: await runPrivateTrial(() => measureLinkSpeed(leader.host, receiver.host)),
   };
 });
 
@@ -89,7 +89,7 @@ async function compareWritesWithLink(from: Ensemble, to: Ensemble): Promise<Prob
   const leader = from.server(facts.leader.name);
   const writes = await measureWriteRate(leader, seen);
   if (!writes) return [];
-  const link = await runTrial(() => measureLinkSpeed(leader.host, receiver.host));
+  const link = await runPrivateTrial(() => measureLinkSpeed(leader.host, receiver.host));
   return checkRelayCanCatchUp(leader.name, writes, link);
 }
 

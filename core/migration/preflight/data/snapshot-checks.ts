@@ -21,7 +21,7 @@ import {
   checkTreeLoadable,
   getServerLimits,
 } from "../../../zookeeper/steps/seed/server-limits";
-import type { ObservedMigration } from "../facts";
+import { memoizePerObservation, type ObservedMigration } from "../facts";
 import { checkAclSchemesSupported } from "../settings/check-live";
 import { mayHaveUnusualAcls, measureSourceTree, scanLeaderSnapshot } from "./source-data";
 import { checkExistsStaysAllowed } from "./unreadable-znodes";
@@ -34,16 +34,14 @@ export async function checkTargetCanLoadTree(move: ObservedMigration): Promise<r
   return checkTreeLoadable(formatServers(target), getServerLimits(target, args.makeZnodesPersistent), tree);
 }
 
-export async function checkTargetAllowsExists({
-  args,
-  source,
-  sourceFacts,
-  standby,
-}: ObservedMigration): Promise<Problem[]> {
-  const { leader, version } = sourceFacts;
-  if (standby || !leader || version === undefined) return [];
-  return checkExistsStaysAllowed(source.server(leader.name), version, args.target);
-}
+/** Reads the leader's logs too, and so runs only once. */
+export const checkTargetAllowsExists = memoizePerObservation(
+  async ({ args, source, sourceFacts, standby }: ObservedMigration): Promise<Problem[]> => {
+    const { leader, version } = sourceFacts;
+    if (standby || !leader || version === undefined) return [];
+    return checkExistsStaysAllowed(source.server(leader.name), version, args.target);
+  },
+);
 
 export async function checkTargetSettingsSuitTree(move: ObservedMigration): Promise<Problem[]> {
   if (move.standby) return [];

@@ -11,7 +11,7 @@ import {
   type Problem,
 } from "../../../engine/errors";
 import { groupBy } from "../../../engine/group-by";
-import { runTrial } from "../../../engine/observation";
+import { runPrivateTrial } from "../../../engine/observation";
 import { runLocally } from "../../../host/local";
 import { findReachable } from "../../../host/reachable";
 import { defineScript } from "../../../host/script";
@@ -92,7 +92,7 @@ async function runCommandCheckScript(
   args: readonly string[],
 ) {
   if (on !== undefined)
-    return runTrial(() =>
+    return runPrivateTrial(() =>
       runtime.host(on).exec(checkCommandsScript, { args }, { timeoutMs: CHECK_TIMEOUT_SECONDS * 1000 }),
     );
   const script = checkCommandsScript.render({ args });

@@ -21,7 +21,7 @@ export async function listHostFaults(
   ensemble: Ensemble,
   { clients = [], restarted = [] }: FaultScope = {},
 ): Promise<string[]> {
-  const hosts = [...ensemble.servers, ...clients].map(({ host }) => host);
+  const hosts = [...new Set([...ensemble.servers, ...clients].map(({ host }) => host))];
   const reachable = await findReachable(hosts);
   const unreachable = [...new Set(hosts.map(({ name }) => name))].filter((name) => !reachable.has(name));
   const reached = ensemble.selectServers(listServerNames(ensemble).filter((name) => reachable.has(name)));

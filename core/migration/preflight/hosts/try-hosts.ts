@@ -11,7 +11,7 @@ import {
   Refusal,
   type Problem,
 } from "../../../engine/errors";
-import { runTrial } from "../../../engine/observation";
+import { runPrivateTrial } from "../../../engine/observation";
 import { advise, repair } from "../../../engine/remedy";
 import type { Host } from "../../../host/contract";
 import { defineScript } from "../../../host/script";
@@ -35,7 +35,7 @@ export async function tryHostPrerequisites(
 ): Promise<void> {
   const tryHost = (name: string) =>
     runActivity("trying the tools that a move needs", () => tryPrerequisitesOnHost(runtime.host(name)), name);
-  const problemsByHost = await runTrial(() => Promise.all(runtime.hostNames.map(tryHost)));
+  const problemsByHost = await runPrivateTrial(() => Promise.all(runtime.hostNames.map(tryHost)));
   if (problemsByHost.flat().length > 0) throw new Refusal(problemsByHost.flat());
 }
 

@@ -21,16 +21,13 @@ import { checkReservedAddress } from "../network/check-reserved-address";
 import { runChecks, type Check } from "../run-checks";
 import { canRollBackLive } from "./live-support";
 
-/**
- * Returns the reasons why the old hosts cannot forward.
- * @param options.runsTrial whether to forward a spare port as a trial, if nothing else rules forwarding out
- */
-export async function checkMigrationForwarding(
-  move: ObservedMigration,
-  { runsTrial }: { readonly runsTrial: boolean },
-): Promise<Problem[]> {
-  const problems = await runChecks(FORWARDING_CHECKS, move);
-  if (problems.length > 0 || !runsTrial) return problems;
+/** Returns the settings that keep the old hosts from forwarding. */
+export function checkMigrationForwarding(move: ObservedMigration): Promise<Problem[]> {
+  return runChecks(FORWARDING_CHECKS, move);
+}
+
+/** Lets the old hosts forward a spare port. Requires that {@link checkMigrationForwarding} has passed. */
+export function tryMigrationForwarding(move: ObservedMigration): Promise<Problem[]> {
   return runTrial(() => testPortForwarding({ from: move.source, to: move.target }, move.clients.listed));
 }
 

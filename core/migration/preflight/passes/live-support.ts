@@ -14,7 +14,7 @@ import { checkTargetKnowsAclSchemes } from "../data/snapshot-checks";
 import { memoizePerObservation, type ObservedMigration } from "../facts";
 import { checkReservedAddress } from "../network/check-reserved-address";
 import { tryQuorumPort } from "../network/try-quorum-port";
-import { runChecks, type Check } from "../run-checks";
+import { concurrently, runChecks, type Check } from "../run-checks";
 import {
   checkContainersCanBlockClients,
   checkNoLocalSessions,
@@ -44,13 +44,16 @@ export const runSlowLiveChecks = memoizePerObservation((move: ObservedMigration)
 const SLOW_LIVE_CHECKS: readonly Check[] = [
   checkTargetKnowsAclSchemes,
   checkTargetCanSuspendExpiry,
-  checkReplicationCanKeepUp,
-  // The destination of a live move needs a firewall to keep clients out. In a rollback that is the source, so both
-  // sides are checked.
-  ({ source, target }) => checkFirewalls([...source.servers, ...target.servers]),
-  // A live rollback connects to the source's quorum port.
-  ({ source, sourceFacts }) => (canRollBackLive(source) ? tryQuorumPort(source, sourceFacts) : []),
-  checkReplicasAtReservedAddress,
+  // Some of these connect to the servers, but none lists their clients.
+  concurrently(
+    checkReplicationCanKeepUp,
+    // The destination of a live move needs a firewall to keep clients out. In a rollback that is the source, so both
+    // sides are checked.
+    ({ source, target }) => checkFirewalls([...source.servers, ...target.servers]),
+    // A live rollback connects to the source's quorum port.
+    ({ source, sourceFacts }) => (canRollBackLive(source) ? tryQuorumPort(source, sourceFacts) : []),
+    checkReplicasAtReservedAddress,
+  ),
 ];
 
 /** Whether the source could receive a live copy. If not, a rollback is by snapshot. */

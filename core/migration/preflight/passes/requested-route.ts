@@ -2,6 +2,7 @@
  * The first pass of a migration's checks (`../migration-checks.ts`). It finds the problems that refuse the migration
  * whatever `auto` chooses. The move's `route` is still the requested one here, in which `auto` counts as live.
  */
+import { runActivity } from "../../../engine/activity";
 import type { Problem } from "../../../engine/errors";
 import { movesWholeEnsemble } from "../../../engine/route";
 import { isManaged } from "../../../zookeeper/config/target";
@@ -14,7 +15,9 @@ import {
 import { checkHandshakesSupported, checkSessionIdsFitExtendedTypes, checkTargetVersion } from "../check-move";
 import { checkConsumersMoveAlone } from "../clients/check-consumers";
 import { checkSecureSetting, checkWriterAddresses } from "../clients/consumer-connections";
+import { collectDataWarnings } from "../data/data-warnings";
 import { checkEpochRoom } from "../data/epoch-room";
+import { checkTargetAllowsExists } from "../data/snapshot-checks";
 import { scanLeaderSnapshot } from "../data/source-data";
 import { checkTargetReplaceable } from "../data/target-data";
 import { checkTargetRoots } from "../data/target-roots";
@@ -37,7 +40,7 @@ import { checkFirewallsAdmitNobodyNew } from "../network/compare-firewalls";
 import { checkNetworksStayPrivate } from "../network/compare-networks";
 import { checkAnnouncedAddresses } from "../network/quorum-network";
 import { probeTargetPorts } from "../network/target-ports";
-import { concurrently, runChecks, type Check } from "../run-checks";
+import { concurrently, inBackground, runChecks, type Check } from "../run-checks";
 import { compareSecurity } from "../settings/compare-security";
 import { checkAddedAccessSettings, checkExistingTarget } from "../settings/existing-target";
 import { checkMetricsHideNames } from "../settings/hidden-names";
@@ -45,15 +48,23 @@ import { checkLoweredLimits } from "../settings/needed-limits";
 import { checkSourceOpened } from "../split-brain/closed-source";
 
 export async function checkRequestedRoute(move: ObservedMigration): Promise<Problem[]> {
-  // A preview will scan the leader's snapshot, which takes long. The scan begins now, while the first checks wait for
-  // the hosts, and its result is remembered. A failure is ignored here, because the check that needs the result reports
-  // it.
-  const needsScan = movesWholeEnsemble(move.route) && move.isPreview;
-  const [problems] = await Promise.all([
-    runRequestedRouteChecks(move),
-    needsScan ? scanLeaderSnapshot(move).catch(() => undefined) : undefined,
-  ]);
+  const [problems] = await Promise.all([runRequestedRouteChecks(move), readLeaderFilesAhead(move)]);
   return problems;
+}
+
+/**
+ * A preview will read the leader's snapshot and logs, which takes long. That begins now, while the first checks wait for the
+ * hosts, and ends before the link is measured. The results are remembered, and a failure is left to the check that needs them.
+ */
+async function readLeaderFilesAhead(move: ObservedMigration): Promise<void> {
+  if (!move.isPreview || !movesWholeEnsemble(move.route)) return;
+  // A later preview may be urgent, and does not read the logs if it is refused.
+  const isFirstMove = move.history.runs.length === 0;
+  const readLogs = () => Promise.allSettled([checkTargetAllowsExists(move), collectDataWarnings(move)]);
+  await Promise.allSettled([
+    scanLeaderSnapshot(move),
+    isFirstMove && runActivity("checking the source's logs", readLogs),
+  ]);
 }
 
 async function runRequestedRouteChecks(move: ObservedMigration): Promise<Problem[]> {
@@ -92,7 +103,7 @@ const EVERY_MOVE_CHECKS: readonly Check[] = [
   ({ args, sourceFacts }) => checkHandshakesSupported(args, sourceFacts),
   ({ args, clients }) => checkSecureSetting(args.source, clients),
   ({ args, clients }) => checkWriterAddresses(args, clients),
-  ({ runtime, args }) => checkUserCommands(runtime, args),
+  inBackground(({ runtime, args }) => checkUserCommands(runtime, args)),
 ];
 
 /** For the strategies `live` and `snapshot`, which stop the source and copy its files. */
@@ -102,8 +113,8 @@ const WHOLE_ENSEMBLE_CHECKS: readonly Check[] = [
   ({ sourceFacts }) => checkLeaderHasSnapshot(sourceFacts),
   checkEpochRoom,
   ({ args, sourceFacts }) => checkSessionIdsFitExtendedTypes(args, sourceFacts),
+  inBackground(({ source, sourceFacts }) => checkDataDirectories(source, sourceFacts)),
   concurrently(
-    ({ source, sourceFacts }) => checkDataDirectories(source, sourceFacts),
     ({ source, sourceFacts }) => checkServerIdsExist(source, sourceFacts),
     compareSecurity,
     ({ settings }) => settings.problems,
@@ -111,9 +122,9 @@ const WHOLE_ENSEMBLE_CHECKS: readonly Check[] = [
     checkAddressesStayPrivate,
     checkAnnouncedAddresses,
     checkMigrationPython,
-    ({ source, sourceFacts }) => checkServiceCommands(source, sourceFacts),
-    checkExistingTarget,
   ),
+  inBackground(({ source, sourceFacts }) => checkServiceCommands(source, sourceFacts)),
+  checkExistingTarget,
   checkMetricsHideNames,
 ];
 

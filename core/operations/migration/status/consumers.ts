@@ -12,6 +12,7 @@
  */
 import { getConsumerDriver, type Consumer } from "../../../consumers/drivers";
 import { MAX_LISTED_HOSTS } from "../../../engine/errors";
+import { gatherInOrder } from "../../../engine/errors/combine-failures";
 import { advise, UP } from "../../../engine/remedy";
 import { planConsumerRebuilds } from "../../../migration/prepare/consumer-holds";
 import { listUnsettledConsumers, type MigrationContext } from "../../../migration/state/context";
@@ -34,8 +35,10 @@ export async function observeConsumers(context: MigrationContext): Promise<Findi
 
   if (await isAnyConsumerHeld(context)) return [CONSUMERS_HELD];
 
-  const driftFindings = await describeFileDrift(context);
-  const serverFindings = await describeConsumerServers(context);
+  const [driftFindings, serverFindings] = await gatherInOrder([
+    describeFileDrift(context),
+    describeConsumerServers(context),
+  ]);
   return [...driftFindings, ...serverFindings, ...describeUnfinishedRepointings(context)];
 }
 

@@ -1,6 +1,6 @@
 /** Models of the scripts for files, the lock and the journal. */
 import { CommandFailed } from "../../../../core/engine/errors";
-import { resolveNamesScript } from "../../../../core/host/addresses";
+import { readNetworkTablesScript, resolveNamesScript } from "../../../../core/host/addresses";
 import { listenOnPortsScript } from "../../../../core/host/listen";
 import { pingScript } from "../../../../core/host/reachable";
 import { findUnsafeLinksScript, removePathScript } from "../../../../core/host/safe-paths";
@@ -16,8 +16,9 @@ import {
   beginTrialScript,
   checkToolsScript,
 } from "../../../../core/migration/preflight/hosts/try-hosts";
+import { formatFibTrie } from "../../sockets";
 import { LAYOUTS, type Machine } from "../cluster";
-import { resolveName } from "../names";
+import { listOwnAddresses, resolveName } from "../names";
 import { modelHeldScript, modelScript } from "../script-models";
 
 const READ_ONLY = "Read-only file system";
@@ -29,6 +30,10 @@ export function requireWritableDisk({ name, isDiskReadOnly }: Machine): void {
 modelScript(pingScript, () => true);
 modelScript(resolveNamesScript, ({ cluster, machine }, { args }) =>
   args.map((name) => ({ name, address: resolveName(cluster, name, machine) })),
+);
+// The model has no IPv6.
+modelScript(readNetworkTablesScript, ({ cluster, machine }) =>
+  listOwnAddresses(cluster, machine).map(formatFibTrie).join(""),
 );
 modelScript(removePathScript, ({ disk }, { path }) => disk.remove(path));
 modelScript(makePrivateDirectoryScript, ({ disk }, { path }) => disk.makeDirectory(path));
