@@ -2,7 +2,7 @@
  * Splits a live move in two: the part that a standby runs in advance, and the rest, which `pulumi up` plans from fresh
  * facts and appends to the standby's run. Both parts contain the checks and the step that starts the relay. Pure.
  */
-import type { Plan, Stage } from "../../engine/step";
+import type { Plan, Stage, Step } from "../../engine/step";
 import { replicate } from "../../zookeeper/steps/cutover/replicate";
 import { resumeFollowerExpiry } from "../../zookeeper/steps/cutover/resume-expiry";
 import { restoreTimeouts } from "../../zookeeper/steps/cutover/timeout-steps";
@@ -20,8 +20,9 @@ import { restartFollower, selectFollower } from "../../zookeeper/steps/rehearsal
 export function selectStandbyStages({ stages }: Pick<Plan, "stages">): Stage[] {
   const replication = stages.find((stage) => replicate.isIn({ stages: [stage] }));
   if (!replication) return [];
+  const seeding = stages.slice(0, findReplicatePhaseIndex(stages));
   return [
-    ...stages.slice(0, findReplicatePhaseIndex(stages)).filter((stage) => !preparesForwarding(stage)),
+    ...seeding.map((stage) => ({ ...stage, steps: stage.steps.filter((step) => !preparesForwarding(step)) })),
     replication,
   ];
 }
@@ -29,11 +30,9 @@ export function selectStandbyStages({ stages }: Pick<Plan, "stages">): Stage[] {
 /** Drops the stages that seed the destination of a live move. The checks stay, because a standby may be days old. */
 export function omitSeeding(plan: Plan): Plan {
   const replicateIndex = findReplicatePhaseIndex(plan.stages);
-  const isCheck = ({ phase, steps }: Stage) =>
-    phase === "prepare" && steps.every(({ role }) => role === "check");
-  const stages = plan.stages.filter(
-    (stage, index) => index >= replicateIndex || isCheck(stage) || preparesForwarding(stage),
-  );
+  const precedesSeeding = ({ phase, steps }: Stage) =>
+    phase === "prepare" && steps.every((step) => step.role === "check" || preparesForwarding(step));
+  const stages = plan.stages.filter((stage, index) => index >= replicateIndex || precedesSeeding(stage));
   return { ...plan, stages };
 }
 
@@ -56,9 +55,9 @@ export function selectTrialStages(cutover: Plan): Stage[] {
   return cutover.stages.slice(0, fenceIndex).filter((stage) => !hasOmittedStep(stage));
 }
 
-/** Preparing the forwarding changes the firewalls of the hosts that serve, so a standby leaves that stage to `pulumi up`. */
-function preparesForwarding(stage: Stage): boolean {
-  return prepareForwardingDefinition.isIn({ stages: [stage] });
+/** Preparing the forwarding changes the firewalls of the hosts that serve, so a standby leaves that step to `pulumi up`. */
+function preparesForwarding({ kind }: Step): boolean {
+  return kind === prepareForwardingDefinition.kind;
 }
 
 function findReplicatePhaseIndex(stages: readonly Stage[]): number {

@@ -2,6 +2,7 @@
 import { describeSteps } from "../../../../core/engine/plan-text";
 import type { Stage } from "../../../../core/engine/step";
 import type { MoveArgs, MoveFacts } from "../../../../core/zookeeper/steps/definition/move";
+import { omitSeeding, selectStandbyStages } from "../../../../core/migration/plan/standby";
 import { planMove } from "../../../../core/migration/plan/whole-ensemble";
 import { fakeStep } from "../../engine/fake-execution";
 import { buildEnsembleArgs, EXISTING_ENSEMBLE } from "../samples";
@@ -92,6 +93,29 @@ const listStepIds = ({ stages }: ReturnType<typeof buildPlan>) =>
   stages.flatMap(({ steps }) => steps.map(({ id }) => id));
 const listInOrder = (plan: ReturnType<typeof buildPlan>, ids: readonly string[]) =>
   listStepIds(plan).filter((id) => ids.includes(id));
+
+describe("a live move with forwarding", () => {
+  const plan = buildPlan({ route: { ...MIGRATION, strategy: "live", forwards: true } });
+  const listFirstStage = (stages: readonly Stage[]) => stages[0]?.steps.map(({ id }) => id);
+
+  test("tries the fence and the forwarding together, before it touches the destination", () => {
+    expect(listFirstStage(plan.stages)).toEqual(["try fence", "prepare forwarding"]);
+  });
+
+  test("leaves the forwarding out of a standby, but not the trial of the fence", () => {
+    const stages = selectStandbyStages(plan);
+    expect(listFirstStage(stages)).toEqual(["try fence"]);
+    expect(listStepIds({ ...plan, stages })).not.toContain("prepare forwarding");
+  });
+
+  test("runs both after a standby, and then goes on with the replication", () => {
+    expect(listStepIds(omitSeeding(plan)).slice(0, 3)).toEqual([
+      "try fence",
+      "prepare forwarding",
+      "replicate",
+    ]);
+  });
+});
 
 test("a destination that can be closed starts before the pin, and needs no undo guard", () => {
   const order = [
