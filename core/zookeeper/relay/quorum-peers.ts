@@ -46,8 +46,8 @@ async function findPeer(
   const isDown = !seen || seen.config.state === "absent";
   if (isDown && !anyKnownConfig) return toPlaceholderPeer(server);
 
-  // This fails if the host is unreachable.
-  const id = await readMyid(server.host, server.ensemble.dataDir);
+  // The read fails if the host is still unreachable.
+  const id = seen ? seen.myid : await readMyid(server.host, server.ensemble.dataDir);
   if (isStandalone(seen)) throw buildStandaloneRefusal(server.name);
   return { server, quorum: lookUpQuorumAddress(server.name, chooseConfig(seen, anyKnownConfig), id) };
 }

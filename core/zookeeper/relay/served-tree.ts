@@ -19,7 +19,6 @@ import { drainGenerator } from "../protocol/files/drain";
 import { walkTree, type SnapshotVisitor } from "../protocol/files/snapshot";
 import { TreeSummarizer, type TreeSummary } from "../protocol/files/tree-summary";
 import { PacketType } from "../protocol/quorum-packet";
-import { readMyid } from "../server/disable";
 import type { Ensemble, Server } from "../server/ensemble";
 import type { QuorumAddress } from "../server/server-options";
 import { connectAsObserver } from "./observer-handshake";
@@ -46,7 +45,7 @@ export async function readLeaderTree(ensemble: Ensemble): Promise<ServedTree> {
       "the ensemble's znodes cannot be read, because it has no single leader. Check the servers' logs, and run the same command again once the ensemble has a leader.",
     );
   const leader = ensemble.server(facts.server.name);
-  const quorum = findQuorumAddress(facts, await readMyid(leader.host, leader.ensemble.dataDir));
+  const quorum = findQuorumAddress(facts, facts.seen?.myid);
   if (!quorum) return { leader, tree: undefined };
   const summary = new TreeSummarizer();
   try {

@@ -187,8 +187,11 @@ async function countMissableTxns({ host, ensemble }: Server, version: string): P
  * times are those of the leader's clock.
  */
 async function findRecurringAcl(leader: Server, missableTxns: number): Promise<string | undefined> {
-  const nowMs = Number((await leader.host.run(["date", "+%s"], { onlyReads: true })).stdout) * 1000;
-  const history = await AclHistory.read(leader, EARLIER_TXNS, MAX_CHANGED_ZNODES);
+  const [clock, history] = await Promise.all([
+    leader.host.run(["date", "+%s"], { onlyReads: true }),
+    AclHistory.read(leader, EARLIER_TXNS, MAX_CHANGED_ZNODES),
+  ]);
+  const nowMs = Number(clock.stdout) * 1000;
   const isRecent = (timeMs: number) => nowMs - timeMs < RECENT_MS;
   const timesMs = history?.txnTimesMs.filter(isRecent) ?? [];
   const txnsPerRestart = (timesMs.length * RESTART_MS) / Math.max(1_000, nowMs - (timesMs[0] ?? 0));

@@ -26,8 +26,8 @@ export async function awaitCaughtUp(
 
   const stallDetector = new StallDetector(relay);
   const logger = new LagLogger(log, sampleProgress(relay));
-  for (;;) {
-    await Promise.race([relayEnd, sleep(POLL_INTERVAL_MS)]);
+  for (let delayMs = 0; ; delayMs = POLL_INTERVAL_MS) {
+    await Promise.race([relayEnd, sleep(delayMs)]);
     await runPeriodicWork(relay);
 
     const sample = sampleProgress(relay);

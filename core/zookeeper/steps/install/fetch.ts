@@ -4,6 +4,7 @@ import { abbreviateUrls } from "../../../arguments/secrets";
 import { Refusal } from "../../../engine/errors";
 import type { Observation, Step } from "../../../engine/step";
 import type { Host } from "../../../host/contract";
+import { pathExists } from "../../../host/exists";
 import { resolveLocalPath } from "../../../host/local-path";
 import { makeDirectories, removePath } from "../../../host/safe-paths";
 import { getReleaseDirectory, type EnsembleArgs } from "../../config/args";
@@ -24,10 +25,16 @@ export const fetchRelease = defineInstallStep({
       action: `${url === undefined ? `receive ${path}` : `fetch ${abbreviateUrls(url)}`}, check its SHA-512`,
     };
   },
-  async observe({ host, installed }) {
+  async observe({ host, installed, applied }) {
+    // `apply` ends by checking the archive.
+    if (applied) return { done: true, found: `SHA-512 ${installed.distribution.sha512.toLowerCase()}` };
     const home = getReleaseDirectory(installed);
-    if (await isUnpacked(host, home)) return { done: true, found: `${home} is there` };
-    return observeArchive(host, installed);
+    const [hasRelease, hasArchive] = await Promise.all([
+      isUnpacked(host, home),
+      pathExists(host, getArchivePath(installed)),
+    ]);
+    if (hasRelease) return { done: true, found: `${home} is there` };
+    return hasArchive ? observeArchive(host, installed) : { done: false, found: "no archive" };
   },
   async apply({ host, installed }) {
     const { url, path = "", sha512 } = installed.distribution;

@@ -32,8 +32,11 @@ export async function restartIfSafe(
   server: Server,
   context: Pick<StepContext<unknown>, "runtime" | "log" | "warn">,
 ): Promise<TrialOutcome> {
-  const obstacle =
-    (await findRestartObstacle(context.runtime, server)) ?? (await findRestartHazard(server.ensemble));
+  const pendingObstacle = findRestartObstacle(context.runtime, server);
+  const pendingHazard = findRestartHazard(server.ensemble);
+  // Whatever stands in the way of the restart may also make the search for a hazard fail, which then does not matter.
+  await Promise.allSettled([pendingObstacle, pendingHazard]);
+  const obstacle = (await pendingObstacle) ?? (await pendingHazard);
   if (obstacle !== undefined) return { kind: "skipped", obstacle };
 
   context.log(`restarting ${server.name}`);
@@ -57,13 +60,18 @@ async function restartAndObserve(server: Server, reporter: Reporter): Promise<Re
   const neighbours = await listNeighbours(host, serverPids);
 
   await server.stop();
-  const stayedDown = (await findServerProcesses(endpoint)).length === 0;
-  const stoppedByStop = await findStoppedNeighbours(host, neighbours);
+  const [respawned, stoppedByStop] = await Promise.all([
+    findServerProcesses(endpoint),
+    findStoppedNeighbours(host, neighbours),
+  ]);
 
   await startAndAwaitJoin(server, reporter);
-  // Neighbours that `stop` has ended are still missing now, and must not be blamed on `start` as well.
-  const stoppedByStart = stoppedByStop.length > 0 ? [] : await findStoppedNeighbours(host, neighbours);
-  return { stayedDown, stoppedByStop, stoppedByStart, otherDirectories: await listOtherDirectories(server) };
+  const [stoppedByStart, otherDirectories] = await Promise.all([
+    // Neighbours that `stop` has ended are still missing now, and must not be blamed on `start` as well.
+    stoppedByStop.length > 0 ? [] : findStoppedNeighbours(host, neighbours),
+    listOtherDirectories(server),
+  ]);
+  return { stayedDown: respawned.length === 0, stoppedByStop, stoppedByStart, otherDirectories };
 }
 
 /** Starts the follower, and waits until it and all servers that serve have the same leader. @throws FollowerNotRestarted */

@@ -10,7 +10,7 @@
  * 4. Check that the zxids lead from the base to the reported zxid without a gap.
  * 5. Check the end of each epoch with the other voters, because a log that is missing there leaves no gap in the zxids.
  */
-import { Refusal } from "../../../engine/errors";
+import { gatherInOrder, Refusal } from "../../../engine/errors";
 import type { LogFacts } from "../../protocol/files/chain-logs";
 import type { ChildCounter } from "../../protocol/files/child-counter";
 import { chooseFileSet, type FileSet, type SnapshotFacts } from "../../protocol/files/choose-file-set";
@@ -80,11 +80,11 @@ export async function readLogChanges(
   options: MergeOptions,
 ): Promise<ReadLogs> {
   // 1. Wait for the logs.
-  const [reportedZxid, childCounter] = await Promise.all([
+  const [reportedZxid, childCounter, sessions] = await Promise.all([
     awaitLogsReachReportedZxid(donor),
     readChildCounter(donor),
+    readBaseSessions(donor, base),
   ]);
-  const sessions = await readBaseSessions(donor, base);
   const baseZxid = base === NO_SNAPSHOT ? 0n : parseFileZxid(base.name);
   return readLogsWithRetries({ donor, base, baseZxid, sessions, reportedZxid, childCounter, options });
 }
@@ -111,18 +111,19 @@ async function readBaseSessions(donor: Server, base: BaseSnapshot): Promise<Iter
 }
 
 async function readLogsOnce(source: LogSource, { seeks }: { readonly seeks: boolean }): Promise<ReadLogs> {
-  const { donor, baseZxid, sessions, childCounter, options } = source;
+  const { donor, base, baseZxid, sessions, childCounter, options } = source;
   const files = await listServerFiles(donor.host, donor.ensemble);
   const namesToReplay = selectLogsToReplay(files.logs, baseZxid);
-
-  // 2. Seek.
   const firstLog = files.logs.find(({ name }) => name === namesToReplay[0]);
-  const start = seeks ? await seekPastBase(source, firstLog) : undefined;
 
   const changes = new LogChanges(baseZxid, { ...options, childCounter, snapshotSessions: new Set(sessions) });
   try {
+    // 2. Seek. The scan adds only the transactions after the base's zxid. The transaction with exactly that zxid is read
+    // separately, because if it is a multi, the snapshot of a 3.4 server may hold only a part of it (ZOOKEEPER-3127).
+    const start = seeks ? seekPastBase(source, firstLog) : undefined;
+    await gatherInOrder<unknown>([start, base !== NO_SNAPSHOT && applySnapshotTxn(donor, base, changes)]);
     // 3. Scan.
-    const scannedLogs = await scanLogsInto(changes, source, { names: namesToReplay, start });
+    const scannedLogs = await scanLogsInto(changes, source, { names: namesToReplay, start: await start });
     // 4. Check for gaps.
     const fileSet = requireUnbrokenLogs(source, scannedLogs, files.snapshots);
     // 5. Check the ends of the epochs.
@@ -147,14 +148,11 @@ async function seekPastBase(
 }
 
 /** Adds the transactions in the logs to `changes`. @returns what was found in each log, including any damage */
-async function scanLogsInto(
+function scanLogsInto(
   changes: LogChanges,
-  { donor, base }: LogSource,
+  { donor }: LogSource,
   { names, start }: { readonly names: readonly string[]; readonly start: LogPosition | undefined },
 ): Promise<LogFacts[]> {
-  // The scan adds only the transactions after the base's zxid. The transaction with exactly that zxid is read separately,
-  // because if it is a multi, the snapshot of a 3.4 server may hold only a part of it (ZOOKEEPER-3127).
-  if (base !== NO_SNAPSHOT) await applySnapshotTxn(donor, base, changes);
   const logFiles = { dataLogDir: donor.ensemble.dataLogDir, names, start };
   return drainGenerator(streamLogs(donor.host, logFiles, (payload, file) => changes.add(file, payload)));
 }

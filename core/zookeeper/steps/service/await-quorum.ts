@@ -44,8 +44,11 @@ export const awaitQuorum = defineEnsembleStep({
   describe: ({ params: { servers } }) => ({
     action: `wait for one leader and ${servers.length - 1} synced followers`,
   }),
-  observe: async (context) =>
-    observeAllServersJoined(await selectAwaitedServers(context.ensemble, context.params)),
+  async observe({ applied, ensemble, params }) {
+    // `apply` returns only when it has just made this very observation.
+    if (applied) return { done: true, found: "one leader, and the other servers have joined it" };
+    return observeAllServersJoined(await selectAwaitedServers(ensemble, params));
+  },
   async apply(context) {
     const { ensemble, maxWaitMs = Infinity } = context;
     await awaitAllServersJoined(

@@ -111,8 +111,8 @@ async function startServer(context: Context): Promise<void> {
   const { isReplicating, opens, ownFiles, servesOthers } = context.params;
   await server.start({
     reporter: context,
-    // Only the destination of a move by snapshot has this flag as false. It starts while writes are paused.
-    isOnFreshCopy: isReplicating === false,
+    // Only the destination of a move that has just copied the data has this flag, be it true or false.
+    isOnFreshCopy: isReplicating !== undefined,
     // Whether to remove the firewall rule that keeps clients out.
     opens,
     // While it replicates, the server must not delete container or TTL znodes by its own clock.

@@ -53,7 +53,11 @@ async function stopUntilNextStart({ server, run }: Context): Promise<void> {
   // If this run has backed up the server's own data already, it is starting over, and the server holds its earlier copy.
   // The server is then disabled, so that no supervisor restarts it on that copy. Without a backup, it is only stopped.
   const holdsEarlierCopy = await hasBackup(server, run);
-  await server.stop({ disable: holdsEarlierCopy });
+  // All that `zkServer.sh stop` does after its signal is to sleep for a second and remove the pid file, and the next start waits
+  // for that. A user's command or a supervisor may still act on the server after its process has exited.
+  const { managed, getCommands } = server.ensemble;
+  const isStoppedByZkServer = managed !== undefined && !getCommands(server.name).isSupervised;
+  await server.stop({ disable: holdsEarlierCopy, detach: isStoppedByZkServer });
 }
 
 /**

@@ -10,6 +10,7 @@
  *   others are verified, so that a broken server does not block the rollback.
  */
 import { z } from "zod";
+import { gatherInOrder } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { hasReleaseTrait } from "../../config/releases";
 import { hasLeader } from "../../protocol/srvr";
@@ -101,9 +102,10 @@ async function verifyBeforeRollback(check: TreeCheck, serving: readonly Server[]
 }
 
 async function verifyReplica({ params: { servers } }: Context, check: TreeCheck) {
-  const { fullyCompared: trees } = await requireReplicaTree(check);
-  await flushSeed(check);
-  await probeClientHandshakes(check);
+  // The comparison and the flush both grow with the data. A handshake for an unknown session changes neither tree nor zxid.
+  const proof = requireReplicaTree(check);
+  await gatherInOrder<unknown>([proof, flushSeed(check), probeClientHandshakes(check)]);
+  const { fullyCompared: trees } = await proof;
   return { servers, trees, ...check.expected, probe: "no test write, since the servers replicate" };
 }
 

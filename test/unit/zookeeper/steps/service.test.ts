@@ -1,6 +1,8 @@
 /** Tests the steps that start and stop servers and wait for them to form a quorum. */
 import { CommandFailed } from "../../../../core/engine/errors";
 import type { Step } from "../../../../core/engine/step";
+import { toEnsemble } from "../../../../core/zookeeper/server/build-ensemble";
+import { hasBackupScript } from "../../../../core/zookeeper/server/data/backup";
 import { listFilesScript } from "../../../../core/zookeeper/server/data/data-directory";
 import { checkPidFileScript, startScript } from "../../../../core/zookeeper/server/start-attempt";
 import { readServerLogScript } from "../../../../core/zookeeper/server/server-log";
@@ -16,6 +18,7 @@ import { createTestContext, fakeEnsemble, FakeRuntime } from "../../runtime";
 import { createFakeServerSocket, type FakeServerState } from "../fake-client-port";
 import { isDisabledScript } from "../../../../core/zookeeper/server/disable";
 import { fakeDataDirectory } from "../../data-files";
+import { buildEnsembleArgs, EXISTING_ENSEMBLE } from "../samples";
 
 /** @param synced the number of synced followers in the leader's `mntr`. If absent, the leader denies `mntr` */
 function observeQuorum(modes: readonly FakeServerState[], synced?: number) {
@@ -172,6 +175,26 @@ function canStayStopped(runtime: FakeRuntime): Promise<boolean> {
 function buildStopStep(runtime: FakeRuntime): Step {
   return stopStep(runtime.ensemble("source"), { name: "zk1" }, "plain");
 }
+
+test.each([
+  ["our zkServer.sh, which only sleeps", buildEnsembleArgs({ service: "zkServer" }), true],
+  ["systemctl", buildEnsembleArgs({ service: "systemd" }), false],
+  ["the user's command", { ...EXISTING_ENSEMBLE, clientPort: 2181 }, false],
+])("a server whose data is replaced is stopped with %s", async (_, args, detach) => {
+  const name = Object.keys(args.hosts)[0]!;
+  const runtime = new FakeRuntime(Object.keys(args.hosts)).withArguments({
+    ensemble: (side) => toEnsemble(side, args),
+  });
+  const host = fakeDataDirectory(runtime.host(name))
+    .on(hasBackupScript, () => false)
+    .on(stopScript, () => undefined);
+
+  await stop.handler.apply(
+    createTestContext(stopStep(runtime.ensemble("target"), { name }, "replace"), runtime),
+  );
+
+  expect(host.getCalls(stopScript)).toMatchObject([{ detach }]);
+});
 
 describe("the stop step of an abandoned server", () => {
   const buildFenceContext = (runtime: FakeRuntime) =>
