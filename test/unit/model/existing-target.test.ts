@@ -325,7 +325,7 @@ describe("after clients have written to an open target, and a quorum of it was r
 test.each([
   ["standby", "standby", "standby"],
   ["the cutover", "standby", "up active=target"],
-  ["a resumed move", "up active=target @ intent try fence#2 @ kill", "up active=target"],
+  ["a resumed move", "up active=target @ intent prepare forwarding#2 @ kill", "up active=target"],
 ])("%s does not close a target that its owner has reclaimed", async (_, opening, command) => {
   const stack = await open(`existing=true; up; ${opening}`);
   const { driver, configuration } = stack;

@@ -135,7 +135,7 @@ export const PAST_BUGS = {
   "a change restarted an outdated copy that was enabled by hand":
     "target=1; up active=target; up active=source; enable zk-new1; up heap=512m",
   "the preview of an undo missed an outdated copy that was enabled by hand":
-    "default; up active=target; up active=source; up active=target @ intent try fence#2 @ kill; enable zk-new1 zk-new2; up active=source",
+    "default; up active=target; up active=source; up active=target @ intent prepare forwarding#2 @ kill; enable zk-new1 zk-new2; up active=source",
   "the preview of a repointing missed that the consumer was cut off":
     "default; up active=target; partition zk-new1 zk-new2 zk-new3; up consumer=true",
   "the refusal of entirely new hosts had no way out":
