@@ -6,6 +6,7 @@
 import { join } from "node:path";
 import { escapeConsoleOutput } from "../core/engine/printable";
 import { STATUS_INTERVAL_MS } from "../core/engine/progress";
+import { keepConnectionsBetweenResources } from "../core/migration/session/close-connections";
 import { getProcessState } from "../core/migration/session/process-state";
 import { setProgressSink } from "../core/migration/session/progress";
 import { repointLifecycle } from "./consumer-repoint";
@@ -45,6 +46,7 @@ export const repoint = display.attachTo(serveLifecycle("repoint", repointLifecyc
 
 if (engineAddress !== undefined) {
   getProcessState().recoveryProgram = join(__dirname, "recovery-main.bundle.js");
+  keepConnectionsBetweenResources();
   watchForEngineExit(engineAddress, () => void logToTerminalAndExit(1));
   watchForEngineCancel(cancelOperations);
   process.once("SIGHUP", () => void logToTerminalAndExit(HANGUP_EXIT_CODE));

@@ -46,7 +46,10 @@ export async function createServerMatcher(
   allServers: readonly string[],
 ): Promise<(servers: readonly string[]) => string[]> {
   const ports = listPorts(ensembleServers);
-  const book = await readAddressBook(host, [...addMissingPorts(allServers, ports), ...ensembleServers]);
+  const listedServers = addMissingPorts(allServers, ports);
+  // The host's own addresses only help to recognize a server that is written otherwise than in its ensemble.
+  const needsOwnAddresses = listedServers.some((server) => !ensembleServers.includes(server));
+  const book = await readAddressBook(host, [...listedServers, ...ensembleServers], { needsOwnAddresses });
   return (servers) => {
     const aliases = new Set(listAliases(book, addMissingPorts(servers, ports)));
     return ensembleServers.filter((server) =>
@@ -79,10 +82,14 @@ interface AddressBook {
   readonly ownAddresses: ReadonlySet<string>;
 }
 
-async function readAddressBook(host: Host, servers: readonly string[]): Promise<AddressBook> {
+async function readAddressBook(
+  host: Host,
+  servers: readonly string[],
+  { needsOwnAddresses = true } = {},
+): Promise<AddressBook> {
   const [addressesByServer, ownAddresses] = await Promise.all([
     resolveServers(host, servers),
-    readOwnAddresses(host),
+    needsOwnAddresses ? readOwnAddresses(host) : new Set<string>(),
   ]);
   return { addressesByServer, ownAddresses };
 }

@@ -2,6 +2,7 @@
  * Runs a request for every element of a list, and keeps each result with its element. Joining two lists by an index goes
  * wrong silently once either is filtered or sorted. For requests to hosts that may fail, see `askEach` in ask.ts.
  */
+import { isDeepStrictEqual } from "node:util";
 
 /** Runs all requests at once. @returns each element with its result, in the order of `elements` */
 export function requestEach<Element, Result>(
@@ -18,6 +19,22 @@ export async function filterConcurrently<Element>(
 ): Promise<Element[]> {
   const results = await requestEach(elements, test);
   return results.filter(([, isKept]) => isKept).map(([element]) => element);
+}
+
+/**
+ * Reads what depends on another answer, such as the file whose path is being looked up. The read of the `guess` begins at once,
+ * and so shares a round trip with that lookup. It counts only if the guess turns out to be right.
+ */
+export async function readAhead<Key, Result>(
+  key: Key | Promise<Key>,
+  guess: Key | undefined,
+  read: (key: Key) => Promise<Result>,
+): Promise<Result> {
+  if (guess === undefined) return read(await key);
+  const earlyRead = read(guess);
+  earlyRead.catch(() => undefined);
+  const actualKey = await key;
+  return isDeepStrictEqual(actualKey, guess) ? earlyRead : read(actualKey);
 }
 
 /**

@@ -36,8 +36,8 @@ export interface WritesEvent {
   readonly state: "paused" | "resumed" | "verified";
   /** Whose writes these are, such as `ZooKeeper` or the name of a consumer. */
   readonly subject: string;
-  /** Set if these are a consumer's jobs, whose pause neither begins nor ends that of anybody else. @default false */
-  readonly isOfJobs?: boolean;
+  /** Set for a consumer's jobs, or a forwarded consumer, whose pause neither begins nor ends that of anybody else. @default false */
+  readonly isOwnPause?: boolean;
   readonly at: Date;
 }
 

@@ -6,7 +6,13 @@
  * counts as the file's content, and the file itself may be damaged.
  */
 import { Refusal } from "../engine/errors";
-import { isMountPoint, readInterruptedWriteContent, writeInPlace, type EditedFile } from "./in-place";
+import {
+  isMountPoint,
+  readCurrentContent,
+  readInterruptedWriteContent,
+  writeInPlace,
+  type EditedFile,
+} from "./in-place";
 
 /**
  * The current content of a file that a migration edits.
@@ -15,7 +21,7 @@ import { isMountPoint, readInterruptedWriteContent, writeInPlace, type EditedFil
  */
 export async function readEditedFile(file: EditedFile, what: string): Promise<Buffer> {
   const { host, path } = file;
-  const content = (await readInterruptedWriteContent(file)) ?? (await host.readFile(path));
+  const content = await readCurrentContent(file);
   if (content) return content;
   const where = `${host.name}:${path}`;
   throw new Refusal([
@@ -30,15 +36,27 @@ export async function readEditedFile(file: EditedFile, what: string): Promise<Bu
 
 /** Replaces the content of a file. Its attributes stay. Does nothing when the file has that content already. */
 export async function replaceContent(file: EditedFile, content: Buffer): Promise<void> {
-  const wasWriteInterrupted = (await readInterruptedWriteContent(file)) !== undefined;
-  if (!wasWriteInterrupted && (await file.host.readFile(file.path))?.equals(content)) return;
-  await rewriteFile(file, content);
+  const [interruptedContent, storedContent, isMounted] = await Promise.all([
+    readInterruptedWriteContent(file),
+    file.host.readFile(file.path),
+    isMountPoint(file),
+  ]);
+  if (interruptedContent === undefined && storedContent?.equals(content)) return;
+  await writeContent(file, content, { isMounted });
 }
 
 /**
  * Like {@link replaceContent}, but also writes when nothing changes. That verifies early that the file can be replaced.
  */
 export async function rewriteFile(file: EditedFile, content: Buffer): Promise<void> {
-  if (await isMountPoint(file)) return writeInPlace(file, content);
+  await writeContent(file, content, { isMounted: await isMountPoint(file) });
+}
+
+async function writeContent(
+  file: EditedFile,
+  content: Buffer,
+  { isMounted }: { readonly isMounted: boolean },
+): Promise<void> {
+  if (isMounted) return writeInPlace(file, content);
   await file.host.writeFile(file.path, content);
 }

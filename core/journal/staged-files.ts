@@ -37,8 +37,10 @@ export function installStagedFiles(area: StagingArea): Promise<string | undefine
   return area.host.exec(installStagedFilesScript, { list: getListPath(area) });
 }
 
-export function discardStagedFiles(area: StagingArea): Promise<void> {
-  return area.host.exec(discardStagedFilesScript, { list: getListPath(area) });
+export async function discardStagedFiles(area: StagingArea): Promise<void> {
+  const list = getListPath(area);
+  // Usually nothing is staged, and a read needs no login shell.
+  if (await area.host.readFile(list)) await area.host.exec(discardStagedFilesScript, { list });
 }
 
 /** The host keeps the list of staged files, so that any later run can remove them without asking the consumer's program. */

@@ -852,8 +852,8 @@ const FLEET_MUTANTS: readonly Mutant[] = [
   {
     name: "fleet: a wave takes two replicas of one shard",
     file: "core/consumers/clickhouse/waves.ts",
-    text: 'peers === "all" || peers.includes(server.name)',
-    instead: 'peers === "all" || !server',
+    text: "!standIns.has(name) && !peers.some((peer) => names.has(peer))",
+    instead: "standIns.size + names.size > 0",
     caughtBy: "test/unit/clickhouse/waves.test.ts",
   },
   {

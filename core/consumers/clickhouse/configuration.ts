@@ -10,6 +10,7 @@
  */
 import { EditError } from "../../editors/errors";
 import { ask } from "../../engine/ask";
+import { readAhead } from "../../engine/concurrently";
 import { Refusal, type MigrationError } from "../../engine/errors";
 import type { Host } from "../../host/contract";
 import { readCurrentContent } from "../../journal/in-place";
@@ -47,10 +48,29 @@ type LoadedConfigAnswer =
   | { readonly state: "query failed"; readonly error: MigrationError }
   | { readonly state: "file unreadable"; readonly error: Refusal };
 
+/** The files that were last read on each host in this operation. They are only a guess at the files that its server names next. */
+const lastPaths = new WeakMap<Host, readonly string[]>();
+
 export async function readConfiguration(
   context: Omit<HostContext<ClickHouseArgs>, "facts">,
 ): Promise<Configuration> {
   const { host, runtime } = context;
+  const locating = locateFiles(context);
+  const files = await readAhead(
+    locating.then(({ paths }) => paths),
+    lastPaths.get(host),
+    (paths) => readConfigFiles(host, runtime.migration, paths),
+  );
+  const { loadedConfig, getExpected, paths } = await locating;
+  lastPaths.set(host, paths);
+
+  const nodes = listAllNodes(files, getLoadedConfig({ loadedConfig }));
+  const classifyNodes = await createNodeClassifier(host, context, nodes);
+  const filesToEdit = await chooseFilesToEdit(context, { files, getExpected, classifyNodes });
+  return { loadedConfig, files, classifyNodes, filesToEdit };
+}
+
+async function locateFiles(context: Omit<HostContext<ClickHouseArgs>, "facts">) {
   // The record is read beside the query, to save a round trip. Its failure counts only where the record is needed.
   const [loadedConfig, expected] = await Promise.all([
     askForLoadedConfig(toClickHouseServer(context)),
@@ -61,13 +81,8 @@ export async function readConfiguration(
     return expected.value;
   };
   const loaded = getLoadedConfig({ loadedConfig });
-
   const paths = loaded ? loaded.files : getExpected().locations.map(({ path }) => path);
-  const files = await readConfigFiles(host, runtime.migration, paths);
-
-  const classifyNodes = await createNodeClassifier(host, context, listAllNodes(files, loaded));
-  const filesToEdit = await chooseFilesToEdit(context, { files, getExpected, classifyNodes });
-  return { loadedConfig, files, classifyNodes, filesToEdit };
+  return { loadedConfig, getExpected, paths };
 }
 
 async function askForLoadedConfig(server: ClickHouseServer): Promise<LoadedConfigAnswer> {

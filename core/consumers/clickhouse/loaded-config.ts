@@ -9,8 +9,10 @@ import { EditError } from "../../editors/errors";
 import { LimitExceeded } from "../../editors/limits";
 import { decodeText } from "../../editors/text";
 import { listChroots, listEnsembles } from "../../editors/xml/list-ensembles";
+import { readAhead } from "../../engine/concurrently";
 import { formatFinding, Refusal } from "../../engine/errors";
 import { waitFor } from "../../engine/wait";
+import type { Host } from "../../host/contract";
 import { defineScript } from "../../host/script";
 import type { Node } from "./config-file";
 import { ignoreUnknownIdentifier, query, queryValue, type ClickHouseServer } from "./query";
@@ -54,6 +56,9 @@ export function toEnsembleName(element: string): string | undefined {
  */
 const REWRITE_TIMEOUT_MS = 2_000;
 
+/** What the server on each host has last answered in this operation. It is only a guess at the next answer. */
+const lastDataDirectories = new WeakMap<Host, string>();
+
 /**
  * @param dataDirectory with a trailing slash; by default, the server is queried for the path
  * @throws MigrationError if the server does not answer; Refusal if the merged configuration stays unreadable
@@ -62,7 +67,14 @@ export async function readLoadedConfig(
   server: ClickHouseServer,
   dataDirectory?: string,
 ): Promise<LoadedConfig> {
-  const directory = `${dataDirectory ?? (await readDataDirectory(server))}preprocessed_configs`;
+  const { host } = server;
+  return readAhead(dataDirectory ?? readDataDirectory(server), lastDataDirectories.get(host), (directory) => {
+    lastDataDirectories.set(host, directory);
+    return readCompleteConfig(server, `${directory}preprocessed_configs`);
+  });
+}
+
+async function readCompleteConfig(server: ClickHouseServer, directory: string): Promise<LoadedConfig> {
   const { reading } = await waitFor(
     async () => {
       const reading = await readMergedConfig(server, directory);
@@ -82,8 +94,10 @@ type ConfigReading =
 /** @throws Refusal if the file does not exist */
 async function readMergedConfig(server: ClickHouseServer, directory: string): Promise<ConfigReading> {
   const { host } = server;
-  const path = (await host.query(findMergedConfig, { directory })) ?? `${directory}/config.xml`;
-  const file = await host.readFile(path);
+  const usualPath = `${directory}/config.xml`;
+  const foundPath = host.query(findMergedConfig, { directory }).then((found) => found ?? usualPath);
+  const file = await readAhead(foundPath, usualPath, (path) => host.readFile(path));
+  const path = await foundPath;
   if (!file) throw unreadableConfigError(server, { path, reason: "no such file, or no right to see it" });
   const { text } = decodeText(file);
   const { files, readsZnodes } = parseMergedSources(text);

@@ -12,6 +12,9 @@ const QUERY_TIMEOUT_MS = 15_000;
 const RELOAD_TIMEOUT_MS = 60_000;
 /** How many characters of ClickHouse's error are quoted. */
 const MAX_REASON_LENGTH = 300;
+/** The statements that are safe to send twice, and may therefore use an idle connection. */
+const REPEATABLE_STATEMENT =
+  /^(?:SELECT |EXISTS TABLE |CREATE TABLE IF NOT EXISTS |DROP TABLE IF EXISTS |SYSTEM RELOAD CONFIG$)/;
 
 /** A server's HTTP endpoint, and the credentials for querying it. */
 export interface ClickHouseServer extends Endpoint<Host> {
@@ -94,7 +97,7 @@ export async function query(
     body: sql,
     timeoutMs,
     tls,
-    isRepeatable: /^(?:SELECT |SYSTEM RELOAD CONFIG$)/.test(sql),
+    isRepeatable: REPEATABLE_STATEMENT.test(sql),
   });
   if (status !== 200) throw new QueryFailed(host.name, sql, getFirstLine(body) || `HTTP ${status}`);
   const lines = body.split("\n");

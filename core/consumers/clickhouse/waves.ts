@@ -20,17 +20,38 @@ export function groupIntoWaves({
   toRepoint,
   cluster,
 }: Record<"toRepoint" | "cluster", readonly ServerFacts[]>): WaveMember[][] {
-  const replicaSets = listReplicaSets(cluster);
+  const replicaSets = indexReplicaSets(cluster);
   const unobserved = cluster.filter(({ tablePaths }) => tablePaths === undefined).map(({ name }) => name);
   const waves: WaveMember[][] = [];
+  const openWaves: OpenWave[] = [];
   for (const server of toRepoint) {
-    const peers = server.tablePaths ? [...listShardPeers(server.name, replicaSets), ...unobserved] : "all";
-    const member: WaveMember = { server, peers };
-    const wave = waves.find((members) => !members.some((other) => areInConflict(member, other)));
-    if (wave) wave.push(member);
-    else waves.push([member]);
+    if (!server.tablePaths) {
+      waves.push([{ server, peers: "all" }]);
+      continue;
+    }
+    const { name } = server;
+    const peers = [...listShardPeers(name, replicaSets.get(name) ?? []), ...unobserved];
+    let wave = openWaves.find(
+      ({ names, standIns }) => !standIns.has(name) && !peers.some((peer) => names.has(peer)),
+    );
+    if (!wave) {
+      wave = { members: [], names: new Set(), standIns: new Set() };
+      openWaves.push(wave);
+      waves.push(wave.members);
+    }
+    wave.members.push({ server, peers });
+    wave.names.add(name);
+    for (const peer of peers) wave.standIns.add(peer);
   }
   return waves;
+}
+
+/** A wave that further servers may join. */
+interface OpenWave {
+  readonly members: WaveMember[];
+  readonly names: Set<string>;
+  /** The peers of all members. */
+  readonly standIns: Set<string>;
 }
 
 /** Lists the servers that hold the only replica of a table among `cluster`. */
@@ -42,23 +63,21 @@ export function listLastReplicas(cluster: readonly ServerFacts[]): ServerFacts[]
   return [...new Set(unshared.map(([{ server }]) => server))];
 }
 
-function areInConflict(first: WaveMember, second: WaveMember): boolean {
-  const reliesOn = ({ peers }: WaveMember, { server }: WaveMember) =>
-    peers === "all" || peers.includes(server.name);
-  return reliesOn(first, second) || reliesOn(second, first);
-}
-
 /** The names of the servers that hold the replicas of a table. */
 type ReplicaSet = readonly string[];
 
-/** Lists the distinct replica sets with more than one server. Replicas of a table have the same path in ZooKeeper. */
-function listReplicaSets(cluster: readonly ServerFacts[]): ReplicaSet[] {
+/** Lists each server's distinct replica sets with more than one server. Replicas of a table have the same path in ZooKeeper. */
+function indexReplicaSets(cluster: readonly ServerFacts[]): Map<string, ReplicaSet[]> {
   const holdersByPath = new Map<string, string[]>();
   for (const { name, tablePaths = [] } of cluster) {
     for (const path of new Set(tablePaths)) holdersByPath.getOrInsert(path, []).push(name);
   }
   const distinct = new Map([...holdersByPath.values()].map((holders) => [holders.join(), holders]));
-  return [...distinct.values()].filter((holders) => holders.length > 1);
+  const setsByName = new Map<string, ReplicaSet[]>();
+  for (const holders of distinct.values().filter(({ length }) => length > 1)) {
+    for (const name of holders) setsByName.getOrInsert(name, []).push(holders);
+  }
+  return setsByName;
 }
 
 /**
@@ -66,8 +85,7 @@ function listReplicaSets(cluster: readonly ServerFacts[]): ReplicaSet[] {
  * every server a peer of every other. So a replica set is ignored if it contains a smaller set of this server: the
  * replicas that stand in for the shard serve that table too.
  */
-function listShardPeers(name: string, replicaSets: readonly ReplicaSet[]): string[] {
-  const ownSets = replicaSets.filter((holders) => holders.includes(name));
+function listShardPeers(name: string, ownSets: readonly ReplicaSet[]): string[] {
   const shards = ownSets.filter((holders) => !ownSets.some((other) => isProperSubset(other, holders)));
   return [...new Set(shards.flat())].filter((peer) => peer !== name);
 }

@@ -11,7 +11,7 @@
  * | the undo of the step    | the servers of `from` are restored, if the file has an original  |
  */
 import { z } from "zod";
-import { isRemovedHostError } from "../../engine/errors";
+import { gatherInOrder, isRemovedHostError } from "../../engine/errors";
 import { editResultSchema, type EditResult } from "../../engine/file-edit";
 import type { Observation } from "../../engine/step";
 import { configLoadedSchema } from "../../engine/timeline";
@@ -30,7 +30,7 @@ import {
   type DriverFiles,
   type FileChange,
 } from "./file-changes";
-import { installStagedEdit, isEditStaged } from "./staged-edit";
+import { discardEarlierStaging, installStagedEdit, isEditStaged } from "./staged-edit";
 
 /**
  * When the server loads the changed files. The planner chooses this, and stores it in the step's param `loads`:
@@ -65,10 +65,7 @@ export function defineEditStep<Args extends ConsumerArgs>(kind: string, files: D
       return observeAllWritten(await computePlannedChanges(context, files));
     },
     async apply(context) {
-      const installed = files.mayStageEdits?.(context.consumer)
-        ? await installStagedEdit(context)
-        : undefined;
-      const result = installed ?? (await applyChanges(context, await computePlannedChanges(context, files)));
+      const result = (await installStagedEdit(context)) ?? (await editFiles(context, files));
       if (context.params.loads !== "atOnce") return result;
       // The timeline needs the time at which the server gives up its old session, which is when the loading begins.
       const loadedAt = new Date().toISOString();
@@ -94,6 +91,15 @@ function describeRestore(paths: string, loads: LoadTime) {
 
 function mentionLoading(action: string, loads: LoadTime): string {
   return loads === "atOnce" ? `${action}, which the server loads by itself` : action;
+}
+
+async function editFiles<Args extends ConsumerArgs>(
+  context: ConsumerStepContext<Args>,
+  files: DriverFiles<Args>,
+): Promise<EditResult> {
+  const discarding = files.mayStageEdits?.(context.consumer) ? discardEarlierStaging(context) : undefined;
+  const [, changes] = await gatherInOrder([discarding, computePlannedChanges(context, files)]);
+  return applyChanges(context, changes);
 }
 
 async function computeUndoChanges<Args>(

@@ -109,18 +109,19 @@ export function isEditStaged(context: Context): boolean {
   return context.runtime.state.stagedEdits.has(toKey(context));
 }
 
+/** Removes what an earlier session may have staged. A failure is ignored: leftovers do no harm, and a read-only disk may need no edit. */
+export async function discardEarlierStaging(context: Context): Promise<void> {
+  await ask(discardStagedFiles(toStagingArea(context)));
+}
+
 /**
- * Installs the edit that this session has staged. Otherwise removes what an earlier session may have left.
+ * Installs the edit that this session has staged.
  * @returns undefined if the files have yet to be edited
  * @throws Refusal if a file has changed since it was staged
  */
 export async function installStagedEdit(context: Context): Promise<EditResult | undefined> {
   const staged = context.runtime.state.stagedEdits.get(toKey(context));
-  if (!staged) {
-    // Leftovers do no harm, and a host with a read-only disk may need no edit.
-    await ask(discardStagedFiles(toStagingArea(context)));
-    return undefined;
-  }
+  if (!staged) return undefined;
   const changedPath = await installStagedFiles(toStagingArea(context));
   if (changedPath !== undefined) throw new Refusal([fileChangedProblem(context.host.name, changedPath)]);
   return staged;

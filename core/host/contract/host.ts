@@ -27,7 +27,7 @@ export interface Host extends HostCommands, HostFiles, HostLocking, RecordedName
    * Rejects with {@link DialFailed}.
    */
   dial(port: number, address?: string): Promise<Duplex>;
-  /** @param options.keepInPool keeps the connection in the connection pool for a few seconds, for the next operation */
+  /** @param options.keepInPool keeps the connection in the connection pool for the next operation */
   close(options?: { readonly keepInPool?: boolean }): Promise<void>;
 }
 

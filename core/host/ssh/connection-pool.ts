@@ -2,14 +2,14 @@
  * Keeps connections open for the next operation. `pulumi up` checks, compares and updates each resource one after the
  * other, partly while writes are paused. Without this, each of these operations would log in to every host again.
  *
- * Connections stay in the pool for only a few seconds, because an operation that gets a dead connection notices that
- * only after a timeout. They stay longer while a consumer waits to be repointed, because Pulumi may take longer than that to
- * save its state, and a jump host accepts only a few logins at a time.
+ * A pooled connection goes on sending its keepalives, and is not handed out once it is lost. So the death of a host is noticed
+ * as quickly as on a connection that is in use, however long the connection has been in the pool.
  */
 import type { SshLink } from "./link";
 
-const POOL_IDLE_TIMEOUT_MS = { normally: 5_000, whilePaused: 30_000 };
-let idleTimeoutMs = POOL_IDLE_TIMEOUT_MS.normally;
+/** The default is short, because a pooled connection keeps the process alive. */
+const POOL_IDLE_TIMEOUT_MS = { byDefault: 5_000, betweenResources: 120_000 };
+let idleTimeoutMs = POOL_IDLE_TIMEOUT_MS.byDefault;
 
 interface PooledConnection {
   /** Identifies the host and the login. A host has several connections if an operation has opened it again meanwhile. */
@@ -22,13 +22,15 @@ const pool = new Map<SshLink, PooledConnection>();
 /** Keeps the connection for the next operation. The caller must not use it any more. */
 export async function returnToPool(key: string, link: SshLink): Promise<void> {
   if (!link.isIdle()) return link.close();
-  add(key, link);
+  pool.set(link, { key, timer: setTimeout(() => void remove(link).close(), idleTimeoutMs) });
 }
 
-/** Chooses how long connections stay in the pool, and starts that time anew for those that are in it. */
-export function adjustPoolTimeout({ isPaused }: { readonly isPaused: boolean }): void {
-  idleTimeoutMs = isPaused ? POOL_IDLE_TIMEOUT_MS.whilePaused : POOL_IDLE_TIMEOUT_MS.normally;
-  for (const [link, { key }] of pool) add(key, link);
+/**
+ * Lets connections outlast Pulumi's saving of its state, and the work of a resource that uses other hosts. Only for a process that
+ * ends with `process.exit`.
+ */
+export function keepConnectionsBetweenResources(): void {
+  idleTimeoutMs = POOL_IDLE_TIMEOUT_MS.betweenResources;
 }
 
 /** Removes the latest live connection for this key from the pool, if it has one. */
@@ -42,11 +44,6 @@ export function takeFromPool(key: string): SshLink | undefined {
 /** Closes all pooled connections, which would otherwise keep the process alive. */
 export async function closeConnectionPool(): Promise<void> {
   await Promise.all([...pool.keys()].map((link) => remove(link).close()));
-}
-
-function add(key: string, link: SshLink): void {
-  clearTimeout(pool.get(link)?.timer);
-  pool.set(link, { key, timer: setTimeout(() => void remove(link).close(), idleTimeoutMs) });
 }
 
 function remove(link: SshLink): SshLink {

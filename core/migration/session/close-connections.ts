@@ -1,5 +1,6 @@
 /**
- * The SSH connections stay in a pool after an operation, so the command line has to close them before it exits. It gets the
- * function from here, because only `core/migration/` and `core/operations/` may import the SSH layer.
+ * The SSH connections stay in a pool after an operation, so the command line has to close them before it exits, and the
+ * provider keeps them for longer. Both get their function from here, because only `core/migration/` and `core/operations/`
+ * may import the SSH layer.
  */
-export { closeConnectionPool } from "../../host/ssh/connection-pool";
+export { closeConnectionPool, keepConnectionsBetweenResources } from "../../host/ssh/connection-pool";

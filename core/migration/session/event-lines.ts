@@ -56,7 +56,7 @@ export function formatEventsAsLines(write: (line: EventLine) => void): LineProgr
   }
 
   function writePauseChange(event: WritesEvent): void {
-    if (event.isOfJobs)
+    if (event.isOwnPause)
       return write({ text: `WRITES ${event.state.toUpperCase()}: ${event.subject}`, at: event.at });
     switch (event.state) {
       case "paused":

@@ -97,12 +97,12 @@ export class WaitingConsumers {
     if (command.command === "resume" || this.stoppedJobs.has(consumer)) return undefined;
     const at = new Date();
     this.stoppedJobs.set(consumer, at.getTime());
-    return { state: "paused", subject: `the jobs of ${consumer}`, isOfJobs: true, at };
+    return { state: "paused", subject: `the jobs of ${consumer}`, isOwnPause: true, at };
   }
 
   /**
    * @param consumers all consumers of the migration
-   * @returns the event to report if the step has resumed the last of a consumer's jobs
+   * @returns the event to report if the step has resumed the last of a consumer's jobs, or has seen a forwarded consumer write again
    */
   followStep(wholeEvent: StepEvent, consumers: readonly string[]): WritesEvent | undefined {
     if (isStepOfJobs(wholeEvent.step)) return this.followStepOfJobs(wholeEvent);
@@ -113,12 +113,18 @@ export class WaitingConsumers {
       return undefined;
     }
     this.rememberFinishedStep(event);
+    const wereReconnecting = [...this.reconnecting];
     if (operation.kind === "move") {
       for (const consumer of consumers) this.followMoveStep(event, consumer);
     } else if (operation.kind === "repoint") {
       this.followRepointingStep(event, operation.consumer);
     }
-    return undefined;
+    // While a consumer's jobs are stopped, their own line will report the end of its pause.
+    const subject = wereReconnecting.find(
+      (name) => !this.reconnecting.has(name) && !this.stoppedJobs.has(name),
+    );
+    if (subject === undefined) return undefined;
+    return { state: "resumed", subject, isOwnPause: true, at: new Date() };
   }
 
   private listWaitingServices(): string[] {
@@ -145,7 +151,7 @@ export class WaitingConsumers {
     this.stoppedJobs.delete(consumer);
     const at = new Date();
     const seconds = ((at.getTime() - stoppedAt) / 1000).toFixed(1);
-    return { state: "resumed", subject: `the jobs of ${consumer}, after ${seconds} s`, isOfJobs: true, at };
+    return { state: "resumed", subject: `the jobs of ${consumer}, after ${seconds} s`, isOwnPause: true, at };
   }
 
   private followUndoneStep(event: StepEvent): void {

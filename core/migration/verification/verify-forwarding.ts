@@ -16,7 +16,7 @@ import type { EnsemblePair, Server, ServerStatus } from "../../zookeeper/server/
 import { getForwardingDestination, selectUndeclaredAddresses } from "../../zookeeper/server/forwarding-pairs";
 import { prepareForwardingDefinition } from "../../zookeeper/steps/forwarding/steps";
 import type { MigrationArgs } from "../inputs/args";
-import { findForwardingDrift } from "../preflight/forwarding/drift";
+import { findForwardingDrift, type ForwardingDrift } from "../preflight/forwarding/drift";
 import { checkForwardingRepair } from "../preflight/forwarding/repair";
 import { listTakenAddresses } from "../preflight/network/taken-addresses";
 import { listUnsettledConsumers, type MigrationContext } from "../state/context";
@@ -25,15 +25,20 @@ import type { History } from "../state/history";
 import { describeReachedLimits, isProxyFull, observeProxies, type ProxyLoad } from "./forwarding-limits";
 import { verifyDeclaredAddress, verifyUndeclaredAddress } from "./probe-forwarded-address";
 
+/** @returns undefined if there is nothing to verify, because a move is unfinished or the migration is finalized */
+export async function observeForwarding(context: MigrationContext): Promise<ForwardingDrift | undefined> {
+  const { history } = context;
+  if (history.finalized || !history.isSettledOn(history.active)) return undefined;
+  return findForwardingDrift(context);
+}
+
 /** @param open the servers of the serving side that are open to clients */
 export async function verifyForwarding(
   context: MigrationContext,
+  { kept, missing, unwanted, unobserved }: ForwardingDrift,
   open: readonly ServerStatus[],
 ): Promise<Finding[]> {
-  const { args, history } = context;
-  if (history.finalized || !history.isSettledOn(history.active)) return [];
-  // The servers whose forwarding is in place (`kept`), should be but is not (`missing`), or is left over (`unwanted`).
-  const { kept, missing, unwanted, unobserved } = await findForwardingDrift(context);
+  const { args } = context;
   const pair = findForwardingPair(context);
 
   const findings: Finding[] = [];

@@ -17,7 +17,6 @@
  *
  * They ask the _known journal_, which is the in-memory copy of the journal that the operations of this process share.
  */
-import { adjustPoolTimeout } from "../../host/ssh/connection-pool";
 import type { MigrationArgs } from "../../migration/inputs/args";
 import type { KnownJournal } from "../../migration/session/known-journal";
 import type { MigrationSession } from "../../migration/session/open";
@@ -48,7 +47,6 @@ export async function settleDutyAfterSuccess(
 ): Promise<void> {
   const consumersToRepoint = await withKnownHistory(args, listResumableConsumers);
   const isRepointingDue = consumersToRepoint.length > 0;
-  keepConnectionsForRepointing({ isRepointingDue });
 
   // If an earlier operation has failed to repoint a consumer, the recovery process would only repeat that failure.
   const hasRepointingFailed = getKnownJournal(args)?.hasFailedRepointing;
@@ -70,7 +68,6 @@ export function prepareToRecover(
   recoveryProcess: RecoveryProcess,
   { error, began }: { readonly error: unknown; readonly began: string },
 ): void {
-  keepConnectionsForRepointing({ isRepointingDue: false });
   const journal = getKnownJournal(args);
   if (!journal) return;
   if (hasRepointingFailedForGood(error)) journal.hasFailedRepointing = true;
@@ -92,11 +89,6 @@ export function settleDutyAfterFailure(recoveryProcess: RecoveryProcess, error: 
   // that queue is still busy, another repointing is running or waiting.
   const isOtherRepointingPending = error instanceof RepointFailed && getProcessState().sessions.isBusy;
   if (!isOtherRepointingPending) recoveryProcess.stop();
-}
-
-/** While a repointing is due, idle SSH connections are kept longer, so that the pause does not include logging in again. */
-function keepConnectionsForRepointing({ isRepointingDue }: { readonly isRepointingDue: boolean }): void {
-  adjustPoolTimeout({ isPaused: isRepointingDue });
 }
 
 function hasPlannedMoveSince({ entries }: KnownJournal, since: string): boolean {

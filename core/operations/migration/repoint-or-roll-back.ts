@@ -4,6 +4,7 @@
  * lock, the automatic rollback, and the final verification.
  */
 import { requiresDecision } from "../../engine/advice";
+import { observeOnce } from "../../engine/observation";
 import { showProgress } from "../../engine/progress";
 import { omitLossTokens, type RepointArgs } from "../../migration/inputs/args";
 import type { MigrationSession } from "../../migration/session/open";
@@ -73,6 +74,9 @@ async function mayHavePausedConsumers(session: MigrationSession): Promise<boolea
 /** The next consumer may still be fenced, so only the last repointing repairs hosts and verifies. */
 async function finishLastRepointing(session: MigrationSession): Promise<void> {
   if (listUnsettledConsumers(await session.readContext()).length > 0) return;
-  await runMaintenance(session);
-  await verifyOutcome(session);
+  // Both read the forwarding. If the maintenance has any work, that ends the observation, and the verification reads afresh.
+  await observeOnce(async () => {
+    await runMaintenance(session);
+    await verifyOutcome(session);
+  });
 }

@@ -55,7 +55,7 @@ export async function reportRepointing(
   showProgress(progress, formatTimeline(timeline));
   const summary = findPauseSummary(run);
   if (summary !== undefined) progress.log(`${name}: ${toPrintableLine(summary)}`);
-  // If the pause has ended at the cutover, the move's commit has already announced that writes have resumed.
+  // If the pause has ended at the cutover, an earlier line has already announced that writes have resumed.
   if (pause && !pause.hasEndedAtCutover)
     progress.writes?.({ state: "resumed", subject: name, at: pause.until });
 

@@ -3,6 +3,7 @@
  * truncated file.
  */
 import {
+  findMergedConfig,
   MAIN_ENSEMBLE,
   readLoadedConfig,
   readZooKeeperSessions,
@@ -42,6 +43,26 @@ test("a file beyond the limits is refused for that reason", async () => {
   await expect(readLoadedConfig({ host, port: 8123, user: "default" })).rejects.toThrow(
     "[config-file-too-deep]",
   );
+});
+
+test("the files that are read ahead do not count once the server has another data directory or main file", async () => {
+  const host = new FakeRuntime(["ck1"]).host("ck1");
+  const fake = fakeClickHouse(host, { loaded: buildEnsembleXml("zookeeper", "10.0.0.11") });
+  const readFiles = async () => (await readLoadedConfig({ host, port: 8123, user: "default" })).files;
+  expect(await readFiles()).toEqual(["/etc/clickhouse-server/config.xml"]);
+
+  for (const name of ["config.xml", "main.xml"])
+    host.files.set(
+      `/srv/preprocessed_configs/${name}`,
+      Buffer.from(`<!-- Files:\n/etc/${name} --><clickhouse/>`),
+    );
+  fake.answer = (sql) => (sql.includes("system.disks") ? "/srv/\n" : undefined);
+  expect(await readFiles()).toEqual(["/etc/config.xml"]);
+  host.on(findMergedConfig, ({ directory }) => `${directory}/main.xml`);
+  expect(await readFiles()).toEqual(["/etc/main.xml"]);
+
+  fake.running = false;
+  await expect(readFiles()).rejects.toThrow("nobody listens");
 });
 
 test("a session over TLS names its server without the scheme", async () => {

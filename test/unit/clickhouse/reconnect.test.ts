@@ -70,6 +70,18 @@ test("a loaded configuration does not count as reconnected until the sessions ar
   expect(await observe()).toEqual({ done: true, found: "connected to 10.0.0.21:2181" });
 });
 
+test.each([
+  ["has reloaded the server", { diffs: [], loadedAt: "2026-01-02T03:04:05.000Z" }, ON_TARGET, true],
+  ["has reloaded the server in vain", { diffs: [], loadedAt: "2026-01-02T03:04:05.000Z" }, ON_SOURCE, false],
+  ["has failed to reload the server", { diffs: [] }, ON_TARGET, false],
+])("a second reload is left out only if the first has worked: the edit %s", async (_, edit, state, done) => {
+  const runtime = fakeConsumerRuntime(MIGRATION, ["ck1"]);
+  const { version } = fakeClickHouse(runtime.host("ck1"), state);
+  const context = createTestContext(reconnectStep(MIGRATION, { name: "ck1", version }), runtime);
+  const has = (id: string) => id === "edit ck1";
+  expect(await reconnect.handler.observe({ ...context, has, result: () => edit })).toMatchObject({ done });
+});
+
 test("18.16 is verified by its own sockets, with names resolved on its host", async () => {
   const direction = {
     ...MIGRATION,

@@ -24,7 +24,7 @@ test("does not write a file that already has the content", async () => {
   const { host } = file;
   host.writeFile = () => Promise.reject(new Error("Read-only file system"));
   await replaceContent(file, Buffer.from("as it was"));
-  expect(host.calls).toEqual([]);
+  expect(host.calls.map(({ script }) => script)).toEqual([checkMountPointScript.name]);
 });
 
 test.each([true, false])("writes in place only if the file is a mount point (%s)", async (mounted) => {

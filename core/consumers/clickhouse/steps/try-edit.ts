@@ -3,9 +3,10 @@
  * be replaced is detected before any writer is fenced. Also records the file locations, in case the server is down
  * later.
  */
-import { Refusal } from "../../../engine/errors";
+import { gatherInOrder, Refusal } from "../../../engine/errors";
 import type { Step } from "../../../engine/step";
 import { readEditedFile, rewriteFile } from "../../../journal/edited-file";
+import type { EditedFile } from "../../../journal/in-place";
 import { createAlwaysApplyObserver } from "../../../zookeeper/steps/definition/define-step";
 import { nodesNotFoundProblem } from "../check-configuration";
 import { readConfiguration } from "../configuration";
@@ -43,10 +44,11 @@ export const tryEdit = defineClickHouseStep({
     if (loadedConfig.state !== "known") throw loadedConfig.error;
     if (filesToEdit.length === 0)
       throw new Refusal([nodesNotFoundProblem({ name: host.name, configuration }, "migration")]);
-    for (const { path } of filesToEdit) {
-      const file = { host, migration: runtime.migration, path };
-      await rewriteFile(file, await readEditedFile(file, "ClickHouse's configuration"));
-    }
-    await saveConfigLocations(context, filesToEdit);
+    const files = filesToEdit.map(({ path }) => ({ host, migration: runtime.migration, path }));
+    await gatherInOrder([rewriteUnchanged(files), saveConfigLocations(context, filesToEdit)]);
   },
 });
+
+async function rewriteUnchanged(files: readonly EditedFile[]): Promise<void> {
+  for (const file of files) await rewriteFile(file, await readEditedFile(file, "ClickHouse's configuration"));
+}

@@ -8,6 +8,7 @@ import { withMigrationRuntime } from "../../../../core/migration/session/open";
 import { createTimedProgress } from "../../../../core/migration/session/progress";
 import { readMigrationHistory } from "../../../../core/migration/session/read-journal";
 import { moveData } from "../../../../core/operations/migration/move";
+import { repointOrRollBack } from "../../../../core/operations/migration/repoint-or-roll-back";
 import { listPauses } from "../../../../core/report/pauses";
 import { INTERNAL_TERMS } from "../../../documents";
 import { runInVirtualTime } from "../operator-process";
@@ -107,3 +108,21 @@ test("a forwarded ClickHouse waits until its tables are writable, and not for it
   expect(whileWaiting.filter((line) => line.includes("wait briefly"))).toHaveLength(3);
   expect(whileWaiting.join("\n")).not.toContain("reload the configuration");
 });
+
+test.each([true, false])(
+  "the log's last word on writes is that a forwarded ClickHouse has resumed; at once: %s",
+  async (areReplicasInstant) => {
+    const command = { ...FORWARDED, replicas: "ClickHouse 25.8", active: "target" } as const;
+    const cluster = Object.assign(await prepareCluster(command), { areReplicasInstant });
+    const migration = buildCommandArgs(command);
+    const lines: string[] = [];
+    const progress = createTimedProgress((line) => lines.push(line.slice("01:10:22  ".length)));
+    await runInVirtualTime(cluster, undefined, async () => {
+      await moveData(migration, "target", progress);
+      await repointOrRollBack({ consumer: migration.consumers[0]!, migration }, progress);
+    });
+    const ends = lines.filter((line) => line.includes("RESUMED"));
+    expect(ends).toEqual(["WRITES RESUMED: ZooKeeper", "WRITES RESUMED: replicas"]);
+    expect(lines.findLast((line) => line.startsWith("WRITES"))).toBe(ends.at(-1));
+  },
+);
