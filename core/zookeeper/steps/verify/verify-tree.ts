@@ -104,7 +104,7 @@ async function verifyBeforeRollback(check: TreeCheck, serving: readonly Server[]
 async function verifyReplica({ params: { servers } }: Context, check: TreeCheck) {
   // The comparison and the flush both grow with the data. A handshake for an unknown session changes neither tree nor zxid.
   const proof = requireReplicaTree(check);
-  await gatherInOrder<unknown>([proof, flushSeed(check), probeClientHandshakes(check)]);
+  await gatherInOrder([proof, flushSeed(check), probeClientHandshakes(check)]);
   const { fullyCompared: trees } = await proof;
   return { servers, trees, ...check.expected, probe: "no test write, since the servers replicate" };
 }
