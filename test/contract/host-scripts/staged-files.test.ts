@@ -39,6 +39,8 @@ beforeEach(() => {
   for (const path of paths) writeFileSync(path, "old\n", { mode: 0o640 });
   // Each script gets the list as its first argument, which the prelude moves out of /var/lib.
   const host = createShellHost("ck1", SCRIPTS, `shift; set -- ${root}/state/list "$@"`);
+  const list = join(root, "state/list");
+  host.readFile = async () => (existsSync(list) ? readFileSync(list) : undefined);
   area = { host, migration: "migration-1", consumer: "events" };
 });
 afterEach(() => rmSync(root, { recursive: true }));
