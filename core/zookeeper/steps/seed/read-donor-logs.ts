@@ -120,10 +120,12 @@ async function readLogsOnce(source: LogSource, { seeks }: { readonly seeks: bool
   try {
     // 2. Seek. The scan adds only the transactions after the base's zxid. The transaction with exactly that zxid is read
     // separately, because if it is a multi, the snapshot of a 3.4 server may hold only a part of it (ZOOKEEPER-3127).
-    const start = seeks ? seekPastBase(source, firstLog) : undefined;
-    await gatherInOrder([start, base !== NO_SNAPSHOT && applySnapshotTxn(donor, base, changes)]);
+    const [start] = await gatherInOrder([
+      seeks ? seekPastBase(source, firstLog) : undefined,
+      base === NO_SNAPSHOT ? undefined : applySnapshotTxn(donor, base, changes),
+    ]);
     // 3. Scan.
-    const scannedLogs = await scanLogsInto(changes, source, { names: namesToReplay, start: await start });
+    const scannedLogs = await scanLogsInto(changes, source, { names: namesToReplay, start });
     // 4. Check for gaps.
     const fileSet = requireUnbrokenLogs(source, scannedLogs, files.snapshots);
     // 5. Check the ends of the epochs.

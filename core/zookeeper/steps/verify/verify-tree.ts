@@ -103,9 +103,11 @@ async function verifyBeforeRollback(check: TreeCheck, serving: readonly Server[]
 
 async function verifyReplica({ params: { servers } }: Context, check: TreeCheck) {
   // The comparison and the flush both grow with the data. A handshake for an unknown session changes neither tree nor zxid.
-  const proof = requireReplicaTree(check);
-  await gatherInOrder([proof, flushSeed(check), probeClientHandshakes(check)]);
-  const { fullyCompared: trees } = await proof;
+  const [{ fullyCompared: trees }] = await gatherInOrder([
+    requireReplicaTree(check),
+    flushSeed(check),
+    probeClientHandshakes(check),
+  ]);
   return { servers, trees, ...check.expected, probe: "no test write, since the servers replicate" };
 }
 
