@@ -24,7 +24,13 @@ import { z } from "zod";
 import { computeFingerprint } from "../../core/engine/fingerprint";
 import { hasFlag } from "../process/engine-command";
 import { findUpdateProcess, type EngineProcess } from "../process/engine-process";
-import { acceptInputs, REVIEWING_PROPERTY, type Lifecycle, type Properties } from "./lifecycle";
+import {
+  acceptInputs,
+  INSTALL_PROBLEMS_PROPERTY,
+  REVIEWING_PROPERTY,
+  type Lifecycle,
+  type Properties,
+} from "./lifecycle";
 import type { StateChanges } from "./state";
 
 /** After a longer wait at Pulumi's prompt, the update checks the hosts again before it changes a resource. */
@@ -89,7 +95,8 @@ export class PreviewAnswers {
 
   private async checkAndSave(inner: Lifecycle, olds: Properties, news: Properties) {
     const result = await inner.check(olds, news);
-    if (result.failures.length > 0) return result;
+    // An ensemble leaves its refusal to its migration, which `--target` may leave out.
+    if (result.failures.length > 0 || result.inputs[INSTALL_PROBLEMS_PROPERTY] !== undefined) return result;
     const given = acceptInputs(news, {}).inputs;
     const added = Object.entries(result.inputs).filter(
       ([name, value]) => !isDeepStrictEqual(value, given[name]),
@@ -102,7 +109,7 @@ export class PreviewAnswers {
   private async checkOrReuse(inner: Lifecycle, olds: Properties, news: Properties) {
     const call = fingerprintCheck(olds, news);
     const recent = this.findRecent()?.checks[call];
-    if (recent) return acceptInputs(news, recent as StateChanges);
+    if (recent) return acceptInputs(news, recent);
 
     const result = await inner.check(olds, news);
     // What the operator has seen is the preview, however long ago that was.

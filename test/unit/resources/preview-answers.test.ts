@@ -60,6 +60,18 @@ test("an installation outdates only `diff`, and any other change outdates the ch
   expect((await update.check({}, INPUTS)).inputs).toMatchObject({ plan: 2, __reviewed: { steps: "2" } });
 });
 
+test("an ensemble that has left its problems to its migration is checked again", async () => {
+  const installProblems = [{ code: "plan-changed", where: "zk1", message: "no Java", fix: "" }] as const;
+  const check = jest.fn(async (_olds: Properties, news: Properties) =>
+    acceptInputs(news, { installProblems }),
+  );
+  const store = createAnswerStore();
+  const start = () => new PreviewAnswers(store).attachTo({ check } as unknown as Lifecycle);
+  await start().check({}, { ...INPUTS, reviewing: true, installProblems: [] });
+  await start().check({}, INPUTS);
+  expect(check).toHaveBeenCalledTimes(2);
+});
+
 describe("the file", () => {
   const answers = { savedAt: 1, checks: {}, unchanged: ["call"] };
   const open = (directory: string, command: string, pid = 7) =>
