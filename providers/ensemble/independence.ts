@@ -43,11 +43,12 @@ export async function becomesIndependent(change: Change): Promise<boolean> {
  * TypeScript does with single resources. The ensemble's resource then knows of no migration, and must learn of it here.
  */
 export function spareFinalizedTarget({ target }: WrittenMigration): void {
-  getProcessState().finalizedTargets.add(formatEnsembleConnectString(target));
+  for (const server of formatEnsembleConnectString(target).split(","))
+    getProcessState().finalizedServers.add(server);
 }
 
-/** For `delete`. */
+/** For `delete`. One common server suffices, because such a migration may list other members, or name them differently. */
 export function isIndependent(stored: EnsembleResource): boolean {
-  const connectString = formatEnsembleConnectString(requireValidArgs(stored));
-  return stored.isIndependent === true && !getProcessState().finalizedTargets.has(connectString);
+  const servers = new Set(formatEnsembleConnectString(requireValidArgs(stored)).split(","));
+  return stored.isIndependent === true && servers.isDisjointFrom(getProcessState().finalizedServers);
 }

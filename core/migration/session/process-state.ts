@@ -22,8 +22,8 @@ export class ProcessState {
   /** Aborted when the operator cancels the Pulumi command. */
   readonly cancellation = new AbortController();
 
-  /** The connect strings of the targets whose finalized migration this command has deleted (`providers/ensemble/independence.ts`). */
-  readonly finalizedTargets = new Set<string>();
+  /** Each `host:port` of the targets whose finalized migration this command has deleted (`providers/ensemble/independence.ts`). */
+  readonly finalizedServers = new Set<string>();
 
   // Caches of what was read from the hosts.
 
