@@ -199,6 +199,19 @@ test("the directory of a GC log below logDir is created, accepted again, and rem
   expect(readdirSync(top)).toEqual([]);
 });
 
+test("a removal deletes the download of an interrupted installation", async () => {
+  const archive = "opt/.apache-zookeeper-3.7.1-bin.tar.gz";
+  createFiles(archive, `${archive}.part/archive-1-2`, "opt/other");
+  const args = buildArgsWithTempDirectories();
+  const host = createShellHost("zk-new1", SCRIPTS);
+  const runtime = new FakeRuntime([]).withArguments({ installed: () => args });
+  runtime.hosts.set(host.name, host);
+  const context = createTestContext(removeStep(args, host.name), runtime);
+  expect(await remove.handler.observe(context)).toMatchObject({ done: false });
+  await remove.handler.apply(context);
+  expect(readdirSync(join(top, "opt"))).toEqual(["other"]);
+});
+
 describe("a log directory that another ZooKeeper uses", () => {
   async function hasSharedLogs(user = userInfo().username): Promise<boolean> {
     const { installDir, dataDir, dataLogDir, logDir } = buildArgsWithTempDirectories();

@@ -16,6 +16,7 @@ import { findForeignFiles } from "../../security/check-security";
 import { defineInstallStep } from "./define";
 import { inspectInstallation } from "./installation";
 import { getPreviousPath } from "./previous-files";
+import { getArchivePath } from "./release";
 
 /** `args` alternates between a directory and a regex for the names in it. Returns the paths that match. */
 const findMatchingScript = defineScript<{ args: readonly string[] }>(
@@ -117,8 +118,8 @@ function listJvmLogRemovals(installed: EnsembleArgs): Removal["directories"] {
 }
 
 /**
- * Lists what to remove, including the releases that upgrades have left. Leaves out the paths in `files` that belong to
- * others, because a failed update may have left such a path in the arguments.
+ * Lists what to remove, including the releases that upgrades have left, and the download of an interrupted installation. Leaves out
+ * the paths in `files` that belong to others, because a failed update may have left such a path in the arguments.
  */
 async function listOwnedRemovals(host: Host, installed: EnsembleArgs): Promise<Removal> {
   const { paths, directories } = listRemovals(installed, host.name);
@@ -132,6 +133,8 @@ async function listOwnedRemovals(host: Host, installed: EnsembleArgs): Promise<R
     paths: [
       ...owned.flatMap((path) => [path, getPreviousPath(path)]),
       ...releases.map((version) => getReleaseDirectory({ ...installed, version })),
+      getArchivePath(installed),
+      `${getArchivePath(installed)}.part`,
     ],
     directories,
   };
