@@ -731,7 +731,7 @@ export interface GenericConsumerFiles {
    */
   readonly format?: "properties" | "xml" | "yaml" | "json" | "ini" | "env" | "flink";
   /**
-   * The number of the YAML document, from 1, if several have the key, as with Spring's profiles.
+   * The number of the document, from 1, if several have the key, as with Spring's profiles.
    */
   readonly document?: number;
 }

@@ -149,15 +149,19 @@ function explainUnusableSetting(
   return variable ? defaultValueError(place.key, line, variable) : notServersError(place.key, line);
 }
 
-/** Any text passes for `env` or `properties`, so only a missing setting shows that the file has another format. */
+/**
+ * Any text passes for `env` or `properties`, so only a missing setting shows that the file has another format. YAML may hold
+ * assignments as text, as Compose's `- KEY=value` does.
+ */
 function listOtherFormats(text: string, place: SettingLocation): Reader[] {
-  if (place.format !== "env" && place.format !== "properties") return [];
   const readsServers = (format: Reader) =>
     ignoreEditError(() => {
       const other = { format, key: place.key };
       const setting = findOnlySetting(text, other);
       return setting && interpretSetting(text, setting, other);
     });
+  if (place.format === "yaml") return (["env"] as const).filter(readsServers);
+  if (place.format !== "env" && place.format !== "properties") return [];
   // Every JSON file is YAML too.
   const strictFormat = (["xml", "json", "yaml", "env"] as const).find(readsServers);
   return strictFormat ? [strictFormat] : (["properties", "ini"] as const).filter(readsServers);

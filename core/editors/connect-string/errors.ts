@@ -81,7 +81,7 @@ function adviseOnRepeatedKey(
   documents: readonly (number | undefined)[],
 ): string {
   if (documents.length > 1)
-    return `These are in the YAML documents ${documents.join(" and ")}. In the consumer's files, set document to the one that the program uses.`;
+    return `These are in the documents ${documents.join(" and ")}. In the consumer's files, set document to the one that the program uses.`;
   const removal = "Remove those that are not used.";
   if (format === "ini") return `${removal} If they are in different sections, set key to SECTION.${key}.`;
   return isFormatAssumed

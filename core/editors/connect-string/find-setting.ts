@@ -43,7 +43,7 @@ export interface SettingLocation {
   /** Set if neither the user nor the file's name has given the format. Another format must then not read the setting otherwise. */
   readonly isFormatAssumed?: boolean;
   readonly key: string;
-  /** The number of a YAML document, from 1. @default the only one that has the key */
+  /** The number of a document in YAML or in Spring's properties, from 1. @default the only one that has the key */
   readonly document?: number;
 }
 
@@ -55,7 +55,7 @@ export interface Setting extends TextRange {
   readonly whole: TextRange;
   /** Set if the value is a list of strings, each of which is written on one line. */
   readonly list?: ServerList;
-  /** The number of the YAML document, from 1. */
+  /** The number of its document, from 1. */
   readonly document?: number;
   /** Whether a shell would read the value without quotes. */
   readonly isShellWord?: boolean;
@@ -101,10 +101,23 @@ function orInsideValues(findKey: FindSetting, commentPattern: RegExp): FindSetti
   };
 }
 
-/** `java.util.Properties` takes the last of several lines. */
+/** Spring begins another document at a line `#---`, and may load each only for one profile. */
+const PROPERTIES_DOCUMENT_START = /^(?=[#!]---[ \t]*$)/m;
+
+/** `java.util.Properties` takes the last of several lines, so one line of each document counts. */
 function findPropertiesSetting(text: string, key: string): Setting[] {
-  const last = listPropertyRanges(text, key).at(-1);
-  return last ? [{ ...last, value: readProperties(text).get(key)?.trim() }] : [];
+  const settings: Setting[] = [];
+  let offset = 0;
+  const shift = ({ start, end }: TextRange) => ({ start: offset + start, end: offset + end });
+  for (const [index, part] of text.split(PROPERTIES_DOCUMENT_START).entries()) {
+    const last = listPropertyRanges(part, key).at(-1);
+    if (last) {
+      const value = readProperties(part).get(key)?.trim();
+      settings.push({ ...shift(last), whole: shift(last.whole), value, document: index + 1 });
+    }
+    offset += part.length;
+  }
+  return settings;
 }
 
 /** Locates every line that begins with `key`, whichever of `=`, `:` and a blank follows it. */

@@ -49,6 +49,11 @@ export interface IniChange {
 export function parseIni(text: string): IniSection[] {
   requireEditableSize(text);
   if (text === "") throw malformedIniError(1, "an empty file");
+  if (!text.includes("\n") && /\r./.test(text))
+    throw malformedIniError(
+      1,
+      "lines that end with a carriage return alone, which Pegasus reads as one line",
+    );
   const sections = new Map<string, SectionBuilder>();
   let current: SectionBuilder | undefined;
   for (const line of iterateContentLines(text)) {

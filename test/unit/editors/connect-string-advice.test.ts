@@ -36,3 +36,20 @@ test.each(['servers = ["a:2181"]', 'servers=["a:2181"]'])(
     expect(() => readServers(text, { format: "env", key: "servers" })).toThrow(/list of TOML.*forwarded/s);
   },
 );
+
+test("a key in several of Spring's profiles in one properties file needs its document", () => {
+  const text = "zk=a:2181\r\n#---\r\nspring.config.activate.on-profile=test\r\nzk=a:2181\r\n";
+  const place = { format: "properties", key: "zk" } as const;
+  const edit = (document: number) => applyEdits(text, setServers(text, { ...place, document }, ["c:2181"]));
+  expect(() => readServers(text, place)).toThrow(/documents 1 and 2.*set document/s);
+  expect(edit(1)).toBe(text.replace("zk=a", "zk=c"));
+  expect(edit(2)).toBe(text.replace("test\r\nzk=a", "test\r\nzk=c"));
+});
+
+test("a variable in a list of Compose can be edited as env", () => {
+  const text = "services:\n  app:\n    environment:\n      - ZK=a:2181,b:2181\n";
+  expect(() => readServers(text, { format: "yaml", key: "ZK" })).toThrow("set format: env");
+  expect(applyEdits(text, setServers(text, { format: "env", key: "ZK" }, ["c:2181"]))).toBe(
+    text.replace("a:2181,b:2181", "c:2181"),
+  );
+});

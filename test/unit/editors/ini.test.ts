@@ -82,6 +82,8 @@ test.each([
   ["a section without a name", "[ ]\n"],
   ["a key before any section", "k = 1\n"],
   ["a byte order mark", "\ufeff[a]\n"],
+  ["lines that end with a carriage return alone", "[a]\rk\r"],
+  ["such lines after a comment", "; c\r[a]\rk = 1\r"],
   ["a value without a key", "[a]\n = 1\n"],
 ])("refuses what Pegasus does not load: %s", (_, text) => {
   expect(() => parseIni(text)).toThrow("[ini-malformed]");
