@@ -63,13 +63,13 @@ export function skipInterruptedChange({ old, desired }: Change, problems: readon
   const { log } = toCaller(desired.properties);
   for (const problem of problems)
     log(`postponed: an unfinished change cannot continue yet: ${problem.where}: ${formatFinding(problem)}`);
-  return acceptInputs(desired.properties, { plan: old.plan });
+  return { ...acceptInputs(desired.properties, { plan: old.plan }), postpones: true };
 }
 
 /** Tells the operator that any repair of the adopted ensemble is left to a later `pulumi up`. */
 export function acceptAdoption({ desired }: Change): CheckResult {
   toCaller(desired.properties).log(POSTPONED_MESSAGE);
-  return acceptInputs(desired.properties, { plan: {} });
+  return { ...acceptInputs(desired.properties, { plan: {} }), postpones: true };
 }
 
 /**

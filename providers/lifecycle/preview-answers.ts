@@ -3,8 +3,9 @@
  * lock, and once under it. Pulumi calls `check` and `diff` again for the update, but in a new provider process, so the answers
  * travel through a private file.
  *
- * An answer is reused only for identical arguments and state, and only if the update has begun soon after the preview. Either way,
- * the plan that is made under the lock must match the preview's (`core/engine/reviewed-plan.ts`).
+ * An answer is reused only for identical arguments and state, and only if the update has begun soon after the preview. One that
+ * postpones work is never reused, because the update's output must name that work too. Either way, the plan that is made under the
+ * lock must match the preview's (`core/engine/reviewed-plan.ts`).
  */
 import { randomUUID } from "node:crypto";
 import {
@@ -73,7 +74,7 @@ export class PreviewAnswers {
         const call = computeFingerprint([id, olds, news]);
         if (!this.isPreview && this.findRecent()?.unchanged.includes(call)) return { changes: false };
         const result = await inner.diff(id, olds, news);
-        if (!result.changes) this.given.unchanged.push(call);
+        if (!result.changes && !result.postpones) this.given.unchanged.push(call);
         this.saveIfPreview();
         return result;
       },
