@@ -60,6 +60,7 @@ export class PreviewAnswers {
   private readonly given: Omit<SavedAnswers, "savedAt"> = { checks: {}, unchanged: [] };
   private previewed: SavedAnswers | undefined;
   private hasTaken = false;
+  private isOutdated = false;
 
   constructor(private readonly store: AnswerStore) {}
 
@@ -84,11 +85,11 @@ export class PreviewAnswers {
         return inner.create(inputs);
       },
       update: (id, olds, news) => {
-        this.previewed = undefined;
+        this.isOutdated = true;
         return inner.update(id, olds, news);
       },
       delete: (id, stored) => {
-        this.previewed = undefined;
+        this.isOutdated = true;
         return inner.delete(id, stored);
       },
     };
@@ -98,6 +99,7 @@ export class PreviewAnswers {
     const result = await inner.check(olds, news);
     // An ensemble leaves its refusal to its migration, which `--target` may leave out.
     if (result.failures.length > 0 || result.inputs[INSTALL_PROBLEMS_PROPERTY] !== undefined) return result;
+    if (result.postpones) return result;
     const given = acceptInputs(news, {}).inputs;
     const added = Object.entries(result.inputs).filter(
       ([name, value]) => !isDeepStrictEqual(value, given[name]),
@@ -126,7 +128,7 @@ export class PreviewAnswers {
     if (!this.hasTaken) this.previewed = this.store.take();
     this.hasTaken = true;
     const waitedMs = this.startedAt - (this.previewed?.savedAt ?? -Infinity);
-    return Math.abs(waitedMs) <= MAX_PROMPT_WAIT_MS ? this.previewed : undefined;
+    return !this.isOutdated && Math.abs(waitedMs) <= MAX_PROMPT_WAIT_MS ? this.previewed : undefined;
   }
 }
 

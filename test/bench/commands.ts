@@ -94,7 +94,11 @@ function printRatios(
   for (const [name, cost] of ours) {
     const judge = (measure: keyof Cost, aim: number) =>
       verdicts.push(
-        printAimVerdict(`${name}, ${measure}`.padEnd(31), cost[measure] / theirs.get(name)![measure], aim),
+        printAimVerdict(
+          `${name}, ${measure}`.padEnd(31),
+          cost[measure] / (theirs.get(name)?.[measure] ?? NaN),
+          aim,
+        ),
       );
     if (roundTripMs === 0) for (const measure of MEASURES) judge(measure, AIMS[name][measure]);
     else if (DISTANT_COMMANDS.includes(name)) judge("wall time", DISTANT_WALL_TIME_AIM);
@@ -141,7 +145,10 @@ async function measureCommands(
 /** Returns the CPU seconds that the machine has used since it booted, and how many processes and threads it has started. */
 function readCounters(): { readonly cpu: number; readonly processes: number } {
   const text = readFileSync("/proc/stat", "utf8");
-  const [user = 0, nice = 0, system = 0, , , irq = 0, softIrq = 0] = text.match(/\d+/g)!.map(Number);
+  const [user = 0, nice = 0, system = 0, , , irq = 0, softIrq = 0] = text
+    .split(/\s+/, 8)
+    .slice(1)
+    .map(Number);
   const cpu = (user + nice + system + irq + softIrq) / TICKS_PER_SECOND;
-  return { cpu, processes: Number(/^processes (\d+)/m.exec(text)![1]) };
+  return { cpu, processes: Number(/^processes (\d+)/m.exec(text)?.[1]) };
 }

@@ -57,7 +57,7 @@ test("an installation outdates only `diff`, and any other change outdates the ch
   expect(resource.diff).toHaveBeenCalledTimes(2);
   expect((await update.check({}, INPUTS)).inputs).toMatchObject({ plan: 1 });
   await update.update("id", {}, {});
-  expect((await update.check({}, INPUTS)).inputs).toMatchObject({ plan: 2, __reviewed: { steps: "2" } });
+  expect((await update.check({}, INPUTS)).inputs).toMatchObject({ plan: 2, __reviewed: { steps: "1" } });
 });
 
 test("an ensemble that has left its problems to its migration is checked again", async () => {
