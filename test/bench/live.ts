@@ -55,6 +55,7 @@ interface Measurement {
 /** Trees of at least this size are not compared with a restart of the leader, because restarts take too long. */
 const HUGE_TREE_ZNODES = 2_000_000;
 /** Below this size, the whole move is dominated by fixed costs, and its ratio is only printed. */
+const MEDIUM_TREE_ZNODES = 300_000;
 const LARGE_TREE_ZNODES = 1_000_000;
 /**
  * From this size on, the destination's hosts get a low priority. That is avoided where possible, because the client depends on
@@ -64,8 +65,8 @@ export const SLOW_LOAD_ZNODES = 100_000;
 const AIMS = {
   pause: 0.15,
   pauseFromFar: 0.3,
-  whole: 1.2,
-  wholeOfHuge: 1,
+  whole: 1.3,
+  wholeOfLarge: 1,
   pauseOfHugeMs: 1_000,
   megabytes: 352,
 };
@@ -114,12 +115,12 @@ async function benchLive(options: Options): Promise<void> {
   const verdicts = [
     // The baseline copies from host to host, so it is no yardstick for a distant operator.
     ...measured
-      .filter(({ znodes }) => znodes >= LARGE_TREE_ZNODES && !isFar)
+      .filter(({ znodes }) => znodes >= MEDIUM_TREE_ZNODES && !isFar)
       .map(({ znodes, whole, byScp }) =>
         printAimVerdict(
           `whole, ${znodes}`,
           whole / byScp,
-          znodes < HUGE_TREE_ZNODES ? AIMS.whole : AIMS.wholeOfHuge,
+          znodes < LARGE_TREE_ZNODES ? AIMS.whole : AIMS.wholeOfLarge,
         ),
       ),
     ...measured
@@ -210,6 +211,7 @@ function benchMoveAtTreeSize(
         whole = seconds - rehearsal;
         const { user, system } = process.cpuUsage(cpuBefore);
         log(`this process used ${((user + system) / 1e6).toFixed(1)} s of CPU time`);
+        log(`its peak memory so far is ${Math.round(process.resourceUsage().maxRSS / 1024)} MB`);
       });
       if (znodes >= SLOW_LOAD_ZNODES) await prioritizeRole(lab, "new-zookeeper");
       const back =
