@@ -243,7 +243,7 @@ class Replica:
 
 
 class QueryHandler(socketserver.StreamRequestHandler):
-    """Answers POSTs, several on one connection if the client asks for that. The module http.server would double the time that a replica takes to start."""
+    """Answers the POSTs of one connection. The module http.server would double the time that a replica takes to start."""
 
     def handle(self):
         while self.answer_request():
