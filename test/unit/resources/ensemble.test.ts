@@ -62,6 +62,7 @@ test("a repair that is impossible fails the preview, unless a rollback is asked 
     ),
   ).toEqual({
     changes: false,
+    postpones: true,
   });
 });
 
