@@ -105,10 +105,7 @@ export async function requestText(
 
 /** Closes the connections that {@link HttpOptions.isRepeatable} has left open, because a server that stops would wait for them. */
 export function closeIdleConnections(host: Dialler): void {
-  for (const { socket, release } of idleConnections.get(host) ?? []) {
-    release();
-    close(socket);
-  }
+  for (const { drop } of idleConnections.get(host) ?? []) drop();
 }
 
 /** An idle connection occupies a thread of the server. */
@@ -119,6 +116,8 @@ interface IdleConnection {
   readonly socket: Duplex;
   /** Stops watching the connection, and takes it out of the pool. */
   readonly release: () => void;
+  /** Releases the connection, and closes it. */
+  readonly drop: () => void;
 }
 
 const idleConnections = new WeakMap<Dialler, Set<IdleConnection>>();
@@ -136,7 +135,7 @@ function keepIdle(host: Dialler, server: string, socket: Duplex): void {
     for (const event of events) socket.off(event, drop);
     pool.delete(connection);
   };
-  const connection = { server, socket, release };
+  const connection = { server, socket, release, drop };
   for (const event of events) socket.on(event, drop);
   pool.add(connection);
 }
