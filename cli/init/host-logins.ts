@@ -65,7 +65,7 @@ export class HostLogins {
   isReachedByName(name: string, address: string): boolean {
     const [byName, byAddress] = [name, address].map((host) => lookUpSshEntry(this.askOpenSsh, { host }));
     if (!byName) return false;
-    // `ssh` prints a name in lower case.
+    // `ssh -G` prints host names in lower case, so a difference in case does not make the name an alias.
     const isAlias = byName.host !== name.toLowerCase();
     return isAlias || (byName.routeId !== undefined && byAddress?.routeId === undefined);
   }

@@ -40,7 +40,7 @@ export function listRestartCommands(
 }
 
 /** Whether the command only restarts a container, which keeps the arguments and the environment that it was created with. */
-export function keepsContainer(restart: string): boolean {
+export function onlyRestartsContainer(restart: string): boolean {
   const restarts = /\b(docker|podman)\b[^;&|\n]*\s(re)?start\b/.test(restart);
   return restarts && !/\b(docker|podman)\b[^;&|\n]*\s(up|run|create)\b/.test(restart);
 }

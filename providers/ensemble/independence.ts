@@ -22,7 +22,7 @@ export function getIndependence(desired: EnsembleResource): true | undefined {
   return isMigrationTarget(desired) ? undefined : true;
 }
 
-export function differsInIndependence({ old, desired }: Change): boolean {
+export function hasIndependenceChanged({ old, desired }: Change): boolean {
   return old.isIndependent !== getIndependence(desired);
 }
 

@@ -41,7 +41,7 @@ const savedSchema = z.object({
   savedAt: z.number(),
   /** The inputs that each successful `check` has added, by the fingerprint of its call. */
   checks: z.record(z.string(), z.record(z.string(), z.unknown())),
-  /** The fingerprints of the calls of `diff` that have found no change. */
+  /** For each resource that `diff` has found unchanged, a fingerprint of its id, state and inputs. */
   unchanged: z.array(z.string()),
 });
 export type SavedAnswers = z.output<typeof savedSchema>;

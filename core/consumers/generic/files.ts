@@ -55,8 +55,8 @@ function toDeclaredFile(path: string, entries: readonly FileEntry[]): ConfigFile
   });
   return {
     ...file,
-    // An edit keeps the format in which it was made, so that it can be undone. The original is its record: it shows which reading
-    // finds changed servers. It is fetched only for the rare file that the two read differently.
+    // An edit is undone in the format in which it was made. That is the format in which the file's servers differ from those of its
+    // saved original. The original is fetched only if the earlier and the present format find different servers in the file.
     async findEarlierReading(content, readOriginal) {
       const earlier = tryListServers(earlierFile, content);
       if (earlier instanceof EditError) return undefined;

@@ -13,7 +13,7 @@ import { writeDestination, type LoadedConfigFile } from "../config-files";
 import { createServerClassifier, createServerMatcher, listPorts } from "../connections";
 import type { HostContext } from "../driver";
 import { selectServicePrograms } from "../service";
-import { findServiceManager, keepsContainer, listRestartCommands } from "../service-manager";
+import { findServiceManager, listRestartCommands, onlyRestartsContainer } from "../service-manager";
 import type { ProgramArgs } from "./args";
 
 /** A consumer's host, with its files, which must be free of obstacles. */
@@ -124,7 +124,7 @@ function listNamedPaths(program: Program, { path }: EditedFile, { findConfigPath
   return values.filter((value) => posix.basename(value) === posix.basename(path));
 }
 
-/** An argument or a variable, as the operator knows it. */
+/** An argument or an environment variable of the running process, with the names that messages and `ignoredOverrides` use for it. */
 interface Origin {
   /** What `ignoredOverrides` takes, such as `zk.hosts` or `JAVA_OPTS`. */
   readonly name: string;
@@ -253,7 +253,7 @@ async function checkMentionsFollowFiles(
     if (remainsIn !== undefined || !comesFromSettings(mention, launchFiles))
       problems.push(overriddenProblem(host.name, { program: program.name, ...mention, remainsIn }, files));
   }
-  if (problems.length > 0 || !keepsContainer(consumer.restart)) return problems;
+  if (problems.length > 0 || !onlyRestartsContainer(consumer.restart)) return problems;
   const remedy = "Let restart create the container anew, as `docker compose up -d --force-recreate` does.";
   return [
     oldDefinitionProblem(

@@ -32,7 +32,7 @@ import { DEFAULT_PORT, editServerString, findPrivateParts, isServer, parseServer
 
 export type { SettingLocation } from "./find-setting";
 
-/** Decides whether servers that are written without ports stay so. */
+/** Options for a setting that lists its servers without ports. */
 export interface PortOptions {
   /** The port that the program dials now, for a file that does not show it. @default 2181 */
   readonly impliedPort?: string;

@@ -32,7 +32,7 @@ export function setYamlNodes(text: string, element: string, wanted: readonly Ser
   const last = nodes.at(-1);
   if (wanted.length === 0 || !last)
     throw notExpressibleError("an empty list of nodes", "at least one server");
-  // One `node:` stays one, because repeating it would make a file that other tools reject.
+  // A single `node:` key cannot take more servers, because other YAML tools reject a repeated key.
   const keys = new Set(nodes.map(({ key }) => key?.value));
   const isResizable = keys.size === 1 && (nodes.length > 1 || !last.key);
   if (wanted.length !== nodes.length && !isResizable)

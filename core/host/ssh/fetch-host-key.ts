@@ -7,7 +7,7 @@ import { Client } from "ssh2";
 import type { Connection } from "../contract";
 import { useSuitableClient } from "./choose-client";
 import { dialWithSsh2, openTunnel } from "./dial";
-import { runAfterFirstJump } from "./first-login";
+import { runAfterFirstJumpHostLogin } from "./first-login";
 import { formatHostKey, listHostKeyAlgorithms } from "./host-key";
 import { openSshLoginQueue } from "./login-queue";
 import { fetchHostKeyWithOpenSsh } from "./openssh/login";
@@ -19,7 +19,9 @@ export function fetchPresentedHostKey(connection: Connection, context: DialConte
     withSsh2: () => fetchHostKeyWithSsh2(connection, context),
     withOpenSsh: (systemSsh) =>
       openSshLoginQueue.run(context, () =>
-        runAfterFirstJump(systemSsh, context, () => fetchHostKeyWithOpenSsh(connection, systemSsh, context)),
+        runAfterFirstJumpHostLogin(systemSsh, context, () =>
+          fetchHostKeyWithOpenSsh(connection, systemSsh, context),
+        ),
       ),
   });
 }

@@ -107,11 +107,11 @@ export function runAfterFirstOpenSshLogin<Result>(
   logIn: () => Promise<Result>,
 ): Promise<Result> {
   const atHost = getFirstLogin(["ssh", identifyLogin(connection), systemSsh], { judge: judgeOpenSshHost });
-  return runAfterFirstJump(systemSsh, context, () => atHost.run(context, logIn));
+  return runAfterFirstJumpHostLogin(systemSsh, context, () => atHost.run(context, logIn));
 }
 
 /** Runs an `ssh` that logs in to the jump hosts, if there are any. */
-export function runAfterFirstJump<Result>(
+export function runAfterFirstJumpHostLogin<Result>(
   { routeId }: SystemSsh,
   context: LoginContext,
   connect: () => Promise<Result>,

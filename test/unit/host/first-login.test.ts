@@ -4,7 +4,7 @@ import {
   getFirstSsh2Login,
   JUMP_HOST_TRIAL_MS,
   REFUSAL_LIFETIME_MS,
-  runAfterFirstJump,
+  runAfterFirstJumpHostLogin,
 } from "../../../core/host/ssh/first-login";
 import {
   ConnectFailed,
@@ -44,7 +44,7 @@ function createServer(client: "ssh2" | "ssh behind a jump host" = "ssh2") {
       const outcome =
         client === "ssh2"
           ? getFirstSsh2Login(connection).run(context, attempt)
-          : runAfterFirstJump(systemSsh, context, attempt);
+          : runAfterFirstJumpHostLogin(systemSsh, context, attempt);
       return outcome.catch((error: unknown) => error);
     },
     async end(name: string, error?: Error) {
