@@ -3,11 +3,11 @@
  * only if the ensemble is independent, which `create` and `update` store as the output `isIndependent` for `delete`.
  *
  * That the ensemble is told of no migration proves nothing. A program may pass its target as plain arguments, as every program
- * outside TypeScript does with single resources. So an ensemble becomes independent in only three ways:
+ * outside TypeScript does with single resources. That is so even if a new resource adopts the ensemble, because a
+ * program that has lost its state adopts the migration too. So an ensemble becomes independent in only two ways:
  *
  * - This package's own program has no source (`standsAlone`).
  * - The program drops a migration of which the ensemble was told, and the hosts show it as finalized.
- * - A new resource adopts the ensemble, and the hosts show a finalized migration to it.
  *
  * Releases up to 0.9.0 never stored the output, and told their users that `destroy` leaves such an ensemble running. That stays true
  * until one of these happens.
@@ -41,7 +41,7 @@ async function decideIndependence(change: Change): Promise<boolean> {
   if (isMigrationTarget(desired)) return false;
   if (desired.standsAlone) return true;
   if (old.isIndependent && !mayLoseIndependence(change)) return true;
-  const isCandidate = !old.exists || isMigrationTarget(old) || old.isIndependent === true;
+  const isCandidate = isMigrationTarget(old) || old.isIndependent === true;
   return isCandidate && isKnownAsFinalizedTarget(desired);
 }
 
@@ -78,8 +78,8 @@ export async function becomesIndependent(change: Change): Promise<boolean> {
 }
 
 /**
- * Called when a finalized migration is deleted. After the loss of Pulumi's state, an ensemble is adopted, and so becomes independent,
- * although its program may still have the migration. The same command must not uninstall it then.
+ * Called when a finalized migration is deleted. A program that begins to pass its target as plain arguments makes the ensemble
+ * independent, although it still has the migration. The same command must not uninstall the ensemble then.
  */
 export function spareFinalizedTarget({ target }: WrittenMigration): void {
   for (const server of formatEnsembleConnectString(target).split(","))

@@ -110,7 +110,7 @@ export async function isFinalizedTarget(runtime: RuntimeContext): Promise<boolea
 
 const FINALIZED_MESSAGE =
   "the migration to this ensemble is finalized, so the ensemble keeps running. " +
-  "To manage or uninstall it, run pulumi up with a program that has this ensemble and no migration.";
+  "To uninstall it, run pulumi up and then pulumi destroy in a stack whose configuration has these hosts as its target, and no source.";
 
 /**
  * Lists the ids of the finalized migrations to the ensemble. One that was given only its hosts has treated it as an existing

@@ -145,13 +145,27 @@ describe("in a program of the user's own", () => {
     expect(countRunning(stack)).toBe(3);
   });
 
-  test("a program without the migration adopts it after destroy, and uninstalls it", async () => {
+  /** Runs the program with the `takeOverFrom` that its first run prints for the ensemble. */
+  async function takeOver(stack: Simulation, [ensemble, ...others]: readonly Resource[]): Promise<void> {
+    const { error } = await stack.driver["runProcess"]((engine) => engine.up([ensemble!]));
+    const takeOverFrom = /takeOverFrom: (\S+@\w+)/.exec(error)?.[1];
+    await runProgram(stack, [{ ...ensemble!, inputs: { ...ensemble!.inputs, takeOverFrom } }, ...others]);
+  }
+
+  test("it outlives a resumed destroy after its program has lost its state and adopted everything", async () => {
+    const stack = await finalizeUnlinked();
+    stack.driver.stack = { ...stack.driver.stack, resources: [] };
+    await takeOver(stack, buildUnlinkedProgram(stack, "active=target", "finalized=true"));
+    await deleteOnlyMigration(stack);
+    await runProgram(stack, []);
+    expect(countRunning(stack)).toBe(3);
+  });
+
+  test("after destroy, a stack without a source adopts it, and uninstalls it", async () => {
     const stack = await finalizeUnlinked();
     await runProgram(stack, []);
     const [ensemble] = buildUnlinkedProgram(stack, "source=false");
-    const { error } = await stack.driver["runProcess"]((engine) => engine.up([ensemble!]));
-    const takeOverFrom = /takeOverFrom: (\S+@\w+)/.exec(error)?.[1];
-    await runProgram(stack, [{ ...ensemble!, inputs: { ...ensemble!.inputs, takeOverFrom } }]);
+    await takeOver(stack, [{ ...ensemble!, inputs: { ...ensemble!.inputs, standsAlone: true } }]);
     await runProgram(stack, []);
     expect(countRunning(stack)).toBe(0);
   });
