@@ -5,7 +5,7 @@
 import type { Lab } from "../../lab/lab";
 
 const LIST_LEFTOVERS_SCRIPT = `
-! command -v nft >/dev/null || nft list tables | grep pulumi_zookeeper
+! command -v nft >/dev/null || nft list tables | grep pulumi_
 ! command -v iptables >/dev/null || for table in filter nat mangle; do iptables -t $table -S | grep pulumi; done
 ip rule | grep iif
 ip xfrm policy
