@@ -1,5 +1,5 @@
 /** Real servers load snapshots that were written while clients introduced ACLs (ZOOKEEPER-4846), with and without our repairs. */
-import { cpSync, readFileSync, rmSync } from "node:fs";
+import { cpSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { repairAclsAfterSync, repairAclsBeforeStart } from "../../core/zookeeper/server/contents/acl-loss";
 import type { Server } from "../../core/zookeeper/server/ensemble";
 import { countWrongAcls, createFiller, Tenants } from "../tenants";
@@ -16,6 +16,10 @@ afterEach(() => ensemble.remove());
 async function withClient<Result>({ server }: Member, work: (client: ZooKeeperClient) => Promise<Result>) {
   const client = await server.connect();
   return work(client).finally(() => client.close());
+}
+
+function countSnapshots({ dataLogDir }: Member): number {
+  return readdirSync(`${dataLogDir}/version-2`).filter((name) => name.startsWith("snapshot.")).length;
 }
 
 /** The damage is a race within ZooKeeper, which a restart under this load loses most of the time. */
@@ -38,8 +42,9 @@ test.each(["CHECKED", "gz", "snappy"])(
     const saved = `${member.folder}/saved`;
     await withClient(member, createFiller);
     await provokeDamage(member, tenants, async () => {
-      const wanted = tenants.count + 1_500;
-      await withClient(member, (client) => tenants.addWhile(client, () => tenants.count < wanted));
+      // The server writes one snapshot at a time, so the first new one is complete once the second begins.
+      const wanted = countSnapshots(member) + 2;
+      await withClient(member, (client) => tenants.addWhile(client, () => countSnapshots(member) < wanted));
       await ensemble.stopServer(member);
       cpSync(member.dataLogDir, saved, { recursive: true });
       await ensemble.start();
