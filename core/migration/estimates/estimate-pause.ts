@@ -215,10 +215,9 @@ function estimateWholePause(
   { outage, secondsPerNewSession }: { readonly outage: SecondsRange; readonly secondsPerNewSession: number },
 ): SecondsRange {
   const { resourceChangeSeconds } = chooseCosts(move, consumer);
-  return {
-    low: Math.max(1, Math.round(outage.low + resourceChangeSeconds.low)),
-    high: Math.ceil(outage.high + resourceChangeSeconds.high + MAX_NEW_SESSIONS * secondsPerNewSession),
-  };
+  const low = Math.max(1, Math.round(outage.low + resourceChangeSeconds.low));
+  const high = outage.high + resourceChangeSeconds.high + MAX_NEW_SESSIONS * secondsPerNewSession;
+  return { low, high: Math.max(low + 1, Math.ceil(high)) };
 }
 
 /** Lists the stages that the consumer waits for: first those of the move, and then those of its own repointing. */

@@ -42,9 +42,7 @@ export function formatOtherClients(
 ): string[] {
   const fate = describeFate(args, route);
   const cutsClientsOff = movesWholeEnsemble(route) && !route.forwards;
-  const fateOfUnlisted = cutsClientsOff
-    ? "unknown, because they could not be listed; any there will be cut off"
-    : fate;
+  const fateOfUnlisted = cutsClientsOff ? "these clients could not be listed, and will be cut off" : fate;
   // Unlisted clients come first, because the terminal shows only the first lines.
   return [
     ...nameUnlistedClients(clients).map((name) => `${name}: ${fateOfUnlisted}`),

@@ -81,7 +81,10 @@ function formatServingStatus(
   const doubts = consumers
     .flatMap((name) => history.findLastRepointing(name) ?? [])
     .filter(({ outcome }) => outcome === undefined)
-    .map(({ plan }) => `${plan.operation.consumer} may be down, because its repointing has not finished`);
+    .map(
+      ({ plan }) =>
+        `${plan.operation.consumer} has not passed the checks that end its repointing, so it or its jobs may be down`,
+    );
   if (observed.silent) doubts.push(`clients get no answer at ${observed.silent.join(", ")}`);
   return doubts.length > 0
     ? `The ${observed.side} accepts writes, but ${doubts.join(", and ")}.`

@@ -65,7 +65,13 @@ export async function verifyServing(
   const { servers } = await waitFor(observeElection, { timeoutMs, everyMs: ELECTION_POLL_MS });
 
   const outage = checkAcceptsWrites(ensemble, servers);
-  const findings = servers.filter(({ isOpen }) => !isOpen).map(describeUnavailableServer);
+  // An outage has advice of its own.
+  const expectation = outage
+    ? "it should serve"
+    : "it should serve. Bring it back before another server fails";
+  const findings = servers
+    .filter(({ isOpen }) => !isOpen)
+    .map((access) => describeUnavailableServer(access, expectation));
   if (!outage) return { servers, acceptsWrites: true, serving: ensemble.side, findings };
 
   // The ensemble may be serving after all if the open voters and the unreachable ones together are a quorum.
@@ -161,10 +167,10 @@ function checkAcceptsWrites(ensemble: Ensemble, servers: readonly ClientAccess[]
   };
 }
 
-function describeUnavailableServer(access: ClientAccess): Finding {
+function describeUnavailableServer(access: ClientAccess, expectation: string): Finding {
   const { name, server } = access;
   const blockedFrom = access.mayBeClosedByRule ? [server.name] : access.blockedFrom;
-  if (blockedFrom.length === 0) return describeUnexpectedMode(access, "it should serve");
+  if (blockedFrom.length === 0) return describeUnexpectedMode(access, expectation);
   const address = joinHostAndPort(server.address, server.ensemble.clientPort);
   return {
     level: "warning",

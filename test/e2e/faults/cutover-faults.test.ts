@@ -157,7 +157,7 @@ describe.each([...Object.entries(FAULTS), ...AGENT_FAULTS])("%s", (title, fault)
     const { longestGapMs } = ledger;
     const pinnedFor = /During (.*?) of that/.exec(run.output)?.[1];
 
-    if (fault.mustCommit) expect(run.output).toContain("could no longer time out");
+    if (fault.mustCommit) expect(run.output).toContain("to which the time limit does not apply");
     // A suspended agent now reads the requests that it has missed, which must do no harm.
     if (fault.mustCommit) await runOnHosts([from, to].flatMap(listNames), `pkill -CONT -f ${AGENT} || :`);
 

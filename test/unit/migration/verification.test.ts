@@ -153,6 +153,13 @@ test("two leaders are critical", async () => {
   );
 });
 
+test("a server that is down while the others serve comes with advice", async () => {
+  setFakeServerState("zk-new3", "stopped");
+  expect(await listVerificationFindings()).toEqual([
+    "warning: zk-new3: stopped; it should serve. Bring it back before another server fails",
+  ]);
+});
+
 test("followers whose leader is gone do not accept writes", async () => {
   setFakeServerState("zk-new1", "stopped");
   expect((await listVerificationFindings())[0]).toMatch(/^critical: .*0 leaders, and 2 of 3 voters open/);
@@ -239,7 +246,7 @@ test("deferred steps are reported until a later run has completed them", async (
     deferred: new Set(["open zk-new3"]),
   };
   expect(await listVerificationFindings(readHistory([move]))).toEqual([
-    "warning: zk-new3: deferred while it was unreachable or broken: check that client port 2181 is open. Once the host is back, run: pulumi up",
+    "warning: zk-new3: these steps were deferred while it was unreachable or broken: check that client port 2181 is open. Once the host is back, run: pulumi up",
   ]);
 
   const steps = listSteps(move.plan).filter(({ id }) => move.deferred.has(id));

@@ -440,7 +440,7 @@ test("after finalizing, status no longer asks to keep the copies", async () => {
   const { driver } = await open("existing=true; up active=target; up finalized=true");
   expect(formatStatusRows(await driver.status())).toContainEqual([
     "Kept copies",
-    expect.stringContaining("delete if you miss no data"),
+    expect.stringContaining("delete them once you know"),
   ]);
 });
 

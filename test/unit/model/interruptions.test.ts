@@ -102,7 +102,9 @@ test.each(SCENARIOS)("recover resumes writes after a $title is killed in its cut
     // Only up repoints a consumer, and resumes its writers afterwards.
     const awaitsRepointing = isCommitted(state) && scenario.hasConsumer;
     expect(failure).toEqual(
-      awaitsRepointing ? expect.stringMatching(/is not repointed[^]*run pulumi up/) : undefined,
+      awaitsRepointing
+        ? expect.stringMatching(/is not repointed[^]*ZooKeeper accepts writes.*run pulumi up/)
+        : undefined,
     );
     if (!awaitsRepointing) expect(listViolationsAfterSuccess(cluster, { ...scenario, active })).toEqual([]);
     if (state !== pinned && state !== committed) continue;

@@ -183,14 +183,17 @@ export async function requireWritesResumed(
     const hasWritten = await awaitConfirmedWrite(servers, CONFIRM_TIMEOUT_MS);
     if (!hasWritten) problems.push(`The ${side} has confirmed no test write. Check its servers' logs.`);
   }
-  if (problems.length === 0) progress.log(`the ${side} accepts writes`);
+  const acceptsWrites = problems.length === 0;
+  if (acceptsWrites) progress.log(`the ${side} accepts writes`);
 
   // Only the journal shows a pause such as a consumer's. What it says about frozen servers is ignored, as they were just observed.
   const pause = findWritePauseInJournal(context.history, toDeclaredConsumers(session.args));
   if (pause && pause.cause !== "frozen servers") problems.push(`${pause.headline}.`);
   if (problems.length > 0)
     throw new RecoveryIncomplete("writes-not-recovered", problems.join("\n"), {
-      advice: advise`${"\n"}The recover command only ends an interrupted cutover, and does not switch consumers to another ensemble. Fix what is listed above, and run ${UP} to finish the rest.`,
+      advice: acceptsWrites
+        ? advise`${"\n"}ZooKeeper accepts writes on the ${side}, which is all that recover does. To finish the rest, run ${UP}. If the stack is locked, run pulumi cancel first.`
+        : advise`${"\n"}The recover command only ends an interrupted cutover. Fix what is listed above, and run ${UP} to finish the rest.`,
     });
   if (sendsTestWrite)
     progress.writes?.({ state: "resumed", subject: `ZooKeeper on the ${side}`, at: new Date() });

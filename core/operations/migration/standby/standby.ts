@@ -224,7 +224,7 @@ function describeInterruption(error: MigrationError): string {
 function formatTakeover(owner: string): string {
   const { operator, pid } = parseOwner(owner);
   const holder = pid === undefined ? operator : `${operator}, pid ${pid}`;
-  return `a command of ${holder} has taken over. Leave both running.`;
+  return `a command of ${holder} has taken over. Leave it and this standby running.`;
 }
 
 /**

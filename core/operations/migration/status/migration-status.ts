@@ -271,8 +271,8 @@ async function observeConsumers(context: MigrationContext): Promise<Finding[]> {
     findings.push(
       createFinding(
         "warning",
-        `the repointing of ${name} has not finished.`,
-        advise`To finish it, run ${UP}.`,
+        `the repointing of ${name} has not finished, or has not passed its checks.`,
+        advise`To finish it and repeat the checks, run ${UP}.`,
       ),
     );
   return findings;

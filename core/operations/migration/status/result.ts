@@ -100,9 +100,15 @@ export function formatStatusRows(
     // Until finalizing, an undo may need a copy. An ensemble that stands alone has no migration to finalize.
     const isSettled = status.finalized === true || ensemble !== undefined;
     // After a restore or an accepted loss, a copy may have writes that exist nowhere else.
-    const advice = isSettled && findings.length === 0 ? "delete if you miss no data" : "keep them for now";
+    const advice =
+      isSettled && findings.length === 0
+        ? "delete them once you know that no data is missing"
+        : "keep them for now";
     const size = formatMegabytes(keptCopies.reduce((sum, { bytes }) => sum + bytes, 0));
-    rows.push(["Kept copies", `${keptCopies.length} × ${BACKUP_PREFIX}…, ${size} MB; ${advice}`]);
+    rows.push([
+      "Kept copies",
+      `${keptCopies.length} × ${BACKUP_PREFIX}… with replaced data, ${size} MB; ${advice}`,
+    ]);
   }
   for (const { level, text } of findings) rows.push([capitalize(level), text]);
   return rows;

@@ -61,5 +61,5 @@ function adviseEndingPause(pause: WritePause, [undeclared]: readonly string[]): 
     undeclared === undefined ? UP : advise`${UP}, with ${restore(`consumers.${undeclared}`)} declared`;
   if (pause.nextCommand !== "recover") return advise`Run ${up}.`;
   return advise`Start no server by hand. First run ${RECOVER}, which resumes writes on the ensemble that has the data.
-    ${OR}Afterwards, or instead, run pulumi cancel if the stack is locked, and ${up}.`;
+    ${OR}Then run pulumi cancel if the stack is locked, and ${up}.`;
 }

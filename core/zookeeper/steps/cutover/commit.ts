@@ -308,5 +308,5 @@ export function formatPause(
 ): string {
   const measured = formatMs(Date.parse(endedAt) - Date.parse(startedAt));
   const length = isUnconfirmed ? `more than ${measured}, and its return is not confirmed` : measured;
-  return `ZooKeeper was unavailable for ${length}. During ${formatMs(pinnedMs)} of that, the cutover could no longer time out`;
+  return `ZooKeeper was unavailable for ${length}. The switch itself, to which the time limit does not apply, took ${formatMs(pinnedMs)}`;
 }
