@@ -104,7 +104,16 @@ const SLOW_CONTRACT_FILES = [
 
 /** These start first, so that all cores finish together. */
 const LONGEST_PARTS = [
+  "upgrade-early-formats",
   "existing-target",
+  "hadoop",
+  "cloud-hosts",
+  "old-hosts",
+  "secured-ensembles",
+  "clickhouse-tls",
+  "curator-recipes",
+  "source-data-files",
+  "preflight",
   "virtual-machine",
   "examples-pegasus",
   "example-clickhouse",
