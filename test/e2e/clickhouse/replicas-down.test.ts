@@ -1,7 +1,9 @@
 /**
- * Two shards of two ClickHouse replicas take inserts throughout. One replica is down before the migration, and another loses
- * power during the repointing. Both return, and the move is rolled back.
+ * Two shards of two ClickHouse replicas. In a migration under load, one replica is down beforehand, and another loses power
+ * during the repointing. Then, while the writers are paused, a host freezes in the rollback, and disks turn read-only in a
+ * second migration. Each test continues from the state that the previous test left.
  */
+import { dirname } from "node:path";
 import {
   METRIKA_XML,
   queryClickHouse,
@@ -15,6 +17,18 @@ import { expectRefusal, expectSuccess } from "../harness/expect";
 import { useStage } from "../harness/stage";
 
 const MIGRATION_TIMEOUT_MS = 400_000;
+/** SSH alone needs 40 s to give up a frozen host. The rest of this limit is for a loaded machine. */
+const MAX_PAUSE_SECONDS = 25;
+const CONFIG_DIR = dirname(METRIKA_XML);
+
+/** The writers' commands leave these files on ck1. The pause lasts until the test has caused its fault. */
+const PAUSED = "/var/tmp/paused";
+const FAULT_BEGUN = "/var/tmp/fault-begun";
+const RESUMED = "/var/tmp/resumed";
+const WRITERS = {
+  pause: [{ run: `touch ${PAUSED}; until [ -e ${FAULT_BEGUN} ]; do sleep 0.1; done`, on: "ck1" }],
+  resume: [{ run: `date +%s >>${RESUMED}`, on: "ck1" }],
+};
 
 const stage = useStage({ hostCounts: { clickhouse: 4 } });
 let load: Load;
@@ -24,13 +38,22 @@ const configure = (settings: object = {}) =>
 
 const selectReplicas = (...names: string[]) => stage.clickhouse.filter(({ name }) => names.includes(name));
 
+const runOn = (name: string, script: string) => stage.lab.host(name).exec(["sh", "-c", script]);
+/** A lab's host has a PID namespace of its own. Its first process keeps running, and a process may have exited meanwhile. */
+const signalPrograms = (name: string, signal: "STOP" | "CONT") =>
+  runOn(
+    name,
+    `for pid in $(ps -eo pid=); do [ $pid = 1 ] || [ $pid = $$ ] || kill -${signal} $pid; done; true`,
+  );
+const readNumbers = (path: string) =>
+  String(stage.lab.host("ck1").readFile(path)).trim().split("\n").map(Number);
+
 async function expectConnectedTo(side: "old" | "new", replicas: readonly HostSpec[]): Promise<void> {
   const servers = stage[side].map(({ address }) => `${address}:${ZK_CLIENT_PORT}`);
   for (const replica of replicas) expect(servers).toContain(await queryConnectedZooKeeper(replica));
 }
 
 async function expectEveryRowInItsShard(side: "old" | "new"): Promise<void> {
-  await load.waitForWrites();
   const { rows, missing } = await load.verify(stage.lab.inventory, stage.lab.inventory[side]);
   expect(missing).toEqual([]);
   expect(rows).toBeGreaterThan(0);
@@ -62,6 +85,29 @@ async function powerOffCk4DuringFirstWave(): Promise<void> {
   await powerOffBetweenFetches("ck4", { peer: "ck3" });
 }
 
+/** @returns the output of `pulumi up` */
+async function moveWithFaultInPause(active: string, beginFault: () => Promise<unknown>): Promise<string> {
+  await runOn("ck1", `rm -f ${PAUSED} ${FAULT_BEGUN} ${RESUMED}`);
+  stage.configure(
+    (config) => {
+      config["active"] = active;
+      (config["consumers"] as { clickhouse: { writers: object } }).clickhouse.writers = WRITERS;
+    },
+    { rehearses: false },
+  );
+  const up = stage.pulumi.up();
+  const observePause = async () => (stage.lab.host("ck1").readFile(PAUSED) ? undefined : "not paused");
+  await Promise.race([pollUntil("the pause", observePause, MIGRATION_TIMEOUT_MS), up.then(expectSuccess)]);
+  await beginFault();
+  await runOn("ck1", `date +%s >${FAULT_BEGUN}`);
+  const output = expectSuccess(await up);
+
+  const resumptions = readNumbers(RESUMED);
+  expect(resumptions).toHaveLength(1);
+  expect(resumptions[0]! - readNumbers(FAULT_BEGUN)[0]!).toBeLessThan(MAX_PAUSE_SECONDS);
+  return output;
+}
+
 test("the migration defers a replica that is down, and another that dies during the repointing", async () => {
   load = await stage.startLoad({ znodes: 0 });
   await powerOffBetweenFetches("ck2", { peer: "ck1" });
@@ -89,13 +135,39 @@ test("finalizing waits for them, and the next up repoints them once they are bac
 
   await expectConnectedTo("new", stage.clickhouse);
   expect((await stage.runCli("status")).stdout).not.toContain("deferred");
+  await load.waitForWrites();
   await expectEveryRowInItsShard("new");
 });
 
-test("the rollback keeps every acknowledged row", async () => {
-  configure({ active: "source" });
-  expectSuccess(await stage.pulumi.up());
+test("a rollback does not wait for a host that freezes, and the next up repoints it once it runs again", async () => {
+  // The load would compete with the pause that is measured.
+  await load.sendCommand("pause");
+  const output = await moveWithFaultInPause("source", () => signalPrograms("ck4", "STOP"));
+  expect(output).toMatch(/ck4:\s+deferred/);
+  await expectConnectedTo("old", selectReplicas("ck1", "ck2", "ck3"));
 
+  await signalPrograms("ck4", "CONT");
+  await waitForWritableTables(stage.clickhouse);
+  expectSuccess(await stage.pulumi.up());
   await expectConnectedTo("old", stage.clickhouse);
   await expectEveryRowInItsShard("old");
+});
+
+test("a migration defers the replicas whose disks turn read-only, and the next up repoints them once that is fixed", async () => {
+  const output = await moveWithFaultInPause("target", () =>
+    Promise.all([
+      // On ck2 the file is a mount point, and so is written in place.
+      runOn("ck2", `mount -o remount,bind,ro ${METRIKA_XML}`),
+      runOn("ck3", `mount --bind ${CONFIG_DIR} ${CONFIG_DIR} && mount -o remount,bind,ro ${CONFIG_DIR}`),
+    ]),
+  );
+  expect(output).toMatch(/ck2 cannot be repointed.*Read-only file system/);
+  expect(output).toMatch(/ck3 cannot be repointed.*Read-only file system/);
+  await expectConnectedTo("new", selectReplicas("ck1", "ck4"));
+  await waitForWritableTables(stage.clickhouse);
+
+  await runOn("ck2", `mount -o remount,bind,rw ${METRIKA_XML}`);
+  await runOn("ck3", `umount ${CONFIG_DIR}`);
+  expectSuccess(await stage.pulumi.up());
+  await expectConnectedTo("new", stage.clickhouse);
 });
