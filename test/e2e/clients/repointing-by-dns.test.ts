@@ -3,8 +3,9 @@
  * mistake in another: one for SSH, one as its `address`, and one in the `server.N` lines. Each test continues from the state
  * that the previous test left.
  */
+import { setTimeout as sleep } from "node:timers/promises";
 import type { MigrationStatus } from "../../../core/operations/migration/status/result";
-import { ZK_CLIENT_PORT, type HostSpec } from "../../lab/layout";
+import { FORWARDED_CLIENT_MEMORY_MS, ZK_CLIENT_PORT, type HostSpec } from "../../lab/layout";
 import { waitForLabQuorum } from "../../lab/old-zookeeper";
 import { runOrThrow } from "../../lab/shell";
 import { pollUntil } from "../../lab/wait";
@@ -57,18 +58,21 @@ function pointNames(kinds: readonly string[], hosts: readonly HostSpec[]): Promi
 
 /** @param changeOldConnection returns further settings for the connection to an old host */
 function configure(settings: object, changeOldConnection = (_index: number) => ({})): void {
-  stage.configure((config) => {
-    const listHosts = (side: string) =>
-      Object.values((config[side] as { hosts: Record<string, { connection: object }> }).hosts);
-    for (const [index, host] of listHosts("source").entries())
-      Object.assign(host, {
-        address: toName("zk", index),
-        connection: { ...host.connection, host: toName("ssh", index), ...changeOldConnection(index) },
-      });
-    for (const [index, host] of listHosts("target").entries())
-      Object.assign(host, { connection: { ...host.connection, host: toName("new", index) } });
-    Object.assign(config, settings);
-  });
+  stage.configure(
+    (config) => {
+      const listHosts = (side: string) =>
+        Object.values((config[side] as { hosts: Record<string, { connection: object }> }).hosts);
+      for (const [index, host] of listHosts("source").entries())
+        Object.assign(host, {
+          address: toName("zk", index),
+          connection: { ...host.connection, host: toName("ssh", index), ...changeOldConnection(index) },
+        });
+      for (const [index, host] of listHosts("target").entries())
+        Object.assign(host, { connection: { ...host.connection, host: toName("new", index) } });
+      Object.assign(config, settings);
+    },
+    { rehearses: false },
+  );
 }
 
 test("after the records have changed, status still reaches the old hosts, and says what a rollback needs", async () => {
@@ -90,13 +94,6 @@ test("after the records have changed, status still reaches the old hosts, and sa
   expect(findings).toMatchObject([
     { text: expect.stringMatching(/^zk-old1, zk-old2, zk-old3: .*\[peer-name-moved]$/) },
   ]);
-});
-
-test("the new hosts' keys do not make them the old hosts", async () => {
-  configure({}, (index) => ({ hostKey: stage.lab.inventory.hosts[`zk-new${index + 1}`]!.hostKey }));
-  const output = expectRefusal(await stage.pulumi.preview());
-  expect(output).toContain(`${getAddress("zk-old1")} shows`);
-  expect(output).not.toContain("source-serves-again");
 });
 
 test("finalizing is refused and names reconnect, which lists only the client that cannot follow the records", async () => {
@@ -138,15 +135,29 @@ test("a migration is refused while the new servers' own names lead to the old ho
   await pointNames(["new"], stage.new);
 });
 
-test("the second migration is finalized, and the client has kept its session and every write", async () => {
+test("after a second migration and the change of the records, no client comes back through an old address", async () => {
   expect(expectSuccess(await stage.pulumi.up())).toMatch(/DONE +the target is active/);
   await pointNames(OLD_NAMES, stage.new);
   expect(await stage.runCli("reconnect")).toMatchObject({ code: 0 });
-  await pollUntil(
-    "nobody has been forwarded for a minute",
-    async () => (await readStatus()).forwarded?.find(({ isCurrent }) => isCurrent)?.through,
-    180_000,
-  );
+});
+
+// This runs during the minute for which finalizing has to wait anyway.
+test("the new hosts' keys do not make them the old hosts", async () => {
+  configure({}, (index) => ({ hostKey: stage.lab.inventory.hosts[`zk-new${index + 1}`]!.hostKey }));
+  const output = expectRefusal(await stage.pulumi.preview());
+  expect(output).toContain(`${getAddress("zk-old1")} shows`);
+  expect(output).not.toContain("source-serves-again");
+});
+
+test("the second migration is finalized, and the client has kept its session and every write", async () => {
+  configure({ active: "target" });
+  const findForwardedClient = async () => {
+    const client = (await readStatus()).forwarded?.find(({ isCurrent }) => isCurrent);
+    // Each status costs seconds of CPU time.
+    if (client) await sleep(FORWARDED_CLIENT_MEMORY_MS / 12);
+    return client?.through;
+  };
+  await pollUntil("nobody has been forwarded for a minute", findForwardedClient, 180_000);
 
   configure({ finalized: true });
   expectSuccess(await stage.pulumi.up());
