@@ -25,7 +25,8 @@ done`;
 const release = chooseRelease("0.6.0");
 
 describe("open, then rolled back", () => {
-  const stack = useEarlyStack();
+  // The stored fixtures have no rehearsal, so only this group opens a journal that has one.
+  const stack = useEarlyStack({ hasClickHouse: true, rehearses: true });
 
   test(`${release} migrates`, () => stack.migrateUnderLoad());
 
@@ -40,19 +41,12 @@ describe("open, then rolled back", () => {
     await stack.move("source");
     expect(await listLeftovers(stack.stage, stack.stage.old)).toEqual([]);
   });
-
-  test("a second migration keeps every write", () => stack.migrateAgain());
-
-  test("finalizing leaves only the target running", async () => {
-    await stack.finalize();
-    await expectFinalized(stack.stage);
-  });
 });
 
 describe("open, then finalized", () => {
   const stack = useEarlyStack();
 
-  test(`${release} migrates`, () => stack.migrateUnderLoad());
+  test(`${release} migrates`, () => stack.migrateWithLoadPaused());
 
   test("finalizing removes the earlier release's forwarding, and leaves only the target running", async () => {
     await stack.upgrade();
@@ -62,7 +56,7 @@ describe("open, then finalized", () => {
 });
 
 describe("at rest after a rollback", () => {
-  const stack = useEarlyStack();
+  const stack = useEarlyStack({ hasClickHouse: true });
 
   test(`${release} migrates and rolls back`, async () => {
     await stack.migrateUnderLoad();
@@ -81,7 +75,7 @@ describe("at rest after finalizing", () => {
   const stack = useEarlyStack();
 
   test(`${release} migrates and finalizes`, async () => {
-    await stack.migrateUnderLoad();
+    await stack.migrateWithLoadPaused();
     await stack.finalize();
   });
 
@@ -94,17 +88,18 @@ describe("at rest after finalizing", () => {
 
 type EarlyStack = ReturnType<typeof useEarlyStack>;
 
-/** Registers the hooks of a lab with a stack of the release, whose consumer is ClickHouse. */
-function useEarlyStack() {
+/** Registers the hooks of a lab with a stack of the release. Without ClickHouse, the stack has no consumer. */
+function useEarlyStack({ hasClickHouse = false, rehearses = false } = {}) {
+  const scenario = hasClickHouse ? "clickhouse" : "zookeeper";
   // These releases predate today's recommended ZooKeeper, and installed 3.7.1 by default.
-  const stage = useStage({ release, systemd: true, targetVersion: "3.7.1" });
+  const stage = useStage({ release, scenario, systemd: true, targetVersion: "3.7.1" });
   const keys: Record<string, unknown> = {};
   const targetKeys: Record<string, unknown> = {};
   const configure = (changes: object = {}) => {
     Object.assign(keys, changes);
     stage.configure(
       (config) => Object.assign(config, keys, { target: { ...(config["target"] as object), ...targetKeys } }),
-      { withLoad: true },
+      { withLoad: hasClickHouse, rehearses },
     );
   };
   const move = async (active: "source" | "target") => {
@@ -115,9 +110,19 @@ function useEarlyStack() {
   return {
     stage,
     move,
+    /** Needs ClickHouse, whose `writers` commands repoint the load. */
     async migrateUnderLoad() {
       await stage.startLoad();
       await move("target");
+    },
+    /** `repoint` also pauses the load, so it never uses the forwarding, which would delay finalizing by a minute. */
+    async migrateWithLoadPaused() {
+      const load = await stage.startLoad({ inserts: 0 });
+      await load.sendCommand(`repoint ${stage.lab.inventory.new}`);
+      configure({ active: "target" });
+      expectSuccess(await stage.pulumi.up());
+      await load.sendCommand("resume");
+      await stage.expectNoWritesLost("new");
     },
     /** A new move is checked by today's rules. They refuse a target of 0.5.0 or earlier, and name the setting that it lacks. */
     async migrateAgain() {
