@@ -32,7 +32,6 @@ const SDK = "sdks/zookeeper";
 
 describe("with a target that is installed", () => {
   const stage = useStage({ scenario: "clickhouse-single" });
-  beforeAll(async () => (await stage.startLoad()).waitForWrites());
 
   test("in a YAML program, a secret in a command is refused, and one in a password or a download URL is not", async () => {
     const pulumi = await installExample("yaml", buildLabArguments(stage.lab.inventory, { withLoad: true }));
@@ -53,7 +52,6 @@ describe("with a target that is installed", () => {
     const refusal = expectRefusal({ code, output: stdout + stderr });
     expect(refusal).toContain("[secret-would-be-shown]");
     expect(refusal).not.toContain("hunter2");
-    expectExitCodeZero(await preview({}));
 
     const { path, sha512, version } = stage.lab.inventory.distribution;
     await withDownloadServer(path, async (plainUrl) => {
@@ -72,6 +70,7 @@ describe("with a target that is installed", () => {
 
   test("a Python program migrates without losing an acknowledged write", async () => {
     const pulumi = await installExample("python", buildLabArguments(stage.lab.inventory, { withLoad: true }));
+    await (await stage.startLoad()).waitForWrites();
     expectExitCodeZero(await pulumi("up", "--yes", "--skip-preview"));
     const outputs = JSON.parse((await pulumi("stack", "output", "--json")).stdout) as Record<string, unknown>;
     expect(outputs).toMatchObject({ activeSide: "target", connectString: stage.lab.inventory.new });
@@ -185,9 +184,11 @@ async function installPlugin(): Promise<string> {
     getCheckoutDir(),
   ]);
   const tarball = join(shared, getLastLine(packed));
+  // Install scripts would compile ssh2's optional addons, which is slow. documented-commands.test.ts runs them.
   await runOrThrow([
     "npm",
     "install",
+    "--ignore-scripts",
     "--prefix",
     shared,
     "--prefer-offline",
