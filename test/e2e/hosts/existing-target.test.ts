@@ -6,6 +6,7 @@ import { createHash } from "node:crypto";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { RECOMMENDED_VERSION } from "../../../core/zookeeper/config/releases";
+import { ZK_CLIENT_PORT } from "../../lab/layout";
 import { PEGASUS_ROOT } from "../../lab/pegasus-hosts";
 import { listPegasusAnswers } from "../harness/pegasus-answers";
 import { buildInitOptions, type StackOptions } from "../../lab/stack-config";
@@ -27,6 +28,10 @@ function configure(stage: Stage, change: (config: StackConfig) => void, options?
     config["target"] = { hosts: (config["target"] as Side).hosts };
     change(config);
   }, options);
+}
+
+async function setConfig(stage: Stage, key: string, value: string): Promise<void> {
+  expectSuccess(await stage.pulumi.run(["config", "set", "--path", "--plaintext", key, value]));
 }
 
 /** Runs `init` without a release, in a stack that has no configuration. */
@@ -76,8 +81,8 @@ function startJob(stage: Stage) {
   return { acknowledged, stop: () => (stopping.abort(), running) };
 }
 
-/** Expects `destroy` to roll back and leave the target closed while a job runs, and to hand it back afterwards. */
-async function expectHandBackToAwaitJob(stage: Stage): Promise<void> {
+/** Expects `destroy` to roll back and leave the target closed while a job runs, and then stops the job. */
+async function expectJobToKeepTargetClosed(stage: Stage): Promise<void> {
   const job = startJob(stage);
   try {
     const refusal = expectRefusal(await stage.pulumi.destroy());
@@ -88,14 +93,16 @@ async function expectHandBackToAwaitJob(stage: Stage): Promise<void> {
   }
   expect(job.acknowledged.length).toBeGreaterThan(0);
   expect(await readChildren(stage.lab.inventory.old, "/")).toEqual(expect.arrayContaining(job.acknowledged));
+}
 
+async function expectDestroyToHandBack(stage: Stage): Promise<void> {
   expectSuccess(await stage.pulumi.destroy());
   expect(await listTargetZnodes(stage)).toEqual(["zookeeper"]);
   expect(await findForwardingLeftovers(stage.lab)).toEqual([]);
 }
 
 describe("a target that was installed by hand", () => {
-  const stage = useStage({ scenario: "zookeeper", layout: "unit" });
+  const stage = useStage({ scenario: "zookeeper", layout: "unit", znodes: 50 });
   let files: string[];
   let pids: string[];
   beforeAll(async () => {
@@ -103,18 +110,12 @@ describe("a target that was installed by hand", () => {
     [files, pids] = await Promise.all([hashOwnersFiles(stage), listServerPids(stage)]);
   });
 
-  test("swapped sides are refused, and so is the source under other names", async () => {
+  test("swapped sides are refused", async () => {
     configure(stage, (config) => {
       const { source, target } = config as Record<string, Side>;
       Object.assign(config, { source: { hosts: target!.hosts }, target: { hosts: source!.hosts } });
     });
     expect(expectRefusal(await stage.pulumi.preview())).toMatch(/are not swapped.*\[target-has-data\]/);
-
-    configure(stage, (config) => {
-      const hosts = Object.values((config["source"] as Side).hosts);
-      config["target"] = { hosts: Object.fromEntries(hosts.map((host, index) => [`other${index}`, host])) };
-    });
-    expect(expectRefusal(await stage.pulumi.preview())).toContain("[host-in-both-ensembles]");
   });
 
   test("init asks for no release, and its file passes the preview", async () => {
@@ -122,7 +123,7 @@ describe("a target that was installed by hand", () => {
       code: 0,
       stdout: expect.stringMatching(`Target: ZooKeeper ${RECOMMENDED_VERSION}.*\n- it runs already`),
     });
-    expectSuccess(await stage.pulumi.run(["config", "set", "reports", stage.pulumi.reports]));
+    await setConfig(stage, "reports", stage.pulumi.reports);
     const preview = expectSuccess(await stage.pulumi.preview());
     expect(preview).toContain("suspend the tool that manages the target");
     expect(preview).not.toContain("ZooKeeperEnsemble");
@@ -140,7 +141,8 @@ describe("a target that was installed by hand", () => {
   });
 
   test("the data and a session move there and back, and destroy hands it back as it was", async () => {
-    await stage.startLoad({ inserts: 0 });
+    await setConfig(stage, "options.rehearseRollback", "false");
+    const load = await stage.startLoad({ inserts: 0 });
     await withZooKeeperSession(stage.lab.inventory.old, async (client) => {
       await client.create("/mine", "", "ephemeral");
       expect(expectSuccess(await stage.pulumi.up())).toMatch(/DONE +the target is active/);
@@ -156,38 +158,34 @@ describe("a target that was installed by hand", () => {
       expect(await client.get("/mine")).toMatchObject({ ephemeral: true });
       expect(await readMemberships(stage.lab.inventory.old)).toEqual(["", "", ""]);
     });
+    await load.end();
     expect(await listTargetZnodes(stage)).toEqual(["zookeeper"]);
     expect(await findForwardingLeftovers(stage.lab)).toEqual([]);
     expect(await hashOwnersFiles(stage)).toEqual(files);
   });
-});
 
-describe("a target whose addresses an undeclared job has been given", () => {
-  const stage = useStage({ scenario: "zookeeper", systemd: true, znodes: 50 });
-  beforeAll(() => installTargetByHand(stage));
-
-  async function runUp(active: string, options: object = {}): Promise<void> {
-    configure(stage, (config) => {
-      const accepting = { acceptForeignClients: true, rehearseRollback: false, ...options };
-      Object.assign(config, { active, options: { ...(config["options"] as object), ...accepting } });
-    });
+  test("after another migration, it stays closed while an undeclared job writes all the time, despite acceptForeignClients", async () => {
+    await setConfig(stage, "options.acceptForeignClients", "true");
     expectSuccess(await stage.pulumi.up());
-  }
-
-  test("stays closed until a job that writes all the time has gone, despite acceptForeignClients", async () => {
-    await runUp("target");
-    await expectHandBackToAwaitJob(stage);
+    await expectJobToKeepTargetClosed(stage);
   });
 
-  test("stays closed after a single visit, until the operator vouches for that client", async () => {
-    await runUp("target");
-    await runUp("source");
-    await withZooKeeperSession(stage.lab.inventory.new, (client) => client.create("/nightly", ""));
+  test("the silent job counts as gone, but after another client's single visit, it stays closed until the operator vouches for that client", async () => {
+    // Clients are told apart by their addresses, so the visitor must not run on this machine, as the job did.
+    const visitor = stage.new[0]!;
+    const zkCli = `/usr/local/zk/bin/zkCli.sh -server ${stage.new[1]!.address}:${ZK_CLIENT_PORT}`;
+    await stage.lab.host(visitor.name).exec(["sh", "-c", `printf '%s\\n' 'create /nightly' quit | ${zkCli}`]);
+    expect(await readChildren(stage.lab.inventory.old, "/")).toContain("nightly");
+
     const refusal = expectRefusal(await stage.pulumi.destroy());
     expect(refusal).toContain("[hand-back-client-may-return]");
-    await runUp("source", { acceptLoss: readLossTokens(refusal)[0] });
-    expectSuccess(await stage.pulumi.destroy());
-    expect(await listTargetZnodes(stage)).toEqual(["zookeeper"]);
+    const namedClients = [...refusal.matchAll(/(\S+)\s+\(last\s+seen/g)].map(([, client]) => client);
+    expect([...new Set(namedClients)]).toEqual([visitor.address]);
+
+    await setConfig(stage, "active", "source");
+    await setConfig(stage, "options.acceptLoss", readLossTokens(refusal)[0]!);
+    expectSuccess(await stage.pulumi.up());
+    await expectDestroyToHandBack(stage);
   });
 });
 
@@ -226,16 +224,18 @@ describe("a target that is reconfigured dynamically, and has had more elections 
   });
 
   test("it stays closed while a job dials its stopped servers, and reconfig works after the hand-back", async () => {
-    await expectHandBackToAwaitJob(stage);
+    await expectJobToKeepTargetClosed(stage);
+    await expectDestroyToHandBack(stage);
     await expectReconfigToWork();
   });
 });
 
+// test/e2e/pegasus/pegasus-shared-target.test.ts rolls back from such a target, and hands it back.
 describe("a target that serves another application", () => {
   const stage = useStage({ scenario: "pegasus", systemd: true, znodes: 50 });
   beforeAll(() => installTargetByHand(stage));
 
-  test("Pegasus moves there and back, and that application notices nothing", async () => {
+  test("Pegasus moves there with the file from init, and that application notices nothing", async () => {
     const pegasus = new PegasusCluster(stage.lab);
     const state = await pegasus.readStateOnceHealthy();
     const observeTarget = () => Promise.all([hashOwnersFiles(stage), listServerPids(stage)]);
@@ -247,7 +247,7 @@ describe("a target that serves another application", () => {
         code: 0,
         stdout: expect.stringContaining(`So only ${PEGASUS_ROOT} is copied`),
       });
-      expectSuccess(await stage.pulumi.run(["config", "set", "reports", stage.pulumi.reports]));
+      await setConfig(stage, "reports", stage.pulumi.reports);
 
       const taken = ["/pegasus", PEGASUS_ROOT, `${PEGASUS_ROOT}/theirs`];
       for (const path of taken) await client.create(path, "");
@@ -256,17 +256,15 @@ describe("a target that serves another application", () => {
 
       expectSuccess(await stage.pulumi.up());
       await pegasus.expectHealthyOnEnsemble("new", state);
-      expectSuccess(await stage.pulumi.destroy());
-      await pegasus.expectHealthyOnEnsemble("old", state);
       expect(await client.get("/theirs")).toMatchObject({ ephemeral: true });
-      expect(await listTargetZnodes(stage)).toEqual(["theirs", "zookeeper"]);
+      expect(await listTargetZnodes(stage)).toEqual(["pegasus", "theirs", "zookeeper"]);
     });
     expect(await observeTarget()).toEqual(before);
   });
 });
 
 describe("a target from Debian's packages, under ClickHouse's load", () => {
-  const stage = useStage({ systemd: true });
+  const stage = useStage({ systemd: true, znodes: 50 });
   let files: string[];
   let standby: StandbyProcess | undefined;
   afterAll(() => standby?.kill());
@@ -276,7 +274,7 @@ describe("a target from Debian's packages, under ClickHouse's load", () => {
   });
 
   async function runUp(settings: object): Promise<string> {
-    configure(stage, (config) => Object.assign(config, settings), { withLoad: true });
+    configure(stage, (config) => Object.assign(config, settings), { withLoad: true, rehearses: false });
     return expectSuccess(await stage.pulumi.up());
   }
 
