@@ -55,6 +55,8 @@ async function expectEveryWriteOn(side: "old" | "new"): Promise<void> {
 async function expectMoveKeepsWrites(active: "source" | "target"): Promise<void> {
   const writer = await SessionWriter.start(
     stage.old.map(({ name }) => `${getMovableAddress(name)}:${ZK_CLIENT_PORT}`).join(),
+    // A faster writer would take processor time from the hosts' scripts, which are the subject here.
+    { pauseMs: 100 },
   );
   configure({ active });
   expect(expectSuccess(await stage.pulumi.up())).toMatch(new RegExp(`DONE +the ${active} is active`));
@@ -121,12 +123,14 @@ test("with the addresses back, the rollback keeps every write", async () => {
 });
 
 test("a second migration is finalized after the addresses have moved, and most old hosts were reinstalled", async () => {
-  configure({ active: "target" });
+  // The first migration has shown the rehearsal on these hosts.
+  const options = { rehearseRollback: false };
+  configure({ active: "target", options });
   expectSuccess(await stage.pulumi.up());
   await moveAddresses(stage.old, stage.new);
   for (const name of ["zk-old2", "zk-old3"])
     await runOnHost(name, "rm -rf /etc/systemd/system/zk.service /opt/zookeeper*; systemctl daemon-reload");
-  configure({ finalized: true });
+  configure({ finalized: true, options });
   expectSuccess(await stage.pulumi.up());
   await waitForLabQuorum(stage.new.map((spec) => ({ ...spec, address: getMovableAddress(spec.name) })));
 });

@@ -76,15 +76,15 @@ test("the target is installed below /srv", async () => {
   expect(await runOnMachine(`ls -Z ${SERVER_SCRIPT}`)).toContain(":var_t:");
 });
 
-test("the migration succeeds after power cuts, which leave zero bytes in a log", async () => {
-  // A real cut leaves them only sometimes, and that of an ordinary host always.
-  await Promise.all([MACHINE, "zk-new2"].map(cutPowerAndBoot));
+test("the migration succeeds after a power cut, which leaves zero bytes in a log", async () => {
+  // A cut of the virtual machine leaves them only sometimes, and that of an ordinary host always.
+  await cutPowerAndBoot("zk-new2");
   expect(stage.lab.host("zk-new2").readFile("/var/log/zookeeper/zookeeper.log")?.includes(0)).toBe(true);
   await waitForLabQuorum(stage.new, SERVER_START_TIMEOUT_MS);
   await expectMoveKeepsWrites("target");
 });
 
-test("after another power cut, the server waits for its data disk, and starts from a script that systemd may not execute", async () => {
+test("after a power cut of the machine, the server waits for its data disk, and starts from a script that systemd may not execute", async () => {
   // Red Hat's policy does not let systemd execute a file of type var_t. Debian's does, so the file's mode has to forbid it.
   await runOnMachine(
     `chmod a-x ${SERVER_SCRIPT}; touch ${DISK_HOLD_FILE}; sync ${SERVER_SCRIPT} ${DISK_HOLD_FILE} /etc`,
