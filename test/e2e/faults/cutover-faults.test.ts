@@ -70,24 +70,36 @@ interface Fault {
 /** Matches the process of `agent.py`, and neither its watchdogs nor the shells around it. */
 const AGENT = "'^[^ ]*python[^ ]* -E -S -c'";
 
-/** At these steps the fences are armed, frozen, pinned and committed. One host means one of each ensemble. */
-const AGENT_FAULTS = (["freeze", "drain", "commit", "finish"] as const).flatMap((step) =>
-  (["killed", "suspended"] as const).flatMap((fate) =>
-    (["one host", "all hosts"] as const).map((extent): [string, Fault] => [
-      `the agent is ${fate} on ${extent} before the ${step}`,
-      {
-        step,
-        mustCommit: true,
-        async inject({ from, resume }) {
-          const to = listNames(getOppositeSide(from));
-          const hosts = extent === "one host" ? [leader, to[0]!] : [...listNames(from), ...to];
-          await runOnHosts(hosts, `pkill -${fate === "killed" ? "KILL" : "STOP"} -f ${AGENT}`);
-          resume();
-        },
-      },
-    ]),
-  ),
-);
+/**
+ * At these steps the fences are armed, frozen, pinned and committed. One host means one of each ensemble. Each step meets
+ * both fates and both extents. The commit gets every combination, because no lease would end its pause.
+ */
+const AGENT_FAULTS = (
+  [
+    ["freeze", "killed", "one host"],
+    ["freeze", "suspended", "all hosts"],
+    ["drain", "suspended", "one host"],
+    ["drain", "killed", "all hosts"],
+    ["commit", "killed", "one host"],
+    ["commit", "killed", "all hosts"],
+    ["commit", "suspended", "one host"],
+    ["commit", "suspended", "all hosts"],
+    ["finish", "killed", "one host"],
+    ["finish", "suspended", "all hosts"],
+  ] as const
+).map(([step, fate, extent]): [string, Fault] => [
+  `the agent is ${fate} on ${extent} before the ${step}`,
+  {
+    step,
+    mustCommit: true,
+    async inject({ from, resume }) {
+      const to = listNames(getOppositeSide(from));
+      const hosts = extent === "one host" ? [leader, to[0]!] : [...listNames(from), ...to];
+      await runOnHosts(hosts, `pkill -${fate === "killed" ? "KILL" : "STOP"} -f ${AGENT}`);
+      resume();
+    },
+  },
+]);
 
 /** After each of these faults, writes must resume without a further command, and within the limit. */
 const FAULTS: Readonly<Record<string, Fault>> = {
@@ -155,7 +167,7 @@ describe.each([...Object.entries(FAULTS), ...AGENT_FAULTS])("%s", (title, fault)
     await ledger.waitForWrite(LIMIT_MS + ELECTION_MS);
     await run.exited;
     const { longestGapMs } = ledger;
-    const pinnedFor = /During (.*?) of that/.exec(run.output)?.[1];
+    const pinnedFor = /to which the time limit does not apply, took (.*)/.exec(run.output)?.[1];
 
     if (fault.mustCommit) expect(run.output).toContain("to which the time limit does not apply");
     // A suspended agent now reads the requests that it has missed, which must do no harm.
