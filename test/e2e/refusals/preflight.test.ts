@@ -91,9 +91,11 @@ const getHost = (ensemble: Ensemble, name: string) => {
 const extractErrorCodes = (output: string) =>
   output.split("\n").map((line) => /\[([\w-]+)\]$/.exec(line)?.[1]);
 
-test("the unmodified lab passes all checks", async () => {
+test("the unmodified lab passes all checks, even with a client that is not a consumer, which is forwarded", async () => {
   expect(await getTargetPreviewProblems(() => undefined)).toBe("");
-  expect(await getMigrationPreviewProblems(createClickHouseConsumerAdder())).toBe("");
+  await withZooKeeperSession(scene.lab.inventory.old, async () => {
+    expect(await getMigrationPreviewProblems(createClickHouseConsumerAdder())).toBe("");
+  });
 });
 
 describe("the target's hosts", () => {
@@ -171,57 +173,69 @@ describe("the target's hosts", () => {
   });
 });
 
-describe("the source and its clients", () => {
-  test("a source whose zoo.cfg lists a target server is refused", async () => {
-    const config = "/opt/zookeeper-3.4.14/conf/zoo.cfg";
-    const { address } = scene.lab.inventory.hosts["zk-new1"] ?? { address: "" };
-    await scene.runOnHost(
-      "zk-old2",
-      `cp -p ${config} /run/zoo.cfg && echo server.4=${address}:2888:3888 >> ${config}`,
-    );
-    const output = await getMigrationPreviewProblems(() => undefined);
-    await scene.runOnHost("zk-old2", `cat /run/zoo.cfg > ${config}`);
-    expect(output).toContain(`zk-old2:`);
-    expect(output).toContain(`server.4=${address}:2888:3888`);
-    expect(extractErrorCodes(output)).toContain("ensembles-know-each-other");
-  });
-
-  test("a client that is not a consumer is refused unless it is forwarded or acceptForeignClients is set", async () => {
-    const getProblems = (options: object) =>
-      getMigrationPreviewProblems((args) => createClickHouseConsumerAdder()(Object.assign(args, options)));
-    await withZooKeeperSession(scene.lab.inventory.old, async () => {
-      expect(await getProblems({})).toBe("");
-      const output = await getProblems({ forwardClientPort: false });
-      expect(output).toContain(`${BRIDGE_ADDRESS}: `);
-      expect(extractErrorCodes(output)).toEqual(["foreign-clients"]);
-      expect(output).toContain("acceptForeignClients: true");
-      expect(await getProblems({ forwardClientPort: false, acceptForeignClients: true })).toBe("");
-    });
-  });
-});
-
-test("a consumer that is declared by host name is recognized by the address from which it connects", async () => {
+test("without forwarding, a client that is not a consumer needs acceptForeignClients, but a consumer that is declared by host name does not", async () => {
   const byName = createClickHouseConsumerAdder((consumer) => {
     for (const [name, host] of Object.entries((consumer as unknown as Ensemble).hosts)) host.address = name;
   });
-  // With forwarding, a consumer that was mistaken for another client would not be refused either.
-  const output = await getMigrationPreviewProblems((args) =>
-    byName(Object.assign(args, { forwardClientPort: false })),
-  );
-  expect(output).toBe("");
+  const getProblems = (options: object) =>
+    getMigrationPreviewProblems((args) => byName(Object.assign(args, { forwardClientPort: false }, options)));
+  await withZooKeeperSession(scene.lab.inventory.old, async () => {
+    const output = await getProblems({});
+    expect(output).toContain(`${BRIDGE_ADDRESS}: `);
+    // A replica that was mistaken for another client would add a problem.
+    expect(extractErrorCodes(output)).toEqual(["foreign-clients"]);
+    expect(output).toContain("acceptForeignClients: true");
+    expect(await getProblems({ acceptForeignClients: true })).toBe("");
+  });
 });
 
-describe("ClickHouse", () => {
-  test("a table with an inactive replica is refused", async () => {
+describe("in one preview with four independent faults", () => {
+  const ZOO_CFG = "/opt/zookeeper-3.4.14/conf/zoo.cfg";
+  const getAddress = (name: string) => scene.lab.host(name).spec.address;
+  let output: string;
+
+  beforeAll(async () => {
     const ck2 = scene.lab.host("ck2").spec;
+    await scene.runOnHost(
+      "zk-old2",
+      `cp -p ${ZOO_CFG} /run/zoo.cfg && echo server.4=${getAddress("zk-new1")}:2888:3888 >> ${ZOO_CFG}`,
+    );
+    await scene.runOnHost("ck1", 'mount --bind "$1" "$1" && mount -o remount,bind,ro "$1"', METRIKA);
+    await scene.runOnHost("ck2", 'ip route add unreachable "$1"', getAddress("zk-new2"));
     await queryClickHouse(ck2, "DETACH TABLE lab.events");
-    const output = await getMigrationPreviewProblems(createClickHouseConsumerAdder());
+
+    output = await getMigrationPreviewProblems(createClickHouseConsumerAdder());
+
+    await scene.runOnHost("zk-old2", `cat /run/zoo.cfg > ${ZOO_CFG}`);
+    await scene.runOnHost("ck1", 'umount "$1"', METRIKA);
+    await scene.runOnHost("ck2", 'ip route del unreachable "$1"', getAddress("zk-new2"));
     await queryClickHouse(ck2, "ATTACH TABLE lab.events");
     await scene.lab.waitUntilReady();
+  });
+
+  test("a source whose zoo.cfg lists a target server is refused", () => {
+    expect(output).toContain(`zk-old2:`);
+    expect(output).toContain(`server.4=${getAddress("zk-new1")}:2888:3888`);
+    expect(extractErrorCodes(output)).toContain("ensembles-know-each-other");
+  });
+
+  test("a configuration file that cannot be written is refused", () => {
+    expect(output).toContain(`ck1:${METRIKA}: `);
+    expect(extractErrorCodes(output)).toContain("file-not-writable");
+  });
+
+  test("a replica that cannot reach the target is refused", () => {
+    expect(output).toMatch(new RegExp(`ck2: .*${getAddress("zk-new2")}:2181`));
+    expect(extractErrorCodes(output)).toContain("consumer-cannot-reach-target");
+  });
+
+  test("a table with an inactive replica is refused", () => {
     expect(output).toContain("ck1: lab.events");
     expect(extractErrorCodes(output)).toContain("clickhouse-replica-inactive");
   });
+});
 
+describe("ClickHouse", () => {
   test("a replica that is not among the consumer's hosts is refused", async () => {
     const output = await getMigrationPreviewProblems((args) => {
       args["acceptForeignClients"] = true;
@@ -261,41 +275,19 @@ describe("ClickHouse", () => {
     expect(output).toContain(`${directory}/two.xml`);
   });
 
-  test("a configuration file that cannot be written is refused", async () => {
-    await scene.runOnHost("ck1", 'mount --bind "$1" "$1" && mount -o remount,bind,ro "$1"', METRIKA);
-    const output = await getMigrationPreviewProblems(createClickHouseConsumerAdder());
-    await scene.runOnHost("ck1", 'umount "$1"', METRIKA);
-    expect(output).toContain(`ck1:${METRIKA}: `);
-    expect(extractErrorCodes(output)).toContain("file-not-writable");
-  });
-
-  test("a replica that cannot reach the target is refused", async () => {
-    const { address = "" } = scene.lab.inventory.hosts["zk-new2"] ?? {};
-    await scene.runOnHost("ck2", 'ip route add unreachable "$1"', address);
-    const output = await getMigrationPreviewProblems(createClickHouseConsumerAdder());
-    await scene.runOnHost("ck2", 'ip route del unreachable "$1"', address);
-    expect(output).toMatch(new RegExp(`ck2: .*${address}:2181`));
-    expect(extractErrorCodes(output)).toContain("consumer-cannot-reach-target");
-  });
-
-  test("a host whose sshd forbids TCP forwarding is refused", async () => {
+  test("a host whose sshd forbids TCP forwarding is refused, and so is a wrong password on the other host", async () => {
     const setTcpForwarding = (value: string) => scene.runOnHost("ck1", ALLOW_FORWARDING, value);
     await setTcpForwarding("no");
-    const output = await getMigrationPreviewProblems(createClickHouseConsumerAdder());
-    await setTcpForwarding("yes");
-    expect(output).toMatch(/^ck1: /);
-    expect(extractErrorCodes(output)).toEqual(["ssh-forwarding-forbidden"]);
-  });
-
-  test("a wrong password is refused", async () => {
     const output = await getMigrationPreviewProblems(
       createClickHouseConsumerAdder(
         (consumer) => (consumer["query"] = { user: "default", password: "wrong" }),
       ),
     );
-    expect(output).toMatch(/^ck1: .*Authentication failed/);
+    await setTcpForwarding("yes");
+    expect(output).toMatch(/^ck1: /);
+    expect(output).toMatch(/^ck2: .*Authentication failed/m);
     expect(output).toContain("clickhousePassword");
-    expect(extractErrorCodes(output)).toContain("clickhouse-user-refused");
+    expect(extractErrorCodes(output)).toEqual(["ssh-forwarding-forbidden", "clickhouse-user-refused"]);
   });
 });
 

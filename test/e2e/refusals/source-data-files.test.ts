@@ -1,6 +1,7 @@
 /**
  * Tests damaged or unusual data files on real source servers. The move must preserve every znode, or be refused with a
- * message that names the file while the source keeps serving. The last tests show what SECURITY.md says about closed servers.
+ * message that names the file while the source keeps serving. The tests of root's write show what SECURITY.md says about closed
+ * servers. The lab is reset before each test, or before each group whose tests continue from one another.
  */
 import { connectZooKeeper } from "../../../core/zookeeper/protocol/client/connect";
 import { JuteWriter } from "../../../core/zookeeper/protocol/client/jute";
@@ -8,6 +9,7 @@ import type { Arguments } from "../../lab/arguments";
 import { SnapshotRewriter } from "../../../core/zookeeper/protocol/files/rewrite-snapshot";
 import { ZnodeView } from "../../../core/zookeeper/protocol/files/znode";
 import { waitForLabQuorum } from "../../lab/old-zookeeper";
+import type { ManagedMigrationArgs } from "../../unit/inputs";
 import { Counters } from "../cutover/counters";
 import { connectToServer } from "../cutover/ledger";
 import { createLabHostDialler } from "../direct/dial";
@@ -28,7 +30,6 @@ beforeAll(async () => {
   scene = await Scene.open("zookeeper", { sourceSettings: [`snapCount=${SNAP_COUNT}`] });
 });
 afterAll(() => scene?.close());
-beforeEach(() => scene.reset());
 afterEach(() => jest.restoreAllMocks());
 
 const getSourceConnectString = () => scene.lab.inventory.old;
@@ -64,10 +65,33 @@ const parseFileZxid = (file: string) => parseInt(file.split(".").pop() ?? "", 16
 /** Expects that the source has all its data and accepts writes, as if nothing had been tried. */
 async function expectSourceServes(before: Awaited<ReturnType<typeof readTree>>): Promise<void> {
   expect(await readTree(getSourceConnectString())).toEqual(before);
-  await createZnodes(getSourceConnectString(), "/after", 1);
+  await createZnodes(getSourceConnectString(), `/after-${Date.now()}`, 1);
+}
+
+/** Opens a session, creates /local with an open ACL, and prints the error code. */
+const CREATE_ZNODE = `import socket, struct
+server = socket.create_connection(("${RESERVED_ADDRESS}", 2181), 10)
+sized = lambda data: struct.pack(">i", len(data)) + data
+def call(request):
+    server.sendall(sized(request))
+    return server.recv(struct.unpack(">i", server.recv(4))[0])
+call(struct.pack(">iqiq", 0, 0, 30000, 0) + sized(bytes(16)))
+acl = struct.pack(">ii", 1, 31) + sized(b"world") + sized(b"anyone")
+reply = call(struct.pack(">ii", 1, 1) + sized(b"/local") + sized(b"") + acl + bytes(4))
+print(struct.unpack(">iqi", reply[:16])[2])`;
+
+/**
+ * Migrates, and writes as root to a server that is closed to clients, after the given step. Ordinary users are kept away,
+ * which test/contract/closed-server.test.ts tests.
+ */
+function migrateWithLocalWrite(args: ManagedMigrationArgs, stepKind: string) {
+  const write = async () =>
+    expect(await scene.runOnHost("zk-new1", 'python3 -c "$1"', CREATE_ZNODE)).toBe("0");
+  return runWithFaultBetweenSteps((onStep) => scene.migrate(args, onStep), afterStep(stepKind), write);
 }
 
 test("the preview reads no log from before the newest complete snapshot, and checks that snapshot", async () => {
+  await scene.reset();
   const client = await connectToServer(scene.lab.oldEnsemble[0]!.address);
   await client.create("/address", Buffer.from(getSourceConnectString())).finally(() => client.close());
   const { leader, logs, snapshots } = await writeUntilSeveralSnapshots();
@@ -83,6 +107,7 @@ test("the preview reads no log from before the newest complete snapshot, and che
 });
 
 test("a log that is missing at the end of an epoch is noticed in the other servers' logs", async () => {
+  await scene.reset();
   await writeUntilSeveralSnapshots();
   // Restarting all servers begins a new epoch in a new log.
   for (const command of ["stop", "start"])
@@ -104,39 +129,50 @@ test("a log that is missing at the end of an epoch is noticed in the other serve
   await expectSourceServes(before);
 });
 
-test("a rollback to 3.4 needs makeZnodesPersistent to make TTL and container znodes persistent", async () => {
-  const args = scene.buildArgs((args) => {
-    // Moves by snapshot, because a live rollback cannot replicate TTL and container znodes to 3.4.
-    args["strategy"] = "snapshot";
-    args.target["zooCfg"] = { extendedTypesEnabled: "true" };
+// A live rollback cannot replicate TTL and container znodes to 3.4.
+describe("a migration and a rollback by snapshot", () => {
+  let args: ManagedMigrationArgs;
+  beforeAll(async () => {
+    await scene.reset();
+    args = scene.buildArgs((input) => {
+      Object.assign(input, { strategy: "snapshot", acceptForeignClients: true });
+      input.target["zooCfg"] = { extendedTypesEnabled: "true" };
+    });
+    await scene.installTarget(args.target);
   });
-  await scene.installTarget(args.target);
-  expect(await scene.migrate(args)).toMatchObject({ failed: "" });
-  const client = await connectZooKeeper({ host: createLabHostDialler(scene.newEnsemble[0]), port: 2181 });
-  await client.create("/lease", Buffer.from("x"), { mode: { ttlMs: 3_600_000 } });
-  await client.create("/box", null, { mode: "container" });
-  await client.create("/box/child", null);
-  await client.create("/kept", Buffer.from("written on the new side"));
-  await client.close();
 
-  const refused = await scene.moveBack(args);
-  for (const text of [
-    "/box",
-    "/lease",
-    "makeZnodesPersistent",
-    "[znode-kind-unsupported]",
-    "[rollback-refused]",
-  ])
-    expect(refused.failed).toContain(text);
-  expect(Object.keys(await readTree(getTargetConnectString()))).toContain("/kept");
+  test("root's write to a server that is closed to clients becomes part of the data", async () => {
+    expect(await migrateWithLocalWrite(args, "zk.verifyTree")).toMatchObject({ failed: "" });
+    expect(await readTree(getTargetConnectString())).toHaveProperty(["/local"]);
+  });
 
-  expect(await scene.moveBack({ ...args, makeZnodesPersistent: true })).toMatchObject({ failed: "" });
-  const tree = await readTree(getSourceConnectString());
-  expect(tree).toMatchObject({ "/kept": expect.anything(), "/lease": expect.anything() });
-  // /box must have become persistent. Otherwise 3.4 would delete it as an ephemeral of a dead session, orphaning its
-  // child.
-  expect(tree).toHaveProperty(["/box/child"]);
-  await withZooKeeperSession(getSourceConnectString(), (session) => session.remove("/kept"));
+  test("a rollback to 3.4 needs makeZnodesPersistent to make TTL and container znodes persistent", async () => {
+    const client = await connectZooKeeper({ host: createLabHostDialler(scene.newEnsemble[0]), port: 2181 });
+    await client.create("/lease", Buffer.from("x"), { mode: { ttlMs: 3_600_000 } });
+    await client.create("/box", null, { mode: "container" });
+    await client.create("/box/child", null);
+    await client.create("/kept", Buffer.from("written on the new side"));
+    await client.close();
+
+    const refused = await scene.moveBack(args);
+    for (const text of [
+      "/box",
+      "/lease",
+      "makeZnodesPersistent",
+      "[znode-kind-unsupported]",
+      "[rollback-refused]",
+    ])
+      expect(refused.failed).toContain(text);
+    expect(Object.keys(await readTree(getTargetConnectString()))).toContain("/kept");
+
+    expect(await scene.moveBack({ ...args, makeZnodesPersistent: true })).toMatchObject({ failed: "" });
+    const tree = await readTree(getSourceConnectString());
+    expect(tree).toMatchObject({ "/kept": expect.anything(), "/lease": expect.anything() });
+    // /box must have become persistent. Otherwise 3.4 would delete it as an ephemeral of a dead session, orphaning its
+    // child.
+    expect(tree).toHaveProperty(["/box/child"]);
+    await withZooKeeperSession(getSourceConnectString(), (session) => session.remove("/kept"));
+  });
 });
 
 describe("a 3.4 source with skipACL", () => {
@@ -144,6 +180,7 @@ describe("a 3.4 source with skipACL", () => {
   const keepSkipAcl = ({ target }: Arguments) => void (target["zooCfg"] = { skipACL: "yes" });
   const preview = () => runPreview(scene.buildRawArgs(keepSkipAcl));
   beforeEach(async () => {
+    await scene.reset();
     await scene.restartSourceWithSettings({ settings: ["skipACL=yes"] });
     await scene.installTarget(scene.buildArgs(keepSkipAcl).target);
   });
@@ -205,31 +242,46 @@ function corruptSeed(path: string, corrupt: (node: ZnodeView) => void): void {
   });
 }
 
-test.each(["live", "snapshot"])(
-  "a %s move never commits a seed with another ACL or byte of data",
-  async (strategy) => {
+describe("moves that are undone", () => {
+  beforeAll(async () => {
+    await scene.reset();
     const client = await connectToServer(scene.lab.oldEnsemble[0]!.address);
     const readOnly = [{ perms: 1, scheme: "world", id: "anyone" }];
     await client.create("/victim", Buffer.from("data"), { acl: readOnly }).finally(() => client.close());
-    const before = await readTree(getSourceConnectString());
-    const openAcl = ({ buffer, dataEnd }: ZnodeView) => buffer.writeBigInt64BE(-1n, dataEnd);
-    const changeByte = ({ buffer, dataStart }: ZnodeView) => buffer.write("D", dataStart);
+  });
 
-    for (const corrupt of [openAcl, changeByte]) {
-      corruptSeed("/victim", corrupt);
-      const kinds: string[] = [];
-      const { failed } = await scene.migrate(
-        scene.buildArgs((args) => (args["strategy"] = strategy)),
-        ({ step }) => kinds.push(step.kind),
-      );
-      jest.restoreAllMocks();
-      expect(failed).toContain("[loaded-tree-differs]");
-      expect(kinds).toContain("zk.seed");
-      expect(kinds).not.toContain("zk.arm");
-    }
-    await expectSourceServes(before);
-  },
-);
+  test.each(["snapshot", "live"])(
+    "a %s move never commits a seed with another ACL or byte of data",
+    async (strategy) => {
+      const before = await readTree(getSourceConnectString());
+      const openAcl = ({ buffer, dataEnd }: ZnodeView) => buffer.writeBigInt64BE(-1n, dataEnd);
+      const changeByte = ({ buffer, dataStart }: ZnodeView) => buffer.write("D", dataStart);
+
+      for (const corrupt of [openAcl, changeByte]) {
+        corruptSeed("/victim", corrupt);
+        const kinds: string[] = [];
+        const { failed } = await scene.migrate(
+          scene.buildArgs((args) => (args["strategy"] = strategy)),
+          ({ step }) => kinds.push(step.kind),
+        );
+        jest.restoreAllMocks();
+        expect(failed).toContain("[loaded-tree-differs]");
+        expect(kinds).toContain("zk.seed");
+        expect(kinds).not.toContain("zk.arm");
+      }
+      await expectSourceServes(before);
+    },
+  );
+
+  test("root's write to a server that is closed to clients ends a live move, and does not reach the source", async () => {
+    const args = scene.buildArgs((input) =>
+      Object.assign(input, { strategy: "live", acceptForeignClients: true }),
+    );
+    const { failed } = await migrateWithLocalWrite(args, "zk.replicate");
+    expect(failed).toMatch(/create \/local.*\[live-diverged\]/);
+    expect(await readTree(getSourceConnectString())).not.toHaveProperty(["/local"]);
+  });
+});
 
 const SNAPSHOT_MOVES = Number(process.env["PULUMI_ZOOKEEPER_SNAPSHOT_MOVES"] ?? 2);
 const MIN_WRITES_PER_SECOND = 500;
@@ -238,6 +290,7 @@ const MOVE_TIMEOUT_MS = 300_000;
 test(
   "moves by snapshot, back and forth under load, lose no acknowledged write",
   async () => {
+    await scene.reset();
     const args = scene.buildArgs((input) =>
       Object.assign(input, { strategy: "snapshot", acceptForeignClients: true }),
     );
@@ -263,37 +316,3 @@ test(
   },
   SNAPSHOT_MOVES * MOVE_TIMEOUT_MS,
 );
-
-// Ordinary users are kept away, which test/contract/closed-server.test.ts tests.
-describe("root's write to a server that is closed to clients", () => {
-  /** Opens a session, creates /local with an open ACL, and prints the error code. */
-  const CREATE_ZNODE = `import socket, struct
-server = socket.create_connection(("${RESERVED_ADDRESS}", 2181), 10)
-sized = lambda data: struct.pack(">i", len(data)) + data
-def call(request):
-    server.sendall(sized(request))
-    return server.recv(struct.unpack(">i", server.recv(4))[0])
-call(struct.pack(">iqiq", 0, 0, 30000, 0) + sized(bytes(16)))
-acl = struct.pack(">ii", 1, 31) + sized(b"world") + sized(b"anyone")
-reply = call(struct.pack(">ii", 1, 1) + sized(b"/local") + sized(b"") + acl + bytes(4))
-print(struct.unpack(">iqi", reply[:16])[2])`;
-
-  function migrateWithLocalWrite(strategy: "live" | "snapshot", stepKind: string) {
-    const args = scene.buildArgs((input) => Object.assign(input, { strategy, acceptForeignClients: true }));
-    const write = async () =>
-      expect(await scene.runOnHost("zk-new1", 'python3 -c "$1"', CREATE_ZNODE)).toBe("0");
-    return runWithFaultBetweenSteps((onStep) => scene.migrate(args, onStep), afterStep(stepKind), write);
-  }
-
-  test("ends a live move, and does not reach the source", async () => {
-    expect((await migrateWithLocalWrite("live", "zk.replicate")).failed).toMatch(
-      /create \/local.*\[live-diverged\]/,
-    );
-    expect(await readTree(scene.lab.inventory.old)).not.toHaveProperty(["/local"]);
-  });
-
-  test("becomes part of the data in a move by snapshot", async () => {
-    expect(await migrateWithLocalWrite("snapshot", "zk.verifyTree")).toMatchObject({ failed: "" });
-    expect(await readTree(scene.lab.inventory.new)).toHaveProperty(["/local"]);
-  });
-});
