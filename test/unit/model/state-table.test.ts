@@ -144,7 +144,7 @@ describe("a preview says whether sessions survive", () => {
     const shown = await preview(`default; ${MIGRATE}; power-off zk-new3`, "active=source");
     expect(shown).toMatch(/^Data +copied by snapshot$/m);
     expect(shown).toMatch(/^Disconnects +all sessions end; each client once/m);
-    expect(shown).toContain("whoever else uses zk-new3: unknown");
+    expect(shown).toContain("whoever else uses zk-new3: these clients could not be listed");
     expect(shown).not.toContain("refused");
   });
 });

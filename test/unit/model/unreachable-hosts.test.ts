@@ -135,7 +135,7 @@ describe("work that an unreachable host has missed", () => {
     expect((await run.up("source")) ?? run.checkServing("source")).toEqual([]);
     expect((await run.status("source")).findings).toContainEqual({
       level: "warning",
-      text: expect.stringMatching(/^zk-old2: deferred/),
+      text: expect.stringMatching(/^zk-old2: these steps were deferred/),
       remedies: [expect.arrayContaining([{ kind: "repair", hosts: ["zk-old2"] }])],
     });
     await run.healAndFinish("source");
