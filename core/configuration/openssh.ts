@@ -168,7 +168,7 @@ export function readLoginSettings(query: SshQuery, config: string): LoginSetting
 
 function readSettings({ host, user, port }: SshQuery, config: string): SshSettings | undefined {
   // The call is synchronous, and those for a fleet add up to seconds.
-  reportProgress(`the SSH settings of ${host}`);
+  reportProgress(`reading your SSH settings for ${host}`);
   const directory = mkdtempSync(join(tmpdir(), "ssh-config-"));
   try {
     const file = join(directory, "config");

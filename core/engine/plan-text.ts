@@ -13,7 +13,8 @@ import { blocksWrites, type Phase, type Plan, type Stage, type Step } from "./st
 
 export const AFTER_POINT_OF_NO_RETURN = "rolling back means copying the data back";
 
-const POINT_OF_NO_RETURN_LINE = `-- from here on, ${AFTER_POINT_OF_NO_RETURN} --`;
+const POINT_OF_NO_RETURN_LINE = "-- from here on, this run can be finished, but not undone --";
+
 /** A step on one host, or the same step on several hosts at the same time. */
 export interface PlanRow {
   readonly phase: Phase;

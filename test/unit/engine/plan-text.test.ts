@@ -36,7 +36,7 @@ test("the point of no return is a line before its step", () => {
   );
   expect(describeSteps(plan)).toEqual([
     "01 zk1  set 1   undo: unset 1",
-    "-- from here on, rolling back means copying the data back --",
+    "-- from here on, this run can be finished, but not undone --",
     "02 zk1  restart",
   ]);
   expect(describeSteps(plan, "-- no rollback --")[1]).toBe("-- no rollback --");
