@@ -1,4 +1,4 @@
-# Runs every test in the repository each night, as `.ci/run --all` does locally, and the explorer's exhaustive searches.
+# Runs every test in the repository each night, as `.ci/run --all` does locally.
 name: Nightly
 
 on:
@@ -13,14 +13,10 @@ jobs:
   run:
     runs-on: ubuntu-latest
     timeout-minutes: 180
-    strategy:
-      fail-fast: false
-      matrix:
-        command: [.ci/run --all, "npm run explore:all"]
     steps:
       - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: docker build --tag pulumi-zookeeper-lab .
       # The lab needs root with namespaces and mounts.
-      - run: docker run --privileged --init --rm --env CI pulumi-zookeeper-lab ${{ matrix.command }}
+      - run: docker run --privileged --init --rm --env CI pulumi-zookeeper-lab .ci/run --all

@@ -28,8 +28,22 @@ export function listE2eParts(names) {
 const TIERS = {
   check: () => STATIC_CHECKS,
   test: () => [UNIT, TYPES, ...toE2eParts(["round-trip"])],
-  ci: () => [...CI_BASE, toContractPart({ omitted: SLOW_CONTRACT_FILES }), ...toE2eParts(CI_E2E)],
-  all: () => [...CI_BASE, toContractPart({ omitted: [] }), UUTILS, ...toE2eParts(ALL_E2E, [DEMO])],
+  ci: () => [
+    ...CI_BASE,
+    toContractPart({ omitted: SLOW_CONTRACT_FILES }),
+    toModelPart({ scale: 0.08 }),
+    SAMPLED_READS,
+    ...toE2eParts(CI_E2E),
+  ],
+  all: () => [
+    ...CI_BASE,
+    toContractPart({ omitted: [] }),
+    UUTILS,
+    GRIDS,
+    toModelPart({ scale: 0.1 }),
+    READS,
+    ...toE2eParts(ALL_E2E, [DEMO]),
+  ],
 };
 
 const SET_UP = { name: "set-up", command: "nice npm run setup", minutes: 40, runs: "set-up" };
@@ -37,8 +51,9 @@ const UNIT = toQuickPart("unit", "test:unit -- --testPathIgnorePatterns=test/uni
 const TYPES = toQuickPart("types");
 const SEQUENCES = toIdlePart("sequences", "npm run explore -- --seed 1 --sequences 40");
 const WORKLOAD = toLabPart("workload", "npm run workload -- --seed 1 --transactions 6000");
-const MODEL = toIdlePart("model", "PULUMI_ZOOKEEPER_MODEL_CASES=0.08 npm run test:model");
-const READS = toIdlePart("reads", "npm run explore -- --reads --sample 10");
+const GRIDS = toIdlePart("grids", "npm run explore -- --grids --no-shrink");
+const READS = toIdlePart("reads", "npm run explore -- --reads");
+const SAMPLED_READS = toIdlePart("reads", "npm run explore -- --reads --sample 10");
 const DEMO = { ...toLabPart("demo", "npm run demo"), usesPulumi: true };
 
 /** The contract tests whose scripts depend on the details of coreutils. */
@@ -64,7 +79,7 @@ const STATIC_CHECKS = [
 /** `npm run check` leaves these out, because they need system packages. */
 const SCRIPT_CHECKS = [toQuickPart("shellcheck"), toQuickPart("python")];
 
-const CI_BASE = [SET_UP, UNIT, ...STATIC_CHECKS, ...SCRIPT_CHECKS, SEQUENCES, MODEL, READS, WORKLOAD];
+const CI_BASE = [SET_UP, UNIT, ...STATIC_CHECKS, ...SCRIPT_CHECKS, SEQUENCES, WORKLOAD];
 
 /** A fixed list, because every end-to-end file imports all of core/, so any change may affect any of them. */
 const CI_E2E = ["round-trip", "up-and-destroy", "pegasus-copy"];
@@ -128,6 +143,11 @@ function toContractPart({ omitted }) {
   const filter =
     omitted.length > 0 ? ` -- --testPathIgnorePatterns='contract/(${omitted.join("|")}).test'` : "";
   return { name: "contract", command: `npm run test:contract${filter}`, minutes: 30, runs: "alone" };
+}
+
+/** `scale` multiplies the number of sampled cases. */
+function toModelPart({ scale }) {
+  return toIdlePart("model", `PULUMI_ZOOKEEPER_MODEL_CASES=${scale} npm run test:model`);
 }
 
 /** @param {Part[]} otherParts parts that share the labs, and are ordered together with the files */
