@@ -3,7 +3,7 @@
  * only if the ensemble is independent, which `create` and `update` store as the output `isIndependent` for `delete`.
  *
  * That the ensemble is told of no migration proves nothing. A program may pass its target as plain arguments, as every program
- * outside TypeScript does with single resources. That is so even if a new resource adopts the ensemble, because a
+ * outside TypeScript does with single resources. Adopting the ensemble proves nothing either, because a
  * program that has lost its state adopts the migration too. So an ensemble becomes independent in only two ways:
  *
  * - This package's own program has no source (`standsAlone`).

@@ -1,6 +1,7 @@
 /** Real servers load snapshots that were written while clients introduced ACLs (ZOOKEEPER-4846), with and without our repairs. */
 import { cpSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { repairAclsAfterSync, repairAclsBeforeStart } from "../../core/zookeeper/server/contents/acl-loss";
+import { getVersionDir } from "../../core/zookeeper/server/data/data-directory";
 import type { Server } from "../../core/zookeeper/server/ensemble";
 import { countWrongAcls, createFiller, Tenants } from "../tenants";
 import { setUpSshFixture } from "./ssh-fixture";
@@ -19,7 +20,7 @@ async function withClient<Result>({ server }: Member, work: (client: ZooKeeperCl
 }
 
 function countSnapshots({ dataLogDir }: Member): number {
-  return readdirSync(`${dataLogDir}/version-2`).filter((name) => name.startsWith("snapshot.")).length;
+  return readdirSync(getVersionDir(dataLogDir)).filter((name) => name.startsWith("snapshot.")).length;
 }
 
 /** The damage is a race within ZooKeeper, which a restart under this load loses most of the time. */

@@ -39,7 +39,7 @@ const configure = (settings: object = {}) =>
 const selectReplicas = (...names: string[]) => stage.clickhouse.filter(({ name }) => names.includes(name));
 
 const runOn = (name: string, script: string) => stage.lab.host(name).exec(["sh", "-c", script]);
-/** A lab's host has a PID namespace of its own. Its first process keeps running, and a process may have exited meanwhile. */
+/** Signals every process of the host except PID 1 and this shell. `kill` may fail for a process that has exited since `ps`. */
 const signalPrograms = (name: string, signal: "STOP" | "CONT") =>
   runOn(
     name,

@@ -144,7 +144,7 @@ test("a consumer is repointed before its data is there: up moves first", async (
 test("a repointing fails after the writers were resumed: up finishes it", async () => {
   failing = { restart: BROKEN };
   expect(await simulatePulumiUp("target")).toMatch(
-    /Check whether it works.*pulumi up again. Roll back: .* \[consumer-not-restarted\]\n.* toy has not passed the checks/,
+    /Check whether it works.*pulumi up again. Roll back: .* \[consumer-not-restarted\]\n.* toy has not passed the checks.* may be down/,
   );
   await clearFailuresAndExpectUpToSucceed("target");
 });

@@ -440,7 +440,7 @@ test("after finalizing, status no longer asks to keep the copies", async () => {
   const { driver } = await open("existing=true; up active=target; up finalized=true");
   expect(formatStatusRows(await driver.status())).toContainEqual([
     "Kept copies",
-    expect.stringContaining("delete them once you know"),
+    expect.stringContaining("delete them once you know that no data is missing"),
   ]);
 });
 
