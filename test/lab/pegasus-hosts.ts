@@ -34,6 +34,13 @@ const LAB_TIMERS = {
 };
 /** The table that the lab creates once a meta leads, in addition to the default tables `stat` and `temp`. */
 const TABLE = { name: "t1", partitions: 4, replicas: 3, envs: { "rocksdb.usage_scenario": "normal" } };
+/** A meta that is still starting already listens, but has no handlers yet. */
+const NOT_LEADING_ERRORS = [
+  "ERR_NETWORK_FAILURE",
+  "ERR_TIMEOUT",
+  "ERR_HANDLER_NOT_FOUND",
+  "ERR_FORWARD_TO_OTHERS",
+];
 
 export function installPegasus(
   disk: Disk,
@@ -115,9 +122,7 @@ export async function callLeadingMeta<K extends keyof Calls>(
   const replies = await Promise.all(
     listMetaAddresses(metas).map((address) => callServer(address, name, request, 2000)),
   );
-  const leaderReply = replies.find(
-    ({ err }) => !["ERR_NETWORK_FAILURE", "ERR_FORWARD_TO_OTHERS", "ERR_TIMEOUT"].includes(err),
-  );
+  const leaderReply = replies.find(({ err }) => !NOT_LEADING_ERRORS.includes(err));
   if (leaderReply) return leaderReply;
   throw new Error(`no meta leads: ${replies.map(({ err }) => err).join(", ")}`);
 }
