@@ -145,7 +145,7 @@ function toContractPart({ omitted }) {
   return { name: "contract", command: `npm run test:contract${filter}`, minutes: 30, runs: "alone" };
 }
 
-/** `scale` multiplies the number of cases that the tests in test/unit/model/ sample. */
+/** The tests in test/unit/model/ try a sample of their cases. `scale` multiplies the size of that sample. */
 function toModelPart({ scale }) {
   return toIdlePart("model", `PULUMI_ZOOKEEPER_MODEL_CASES=${scale} npm run test:model`);
 }

@@ -34,7 +34,7 @@ const LAB_TIMERS = {
 };
 /** The table that the lab creates once a meta leads, in addition to the default tables `stat` and `temp`. */
 const TABLE = { name: "t1", partitions: 4, replicas: 3, envs: { "rocksdb.usage_scenario": "normal" } };
-/** A meta that is still starting already listens, but has no handlers yet. */
+/** Errors that do not come from the leader. A meta answers `ERR_HANDLER_NOT_FOUND` until it has started. */
 const NOT_LEADING_ERRORS = [
   "ERR_NETWORK_FAILURE",
   "ERR_TIMEOUT",
