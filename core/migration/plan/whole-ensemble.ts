@@ -25,6 +25,12 @@ import type { DataMove } from "./data-move";
 import { planLiveMove } from "./live";
 import { planSnapshotMove } from "./snapshot";
 
+/**
+ * `up` refuses a lease that differs from the reviewed one, so a few more megabytes of data must not change it. Rounding takes off
+ * less than the margin in the time for the start and the election.
+ */
+const LEASE_UNIT_SECONDS = 30;
+
 /** Plans the migration from facts that have passed the checks. */
 export function planWholeEnsembleMigration(
   dataMove: DataMove,
@@ -98,7 +104,7 @@ export function computeSnapshotLeaseSeconds(
   // Allow the time for one attempt at joining. If a follower's sync has to begin again, the move is aborted, because
   // clients are waiting.
   const joinMs = computeJoinTimeoutMs({ dataBytes, retries: 0 });
-  return Math.max(maxPauseSeconds, Math.floor(joinMs / 1000));
+  return Math.max(maxPauseSeconds, Math.round(joinMs / 1000 / LEASE_UNIT_SECONDS) * LEASE_UNIT_SECONDS);
 }
 
 /** Returns a phrase for the preview's summary, such as `gives up after 5 s`, or none for a move that freezes no server. */

@@ -1,11 +1,13 @@
 /** The update of a `pulumi up` reuses its preview's checks, so whatever changes at the prompt must be found under the lock. */
 import "./operator";
 import { CONSUMER_CONFIG } from "./clients";
+import { getMachines, isServer, isServing, LAYOUTS } from "./cluster";
 import { applyEdits } from "./explorer/configuration";
 import { performCommand } from "./explorer/driver";
 import { applyEvent } from "./explorer/events";
 import { parseSequence } from "./explorer/sequence";
 import { Simulation } from "./explorer/simulation";
+import { writeSnapshot } from "./zookeeper";
 
 /** Runs the first command of a stack, and then the preview of a `pulumi up`, which waits at its prompt. */
 async function waitAtPrompt(first: string, edit: string) {
@@ -32,6 +34,36 @@ test("a rollback is refused if a lost host has changed its steps", async () => {
   applyEvent(driver.cluster, { name: "power-off", args: ["zk-old3"] });
   expect((await confirm()).error).toMatch(/the plan's steps.*\[plan-changed\]/s);
   expect(await driver.readActiveSide()).toBe("target");
+});
+
+describe.each([
+  { side: "source", to: "target" },
+  { side: "target", to: "source" },
+] as const)("a move by snapshot to the $to", ({ side, to }) => {
+  /** The filler is the snapshot before the newest, whose size counts although nothing reads it. */
+  async function confirmAfterGrowth(megabytes: number) {
+    const { driver, confirm } = await waitAtPrompt(`up active=${side} strategy=snapshot`, `active=${to}`);
+    const { dataDir } = LAYOUTS[side];
+    const servers = getMachines(driver.cluster).filter(isServer).filter(isServing);
+    for (const { disk, process } of servers.filter((server) => server.side === side)) {
+      const { tree } = process!;
+      const older = `${dataDir}/version-2/snapshot.${(tree.zxid - 1n).toString(16)}`;
+      disk.write(older, Buffer.alloc(megabytes * 1e6));
+      writeSnapshot(disk, dataDir, tree);
+    }
+    return { error: (await confirm()).error, active: await driver.readActiveSide() };
+  }
+
+  test.each([3, 6, 15])("runs although the data has grown to %d MB", async (megabytes) => {
+    expect(await confirmAfterGrowth(megabytes)).toEqual({ error: "", active: to });
+  });
+
+  test("is refused if the data has grown so much that the pause needs a longer limit", async () => {
+    expect(await confirmAfterGrowth(25)).toEqual({
+      error: expect.stringContaining("[plan-changed]"),
+      active: side,
+    });
+  });
 });
 
 test("a change of the ensemble is refused if another server leads, and so restarts last", async () => {
