@@ -26,8 +26,8 @@ import { planLiveMove } from "./live";
 import { planSnapshotMove } from "./snapshot";
 
 /**
- * `up` refuses a lease that differs from the reviewed one, so a few more megabytes of data must not change it. Rounding takes off
- * less than the margin in the time for the start and the election.
+ * `up` refuses a lease that differs from the reviewed one, so a few more megabytes of data must not change it. Rounding shortens the
+ * lease by at most 15 s, which still leaves the servers enough time to start and elect a leader.
  */
 const LEASE_UNIT_SECONDS = 30;
 

@@ -1,7 +1,7 @@
 /** The update of a `pulumi up` reuses its preview's checks, so whatever changes at the prompt must be found under the lock. */
 import "./operator";
 import { CONSUMER_CONFIG } from "./clients";
-import { getMachines, isServer, isServing, LAYOUTS } from "./cluster";
+import { getMembers, isServing, LAYOUTS } from "./cluster";
 import { applyEdits } from "./explorer/configuration";
 import { performCommand } from "./explorer/driver";
 import { applyEvent } from "./explorer/events";
@@ -37,16 +37,15 @@ test("a rollback is refused if a lost host has changed its steps", async () => {
 });
 
 describe.each([
-  { side: "source", to: "target" },
-  { side: "target", to: "source" },
-] as const)("a move by snapshot to the $to", ({ side, to }) => {
-  /** The filler is the snapshot before the newest, whose size counts although nothing reads it. */
+  { from: "source", to: "target" },
+  { from: "target", to: "source" },
+] as const)("a move by snapshot to the $to", ({ from, to }) => {
   async function confirmAfterGrowth(megabytes: number) {
-    const { driver, confirm } = await waitAtPrompt(`up active=${side} strategy=snapshot`, `active=${to}`);
-    const { dataDir } = LAYOUTS[side];
-    const servers = getMachines(driver.cluster).filter(isServer).filter(isServing);
-    for (const { disk, process } of servers.filter((server) => server.side === side)) {
+    const { driver, confirm } = await waitAtPrompt(`up active=${from} strategy=snapshot`, `active=${to}`);
+    const { dataDir } = LAYOUTS[from];
+    for (const { disk, process } of getMembers(driver.cluster, from).filter(isServing)) {
       const { tree } = process!;
+      // The lease follows the larger of the last two snapshots. Only the newest is loaded, so the older one can be all zeros.
       const older = `${dataDir}/version-2/snapshot.${(tree.zxid - 1n).toString(16)}`;
       disk.write(older, Buffer.alloc(megabytes * 1e6));
       writeSnapshot(disk, dataDir, tree);
@@ -61,7 +60,7 @@ describe.each([
   test("is refused if the data has grown so much that the pause needs a longer limit", async () => {
     expect(await confirmAfterGrowth(25)).toEqual({
       error: expect.stringContaining("[plan-changed]"),
-      active: side,
+      active: from,
     });
   });
 });
