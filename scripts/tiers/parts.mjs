@@ -142,7 +142,7 @@ function toIdlePart(name, command) {
 function toContractPart({ omitted }) {
   const filter =
     omitted.length > 0 ? ` -- --testPathIgnorePatterns='contract/(${omitted.join("|")}).test'` : "";
-  return { name: "contract", command: `npm run test:contract${filter}`, minutes: 30, runs: "alone" };
+  return { name: "contract", command: `npm run test:contract${filter}`, minutes: 60, runs: "alone" };
 }
 
 /** The tests in test/unit/model/ try a sample of their cases. `scale` multiplies the size of that sample. */
