@@ -112,7 +112,8 @@ test("the Go example compiles", async () => {
   symlinkSync(await installPlugin(), join(program, "node_modules"));
   await generateSdk("go", program);
   await runOrThrow(["go", "-C", program, "mod", "tidy"]);
-  await runOrThrow(["go", "-C", program, "build", "."]);
+  // The program is never run, so optimizing Pulumi's SDK and its dependencies would only take time.
+  await runOrThrow(["go", "-C", program, "build", "-gcflags=all=-N -l -dwarf=false", "-ldflags=-s", "."]);
   expect(existsSync(join(program, "move-zookeeper"))).toBe(true);
 });
 
