@@ -1,7 +1,7 @@
 /**
  * Refuses a release that CHANGELOG.md does not describe. Called by `npm version minor` (or `patch`, or `major`), which
- * checks for a clean checkout, runs `.ci/run --all`, raises the version, runs this script, and then commits, tags
- * and packs.
+ * checks for a clean checkout, runs `.ci/run --all` and `npm run explore:all`, raises the version, runs this script,
+ * and then commits, tags and packs.
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,4 +1,4 @@
-# Runs every test in the repository each night, as `.ci/run --all` does locally.
+# Runs every test in the repository each night, as `.ci/run --all` does locally, and the explorer's exhaustive searches.
 name: Nightly
 
 on:
@@ -13,10 +13,14 @@ jobs:
   run:
     runs-on: ubuntu-latest
     timeout-minutes: 240
+    strategy:
+      fail-fast: false
+      matrix:
+        command: [.ci/run --all, "npm run explore:all"]
     steps:
       - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: docker build --tag pulumi-zookeeper-lab .
       # The lab needs root with namespaces and mounts.
-      - run: docker run --privileged --init --rm --env CI pulumi-zookeeper-lab .ci/run --all
+      - run: docker run --privileged --init --rm --env CI pulumi-zookeeper-lab ${{ matrix.command }}

@@ -32,16 +32,13 @@ const TIERS = {
     ...CI_BASE,
     toContractPart({ omitted: SLOW_CONTRACT_FILES }),
     toModelPart({ scale: 0.08 }),
-    SAMPLED_READS,
     ...toE2eParts(CI_E2E),
   ],
   all: () => [
     ...CI_BASE,
     toContractPart({ omitted: [] }),
     UUTILS,
-    GRIDS,
     toModelPart({ scale: 0.1 }),
-    READS,
     ...toE2eParts(ALL_E2E, [DEMO]),
   ],
 };
@@ -51,8 +48,6 @@ const UNIT = toQuickPart("unit", "test:unit -- --testPathIgnorePatterns=test/uni
 const TYPES = toQuickPart("types");
 const SEQUENCES = toIdlePart("sequences", "npm run explore -- --seed 1 --sequences 40");
 const WORKLOAD = toLabPart("workload", "npm run workload -- --seed 1 --transactions 6000");
-const GRIDS = toIdlePart("grids", "npm run explore -- --grids --no-shrink");
-const READS = toIdlePart("reads", "npm run explore -- --reads");
 const SAMPLED_READS = toIdlePart("reads", "npm run explore -- --reads --sample 10");
 const DEMO = { ...toLabPart("demo", "npm run demo"), usesPulumi: true };
 
@@ -79,7 +74,7 @@ const STATIC_CHECKS = [
 /** `npm run check` leaves these out, because they need system packages. */
 const SCRIPT_CHECKS = [toQuickPart("shellcheck"), toQuickPart("python")];
 
-const CI_BASE = [SET_UP, UNIT, ...STATIC_CHECKS, ...SCRIPT_CHECKS, SEQUENCES, WORKLOAD];
+const CI_BASE = [SET_UP, UNIT, ...STATIC_CHECKS, ...SCRIPT_CHECKS, SEQUENCES, SAMPLED_READS, WORKLOAD];
 
 /** A fixed list, because every end-to-end file imports all of core/, so any change may affect any of them. */
 const CI_E2E = ["round-trip", "up-and-destroy", "pegasus-copy"];
@@ -123,6 +118,9 @@ const LONGEST_PARTS = [
   "documented-commands",
   "emergency-commands",
   "other-languages",
+  "clickhouse-pause",
+  "example-new-machines",
+  "upgrade-during-move",
   "demo",
 ];
 
